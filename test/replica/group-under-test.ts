@@ -1,6 +1,6 @@
 import { runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
-import { afterAll, beforeAll } from "vitest";
+import { beforeAll } from "vitest";
 import type { DeleteCommand, PutCommand } from "../../src/kv/command.ts";
 import type { ClientBatchResult, ClientRequest, ClientResult } from "../../src/protocol/client.ts";
 import {
@@ -10,7 +10,6 @@ import {
   type StatusResult,
 } from "../../src/protocol/management.ts";
 import { durableObjectName, replicaPaths } from "../../src/protocol/replica-call.ts";
-import type { SettingsVars } from "../../src/protocol/settings.ts";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import { asIndex } from "../../src/raft/types.ts";
 import type { Replica } from "../../src/replica/replica.ts";
@@ -26,9 +25,7 @@ let requests = 0;
  * active groups need more time.
  */
 export function sleepSoon(): void {
-  const { SLEEP_AFTER_MS: usual } = env as Partial<SettingsVars>;
   beforeAll(() => void Object.assign(env, { SLEEP_AFTER_MS: "1000" }));
-  afterAll(() => void Object.assign(env, { SLEEP_AFTER_MS: usual }));
 }
 
 /**

@@ -1,6 +1,6 @@
 import { evictDurableObject, runDurableObjectAlarm } from "cloudflare:test";
 import { env } from "cloudflare:workers";
-import { afterAll, vi } from "vitest";
+import { vi } from "vitest";
 import { fetchNamespaceState } from "../../src/edge/metrics/fetch-state.ts";
 import { sendWithReport } from "../../src/edge/group/follower-report.ts";
 import { ConfirmedRead } from "../../src/edge/group/confirmed-read.ts";
@@ -17,15 +17,6 @@ import type { UsageCounts } from "../../src/protocol/management.ts";
 import type { SettingsVars } from "../../src/protocol/settings.ts";
 import { createUsageCounts } from "../../src/replica/object/metering.ts";
 import { GroupUnderTest } from "./group-under-test.ts";
-
-// Other files may run in the same process.
-const usualVars = { ...env };
-
-afterAll(() => {
-  vi.useRealTimers();
-  vi.restoreAllMocks();
-  Object.assign(env, usualVars);
-});
 
 /** Far enough in the future that no alarm fires by itself during a test. */
 const aheadMs = 24 * 3_600_000;

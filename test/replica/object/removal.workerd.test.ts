@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { fromBytes } from "../../../src/protocol/codec.ts";
+import { eventually } from "../../support/eventually.ts";
 import { GroupUnderTest, sleepSoon } from "../group-under-test.ts";
 
 sleepSoon();
@@ -18,7 +19,8 @@ test("A removed replica keeps only its votes and the remaining members", async (
   await group.written([gone]);
   expect((await rows()).slice(0, 3).every((count) => count > 0)).toBe(true);
   await group.remove(gone);
-  await expect.poll(rows, { timeout: 5000 }).toEqual([0, 0, 0, 0, 1]);
+  await eventually("the replica has left", async () => (await group.status(gone)) === null);
+  expect(await rows()).toEqual([0, 0, 0, 0, 1]);
   const status = await group.fetch(gone, "GET", "/status");
   const others = group.ids.filter((id) => id !== gone);
   expect(fromBytes(await status.arrayBuffer())).toMatchObject({

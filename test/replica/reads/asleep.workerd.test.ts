@@ -1,20 +1,14 @@
-import { env } from "cloudflare:workers";
-import { afterAll, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { putRequest } from "../group-under-test.ts";
 import { QuietGroup } from "../quiet-group.ts";
 import { get } from "../../support/driver-harness.ts";
 
-// All of them, since other files share the environment.
 const settings = {
   HEARTBEAT_MS: "500",
   ELECTION_MIN_MS: "2000",
   ELECTION_MAX_MS: "4000",
   SLEEP_AFTER_MS: "1000",
 };
-
-afterAll(() => {
-  Reflect.deleteProperty(env, "LOG_BYTES");
-});
 
 test.each([2, 3, 4])(
   "A group sleeps undisturbed after %i equal writes that its log is too short for",
