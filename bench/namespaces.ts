@@ -71,7 +71,7 @@ async function measureNamespaces(): Promise<Measurement> {
   const url = (n: number): string => `${cluster.url}/v1/ns/g${n}/keys/a`;
   const asleep = async (): Promise<void> => {
     const startMs = performance.now();
-    await quiescent(() => cluster.counts(), 60_000);
+    await quiescent(() => cluster.counts());
     console.log(`  all asleep after ${((performance.now() - startMs) / 1000).toFixed(1)} s`);
   };
   try {

@@ -49,7 +49,7 @@ function table(title: string, shares: ReadonlyMap<string, number>, all: number):
 }
 
 const [port] = await freePorts(1);
-const subject = await startSeparately("quorumkv", port);
+const subject = await startSeparately("quorumkv", { inspectorPort: port! });
 try {
   const load = { connections, seconds, gets, valueBytes: 100, keys: 1000 };
   await measure(subject, { ...load, seconds: null });

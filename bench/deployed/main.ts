@@ -7,11 +7,12 @@
  */
 import { cpus } from "node:os";
 import { parseArgs } from "node:util";
-import { cpuSeconds, type Load, measure } from "../load/measure.ts";
+import { type Load, measure } from "../load/measure.ts";
 import { nameOf } from "../loads.ts";
 import { table, writeMeasured } from "../markdown.ts";
 import { median } from "../median.ts";
-import { type SeparateStore, startSeparately } from "./start.ts";
+import { startSeparately } from "./start.ts";
+import { type Times, timesOf } from "./times.ts";
 
 const { values } = parseArgs({
   options: {
@@ -40,42 +41,6 @@ const goals = new Map([
   ["gets, 64 connections", "≥ 6"],
   ["gets, 256 connections", "≥ 6"],
 ]);
-
-/** Processor times in µs for each request. */
-interface Times {
-  readonly edge: number;
-  /** The object that decides: the leader, or the only one. */
-  readonly deciding: number;
-  /** The mean of the followers; 0 without any. */
-  readonly followers: number;
-}
-
-async function timesOf(store: SeparateStore, load: Load): Promise<Times> {
-  for (;;) {
-    const leader = await leaderOf(store);
-    const pids = [store.edgePid, ...store.objectPids];
-    const before = pids.map((pid) => cpuSeconds([pid]));
-    const { requests, failures } = await measure(store, load);
-    const [edge, ...objects] = pids.map(
-      (pid, i) => ((cpuSeconds([pid]) - before[i]!) / requests) * 1e6,
-    );
-    if (failures === 0 && (await leaderOf(store)) === leader) {
-      const followers = objects.filter((_, i) => i !== leader);
-      const sum = followers.reduce((total, each) => total + each, 0);
-      const mean = sum / Math.max(1, followers.length);
-      return { edge: edge!, deciding: objects[leader]!, followers: mean };
-    }
-    console.log(`  once more: ${failures} requests failed, or the leader has changed`);
-  }
-}
-
-/** The place of the leader among the objects. */
-async function leaderOf({ origin, prefix }: SeparateStore): Promise<number> {
-  if (prefix === "/") return 0;
-  const response = await fetch(`${origin}${prefix.replace(/keys\/$/, "cluster")}`);
-  const { leader } = (await response.json()) as { leader: string | null };
-  return Number(leader) - 1;
-}
 
 interface Rounds {
   readonly plain: Times[];

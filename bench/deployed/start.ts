@@ -29,14 +29,17 @@ const stores = {
   quorumkv: { object: "replica.ts", count: 3, edge: "edge.ts", prefix: "/v1/ns/bench/keys/" },
 } as const;
 
-/**
- * Starts a store.
- *
- * @param inspectorPort for profilers of the first object, which leads.
- */
+interface StartOptions {
+  /** For profilers of the first object, which leads. */
+  readonly inspectorPort?: number;
+  /** The folder with `src` and `bench`, from the root of the project. */
+  readonly tree?: string;
+}
+
+/** Starts a store. */
 export async function startSeparately(
   name: keyof typeof stores,
-  inspectorPort?: number,
+  { inspectorPort, tree = "." }: StartOptions = {},
 ): Promise<SeparateStore> {
   const { object, count, edge, prefix } = stores[name];
   const folder = mkdtempSync(join(tmpdir(), "quorumkv-bench-"));
@@ -44,7 +47,7 @@ export async function startSeparately(
   const urls = ports.map((port) => `http://127.0.0.1:${port}`);
   const vars = { ...settings, OBJECT_URLS: JSON.stringify(urls) };
   const startProcess = async (entry: string, port: number): Promise<Workerd> => {
-    const script = await bundleWorker(null, `bench/deployed/${entry}`);
+    const script = await bundleWorker(null, `${tree}/bench/deployed/${entry}`);
     const workerd = new Workerd({
       folder: join(folder, String(port)),
       port,
