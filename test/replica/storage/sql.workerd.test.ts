@@ -8,6 +8,7 @@ import { type Entry, asIndex, asTerm } from "../../../src/raft/types.ts";
 import type { PersistBatch } from "../../../src/raft/io.ts";
 import { dedupWindowSize } from "../../../src/kv/repetition/dedup-window.ts";
 import { unpackChunk } from "../../../src/replica/storage/snapshots/chunk.ts";
+import { BlockMap } from "../../../src/replica/storage/blocks/block-map.ts";
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
 import { nothing } from "../../support/persist.ts";
 import type { Row } from "../../../src/kv/table.ts";
@@ -502,4 +503,41 @@ test("Deleted rows no longer count as used space", async () => {
     storage.state.freeSpace();
     expect(storage.usedBytes).toBeLessThan(emptyBytes + 10_000);
   });
+});
+
+describe("A map with hundreds of blocks", () => {
+  const limits = { blockBytes: 200, firstLevelBlocks: 3, growth: 4, cacheBytes: 1000 };
+  const open = (sql: SqlStorage): BlockMap<Uint8Array> =>
+    new BlockMap(sql, 7, {
+      encode: (value) => value,
+      decode: (data) => data,
+      owner: { isNeeded: () => false, onDropped: () => {} },
+      limits,
+    });
+
+  /** Each step has a new instance, like each write to a namespace that is seldom written. */
+  function fill(sql: SqlStorage): void {
+    for (let i = 0; i < 600; i++) {
+      const map = open(sql);
+      map.put(String((i * 7919) % 1000), 1, new Uint8Array(50));
+      map.checkpoint();
+      for (let step = 0; step < 4; step++) open(sql).compact();
+    }
+  }
+
+  test("serves the first read of an instance from a few rows", () =>
+    onDisk((_, sql) => {
+      fill(sql);
+      expect(sql.exec("SELECT count(*) AS n FROM blocks").one()["n"]).toBeGreaterThan(200);
+      expect(rowsRead(sql, () => expect(open(sql).get("0")).toHaveLength(50))).toBeLessThan(30);
+    }));
+
+  test("keeps its levels small although no instance lives for long", () =>
+    onDisk((_, sql) => {
+      fill(sql);
+      const levels = sql.exec<{ level: number; n: number }>(
+        "SELECT level, count(*) AS n FROM blocks GROUP BY level",
+      );
+      for (const { level, n } of levels) expect(n).toBeLessThan(3 * 4 ** (level - 1) + 10);
+    }));
 });

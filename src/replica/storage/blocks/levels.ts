@@ -56,8 +56,9 @@ export class BlockLevels {
   readonly #map: number;
   readonly #limits: BlockLimits;
   readonly #owner: EntryOwner;
-  /** The number of blocks of each level; the first element stands for no level. */
-  readonly #counts: number[] = [0];
+  #depth: number;
+  /** The number of blocks, of the levels that were counted. That reads a billed row for each block. */
+  readonly #counts = new Map<number, number>();
   /** The block of each level that was moved last. */
   readonly #moved: Name[] = [];
   /** The places of each level that were looked up, in order. Most lookups then need no statement. */
@@ -74,12 +75,10 @@ export class BlockLevels {
     this.#owner = owner;
     this.#firstLevel = new PartCache(2 * limits.firstLevelBlocks * limits.blockBytes);
     this.#otherLevels = new PartCache(limits.cacheBytes);
-    const counts = sql.exec<{ level: number; blocks: number }>(
-      "SELECT level, count(*) AS blocks FROM blocks WHERE map = ? GROUP BY level",
-      map,
-    );
-    for (const { level, blocks } of counts.toArray()) this.#counts[level] = blocks;
-    for (let level = 1; level < this.#counts.length; level++) this.#counts[level] ??= 0;
+    const { depth } = sql
+      .exec<{ depth: number | null }>("SELECT max(level) AS depth FROM blocks WHERE map = ?", map)
+      .one();
+    this.#depth = depth ?? 0;
   }
 
   /** Creates the table. A new block counts as two billed rows because of the index, a changed one as one. */
@@ -96,12 +95,36 @@ export class BlockLevels {
   }
 
   get depth(): number {
-    return this.#counts.length - 1;
+    return this.#depth;
   }
 
   /** The number of rows that a merge of many names into level 1 writes. */
   get firstLevelBlocks(): number {
-    return this.#counts[1] ?? 0;
+    return this.#count(1);
+  }
+
+  #count(level: number): number {
+    const known = this.#counts.get(level);
+    if (known !== undefined || level > this.#depth) return known ?? 0;
+    const { blocks } = this.#sql
+      .exec<{ blocks: number }>(
+        "SELECT count(*) AS blocks FROM blocks WHERE map = ? AND level = ?",
+        this.#map,
+        level,
+      )
+      .one();
+    this.#counts.set(level, blocks);
+    return blocks;
+  }
+
+  #addToCount(level: number, blocks: number): void {
+    const known = this.#counts.get(level);
+    if (known !== undefined) this.#counts.set(level, known + blocks);
+  }
+
+  #isTooLarge(level: number): boolean {
+    const { firstLevelBlocks, growth } = this.#limits;
+    return this.#count(level) > firstLevelBlocks * growth ** (level - 1);
   }
 
   /** Returns the last entry of a level up to a name, if it has the same key. */
@@ -150,7 +173,7 @@ export class BlockLevels {
     added: Entries,
     { areOlder = false, maxBlocks = Number.POSITIVE_INFINITY } = {},
   ): number {
-    this.#counts[level] ??= 0;
+    this.#depth = Math.max(this.#depth, level);
     let from = 0;
     for (
       let blocks = 0, to: number;
@@ -183,11 +206,13 @@ export class BlockLevels {
    * drops the versions of a block that were needed when they arrived there.
    */
   moveDown(frees: boolean): void {
-    const { firstLevelBlocks, growth } = this.#limits;
-    for (let level = this.depth; level >= 1; level--) {
-      const blocks = this.#counts[level]!;
-      const isTooLarge = blocks > firstLevelBlocks * growth ** (level - 1);
-      if (!isTooLarge && !(frees && blocks > 0)) continue;
+    // A level grows only by blocks of the one above, so it need not be counted before that has too many.
+    let deepest = frees ? this.depth : 1;
+    while (deepest < this.depth && (this.#counts.has(deepest + 1) || this.#isTooLarge(deepest)))
+      deepest++;
+    for (let level = deepest; level >= 1; level--) {
+      const isTooLarge = this.#isTooLarge(level);
+      if (!isTooLarge && !(frees && this.#count(level) > 0)) continue;
       const next =
         this.#placeAfter(level, this.#moved[level] ?? "") ??
         this.#placeOf(level, "") ??
@@ -200,7 +225,7 @@ export class BlockLevels {
       const place = this.#oldestOf(level, next);
       const block = join(this.#readAll(place));
       // On average a block belongs in `growth` others.
-      const count = this.merge(level + 1, block, { maxBlocks: 2 * growth });
+      const count = this.merge(level + 1, block, { maxBlocks: 2 * this.#limits.growth });
       if (count < block.length) this.#replace(level, place, copyFrom(block, count));
       else {
         this.#moved[level] = place.first;
@@ -274,7 +299,7 @@ export class BlockLevels {
       startsOf(parts).data,
       ...partColumns.map((_, i) => parts[i]?.data ?? null),
     );
-    this.#counts[level]!++;
+    this.#addToCount(level, 1);
     this.#forget(level, first);
   }
 
@@ -294,7 +319,7 @@ export class BlockLevels {
 
   #delete(level: number, place: Place): void {
     this.#sql.exec("DELETE FROM blocks WHERE id = ?", place.id);
-    this.#counts[level]!--;
+    this.#addToCount(level, -1);
     this.#forget(level, place.first);
     this.#cache(place, []);
   }
