@@ -16,8 +16,8 @@ const table = `
 |---|--:|--:|--:|--:|--:|--:|--:|
 | 256 puts, one after the other | 768 | 512 | 801 | 798 | 0 | 0 | 429824 |
 | the same, with \`ttl\` | 768 | 512 | 795 | 798 | 0 | 0 | 464640 |
-| the same, reported by a follower | 1024 | 512 | 789 | 792 | 0 | 0 | 499456 |
-| 64 batches of 64 puts | 192 | 128 | 432 | 594 | 0 | 0 | 2386176 |
+| the same, reported by a follower | 1024 | 512 | 798 | 816 | 0 | 0 | 499456 |
+| 64 batches of 64 puts | 192 | 128 | 492 | 714 | 0 | 0 | 2386176 |
 | 1 get | 3 | 0 | 0 | 0 | 0 | 0 | 938 |
 | 8 gets in a batch | 3 | 0 | 0 | 0 | 0 | 0 | 2464 |
 | 64 gets in a batch | 3 | 0 | 0 | 0 | 0 | 0 | 16524 |
@@ -28,10 +28,10 @@ const table = `
 | the same from an edge that knows no leader | 3 | 0 | 0 | 15 | 0 | 0 | 1356 |
 | 1 scrape of \`/metrics\` after eviction | 3 | 0 | 0 | 0 | 0 | 0 | 2808 |
 | a request that wakes the group, until it sleeps again | 7 | 6 | 0 | 1 | 5 | 2 | 2515 |
-| a request that wakes the group after eviction | 16 | 14 | 6 | 28 | 7 | 2 | 5313 |
+| a request that wakes the group after eviction | 16 | 14 | 6 | 31 | 7 | 2 | 5313 |
 | 1 put while the group is asleep in memory | 7 | 6 | 9 | 23 | 5 | 2 | 2897 |
-| 1 put after eviction from memory | 16 | 14 | 15 | 45 | 7 | 2 | 5695 |
-| the same, with \`SLEEP_AFTER_MS\` at 10000 | 52 | 50 | 6 | 18 | 31 | 26 | 18021 |
+| 1 put after eviction from memory | 16 | 14 | 15 | 48 | 7 | 2 | 5695 |
+| the same, with \`SLEEP_AFTER_MS\` at 10000 | 52 | 50 | 6 | 21 | 31 | 26 | 18021 |
 | 15 seconds awake without requests | 60 | 60 | 0 | 0 | 40 | 40 | 21180 |
 | 32 puts in a batch | 3 | 2 | 3 | 3 | 0 | 0 | 18918 |
 | 32 puts and 32 gets in a batch | 3 | 2 | 3 | 3 | 0 | 0 | 26953 |

@@ -21,8 +21,8 @@ export const checkpointLimits = {
   /** A checkpoint follows after so many rows of the log for each row that it writes. */
   logRowsPerRow: 16,
   /** A checkpoint follows after so many bytes in the log, or so many changed keys. */
-  maxLogBytes: 512 * 1024,
-  maxChangedKeys: 512,
+  maxLogBytes: 256 * 1024,
+  maxChangedKeys: 256,
   /** With each row of the log, the work of compaction for so many bytes is done. */
   compactedBytes: 16 * 1024,
   /** The rows of replaced keys that are deleted with each row of the log. */

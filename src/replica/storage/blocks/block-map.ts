@@ -20,8 +20,8 @@ interface StateLimits extends BlockLimits {
 
 export const deployedLimits: StateLimits = {
   blockBytes: 64 * 1024,
-  // Most checkpoints rewrite these 8 blocks, and the move of a block about 16, which takes a few ms.
-  firstLevelBlocks: 8,
+  // Most checkpoints rewrite these 4 blocks, and the move of a block about 16, which takes a few ms.
+  firstLevelBlocks: 4,
   growth: 16,
   cacheBytes: 2 * 1024 * 1024,
   packedValueBytes: 2048,
