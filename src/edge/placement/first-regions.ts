@@ -29,3 +29,8 @@ const firstRegions: Readonly<Record<Region, FirstRegions>> = {
 
 /** Returns the regions of replicas 1, 2, 3 …, in turn. */
 export const regionsNear = (client: Region): readonly Region[] => firstRegions[client];
+
+/** Returns all regions in which a client can create the replica at this place, which is 0 for replica 1. */
+export const possibleRegionsOf = (place: number): readonly Region[] => [
+  ...new Set(Object.values(firstRegions).map((regions) => regions[place % regions.length]!)),
+];
