@@ -61,12 +61,10 @@ function compare(pairs: readonly Times[][], figure: keyof Times): string {
   return `${median(ratios).toFixed(2)} (${range})`;
 }
 
-const rows = loads.map((load, i) => [
-  nameOf(load),
-  ...(["perSecond", "deciding", "followers", "edge"] as const).map((figure) =>
-    compare(rounds[i]!, figure),
-  ),
-]);
+const figures = ["perSecond", "deciding", "followers", "edge"] as const;
+const rows = loads.map((load, i) =>
+  [nameOf(load)].concat(figures.map((figure) => compare(rounds[i]!, figure))),
+);
 const head = [
   `÷ ${commit}`,
   "requests a second",
