@@ -84,3 +84,26 @@ export function fromBytes<T>(bytes: Uint8Array | ArrayBuffer): T {
     throw new MalformedBody(`not a MessagePack body: ${String(error)}`);
   }
 }
+
+/** Returns the encoding of the elements of two encoded arrays, without decoding them. */
+export function joinArrays(first: Uint8Array, second: Uint8Array): Uint8Array<ArrayBuffer> {
+  const [a, b] = [splitArray(first), splitArray(second)];
+  const joined = new Uint8Array(5 + a.elements.byteLength + b.elements.byteLength);
+  joined[0] = array32;
+  new DataView(joined.buffer).setUint32(1, a.length + b.length);
+  joined.set(a.elements, 5);
+  joined.set(b.elements, 5 + a.elements.byteLength);
+  return joined;
+}
+
+/** The first bytes of arrays in MessagePack. That of a short one contains its length. */
+const [shortArray, array16, array32] = [0x90, 0xdc, 0xdd];
+
+function splitArray(bytes: Uint8Array): { readonly length: number; readonly elements: Uint8Array } {
+  const view = new DataView(bytes.buffer, bytes.byteOffset);
+  const type = view.getUint8(0);
+  if (type === array32) return { length: view.getUint32(1), elements: bytes.subarray(5) };
+  if (type === array16) return { length: view.getUint16(1), elements: bytes.subarray(3) };
+  if (type >> 4 !== shortArray >> 4) throw new Error(`a value of type ${type} is no array`);
+  return { length: type - shortArray, elements: bytes.subarray(1) };
+}

@@ -36,6 +36,9 @@ export interface RaftConfig {
   /** AppendEntries with entries in flight to one follower, by number and by bytes. */
   readonly maxInflightMessages: number;
   readonly maxInflightBytes: number;
+  /** A follower that is not needed for a majority gets new entries once so many, or so many bytes, are waiting. */
+  readonly maxDeferredEntries: number;
+  readonly maxDeferredBytes: number;
   /**
    * New proposals are dropped while more than this is uncommitted. One proposal of any size is
    * always accepted when nothing is uncommitted.
@@ -58,6 +61,8 @@ export const defaultSizes = {
   maxMessageBytes: 1024 * 1024,
   maxInflightMessages: 2,
   maxInflightBytes: 2 * 1024 * 1024,
+  maxDeferredEntries: 16,
+  maxDeferredBytes: 256 * 1024,
   maxUncommittedBytes: 8 * 1024 * 1024,
   maxApplyBytes: 1024 * 1024,
   logCacheBytes: 4 * 1024 * 1024,

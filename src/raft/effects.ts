@@ -1,13 +1,20 @@
 import type { RequestFailure, Output, PersistBatch, RequestId, SnapshotMetadata } from "./io.ts";
 import type { LogChange } from "./log.ts";
 import type { Message } from "./messages.ts";
-import type { AuditRecord, Entry, EntryId, HardState, LogIndex } from "./types.ts";
+import {
+  type AuditRecord,
+  type Entry,
+  type EntryId,
+  type HardState,
+  type LogIndex,
+  maxIndex,
+  asIndex,
+  type Rest,
+} from "./types.ts";
 import { assert } from "./checks/assert.ts";
 
 type BatchDraft = {
-  -readonly [
-    Part in keyof Omit<PersistBatch, "batch" | "commitIndex" | "entries">
-  ]: PersistBatch[Part];
+  -readonly [Part in keyof Omit<PersistBatch, "batch" | "entries">]: PersistBatch[Part];
 } & { readonly entries: Entry[] };
 
 /** Collects the output of the current step. `take` returns it and begins the next one. */
@@ -47,6 +54,15 @@ export class Effects {
       draft.truncateFrom = truncateFrom;
     }
     draft.entries.push(...entries);
+  }
+
+  persistRest(rest: Rest | "ended"): void {
+    this.#draft.rest = rest;
+  }
+
+  /** The entries of this step are committed up to `index` as soon as they are durable. */
+  commitWithEntries(index: LogIndex): void {
+    if (this.#persist !== null) this.#persist.commitIndex = index;
   }
 
   persistChunk(place: number, data: Uint8Array): void {
@@ -115,13 +131,16 @@ export class Effects {
       compactTo: null,
       truncateFrom: null,
       entries: [],
+      rest: null,
+      commitIndex: asIndex(0),
     };
     return this.#persist;
   }
 
   #takePersist(commitIndex: LogIndex): PersistBatch | null {
     if (this.#persist === null) return null;
-    const persist = { batch: ++this.#batch, ...this.#persist, commitIndex };
+    const persist = { batch: ++this.#batch, ...this.#persist };
+    persist.commitIndex = maxIndex(persist.commitIndex, commitIndex);
     this.#persist = null;
     return persist;
   }

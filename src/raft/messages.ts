@@ -91,7 +91,8 @@ export interface AppendEntriesRequest extends Header {
   /** The newest verdict of the consistency check. */
   readonly verdict?: Verdict;
   /**
-   * The quiesce flag: the receiver may become quiescent if its whole log is committed and applied.
+   * The quiesce flag: the receiver may become quiescent if its whole log is committed and applied, or will be with
+   * the entries of this message.
    */
   readonly sleep?: true;
 }
@@ -211,3 +212,6 @@ export function staleTermResponse(message: Message, term: Term): Message | null 
       return assertNever(message);
   }
 }
+
+export const hasQuiesceFlag = (message: Message): boolean =>
+  message.type === "appendEntriesRequest" && message.sleep === true;

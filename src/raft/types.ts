@@ -169,3 +169,12 @@ export const zeroEntryId: EntryId = { term: asTerm(0), index: asIndex(0) };
 export function isUpToDate(a: EntryId, b: EntryId): boolean {
   return a.term > b.term || (a.term === b.term && a.index >= b.index);
 }
+
+/** What a quiescent leader stores, so that a later instance can continue its term. */
+export interface Rest {
+  /** The end of its log, which is committed and of its term. */
+  readonly last: EntryId;
+  /** The numbers of its last read round and snapshot transfer. */
+  readonly round: number;
+  readonly shipment: number;
+}

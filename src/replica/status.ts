@@ -4,6 +4,7 @@ import type { MemberStatus, StatusResult, UsageCounts } from "../protocol/manage
 import { anyRegion } from "../protocol/settings.ts";
 import type { RaftLog } from "../raft/log.ts";
 import { includesMember, memberRegion, votersOf } from "../raft/membership.ts";
+import type { Raft } from "../raft/raft.ts";
 import type { Driver } from "./driver.ts";
 import type { Configuration } from "../raft/types.ts";
 
@@ -67,6 +68,12 @@ export function describeServer(
     ...(deletedAt === undefined ? {} : { deletedAt }),
     ...(voters > assumedVoters ? { voters } : {}),
   };
+}
+
+/** The leader, or the candidate that has probably become it: a sleeping follower forgets its leader with its memory. */
+export function probableLeader({ leader, vote, term, log, config, isAsleep }: Raft): string | null {
+  const hasWon = isAsleep && log.last.term === term && vote !== config.id;
+  return leader ?? (hasWon ? vote : null);
 }
 
 /** Names the voters for an edge that knows none, or those of an older configuration. */

@@ -63,6 +63,25 @@ export class CommitInvariants {
     });
   }
 
+  /** Entries that are stored as committed are so, although perhaps no incarnation has noticed it. */
+  started({ id, raft: { log } }: Incarnation, { commitIndex }: StateBeforeStep): void {
+    for (let n = asIndex(this.#committed.length + 1); n <= commitIndex; n = offset(n, 1)) {
+      const entry = log.slice(n, n, 0)[0]!;
+      this.#isOnQuorum(entry, log.configurationAt(n));
+      this.#members.commits(entry);
+      this.#committed.push(entry);
+      this.#committedIn.push(log.termAt(commitIndex)!);
+    }
+    const term = log.termAt(commitIndex);
+    const isFinal =
+      commitIndex === 0 || term === null || this.#committed[commitIndex - 1]!.term === term;
+    check(
+      isFinal,
+      "state machine safety",
+      () => `${id} starts with ${term}/${commitIndex} as committed`,
+    );
+  }
+
   stepped({ replica, output, before }: Step): void {
     const seen = this.#seenOf(replica, before);
     if (output.persist?.truncateFrom) this.#cut(replica, seen, output.persist.truncateFrom);

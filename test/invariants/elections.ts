@@ -9,7 +9,7 @@ import type { Raft } from "../../src/raft/raft.ts";
 /** Invariants of terms, votes and leaders, over the whole history including restarts. */
 export class ElectionInvariants {
   readonly #replicas: ReadonlyMap<NodeId, Pick<Incarnation, "durable">>;
-  /** The leader of each term and its incarnation: a restarted replica must not resume it. */
+  /** The leader of each term and its incarnation: a restarted replica must not win it again. */
   readonly #leaderOf = new Map<Term, { readonly id: NodeId; readonly raft: Raft }>();
   /** The vote of each replica, by `node term`. */
   readonly #votes = new Map<string, NodeId>();
@@ -63,6 +63,13 @@ export class ElectionInvariants {
       voter === id || this.#votes.get(`${voter} ${raft.term}`) === id;
     check(isQuorum(raft.log.configuration, hasVoted), "elected by a quorum", () => {
       return `${id} leads term ${raft.term} of ${describeConfiguration(raft.log.configuration)}`;
+    });
+  }
+
+  /** Only the leader of a term continues it. */
+  continues({ id }: Incarnation, term: Term): void {
+    check(this.leaderOf(term) === id, "election safety", () => {
+      return `${id} continues term ${term} of ${this.leaderOf(term)}`;
     });
   }
 

@@ -7,6 +7,7 @@ import type {
   HardState,
   LogIndex,
   NodeId,
+  Rest,
   Role,
   Term,
 } from "../../src/raft/types.ts";
@@ -18,6 +19,7 @@ export interface DurableState {
   /** The last entry whose effect is durable. */
   readonly appliedIndex: LogIndex;
   readonly audit: AuditRecord;
+  readonly rest: Rest | null;
 }
 
 /**

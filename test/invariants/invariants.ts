@@ -2,17 +2,19 @@ import type { Message } from "../../src/raft/messages.ts";
 import { Leader } from "../../src/raft/leader/leader.ts";
 import { votersOf } from "../../src/raft/membership.ts";
 import { maxReadRounds } from "../../src/raft/leader/read-index.ts";
+import type { Raft } from "../../src/raft/raft.ts";
 import type { Configuration, EntryId, NodeId } from "../../src/raft/types.ts";
 import { check } from "./check.ts";
 import { CommitInvariants } from "./commits.ts";
 import { DivergenceInvariants } from "./divergence.ts";
 import { ElectionInvariants } from "./elections.ts";
 import { LeaderContacts } from "./leader-contacts.ts";
-import type { Incarnation, Step } from "./incarnation.ts";
+import { beforeStep, type Incarnation, type Step } from "./incarnation.ts";
 import { LogInvariants } from "./logs.ts";
 import { MatchInvariants } from "./matches.ts";
 import { MembershipInvariants } from "./membership.ts";
 import { ReadInvariants } from "./reads.ts";
+import { RestInvariants } from "./rests.ts";
 import { QuiescenceInvariants } from "./quiescence.ts";
 
 /** The possible roles after one step, by the role before it. */
@@ -39,6 +41,8 @@ export class Invariants {
   readonly #matches: MatchInvariants;
   readonly #divergence = new DivergenceInvariants();
   readonly #sleep: QuiescenceInvariants;
+  readonly #rests: RestInvariants;
+  readonly #started = new WeakSet<Raft>();
 
   /**
    * @param founding the first configuration of the group.
@@ -55,6 +59,17 @@ export class Invariants {
     this.reads = new ReadInvariants(this.commits, this.following);
     this.#matches = new MatchInvariants(replicas);
     this.#sleep = new QuiescenceInvariants(replicas);
+    this.#rests = new RestInvariants(replicas);
+  }
+
+  /** Checks the state with which an incarnation begins, at the latest with its first step. */
+  started(replica: Incarnation, state = beforeStep(replica.raft)): void {
+    if (this.#started.has(replica.raft)) return;
+    this.#started.add(replica.raft);
+    this.commits.started(replica, state);
+    if (state.role !== "leader") return;
+    this.elections.continues(replica, state.term);
+    this.#rests.continues(replica, state);
   }
 
   /** Must be called for every sent message. */
@@ -63,12 +78,15 @@ export class Invariants {
     this.elections.sent(message);
     this.logs.sent(message);
     this.commits.sent(message);
+    this.#rests.sent(message);
   }
 
   /** Must be called after every step. */
   stepped(step: Step): void {
     const { replica, before, input, output } = step;
     const { id, raft } = replica;
+    this.started(replica, before);
+    this.#rests.stepped(step);
     this.logs.stepped(step);
     this.commits.stepped(step);
     const { log } = raft;

@@ -1,6 +1,6 @@
 import { describeId } from "../../src/raft/describe.ts";
 import type { Message } from "../../src/raft/messages.ts";
-import { type Entry, type LogIndex, type NodeId, type Term, offset } from "../../src/raft/types.ts";
+import { type Entry, type EntryId, type LogIndex, type NodeId, type Term, offset } from "../../src/raft/types.ts";
 import { check, containsOrCompacted } from "./check.ts";
 import type { Incarnation, Step } from "./incarnation.ts";
 import type { Raft } from "../../src/raft/raft.ts";
@@ -14,6 +14,9 @@ export class LogInvariants {
   readonly #written = new WeakMap<Raft, Map<LogIndex, Term>>();
   /** The terms with a leader, which alone creates entries in them. */
   readonly #opened = new Set<Term>();
+
+  /** The last entry at the last rest of each incarnation. */
+  readonly #rests = new WeakMap<Raft, EntryId>();
 
   constructor(replicas: ReadonlyMap<NodeId, Pick<Incarnation, "durable">>) {
     this.#replicas = replicas;
@@ -37,11 +40,14 @@ export class LogInvariants {
     const { replica, output } = step;
     if (output.persist !== null) {
       const { truncateFrom, entries, install } = output.persist;
+      const { rest } = output.persist;
+      if (rest !== null && rest !== "ended") this.#rests.set(replica.raft, rest.last);
       const written = this.#writtenBy(replica);
       if (install !== null) written.clear();
       if (truncateFrom !== null) this.#cut(step, truncateFrom, entries);
       const first = entries[0];
-      if (first !== undefined) {
+      // A later instance may create another entry in the place of one that has never left, and was never durable.
+      if (first !== undefined && !this.#mayBeContinued(replica)) {
         this.#named(entries, replica.raft.log.termAt(offset(first.index, -1)));
       }
       for (const { index, term } of entries) written.set(index, term);
@@ -55,6 +61,13 @@ export class LogInvariants {
   leads({ id, raft: { term } }: Incarnation): void {
     check(!this.#opened.has(term), "candidate term not in log", () => `${id} t${term} comes late`);
     this.#opened.add(term);
+  }
+
+  /** True for a leader whose rest is on the disk, or may still get there. */
+  #mayBeContinued({ raft, durable }: Incarnation): boolean {
+    if (raft.role !== "leader") return false;
+    const rest = this.#rests.get(raft) ?? durable.rest?.last;
+    return rest?.term === raft.term && raft.log.durableIndex <= rest.index;
   }
 
   /** LogMatching, by induction: an id identifies one entry and one previous entry, in all logs. */

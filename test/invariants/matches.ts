@@ -1,4 +1,5 @@
 import { Leader } from "../../src/raft/leader/leader.ts";
+import type { Raft } from "../../src/raft/raft.ts";
 import type { LogIndex, NodeId } from "../../src/raft/types.ts";
 import { check, containsOrCompacted } from "./check.ts";
 import type { Incarnation } from "./incarnation.ts";
@@ -6,8 +7,8 @@ import type { Incarnation } from "./incarnation.ts";
 /** Invariants of a leader's match indexes. */
 export class MatchInvariants {
   readonly #replicas: ReadonlyMap<NodeId, Pick<Incarnation, "durable">>;
-  /** The match indexes by `leader term follower`. */
-  readonly #matches = new Map<string, LogIndex>();
+  /** The match indexes of each incarnation, by `leader term follower`. */
+  readonly #matches = new WeakMap<Raft, Map<string, LogIndex>>();
 
   constructor(replicas: ReadonlyMap<NodeId, Pick<Incarnation, "durable">>) {
     this.#replicas = replicas;
@@ -19,14 +20,16 @@ export class MatchInvariants {
   knows({ id, raft }: Incarnation): void {
     const { roleHandler, config } = raft;
     if (!(roleHandler instanceof Leader)) throw new Error(`${id} leads without a leader`);
+    const matches = this.#matches.get(raft) ?? new Map<string, LogIndex>();
+    this.#matches.set(raft, matches);
     for (const [node, { matchIndex, nextIndex, inflightMessages }] of roleHandler.followers) {
       check(inflightMessages <= config.maxInflightMessages, "window", () => `${id} to ${node}`);
       check(nextIndex > matchIndex, "match index", () => `${id} sends ${node} entries that it has`);
       const key = `${id} ${raft.term} ${node}`;
-      const known = this.#matches.get(key) ?? 0;
+      const known = matches.get(key) ?? 0;
       check(matchIndex >= known, "match index", () => `${key} decreased`);
       if (matchIndex === known) continue;
-      this.#matches.set(key, matchIndex);
+      matches.set(key, matchIndex);
       const { log, hardState } = this.#replicas.get(node)!.durable;
       // A newer leader may have truncated entries that the old one still counts.
       if (hardState.term > raft.term || matchIndex <= raft.log.base.index) continue;

@@ -142,10 +142,8 @@ export const coreMutants: readonly Mutant[] = [
     name: "leadership-resumed-at-restart",
     what: "a replica that had voted for itself restarts as the leader of that term",
     in: "Raft.constructor",
-    find: "this.#role = new Follower(this, null); }",
-    replace: `const led = persisted.hardState.vote === config.id;
-    this.#role = led ? new Leader(this) : new Follower(this, null);
-  }`,
+    find: "this.#role = continues ?",
+    replace: "this.#role = continues || persisted.hardState.vote === config.id ?",
   },
   {
     name: "whole-log-committed-at-restart",

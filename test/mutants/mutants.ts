@@ -7,6 +7,7 @@ import { kvMutants } from "./kv-mutants.ts";
 import { membershipMutants } from "./membership-mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import { quiescenceMutants } from "./quiescence-mutants.ts";
+import { rareWriteMutants } from "./rare-write-mutants.ts";
 import { storageMutants } from "./storage-mutants.ts";
 
 /**
@@ -21,6 +22,7 @@ export const mutants: readonly Mutant[] = [
   ...kvMutants,
   ...divergenceMutants,
   ...quiescenceMutants,
+  ...rareWriteMutants,
   ...confirmedReadMutants,
   ...earlyCommitMutants,
 ];

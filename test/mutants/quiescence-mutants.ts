@@ -27,7 +27,7 @@ export const quiescenceMutants: readonly Mutant[] = [
     name: "quiescent-before-commit-known",
     what: "a follower becomes quiescent before it knows that its log is committed (tikv, 12166 and 19219)",
     in: "Follower.#maybeQuiesce",
-    find: "log.commitIndex === log.last.index && appliedIndex === log.commitIndex",
+    find: "log.commitIndex === index && appliedIndex === index",
     replace: "log.last.index >= appliedIndex",
   },
   {

@@ -6,7 +6,7 @@ import { sendWithReport } from "../../src/edge/group/follower-report.ts";
 import { ConfirmedRead } from "../../src/edge/group/confirmed-read.ts";
 import { execute } from "../../src/edge/group/execute.ts";
 import { ReplicaGroupClient } from "../../src/edge/group/client.ts";
-import type { ClientCommand } from "../../src/kv/command.ts";
+import type { ClientCommand, PutCommand } from "../../src/kv/command.ts";
 import type {
   ClientBatchResult,
   ClientRequest,
@@ -15,7 +15,7 @@ import type {
 } from "../../src/protocol/client.ts";
 import type { UsageCounts } from "../../src/protocol/management.ts";
 import type { SettingsVars } from "../../src/protocol/settings.ts";
-import { createUsageCounts } from "../../src/replica/object/metering.ts";
+import { addUsage, createUsageCounts } from "../../src/replica/object/metering.ts";
 import { GroupUnderTest } from "./group-under-test.ts";
 
 /** Far enough in the future that no alarm fires by itself during a test. */
@@ -59,6 +59,15 @@ export class QuietGroup extends GroupUnderTest {
 
   /** Reads as an edge that knows no leader. */
   async readAtMembers(draft: ReadRequest): Promise<void> {
+    const edge = new ReplicaGroupClient(env, this.namespace);
+    edge.known.noteNotLeader("1");
+    await execute(edge, draft, { timeoutMs: 1000 });
+    await this.#settle();
+  }
+
+  /** Writes as an edge that knows no leader. */
+  async putAtMembers(put: PutCommand): Promise<void> {
+    const { requestId: _, floor: __, ...draft } = put;
     const edge = new ReplicaGroupClient(env, this.namespace);
     edge.known.noteNotLeader("1");
     await execute(edge, draft, { timeoutMs: 1000 });
@@ -138,6 +147,17 @@ export class QuietGroup extends GroupUnderTest {
     await work();
     const after = await this.counts();
     return eachName((name) => after[name] - before[name]);
+  }
+
+  /** The sum of the counts of operations that each follow an eviction, with the start of the replicas. */
+  async afterEviction(work: () => Promise<void>, times = 1): Promise<UsageCounts> {
+    const sum = createUsageCounts();
+    for (let n = 0; n < times; n++) {
+      await this.evict();
+      await work();
+      addUsage(sum, await this.counts());
+    }
+    return sum;
   }
 
   /** Waits until no request between replicas is open and the last responses are handled. */

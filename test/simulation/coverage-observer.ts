@@ -75,6 +75,10 @@ export class CoverageObserver {
       this.#toldToStand = replica.id;
     }
     this.#countSleep(replica, before, input);
+    this.#countQuietWrites(replica, before, input);
+    const [sent] = output.sendNow;
+    if (input.type === "time" && sent?.type === "appendEntriesRequest" && sent.entries.length > 0)
+      coverage.record("entries sent later to a follower");
     const isDeposed = before.role === "leader" && role !== "leader";
     if (isDeposed && term === before.term) coverage.record("leader steps down without a quorum");
     const { persist } = output;
@@ -141,6 +145,16 @@ export class CoverageObserver {
     const isCut =
       type === "appendEntriesRequest" && configuration.nextId < before.configuration.nextId;
     if (isCut) coverage.record("configuration truncated");
+  }
+
+  #countQuietWrites({ raft }: Incarnation, before: StateBeforeStep, input: Input): void {
+    const { coverage } = this.#world;
+    if (raft.role !== "leader" || !before.isAsleep) return;
+    if (input.type === "unreachable" && !raft.isQuiescent)
+      coverage.record("quiet write wakes its group");
+    if (input.type !== "propose" || !raft.isQuiescent) return;
+    const hasRestarted = [...raft.followers.values()].every(({ matchIndex }) => matchIndex === 0);
+    coverage.record(hasRestarted ? "quiet write by a restarted leader" : "quiet write");
   }
 
   #countSleep({ raft }: Incarnation, before: StateBeforeStep, input: Input): void {

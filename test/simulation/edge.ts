@@ -149,6 +149,8 @@ export class SimulatedEdge {
       let state: ReturnType<typeof stateOf>;
       this.#world.ask(this.name, id, {
         take: (life, back, beganMs) => {
+          // The batch is executed on the state after that.
+          if (isData && batch.requests.length > 0) life.driver.replay();
           state = stateOf(life.raft);
           if (!isDescription) {
             return handle(life, path, body as Uint8Array | undefined, back, beganMs);

@@ -71,6 +71,10 @@ const faults = {
   corruptEveryMs: [2000, 100],
   /** Limits so small that a few entries reach them. */
   smallSizes: [1, 1],
+  /** The longest pause of each client between two requests, so that most of them find the group asleep. */
+  rareRequestsMs: [300, 1200],
+  /** Crashes of a replica, in thousandths, soon after its rest has begun or ended, or after a quiet write. */
+  crashesAtRest: [30, 400],
 } as const satisfies Record<string, readonly [mildest: number, worst: number]>;
 
 export const allFaults = Object.keys(faults) as readonly FaultName[];
@@ -96,6 +100,9 @@ const otherClockFaults = ["skewMs", "clockJumpEveryMs", "clockStopEveryMs"] as c
 export function drawFaultProfile(random: Random): FaultProfile {
   const oneIn = [1, 2, 4, 8, 8][random.between(0, 4)]!;
   const on = new Set(allFaults.filter(() => random.between(1, oneIn) === 1));
+  // Most other faults need a busy group.
+  if (random.between(1, 5) === 1) on.add("rareRequestsMs").add("crashesAtRest");
+  else on.delete("rareRequestsMs");
   for (const fault of on) if (needs[fault] !== undefined) on.add(needs[fault]);
   // The group's time can only be checked if a majority has the right time. Some runs have all faults.
   if (oneIn > 1 && on.has("clockAheadEveryMs"))

@@ -28,5 +28,7 @@ export function drawSizes(random: Random): Sizes {
     maxUncommittedBytes: random.between(1, 1000),
     maxApplyBytes: random.between(1, 300),
     logCacheBytes: random.between(1, 300),
+    maxDeferredEntries: random.between(1, 5),
+    maxDeferredBytes: random.between(1, 800),
   };
 }

@@ -31,6 +31,7 @@ export class Nemesis {
   begin(): void {
     const { faults } = this.#world;
     this.#every("crash", faults.crashEveryMs, (random) => this.#crash(random));
+    if (faults.crashesAtRest > 0) this.#crashAtRests(this.#world.random("crashes at rest"));
     this.#every("evict", faults.evictEveryMs, (random) => this.#evict(random));
     this.#every("transfer", faults.transferEveryMs, (random) => this.#transfer(random));
     this.#every("lull", faults.clientPauseEveryMs, (random) => this.#lull(random));
@@ -61,6 +62,25 @@ export class Nemesis {
       });
     };
     next();
+  }
+
+  /** Crashes replicas while the writes of sleeping groups become durable, or soon after. */
+  #crashAtRests(random: Random): void {
+    const world = this.#world;
+    world.onStep = ({ replica: { id, raft, isReplaced }, output: { persist } }) => {
+      const isAtRest = persist !== null && (persist.rest !== null || raft.isQuiescent);
+      if (!isAtRest || isReplaced || random.between(0, 999) >= world.faults.crashesAtRest) return;
+      const afterMs = random.between(0, random.between(0, 1) === 0 ? 2 : 30);
+      world.scheduler.after(afterMs, () => {
+        if (world.scheduler.nowMs > this.#endMs) return;
+        const [survivors, zombieMs] = [
+          random.between(0, 1),
+          random.between(0, 1) * random.between(1, 500),
+        ];
+        world.trace.note(() => `crash ${id}, keeps ${survivors} writes, zombie for ${zombieMs} ms`);
+        world.host(id).crash({ survivors, zombieMs });
+      });
+    };
   }
 
   #crash(random: Random): void {

@@ -51,13 +51,16 @@ export async function awaitQuiescence(world: World, hosts: readonly Host[]): Pro
   await agreeAll(world, hosts);
 }
 
-/** Quiescent, or alone and so without a timer. */
+/** Quiescent without a write in flight, or alone and so without a timer. */
 const isAsleep = ({ current, hasAlarm }: Host): boolean =>
-  current?.isBooted() === true && !current.hasTimer && !hasAlarm;
+  current?.isBooted() === true && !current.hasTimer && !hasAlarm && !current.isWritingQuietly;
+
+const alarmsOf = (hosts: readonly Host[]): number =>
+  hosts.reduce((sum, { alarmsSet }) => sum + alarmsSet, 0);
 
 /** The total messages, writes and alarms, and the replicas that are awake. */
 export function describeActivity(world: World, hosts: readonly Host[]): string {
-  const alarms = hosts.reduce((sum, { alarmsSet }) => sum + alarmsSet, 0);
+  const alarms = alarmsOf(hosts);
   const awake = hosts.filter((host) => !isAsleep(host)).map(({ id }) => id);
   return `${world.messagesOf(hosts)} messages, ${world.written(hosts)} writes, ${alarms} alarms, ${awake.join()} awake`;
 }
@@ -109,8 +112,17 @@ async function checkReadsAsleep(
   }
   // Several replicas may campaign.
   const electionsMs = 10 * timing.core.electionMaxMs;
+  const alarmsBefore = alarmsOf(healthy);
   const write = client.put("last");
   await world.finish("a write after the reads has ended", write, electionsMs + promptMs);
+  await world.runFor(marginMs);
+  if (alarmsOf(healthy) === alarmsBefore && healthy.length > 1) {
+    coverage.record("write without an alarm");
+    // The next read finds it whichever replica responds, and a replica that was evicted needs no leader.
+    for (const host of healthy) host.evict();
+    await world.finish("a read after the write has ended", readLast(), electionsMs + promptMs);
+  }
+  for (const { life } of healthy) life.poke(() => {});
   await awaitQuiescence(world, healthy);
 }
 

@@ -65,8 +65,22 @@ export function runPlanOf(seed: number, changes: PlanOverrides = {}): RunPlan {
   };
   const faults = withoutFaults(drawFaultProfile(random), changes.without ?? []);
   const { without: _, ...given } = changes;
-  return { seed, ...drawn, ...given, faults };
+  return {
+    seed,
+    ...drawn,
+    ...(faults.rareRequestsMs > 0 ? seldomUsed(drawn) : {}),
+    ...given,
+    faults,
+  };
 }
+
+/** Few clients and a longer time, in a group that is small enough for quiet writes. */
+const seldomUsed = ({ replicas, clients, batchClients, ms }: Omit<RunPlan, "seed" | "faults">) => ({
+  replicas: replicas === 5 ? 5 : 3,
+  clients: Math.min(clients, 3),
+  batchClients: Math.min(batchClients, 1),
+  ms: 4000 + ms,
+});
 
 /**
  * Runs one simulated world: a period with faults, in which every invariant must hold, then a

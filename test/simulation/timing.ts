@@ -21,7 +21,7 @@ export interface Timing {
  * Draws the timers of a local cluster or wider ones. Some call timeouts are longer than an
  * election, so that a response can arrive in a later term.
  */
-export function drawTiming(random: Random): Timing {
+export function drawTiming(random: Random, sleepsSoon = false): Timing {
   const among = (...values: readonly number[]): number =>
     values[random.between(0, values.length - 1)]!;
   const electionMinMs = among(100, 150, 150, 300);
@@ -31,7 +31,7 @@ export function drawTiming(random: Random): Timing {
   const leaderPreferences = new Map(isRanked ? [[regionOf("2"), 0]] : []);
   const peerTimeoutMs = electionMaxMs * (isRanked ? 2 : among(2, 10));
   // Mostly short enough for groups to become quiescent during a run.
-  const quiesceAfterMs = among(0, 10, 50, 100, 300, 1000);
+  const quiesceAfterMs = sleepsSoon ? among(10, 10, 50) : among(0, 10, 50, 100, 300, 1000);
   const core = {
     heartbeatMs: 50,
     electionMinMs,

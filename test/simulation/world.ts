@@ -96,6 +96,11 @@ export class World {
   readonly earlyCommitPauseMs: number;
   #faults: FaultProfile;
   readonly #calls: Random;
+  readonly #pauses: Random;
+  /** The writes that have begun or ended the rest of a leader. */
+  restWrites = 0;
+  /** Called after each step of a core. */
+  onStep: (step: Step) => void = () => {};
   #violation: Error | null = null;
   /** Steps with a write, by replica. */
   readonly #writes = new Map<string, number>();
@@ -117,6 +122,7 @@ export class World {
     trace.follow(this.scheduler);
     this.founders = Array.from({ length: replicas }, (_, i) => String(i + 1));
     this.#calls = this.random("calls");
+    this.#pauses = this.random("pauses");
     this.sizes = faults.smallSizes > 0 ? drawSizes(this.random("sizes")) : defaultSizes;
     this.requestWindow = [8, 50, dedupWindowSize, dedupWindowSize][
       this.random("window").between(0, 3)
@@ -144,7 +150,7 @@ export class World {
     // Corruptions must be found within a run.
     const often = faults.corruptEveryMs > 0 ? 3 : 4;
     this.digestEvery = [1, 2, 5, 20, 256][this.random("digests").between(0, often)]!;
-    const timing = drawTiming(this.random("timing"));
+    const timing = drawTiming(this.random("timing"), faults.rareRequestsMs > 0);
     // A quiescent leader hears of no other clocks, so its first tick can be wrong.
     const isAwake = faults.clockAheadEveryMs > 0 && this.#hasRightMajority;
     const awake = isAwake ? { quiesceAfterMs: 0 } : {};
@@ -314,9 +320,11 @@ export class World {
     if (this.#lacksCorrectMajority(raft.log.configuration))
       this.#violation ??= new UnrecoverableRun();
     if (raft.audit.hasDiverged) this.coverage.record("restart of a diverged replica");
+    if (raft.role === "leader") this.coverage.record("restarted leader continues its term");
     this.judge(() => {
+      this.invariants.started(life);
       const isTrue =
-        raft.role === "follower" &&
+        (raft.role === "follower" || (raft.role === "leader" && raft.isQuiescent)) &&
         raft.term === hardState.term &&
         raft.vote === hardState.vote &&
         raft.log.last.index === log.last.index &&
@@ -397,7 +405,8 @@ export class World {
 
   /** Extends a client's pause to the end of the current lull. */
   pauseOf(ms: number): number {
-    return Math.max(ms, this.clientPauseEndMs - this.scheduler.nowMs);
+    const rareMs = this.#pauses.between(0, this.faults.rareRequestsMs);
+    return Math.max(ms, rareMs, this.clientPauseEndMs - this.scheduler.nowMs);
   }
 
   /** The number of messages sent by these replicas. */
@@ -413,6 +422,8 @@ export class World {
 
   stepped(step: Step): void {
     this.trace.step(this.scheduler.nowMs, step);
+    this.onStep(step);
+    if ((step.output.persist?.rest ?? null) !== null) this.restWrites++;
     this.judge(() => {
       this.invariants.stepped(step);
       this.proposals.stepped(step);

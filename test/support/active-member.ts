@@ -15,6 +15,7 @@ export function activeMember(driver: Driver, host: Partial<MemberHost> = {}): Ac
     isBooted: () => true,
     canBoot: () => true,
     boot: () => {},
+    adoptAlarm: () => Promise.resolve(),
     hasActiveGroup: () => Promise.resolve(true),
     counts: createUsageCounts(),
     assumedVoters: Infinity,

@@ -139,7 +139,8 @@ export class MemoryState implements StateStorage {
   readonly restores: RestoreTable;
   readonly idempotencyRecords: IdempotencyTable;
   readonly machine: StoredMachine;
-  readonly needsSettling = false;
+  readonly hasChanges = false;
+  readonly hasLeftovers = false;
   readonly #content: State;
   readonly #write: WriteState;
   readonly #chunkBytes: number;

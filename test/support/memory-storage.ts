@@ -13,6 +13,7 @@ import {
   zeroEntryId,
   type AuditRecord,
   type RemovalNotice,
+  type Rest,
 } from "../../src/raft/types.ts";
 import type { StateStorage, Storage, StoredLog } from "../../src/replica/ports.ts";
 import { snapshotChunkBytes as usualChunkBytes } from "../../src/replica/storage/snapshots/export.ts";
@@ -34,6 +35,7 @@ export interface Content extends ReceivingState {
   audit: AuditRecord;
   /** The end of the log when the group last fell asleep. */
   asleepAt: LogIndex | null;
+  rest: Rest | null;
   base: EntryId;
   configurations: readonly IndexedConfiguration[];
   entries: Entry[];
@@ -62,6 +64,7 @@ export class MemoryDisk {
     hardState: { term: asTerm(0), vote: null },
     audit: emptyAudit,
     asleepAt: null,
+    rest: null,
     base: zeroEntryId,
     configurations: [],
     entries: [],
@@ -85,6 +88,9 @@ export class MemoryDisk {
       },
       get audit() {
         return content.audit;
+      },
+      get rest() {
+        return content.rest;
       },
       log: new MemoryLog(content),
     };
@@ -183,6 +189,10 @@ export class MemoryStorage implements Storage {
     return this.#content.audit;
   }
 
+  get rest(): Rest | null {
+    return this.#content.rest;
+  }
+
   get fellAsleep(): boolean {
     return this.#content.asleepAt === this.log.last.index;
   }
@@ -217,7 +227,7 @@ export class MemoryStorage implements Storage {
 
   persist(persist: PersistBatch): void {
     const { hardState, chunk, install, repair, audit, compactTo } = persist;
-    const { truncateFrom, entries, commitIndex } = persist;
+    const { truncateFrom, entries, rest, commitIndex } = persist;
     this.write((content) => {
       if (hardState !== null) content.hardState = hardState;
       if (chunk !== null) storeChunk(content, chunk.place, chunk.data);
@@ -240,6 +250,8 @@ export class MemoryStorage implements Storage {
       if (entries.length > 0) content.commitIndex = commitIndex;
       const added = entries.filter((entry) => entry.type === "configuration");
       content.configurations = [...content.configurations, ...added];
+      if (rest !== "ended") content.rest = rest ?? content.rest;
+      else if (entries.length === 0) content.rest = null;
     });
   }
 

@@ -99,6 +99,7 @@ export class PackedStorage extends MemoryStorage {
     this.sql = { exec };
     this.state = new StoredState({ exec, databaseSize: 0 }, { chunkBytes: port.chunkBytes });
     this.#storedIndex = this.state.machine.storedIndex;
+    this.state.countEarlierLog({ last: this.log.last, bytesAfter: () => 0 });
   }
 
   override persist(batch: PersistBatch): void {

@@ -12,5 +12,6 @@ export const nothing: PersistBatch = {
   compactTo: null,
   truncateFrom: null,
   entries: [],
+  rest: null,
   commitIndex: asIndex(0),
 };

@@ -94,6 +94,12 @@ export class RandomWalk {
       replica.step({ type: "round" });
     }
     cluster.stabilize();
+    // The calls of quiet writes that had no response end by their timeouts (Q12).
+    for (const replica of this.#replicas) {
+      for (const [node, { matchIndex }] of replica.raft.followers)
+        if (replica.raft.isQuiescent && matchIndex < replica.raft.log.last.index)
+          replica.unreachable(node);
+    }
     const { electionMaxMs } = this.#replicas[0]!.config;
     for (let i = 0; i < 20 && !this.#isCalm(); i++) cluster.advance(electionMaxMs, true);
     check(this.#isCalm(), "liveness", () => this.#state());
@@ -101,6 +107,7 @@ export class RandomWalk {
     // The leader's own state may turn out to be the wrong one.
     const mayFall = this.#isAnyWrong;
     this.#propose(cluster.leaders[0]!);
+    cluster.stabilize();
     cluster.advance(10 * electionMaxMs, true);
     const isSteady = mayFall || cluster.leaders[0]?.raft.term === term;
     check(this.#isCalm() && isSteady && !this.#isAnyWrong, "calm", () => this.#state());
@@ -124,6 +131,8 @@ export class RandomWalk {
       maxInflightMessages: this.#among(1, 2, 3),
       maxInflightBytes: this.#among(1, 20, 1000),
       maxUncommittedBytes: this.#among(10, 100, 1000),
+      maxDeferredEntries: this.#among(1, 3, 16),
+      maxDeferredBytes: this.#among(10, 1000),
       maxApplyBytes: this.#among(1, 20, 1000),
       logCacheBytes: this.#among(0, 20, 1000),
     };

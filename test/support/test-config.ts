@@ -12,6 +12,8 @@ export function testConfig(id: string, settings: Partial<RaftConfig> = {}): Raft
     quiesceAfterMs: 0,
     leaderPreferences: new Map(),
     ...defaultSizes,
+    // All followers get each entry at once.
+    maxDeferredEntries: 1,
     ...settings,
   };
 }

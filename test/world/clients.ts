@@ -56,5 +56,13 @@ export async function whileWorking(
   return new Map(clients.map((from, i) => [from, taken[i]!]));
 }
 
+/** Returns the median time of puts that follow each other at once, and so keep the group awake. */
+export async function timeBusyPuts(world: GeographySimulation, from: Region): Promise<number> {
+  const timesMs: number[] = [];
+  for (let i = 0; i < 60; i++)
+    timesMs.push((await world.succeed(from, "PUT", "/keys/a", { body: "1" })).ms);
+  return medianOf(timesMs);
+}
+
 export const medianOf = (all: readonly number[]): number =>
   all.toSorted((a, b) => a - b)[Math.floor(all.length / 2)]!;

@@ -1,7 +1,7 @@
 /** Cloudflare creates a replica at its first request, even a read of a namespace that does not exist yet. */
 import { expect, test } from "vitest";
 import { type Region, regions, roundTripMs } from "../../src/edge/group/regions.ts";
-import { medianOf, whileWorking } from "./clients.ts";
+import { timeBusyPuts, whileWorking } from "./clients.ts";
 import { followClients } from "./follow-clients.ts";
 import { GeographySimulation, type WorldOptions } from "./world.ts";
 
@@ -69,8 +69,7 @@ test("The replicas of such a namespace move to its clients", async () => {
       await world.pause(20_000);
       await followClients(world, "apac-ne");
     });
-    const taken = await whileWorking(world, ["apac-ne"], () => world.pause(30_000));
-    return medianOf(taken.get("apac-ne")!.put);
+    return timeBusyPuts(world, "apac-ne");
   });
   expect(putMs).toBeLessThan(70);
 });

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { Region } from "../../src/edge/group/regions.ts";
 import type { SettingsVars } from "../../src/protocol/settings.ts";
-import { medianOf, whileWorking } from "./clients.ts";
+import { medianOf, timeBusyPuts, whileWorking } from "./clients.ts";
 import { followClients, regionsOf } from "./follow-clients.ts";
 import { GeographySimulation } from "./world.ts";
 
@@ -15,14 +15,17 @@ const earth = (vars: Partial<SettingsVars>): GeographySimulation =>
     vars: { SLEEP_AFTER_MS: "1000", ...vars },
   });
 
-/** Returns the medians of requests from a region, in ms. */
+/** The longest time of a write to the disk, which a put to a sleeping group takes more. */
+const flushMs = 13;
+
+/** Returns the medians of requests from a region, in ms: of a busy client, and of one that lets the group sleep. */
 async function timesFrom(
   world: GeographySimulation,
   from: Region,
-): Promise<Readonly<Record<"put" | "any", number>>> {
+): Promise<Readonly<Record<"put" | "rarePut" | "any", number>>> {
   const taken = await whileWorking(world, [from], () => world.pause(30_000));
-  const { put, any } = taken.get(from)!;
-  return { put: medianOf(put), any: medianOf(any) };
+  const { put: rare, any } = taken.get(from)!;
+  return { put: await timeBusyPuts(world, from), rarePut: medianOf(rare), any: medianOf(any) };
 }
 
 test("Replicas follow clients from Europe to Japan, and no request fails", async () => {
@@ -47,6 +50,7 @@ test("Replicas follow clients from Europe to Japan, and no request fails", async
     ["apac", "weur", "apac-ne"],
   ]);
   expect(times.put).toBeLessThan(70);
+  expect(times.rarePut).toBeLessThan(70 + flushMs);
   expect(times.any).toBeLessThan(20);
 });
 
@@ -59,6 +63,7 @@ test("A namespace that a client in Japan creates is near it from the second requ
   });
   expect(second).toBeLessThan(70);
   expect(times.put).toBeLessThan(70);
+  expect(times.rarePut).toBeLessThan(70 + flushMs);
   expect(times.any).toBeLessThan(20);
 });
 

@@ -22,7 +22,7 @@ const restartAll = (world: GeographySimulation): void => {
 
 test.each<[string, string, (world: GeographySimulation) => void]>([
   ["all replicas respond", "enam/leader/1 after 1", () => {}],
-  ["all replicas were evicted", "enam/follower/1 after 1", restartAll],
+  ["all replicas were evicted", "enam/leader/1 after 1", restartAll],
   ["its leader is dead", "wnam/follower/2 after 1", (world) => world.strike("1", "dead")],
   ["its leader hangs", "wnam/follower/2 after 1", (world) => world.strike("1", "silent")],
   ["a follower hangs", "enam/leader/1 after 1", (world) => world.strike("2", "silent")],
@@ -32,8 +32,12 @@ test.each<[string, string, (world: GeographySimulation) => void]>([
     const responses = await inWorld({ vars: { SLEEP_AFTER_MS: "2000" } }, async (world) => {
       await world.pause(60_000);
       fail(world);
-      // If the first read woke the group, the second one would find a new leader.
-      return [await world.ask("sam", "GET", "/keys/a"), await world.ask("oc", "GET", "/keys/a")];
+      const both = [
+        await world.ask("sam", "GET", "/keys/a"),
+        await world.ask("oc", "GET", "/keys/a"),
+      ];
+      expect(world.alarms).toEqual([]);
+      return both;
     });
     expect(responses.map(served)).toEqual([expected, expected]);
   },

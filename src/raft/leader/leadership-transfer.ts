@@ -1,6 +1,7 @@
 import type { Context } from "../context.ts";
 import { includesMember, memberRegion } from "../membership.ts";
 import type { Progress } from "./progress.ts";
+import type { RestKeeper } from "./rest.ts";
 import type { NodeId } from "../types.ts";
 
 interface Transferee {
@@ -18,6 +19,7 @@ interface Transferee {
 export class LeadershipTransfer {
   readonly #context: Context;
   readonly #followers: ReadonlyMap<NodeId, Progress>;
+  readonly #rest: RestKeeper;
   #transferee: Transferee | null = null;
   /**
    * The time of the next preference check, and whether one has taken place since the last
@@ -28,7 +30,8 @@ export class LeadershipTransfer {
   #nextTransferMs: number;
   #hasCheckedPreference = false;
 
-  constructor(context: Context, followers: ReadonlyMap<NodeId, Progress>) {
+  constructor(context: Context, followers: ReadonlyMap<NodeId, Progress>, rest: RestKeeper) {
+    this.#rest = rest;
     this.#context = context;
     this.#followers = followers;
     this.#preferenceCheckMs = context.nowMs + context.config.peerTimeoutMs;
@@ -82,12 +85,12 @@ export class LeadershipTransfer {
   maybeSendTimeoutNow(): void {
     const transferee = this.#transferee;
     if (transferee === null || transferee.isTimeoutNowSent) return;
-    const { config, effects, log, term } = this.#context;
+    const { config, log, term } = this.#context;
     const { node } = transferee;
     if ((this.#followers.get(node)?.matchIndex ?? 0) < log.last.index) return;
     transferee.isTimeoutNowSent = true;
     const { last } = log;
-    effects.sendNow({ type: "timeoutNowRequest", from: config.id, to: node, term, last });
+    this.#rest.send({ type: "timeoutNowRequest", from: config.id, to: node, term, last });
   }
 
   /** Restarts the interval until the next preference check. */

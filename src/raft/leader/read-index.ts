@@ -25,7 +25,12 @@ export class ReadIndex {
   #waiting: RequestId[] = [];
   #canPiggyback = false;
   #rounds: Round[] = [];
-  #newestRound = 0;
+  #newestRound: number;
+
+  /** @param newestRound that of earlier instances in the same term. */
+  constructor(newestRound = 0) {
+    this.#newestRound = newestRound;
+  }
 
   /** The newest round, which every AppendEntries contains. 0 before the first one. */
   get newestRound(): number {

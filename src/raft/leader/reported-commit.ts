@@ -39,6 +39,16 @@ export class ReportedCommit {
       this.#awaited.set(node, [...(this.#awaited.get(node) ?? []), this.#context.log.last.index]);
   }
 
+  /** True if clients wait at this follower. */
+  isAwaitedAt(node: NodeId): boolean {
+    return this.#awaited.has(node);
+  }
+
+  /** Followers will be told to commit the whole log: see Quiescence. */
+  announceAll(): void {
+    this.#announcedIndex = this.#context.log.last.index;
+  }
+
   /** No follower may commit the last entries, nor any later ones, before this leader. */
   withhold(count: number): void {
     const { index } = this.#context.log.last;

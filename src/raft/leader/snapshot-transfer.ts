@@ -1,6 +1,7 @@
 import type { Context } from "../context.ts";
 import type { SnapshotExport, SnapshotMetadata } from "../io.ts";
 import type { NodeId } from "../types.ts";
+import type { RestKeeper } from "./rest.ts";
 
 /** Sends one snapshot to one follower, one chunk at a time. */
 export class SnapshotTransfer {
@@ -70,10 +71,18 @@ export class SnapshotTransfer {
 /** Creates the snapshot transfers of a leader, with unique numbers. */
 export class SnapshotSender {
   readonly #context: Context;
-  #count = 0;
+  readonly #rest: RestKeeper;
+  #count: number;
 
-  constructor(context: Context) {
+  /** @param count the transfers of earlier instances in the same term. */
+  constructor(context: Context, rest: RestKeeper, count: number) {
     this.#context = context;
+    this.#rest = rest;
+    this.#count = count;
+  }
+
+  get count(): number {
+    return this.#count;
   }
 
   /** Begins a transfer of the current state. */
@@ -87,9 +96,9 @@ export class SnapshotSender {
 
   /** Sends the current chunk. */
   sendChunk(to: NodeId, transfer: SnapshotTransfer): void {
-    const { config, term, effects, nowMs } = this.#context;
+    const { config, term, nowMs } = this.#context;
     const { configuration, ...snapshot } = transfer.snapshot;
-    effects.sendNow({
+    this.#rest.send({
       type: "installSnapshotRequest",
       from: config.id,
       to,

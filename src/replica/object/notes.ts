@@ -8,6 +8,8 @@ const stateNotes = [
   "audit",
   /** The last index of the log when the group fell asleep. */
   "asleep",
+  /** See Rest. */
+  "rest",
   /** Where the parts of the state are stored. */
   "places",
   /** The rows of long values that are free. */

@@ -294,10 +294,8 @@ export class LegacyTables {
   readonly #left: { readonly isStaged: boolean; readonly space: number }[];
   readonly #hasSmallTables: boolean;
 
-  constructor(sql: SqlDatabase) {
+  constructor(sql: SqlDatabase, tables: ReadonlySet<string>) {
     this.#sql = sql;
-    const stored = sql.exec<{ name: string }>("SELECT name FROM sqlite_master");
-    const tables = new Set(stored.toArray().map(({ name }) => name));
     this.#left = [
       { isStaged: false, space: legacyNumbers.present },
       { isStaged: true, space: legacyNumbers.staged },

@@ -9,9 +9,11 @@ import { SnapshotImport } from "./snapshots/import.ts";
 import { StoredHistory } from "./tables/history.ts";
 import { StoredIdempotencyRecords } from "./tables/idempotency.ts";
 import { StoredLeases } from "./tables/leases.ts";
+import type { SqlLog } from "./tables/log.ts";
 import { LongValues } from "./tables/long-values.ts";
 import { SqlMachine } from "./tables/machine.ts";
 import { StoredRestores } from "./tables/restores.ts";
+import { listTables } from "./tables/schema.ts";
 import { Spaces } from "./tables/spaces.ts";
 import { StoredUploads } from "./tables/uploads.ts";
 import { Views } from "./snapshots/views.ts";
@@ -71,7 +73,8 @@ export class StoredState implements StateStorage {
     this.#sql = sql;
     this.#limits = { ...usualLimits, ...limits };
     this.#longValues = new LongValues(sql);
-    this.#legacy = new LegacyTables(sql);
+    const tables = listTables(sql);
+    this.#legacy = new LegacyTables(sql, tables);
     this.spaces = new Spaces(sql, this.#longValues, this.#legacy);
     const isExporting = (): boolean => this.views.isExporting;
     this.restores = new StoredRestores(this.spaces);
@@ -81,7 +84,7 @@ export class StoredState implements StateStorage {
     this.idempotencyRecords = new StoredIdempotencyRecords(this.spaces, isExporting);
     this.views = new Views(sql, this);
     this.machine = new SqlMachine(sql, isExporting);
-    this.snapshots = new SnapshotImport(sql, this.spaces, this.restores, this.#longValues);
+    this.snapshots = new SnapshotImport(sql, this.spaces, this.restores, this.#longValues, tables);
     const { spaces } = this;
     this.table = {
       get: (key) => spaces.present.get(key),
@@ -98,8 +101,19 @@ export class StoredState implements StateStorage {
     this.#keepHistory();
   }
 
-  get needsSettling(): boolean {
-    if (this.machine.hasChanges) return true;
+  /** Lets the entries that earlier instances have left after the last checkpoint count towards the next one. */
+  countEarlierLog(log: Pick<SqlLog, "last" | "bytesAfter">): void {
+    const { storedIndex } = this.machine;
+    if (log.last.index <= storedIndex) return;
+    this.#logRows = log.last.index - storedIndex;
+    this.#logBytes = log.bytesAfter(storedIndex);
+  }
+
+  get hasChanges(): boolean {
+    return this.machine.hasChanges;
+  }
+
+  get hasLeftovers(): boolean {
     if (
       [this.machine, this.spaces, this.uploads, this.snapshots].some(({ hasFormer }) => hasFormer)
     )

@@ -109,6 +109,11 @@ export class GroupClock {
     return this.#beforeJump !== null;
   }
 
+  /** Lets the group's time continue from its last tick until the others were asked. */
+  doubt(): void {
+    this.#beforeJump = this.#latestTick;
+  }
+
   /** To be called when a majority has responded, even if it runs release 0.1, and tells no time. */
   trust(): void {
     this.#beforeJump = null;

@@ -346,19 +346,32 @@ describe("The floor of a write", () => {
 
   test("is replaced at once if it is too old, and kept for the next request", async () => {
     const edge = EdgeUnderTest.withLeader();
+    await edge.get("a");
     edge.group.table.pass(dedupWindowSize + 1);
     const { value, tookMs } = await inVirtualTime(() => edge.put("a"));
     expect(value.status).toBe(201);
     expect(tookMs).toBe(0);
     await edge.put("a");
-    expect(floorsOf(edge)).toEqual([0, dedupWindowSize + 1, dedupWindowSize + 2]);
+    expect(floorsOf(edge).filter((each) => each !== "get")).toEqual([
+      0,
+      dedupWindowSize + 1,
+      dedupWindowSize + 2,
+    ]);
+  });
+
+  test("is learnt together with the leader", async () => {
+    const edge = EdgeUnderTest.withLeader();
+    edge.group.table.pass(dedupWindowSize + 1);
+    expect((await edge.put("a")).status).toBe(201);
+    expect(floorsOf(edge)).toEqual([dedupWindowSize + 1]);
   });
 
   test("can be as old as the deduplication window", async () => {
     const edge = EdgeUnderTest.withLeader();
+    await edge.get("a");
     edge.group.table.pass(dedupWindowSize);
     expect((await edge.put("a")).status).toBe(201);
-    expect(floorsOf(edge)).toEqual([0]);
+    expect(floorsOf(edge).filter((each) => each !== "get")).toEqual([0]);
   });
 
   test("stays the same after an attempt that may have taken effect", async () => {

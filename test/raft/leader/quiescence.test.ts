@@ -196,7 +196,7 @@ describe("a leader without client activity", () => {
     const n1 = asking();
     expect(sleeps(n1, "n2")).toEqual([]);
     expect(n1.raft.isQuiescent).toBe(false);
-    expect(sleeps(n1, "n3")).toEqual([]);
+    expect(sleeps(n1, "n3")).toEqual(["persist #3 rest at 1/1"]);
     expect(n1.raft).toMatchObject({ isQuiescent: true, nextDeadlineMs: null });
     expect(n1.wait(1_000_000)).toEqual([]);
     expect(n1.wait(1_000_000)).toEqual([]);
@@ -226,12 +226,16 @@ describe("a leader without client activity", () => {
 });
 
 describe("a quiescent leader", () => {
-  test("[Q5] wakes for a proposal, and sends it to all followers at once", () => {
+  const heartbeats = (round: number): string[] =>
+    ["n2", "n3"].map((to) => `then ${heartbeat(to, round)}`);
+
+  test("[Q5] wakes for a proposal that it must commit first, and sends it to all followers", () => {
     const n1 = asleep();
-    expect(n1.propose([7])).toEqual([
-      "send n1->n2 appendEntriesRequest t1 prev 1/1 entries 1/2 commit 1 round 2",
-      "send n1->n3 appendEntriesRequest t1 prev 1/1 entries 1/2 commit 1 round 2",
-      "persist #3 append 1/2",
+    const proposals = [{ id: 7, data: new Uint8Array(1) }];
+    expect(n1.step({ type: "propose", proposals, leaderCommitsFirst: true })).toEqual([
+      "persist #4 append 1/2, end rest",
+      "then send n1->n2 appendEntriesRequest t1 prev 1/1 entries 1/2 commit 1 round 2",
+      "then send n1->n3 appendEntriesRequest t1 prev 1/1 entries 1/2 commit 1 round 2",
     ]);
     expect(acceptAll(n1, 2, ["n2"])).toEqual(["apply 1/2", "done #7 at 2"]);
     expect(n1.raft.nextDeadlineMs).toBe(n1.clock.nowMs + 10);
@@ -239,7 +243,7 @@ describe("a quiescent leader", () => {
 
   test("[Q5] [R1] wakes for a read, which a quorum must confirm", () => {
     const n1 = asleep();
-    expect(n1.read(7)).toEqual([heartbeat("n2", 3), heartbeat("n3", 3)]);
+    expect(n1.read(7)).toEqual(["persist #4 end rest", ...heartbeats(3)]);
     expect(n1.receive("n3->n1 appendEntriesResponse t1 match 1 round 3")).toEqual(["read #7 at 1"]);
   });
 
@@ -255,16 +259,16 @@ describe("a quiescent leader", () => {
   ])("[Q5] wakes for %s, and sends heartbeats at once", (_, want) => {
     const n1 = asleep();
     n1.clock.nowMs += 3;
-    expect(want(n1)).toEqual([heartbeat("n2", 2), heartbeat("n3", 2)]);
+    expect(want(n1)).toEqual(["persist #4 end rest", ...heartbeats(2)]);
     expect(n1.raft).toMatchObject({ role: "leader", term: 1, isQuiescent: false });
   });
 
   test("[Q5] wakes for a candidate with an old term", () => {
     const n1 = asleep();
     expect(n1.receive("n2->n1 preVoteRequest t0 last 0/0")).toEqual([
-      heartbeat("n2", 2),
-      heartbeat("n3", 2),
+      "persist #4 end rest",
       "then send n1->n2 preVoteResponse t1 refused",
+      ...heartbeats(2),
     ]);
   });
 

@@ -155,8 +155,8 @@ test("The old tables of a deleted state are dropped although no entry follows", 
   const storage = open(sql);
   storage.state.deleteAll();
   storage.state.machine.save({ ...state(10), revision: 3, deletedAt: 3 }, [], []);
-  for (let i = 0; i < 9 && storage.state.needsSettling; i++) storage.state.settle();
-  expect([storage.state.needsSettling, isPresent(sql, "kv"), isPresent(sql, "history")]).toEqual([
+  for (let i = 0; i < 9 && needsSettling(storage.state); i++) storage.state.settle();
+  expect([needsSettling(storage.state), isPresent(sql, "kv"), isPresent(sql, "history")]).toEqual([
     false,
     false,
     false,
@@ -379,3 +379,7 @@ test("A start writes each block of many results of requests once", () => {
   // About 40 blocks. Each page of results changes the last one again.
   expect(written).toBeLessThan(100);
 });
+
+function needsSettling({ hasChanges, hasLeftovers }: DurableStorage["state"]): boolean {
+  return hasChanges || hasLeftovers;
+}

@@ -110,10 +110,10 @@ test("A deleted state leaves the disk although no entry follows", () => {
   storage.state.deleteAll();
   const deleted = { appliedIndex: 3, revision: 102, deletedAt: 102 };
   storage.state.machine.save({ ...initialMachineState, ...deleted }, [], []);
-  for (let i = 0; i < 9 && storage.state.needsSettling; i++) storage.state.settle();
-  expect(storage.state.needsSettling).toBe(false);
+  for (let i = 0; i < 9 && needsSettling(storage.state); i++) storage.state.settle();
+  expect(needsSettling(storage.state)).toBe(false);
   expect(storage.usedBytes).toBeLessThan(200_000);
-  expect(open(sql).state.needsSettling).toBe(false);
+  expect(needsSettling(open(sql).state)).toBe(false);
 });
 
 test("A deleted state leaves the disk although its namespace exists again and has no writes", () => {
@@ -123,7 +123,7 @@ test("A deleted state leaves the disk although its namespace exists again and ha
   storage.state.deleteAll();
   const present = { ...initialMachineState, appliedIndex: 2, revision: 102, deletedAt: 101 };
   storage.state.machine.save(present, [], []);
-  for (let i = 0; i < 9 && storage.state.needsSettling; i++) storage.state.settle();
+  for (let i = 0; i < 9 && needsSettling(storage.state); i++) storage.state.settle();
   expect(storage.usedBytes).toBeLessThan(200_000);
 });
 
@@ -148,9 +148,9 @@ test.each(["at once", "after a restart"])(
     expect(storage.usedBytes).toBeGreaterThan(400_000);
     source.close();
     const last = moment === "at once" ? storage : open(sql);
-    for (let i = 0; i < 9 && last.state.needsSettling; i++) last.state.settle();
+    for (let i = 0; i < 9 && needsSettling(last.state); i++) last.state.settle();
     expect(last.usedBytes).toBeLessThan(200_000);
-    expect(last.state.needsSettling).toBe(false);
+    expect(needsSettling(last.state)).toBe(false);
     expect(open(sql).state.machine.state).toEqual(deleted);
   },
 );
@@ -172,9 +172,9 @@ test("The large values of a deleted state leave the disk in steps, also after a 
     readAll(storage.state.openExport(storage.state.machine.state)).join("").length,
   ).toBeLessThan(10_000);
   const restarted = open(sql);
-  for (let i = 0; i < 9 && restarted.state.needsSettling; i++) restarted.state.settle();
+  for (let i = 0; i < 9 && needsSettling(restarted.state); i++) restarted.state.settle();
   expect(restarted.usedBytes).toBeLessThan(200_000);
-  expect(restarted.state.needsSettling).toBe(false);
+  expect(needsSettling(restarted.state)).toBe(false);
 });
 
 test("A deleted large value leaves the disk once no view needs it", () => {
@@ -188,7 +188,7 @@ test("A deleted large value leaves the disk once no view needs it", () => {
   storage.state.settle();
   expect(storage.state.uploads.part("u", 0)).toHaveLength(1_000_000);
   view.close();
-  for (let i = 0; i < 9 && storage.state.needsSettling; i++) storage.state.settle();
+  for (let i = 0; i < 9 && needsSettling(storage.state); i++) storage.state.settle();
   expect(storage.usedBytes).toBeLessThan(200_000);
 });
 
@@ -240,7 +240,7 @@ test.each(["the next leader needs no snapshot", "the replica restarts"])(
     else storage.persist({ ...nothing, hardState: { ...hardState, term: asTerm(2) } });
     expect(storage.usedBytes).toBe(usedBytes);
     let steps = 0;
-    for (; steps < 99 && storage.state.needsSettling; steps++) storage.state.settle();
+    for (; steps < 99 && needsSettling(storage.state); steps++) storage.state.settle();
     expect(steps).toBeGreaterThan(1);
     expect(storage.usedBytes).toBeLessThan(200_000);
   },
@@ -429,3 +429,7 @@ test("a long value is not written again when a history keeps it", () => {
   for (let revision = 1; revision <= 10; revision++)
     expect(open(sql).state.history.atRevision(revision).get("a")?.value[0]).toBe(revision);
 });
+
+function needsSettling({ hasChanges, hasLeftovers }: DurableStorage["state"]): boolean {
+  return hasChanges || hasLeftovers;
+}

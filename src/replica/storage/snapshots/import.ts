@@ -11,7 +11,7 @@ import type { LongValues } from "../tables/long-values.ts";
 import { importApplyBatch } from "../tables/machine.ts";
 import { deleteNote, saveNote } from "../../object/notes.ts";
 import type { Records } from "../tables/records.ts";
-import { createStateTable, hasTable, type StateTable, stateTables } from "../tables/schema.ts";
+import { createStateTable, type StateTable, stateTables } from "../tables/schema.ts";
 import type { Spaces } from "../tables/spaces.ts";
 import { maxDeletedParts, putUpload, writePart } from "../tables/uploads.ts";
 import { unpackChunk } from "./chunk.ts";
@@ -42,12 +42,18 @@ export class SnapshotImport {
   /** True if the tables of a received snapshot exist, perhaps of an earlier instance. */
   #hasTables: boolean;
 
-  constructor(sql: SqlDatabase, spaces: Spaces, restores: RestoreTable, longValues: LongValues) {
+  constructor(
+    sql: SqlDatabase,
+    spaces: Spaces,
+    restores: RestoreTable,
+    longValues: LongValues,
+    tables: ReadonlySet<string>,
+  ) {
     this.#sql = sql;
     this.#restores = restores;
     this.#spaces = spaces;
     this.#longValues = longValues;
-    this.#hasTables = hasTable(sql, incoming("parts"));
+    this.#hasTables = tables.has(incoming("parts"));
   }
 
   /** Writes chunk `place`. Chunk 0 begins a new snapshot. */

@@ -48,8 +48,11 @@ export function createStateTable(sql: SqlDatabase, table: StateTable, name: stri
   sql.exec(`CREATE TABLE ${name} ${definitions[table]}`);
 }
 
-export const hasTable = (sql: SqlDatabase, name: string): boolean =>
-  sql.exec("SELECT 1 FROM sqlite_master WHERE name = ?", name).toArray().length > 0;
+/** Reads a billed row for each table and index. */
+export function listTables(sql: SqlDatabase): ReadonlySet<string> {
+  const stored = sql.exec<{ name: string }>("SELECT name FROM sqlite_master");
+  return new Set(stored.toArray().map(({ name }) => name));
+}
 
 function create(sql: SqlDatabase): void {
   sql.exec("CREATE TABLE meta (name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID");
@@ -103,7 +106,8 @@ function dropLeftTables(sql: SqlDatabase): void {
 }
 
 /** True if the object has ever stored anything. */
-export const hasTables = (sql: SqlDatabase): boolean => hasTable(sql, "meta");
+export const hasTables = (sql: SqlDatabase): boolean =>
+  sql.exec("SELECT 1 FROM sqlite_master WHERE name = 'meta' LIMIT 1").toArray().length > 0;
 
 /**
  * Creates the tables, beside those of an earlier release.

@@ -1,0 +1,58 @@
+import type { Context } from "../context.ts";
+import { includesMember, isJoint } from "../membership.ts";
+import { isQuorum } from "../quorum.ts";
+import type { LogIndex, NodeId } from "../types.ts";
+import type { Progress } from "./progress.ts";
+
+/**
+ * Decides which followers get new entries later, several in one message and one row, because the others are enough to
+ * commit them. See docs/raft-rules.md, L15.
+ */
+export class LaterCopies {
+  readonly #context: Context;
+  readonly #followers: ReadonlyMap<NodeId, Progress>;
+  readonly #isUrgent: (node: NodeId) => boolean;
+  /** The followers that had the last committed entry when it was committed: the fastest ones. */
+  #fastest: readonly NodeId[] = [];
+
+  /** @param isUrgent whether anything but the commit waits for the copy of a follower. */
+  constructor(
+    context: Context,
+    followers: ReadonlyMap<NodeId, Progress>,
+    isUrgent: (node: NodeId) => boolean,
+  ) {
+    this.#context = context;
+    this.#followers = followers;
+    this.#isUrgent = isUrgent;
+  }
+
+  committed(index: LogIndex): void {
+    this.#fastest = [...this.#followers.keys()].filter(
+      (node) => this.#followers.get(node)!.matchIndex >= index,
+    );
+  }
+
+  /** True if the entries that were not sent to a follower can wait. */
+  canWait(node: NodeId, progress: Progress): boolean {
+    if (progress.state !== "replicate" || this.#fastest.includes(node)) return false;
+    return !this.#isUrgent(node) && this.#areOthersEnough(node) && this.#areFew(progress.nextIndex);
+  }
+
+  #areOthersEnough(node: NodeId): boolean {
+    const { config, log } = this.#context;
+    const { configuration, configurationIndex, commitIndex } = log;
+    const isChanging = isJoint(configuration) || configurationIndex > commitIndex;
+    if (isChanging || !includesMember(configuration.voters, node)) return false;
+    const getsEntries = (voter: NodeId): boolean =>
+      this.#fastest.includes(voter) && this.#followers.get(voter)?.state === "replicate";
+    return isQuorum(configuration, (voter) => voter === config.id || getsEntries(voter));
+  }
+
+  #areFew(from: LogIndex): boolean {
+    const { config, log } = this.#context;
+    const count = log.last.index - from + 1;
+    if (count >= config.maxDeferredEntries) return false;
+    const entries = log.slice(from, log.last.index, config.maxDeferredBytes);
+    return entries.length === count && entries[0]!.data.byteLength <= config.maxDeferredBytes;
+  }
+}

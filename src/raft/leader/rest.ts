@@ -1,0 +1,51 @@
+import type { Effects } from "../effects.ts";
+import type { Message } from "../messages.ts";
+import type { Rest } from "../types.ts";
+
+/**
+ * Sends the requests of a leader, and keeps the promise of its stored rest: nothing leaves before the rest has ended
+ * durably. So a later instance that finds the rest knows all that was sent. See docs/raft-rules.md, D8 and D9.
+ */
+export class RestKeeper {
+  readonly #effects: Effects;
+  #isResting: boolean;
+  /** Requests wait until this batch is durable; null if they need not wait. */
+  #awaitedBatch: number | null = null;
+
+  /** @param isResting whether a rest is stored. */
+  constructor(effects: Effects, isResting: boolean) {
+    this.#effects = effects;
+    this.#isResting = isResting;
+  }
+
+  get isResting(): boolean {
+    return this.#isResting;
+  }
+
+  begin(rest: Rest): void {
+    this.#isResting = true;
+    this.#effects.persistRest(rest);
+  }
+
+  end(): void {
+    if (!this.#isResting) return;
+    this.#isResting = false;
+    this.#effects.persistRest("ended");
+    this.holdRequests();
+  }
+
+  /** Lets requests wait for the write of this step. */
+  holdRequests(): void {
+    this.#awaitedBatch = this.#effects.batch;
+  }
+
+  persisted(batch: number): void {
+    if (this.#awaitedBatch !== null && batch >= this.#awaitedBatch) this.#awaitedBatch = null;
+  }
+
+  send(request: Message): void {
+    this.end();
+    if (this.#awaitedBatch === null) this.#effects.sendNow(request);
+    else this.#effects.sendAfterPersist(request);
+  }
+}

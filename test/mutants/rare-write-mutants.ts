@@ -1,0 +1,96 @@
+import type { Mutant } from "./mutant.ts";
+
+/** Errors in quiet writes, rests and later copies (docs/raft-rules.md, Q10 to Q12, D8, D9 and L15). */
+export const rareWriteMutants: readonly Mutant[] = [
+  {
+    name: "rest-outlives-its-entry",
+    what: "a replica continues its term although its log has grown since the rest",
+    in: "Raft.#isCurrent",
+    find: "&& last.index === this.log.last.index",
+    replace: "&& last.index <= this.log.last.index",
+  },
+  {
+    name: "rest-outlives-its-term",
+    what: "a replica that rested in an earlier term leads the one that it has stored",
+    in: "Raft.#isCurrent",
+    find: "last.term === this.#term &&",
+    replace: "",
+  },
+  {
+    name: "rest-not-ended",
+    what: "a leader wakes and leaves its rest on the disk",
+    in: "RestKeeper.end",
+    find: 'this.#effects.persistRest("ended");',
+    replace: "",
+  },
+  {
+    name: "sent-before-rest-has-ended",
+    what: "a leader that wakes sends before the end of its rest is durable",
+    in: "RestKeeper.end",
+    find: "this.holdRequests();",
+    replace: "",
+  },
+  {
+    name: "quiet-entry-sent-before-durable",
+    what: "a quiet write that follows another one leaves before the leader's copy is durable",
+    in: "Leader.#appendQuietly",
+    find: "this.#rest.holdRequests();",
+    replace: "",
+  },
+  {
+    name: "rounds-begin-again",
+    what: "a leader that continues its term numbers its rounds from 1",
+    in: "Leader.constructor",
+    find: "new ReadIndex(rest?.round)",
+    replace: "new ReadIndex()",
+  },
+  {
+    name: "transfers-begin-again",
+    what: "a leader that continues its term numbers its snapshot transfers from 1",
+    in: "Leader.constructor",
+    find: "rest?.shipment ?? 0",
+    replace: "0",
+  },
+  {
+    name: "rest-before-commit",
+    what: "a leader rests as soon as it has sent a quiet write",
+    in: "Quiescence.endQuietWrite",
+    find: "if (!isComplete || appliedIndex < log.last.index) return true; if (!this.#isIdle) return false;",
+    replace: "void isComplete; void log; void appliedIndex;",
+  },
+  {
+    name: "reads-pass-a-quiet-write",
+    what: "reads at the leader do not wait for a quiet write that followers may have committed",
+    in: "Leader.#appendQuietly",
+    find: "this.#reportedCommit.announceAll();",
+    replace: "",
+  },
+  {
+    name: "quiet-write-without-majority",
+    what: "one follower commits a quiet write although the group has five voters",
+    in: "Quiescence.beginQuietWrite",
+    find: "voter === config.id || voter === node",
+    replace: "voter !== undefined",
+  },
+  {
+    name: "quiet-write-ignores-failure",
+    what: "a leader stays without timers after the call of a quiet write has failed",
+    in: "Leader.reportUnreachable",
+    find: "if (this.#quiescence.isWriting) this.wake();",
+    replace: "",
+  },
+  {
+    name: "follower-stores-any-commit",
+    what: "a follower stores entries as committed without the announcement of a quiet write",
+    in: "Follower.#handleAppendEntries",
+    find: "const matchIndex = maxIndex(lastSent, known);",
+    replace: "const matchIndex = maxIndex(lastSent, known); effects.commitWithEntries(matchIndex);",
+  },
+  {
+    name: "continued-leader-trusts-its-time",
+    what: "a leader that continues its term counts a time to live from the last tick before its sleep",
+    in: "Writes.#commit",
+    find: "sweeper.mustConfirmTime && needsTime()",
+    replace: "sweeper.mustConfirmTime && needsTime() && !this.#ports.raft.isQuiescent",
+  },
+];
