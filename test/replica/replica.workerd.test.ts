@@ -52,7 +52,8 @@ describe("A new group", () => {
     await Promise.all(["a", "b", "c", "d"].map((key) => group.put(key, key)));
     const leader = await group.settled();
     expect(leader.revision).toBe(4);
-    expect(await group.inside("1", (_, { storage }) => countRows(storage, "meta"))).toBe(2);
+    // The schema version, the identity, and the storage ids of the peers.
+    expect(await group.inside("1", (_, { storage }) => countRows(storage, "meta"))).toBe(3);
   });
 });
 

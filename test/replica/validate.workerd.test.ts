@@ -250,6 +250,7 @@ describe("An unknown version", () => {
       version: 3,
       messages: [],
       wallMs: expect.any(Number),
+      storage: expect.any(Number),
     });
   });
 

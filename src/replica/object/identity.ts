@@ -1,3 +1,4 @@
+import type { StorageId } from "../../protocol/peer.ts";
 import { initialConfiguration } from "../../raft/membership.ts";
 import type { Member } from "../../raft/types.ts";
 import type { SqlDatabase } from "../ports.ts";
@@ -11,6 +12,8 @@ export interface ReplicaIdentity {
   readonly members: readonly Member[];
   /** In ms since 1970. Left out by founding members, and if it joined with release 0.2. */
   readonly joinedMs?: number;
+  /** Left out if it joined with release 0.2 or an earlier one. */
+  readonly storage?: StorageId;
 }
 
 /**

@@ -30,6 +30,8 @@ export type NoteName =
   | "schema_version"
   /** The replica and the founding members of its group. */
   | "group"
+  /** The first storage id that it has learnt of each peer. */
+  | "storages"
   /** The notice of its removal. */
   | "left"
   /** The time at which its alarms were last limited. */

@@ -4,10 +4,16 @@ import { asTerm, type RemovalNotice } from "../../raft/types.ts";
 import type { SqlDatabase } from "../ports.ts";
 import { readNote, saveNote } from "./notes.ts";
 
-/** Returns what was stored when this replica was removed from its group; null if it never was. */
-export const loadRemovalNotice = (sql: SqlDatabase): RemovalNotice | null => readNote(sql, "left");
+/** What a replica stores when it leaves its group. */
+export interface Departure extends RemovalNotice {
+  /** Set if it has left because it had lost its storage. The group may still count it as a member. */
+  readonly isLost?: true;
+}
 
-export const saveRemovalNotice = (sql: SqlDatabase, notice: RemovalNotice): void =>
+/** Returns what was stored when this replica was removed from its group; null if it never was. */
+export const loadRemovalNotice = (sql: SqlDatabase): Departure | null => readNote(sql, "left");
+
+export const saveRemovalNotice = (sql: SqlDatabase, notice: Departure): void =>
   saveNote(sql, "left", notice);
 
 /**

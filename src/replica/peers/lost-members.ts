@@ -1,0 +1,54 @@
+import type { Settings } from "../../protocol/settings.ts";
+import { isJoint, isVoter, type MembershipChange, memberRegion } from "../../raft/membership.ts";
+import type { Raft } from "../../raft/raft.ts";
+import type { Configuration, NodeId } from "../../raft/types.ts";
+
+/** The part of the driver that changes members. */
+interface MemberChanger {
+  readonly raft: Pick<Raft, "log" | "role">;
+  changeMembership(change: MembershipChange): Promise<unknown>;
+}
+
+/** What a leader does about a lost member, and how its log says so. */
+interface Remedy {
+  readonly change: MembershipChange | null;
+  readonly text: string;
+}
+
+/** Replaces members that have lost their storage. Each of their responses causes another attempt. */
+export class LostMembers {
+  readonly #settings: Pick<Settings, "remoteReplicas">;
+  readonly #log: (line: string) => void;
+  /** Members that the log has a line about. */
+  readonly #reported = new Set<NodeId>();
+
+  constructor(settings: Pick<Settings, "remoteReplicas">, log: (line: string) => void) {
+    this.#settings = settings;
+    this.#log = log;
+  }
+
+  /** Does nothing unless this replica leads. */
+  replace(id: NodeId, driver: MemberChanger): void {
+    const { configuration } = driver.raft.log;
+    const region = memberRegion(configuration, id);
+    if (driver.raft.role !== "leader" || region === null) return;
+    const { change, text } = this.#remedy(configuration, id, region);
+    if (!this.#reported.has(id)) this.#log(`replica ${id} HAS LOST ITS STORAGE: ${text}`);
+    this.#reported.add(id);
+    if (change !== null) void driver.changeMembership(change);
+  }
+
+  #remedy(configuration: Configuration, id: NodeId, region: string): Remedy {
+    const { learners, nextId } = configuration;
+    // A learner that never catches up would hold up all later changes.
+    if (!isVoter(configuration, id))
+      return { change: { type: "remove", id }, text: "it has no vote yet, and is removed" };
+    if (learners.length > 0 || isJoint(configuration))
+      return { change: null, text: "a new member replaces it after the present change of members" };
+    if (this.#settings.remoteReplicas?.urls.has(String(nextId)) === false) {
+      const text = `add a URL for replica ${nextId} to REPLICA_URLS and deploy all Workers, so that it can be replaced`;
+      return { change: null, text };
+    }
+    return { change: { type: "add", region, replaces: id }, text: "a new member replaces it" };
+  }
+}

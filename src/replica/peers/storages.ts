@@ -1,0 +1,123 @@
+import {
+  earlierStorage,
+  lostStorage,
+  type PeerRequest,
+  type PeerResponse,
+  type ReplicaStorage,
+  type StorageId,
+} from "../../protocol/peer.ts";
+import { isRemoved, removalNoticeFor } from "../../raft/membership.ts";
+import type { Configuration, NodeId, RemovalNotice } from "../../raft/types.ts";
+import type { ReplicaIdentity } from "../object/identity.ts";
+import { readNote, saveNote } from "../object/notes.ts";
+import type { Departure } from "../object/removal.ts";
+import type { SqlDatabase } from "../ports.ts";
+
+export interface PeerStoragesPorts {
+  readonly sql: SqlDatabase;
+  /** The newest configuration that is known to be committed. */
+  readonly committed: () => Configuration;
+  /** Called for each response of a peer that has lost its storage. */
+  readonly onPeerLost: (peer: NodeId) => void;
+  /** Called when a peer responds that this replica has lost its storage. */
+  readonly onLost: (departure: Departure) => void;
+}
+
+export const newStorageId = (): StorageId =>
+  Math.max(earlierStorage + 1, crypto.getRandomValues(new Uint32Array(1))[0]!);
+
+/**
+ * Returns what the receiver of a request has to store, if the sender knows it with another storage.
+ *
+ * @param own null for an object without storage.
+ */
+export function departureIfLost(request: PeerRequest, own: StorageId | null): Departure | null {
+  const known = storageIn(request, request.to);
+  if (known === undefined || known === own) return null;
+  // The next request has the present members.
+  const members = request.members.filter(({ id }) => id !== request.to);
+  return { members, nextId: 0, isLost: true };
+}
+
+const storageIn = ({ storages }: PeerRequest, replica: NodeId): StorageId | undefined =>
+  storages?.find(([id]) => id === replica)?.[1];
+
+/**
+ * Keeps the first storage id that this replica learns of each peer, and refuses a peer with another
+ * one: that has forgotten its votes and entries. See docs/raft-rules.md, M13.
+ */
+export class PeerStorages {
+  readonly own: StorageId;
+  readonly #id: NodeId;
+  readonly #ports: PeerStoragesPorts;
+  /** Null until it is needed: an instance that only serves reads saves the row. */
+  #stored: ReadonlyMap<NodeId, StorageId> | null = null;
+  /** Peers that have responded with another storage. */
+  readonly #lostPeers = new Set<NodeId>();
+
+  constructor({ id, storage = earlierStorage }: ReplicaIdentity, ports: PeerStoragesPorts) {
+    this.own = storage;
+    this.#id = id;
+    this.#ports = ports;
+  }
+
+  /** The fields of a request to a peer. */
+  fieldsFor(to: NodeId): Pick<PeerRequest, "storages" | "remaining"> {
+    const storages: ReplicaStorage[] = [[this.#id, this.own], ...this.#known];
+    return this.#lostPeers.has(to)
+      ? { storages, remaining: this.remainingWithout(to) }
+      : { storages };
+  }
+
+  /** False if the sender has lost its storage. Otherwise this replica learns what the sender knows. */
+  acceptsRequest(request: PeerRequest): boolean {
+    if (this.#isLost(request.from, storageIn(request, request.from))) return false;
+    this.#learn(request.storages ?? []);
+    return true;
+  }
+
+  /** False if the responder or this replica has lost its storage. */
+  acceptsResponse(from: NodeId, { storage, remaining }: PeerResponse): boolean {
+    if (remaining !== undefined) {
+      this.#ports.onLost({ ...remaining, isLost: true });
+      return false;
+    }
+    if (this.#isLost(from, storage)) {
+      this.#lostPeers.add(from);
+      this.#ports.onPeerLost(from);
+      return false;
+    }
+    if (storage !== undefined) this.#learn([[from, storage]]);
+    return true;
+  }
+
+  remainingWithout(peer: NodeId): RemovalNotice {
+    return removalNoticeFor(this.#ports.committed(), peer);
+  }
+
+  /** @param storage is undefined for a peer of an earlier release. */
+  #isLost(peer: NodeId, storage: StorageId | undefined): boolean {
+    if (storage === undefined) return false;
+    return storage === lostStorage || storage !== (this.#known.get(peer) ?? storage);
+  }
+
+  /** Also forgets removed members. Writes only if something changes. */
+  #learn(storages: readonly ReplicaStorage[]): void {
+    const unknown = storages.filter(([id]) => id !== this.#id && !this.#known.has(id));
+    const learnt = this.#unremoved(unknown);
+    const kept = this.#unremoved(this.#known);
+    if (learnt.length === 0 && kept.length === this.#known.size) return;
+    const all = [...kept, ...learnt];
+    saveNote(this.#ports.sql, "storages", all);
+    this.#stored = new Map(all);
+  }
+
+  #unremoved(storages: Iterable<ReplicaStorage>): ReplicaStorage[] {
+    const committed = this.#ports.committed();
+    return [...storages].filter(([id]) => !isRemoved(committed, id));
+  }
+
+  get #known(): ReadonlyMap<NodeId, StorageId> {
+    return (this.#stored ??= new Map(readNote<ReplicaStorage[]>(this.#ports.sql, "storages")));
+  }
+}
