@@ -16,6 +16,11 @@ export interface RaftConfig {
   readonly electionMinMs: number;
   readonly electionMaxMs: number;
   /**
+   * The host reports a follower's contact with its leader as lost after this time without a response:
+   * see `isContact`.
+   */
+  readonly contactTimeoutMs: number;
+  /**
    * After this time without a response, a follower is considered down: its snapshot transfer ends,
    * and the log may drop entries that only this follower needs.
    */
@@ -83,6 +88,7 @@ export function checkConfig(config: RaftConfig): void {
   require(config.electionMaxMs > config.electionMinMs, "electionMaxMs must be above electionMinMs");
   require(config.peerTimeoutMs >=
     config.electionMaxMs, "peerTimeoutMs must be at least electionMaxMs");
+  require(config.contactTimeoutMs >= 1, "contactTimeoutMs must be at least 1");
   require(config.quiesceAfterMs >= 0, "quiesceAfterMs must be at least 0");
   for (const [name, value] of Object.entries(config)) {
     if (name.startsWith("max"))

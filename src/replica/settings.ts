@@ -41,6 +41,7 @@ export const toRaftConfig = (settings: Settings, id: string): RaftConfig => ({
   heartbeatMs: settings.heartbeatMs,
   electionMinMs: settings.electionMinMs,
   electionMaxMs: settings.electionMaxMs,
+  contactTimeoutMs: settings.contactTimeoutMs,
   peerTimeoutMs: 10 * settings.electionMaxMs,
   quiesceAfterMs: settings.quiesceAfterMs,
   leaderPreferences: new Map(settings.preferredLeaderRegions.map((region, rank) => [region, rank])),

@@ -308,6 +308,13 @@ export const coreMutants: readonly Mutant[] = [
     replace: "false",
   },
   {
+    name: "poke-deposes-the-leader",
+    what: "a poked follower takes its leader for hanging without a call of its own",
+    in: "Follower.poke",
+    find: "else this.#contactLeader()",
+    replace: "else this.reportUnreachable(this.#leader, false, true)",
+  },
+  {
     name: "old-leader-in-a-new-term",
     what: "a follower takes the previous term's leader for that of the new term",
     in: "Raft.#receive",

@@ -13,6 +13,7 @@ test.each<[string, Partial<RaftConfig>]>([
   ["electionMinMs must be at least twice heartbeatMs", { electionMinMs: 19 }],
   ["electionMaxMs must be above electionMinMs", { electionMaxMs: 100 }],
   ["peerTimeoutMs must be at least electionMaxMs", { peerTimeoutMs: 199 }],
+  ["contactTimeoutMs must be at least 1", { contactTimeoutMs: 0 }],
   ["quiesceAfterMs must be at least 0", { quiesceAfterMs: -1 }],
   ["maxMessageBytes must be at least 1", { maxMessageBytes: 0 }],
   ["maxInflightMessages must be at least 1", { maxInflightMessages: 0 }],

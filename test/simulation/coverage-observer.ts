@@ -1,3 +1,4 @@
+import { isContact } from "../../src/raft/follower/leader-contact.ts";
 import { isJoint, isVoter } from "../../src/raft/membership.ts";
 import type { Input } from "../../src/raft/io.ts";
 import type { Message } from "../../src/raft/messages.ts";
@@ -32,6 +33,8 @@ export class CoverageObserver {
 
   sent(message: Message): void {
     const { coverage } = this.#world;
+    if (message.type === "preVoteRequest" && isContact(message))
+      coverage.record("probable leader contacted");
     if (message.type === "preVoteResponse" && !message.granted) coverage.record("pre-vote refused");
     if (message.type === "preVoteResponse" && message.left !== undefined) {
       coverage.record("replica told of its removal");
@@ -79,6 +82,9 @@ export class CoverageObserver {
     const [sent] = output.sendNow;
     if (input.type === "time" && sent?.type === "appendEntriesRequest" && sent.entries.length > 0)
       coverage.record("entries sent later to a follower");
+    const isTimeout = input.type === "unreachable" && input.isDown !== true;
+    if (isTimeout && before.role === "follower" && role === "preCandidate")
+      coverage.record("campaign against a hanging leader");
     const isDeposed = before.role === "leader" && role !== "leader";
     if (isDeposed && term === before.term) coverage.record("leader steps down without a quorum");
     const { persist } = output;

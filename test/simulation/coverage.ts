@@ -27,6 +27,8 @@ const names = [
   "vote requested from a learner",
   "all founders replaced",
   "leader steps down without a quorum",
+  "campaign against a hanging leader",
+  "probable leader contacted",
   "pre-vote refused",
   "vote refused",
   "log conflict",

@@ -65,6 +65,9 @@ export class SimulatedEdge {
     const group = new ReplicaGroupClient(env, "sim", null, null, this.#clientRegion);
     // Each request has an environment of its own, so the client would know nothing.
     Object.assign(group, { known: this.#known });
+    // No variable sets a timeout that is short enough for the simulated timers.
+    const { contactTimeoutMs } = this.#world.timing.core;
+    Object.assign(group, { settings: { ...group.settings, contactTimeoutMs } });
     const execution = new Execution(group, draft, timeoutMs);
     const requestId = this.#world.virtual.newestId;
     const answer = execution.send(replica, level, null).catch((error: unknown) => {

@@ -9,6 +9,7 @@ export interface Timing {
     | "heartbeatMs"
     | "electionMinMs"
     | "electionMaxMs"
+    | "contactTimeoutMs"
     | "peerTimeoutMs"
     | "quiesceAfterMs"
     | "leaderPreferences"
@@ -36,6 +37,7 @@ export function drawTiming(random: Random, sleepsSoon = false): Timing {
     heartbeatMs: 50,
     electionMinMs,
     electionMaxMs,
+    contactTimeoutMs: electionMinMs / 2,
     peerTimeoutMs,
     quiesceAfterMs,
     leaderPreferences,

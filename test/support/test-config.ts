@@ -8,6 +8,7 @@ export function testConfig(id: string, settings: Partial<RaftConfig> = {}): Raft
     heartbeatMs: 10,
     electionMinMs: 100,
     electionMaxMs: 200,
+    contactTimeoutMs: 10,
     peerTimeoutMs: 1000,
     quiesceAfterMs: 0,
     leaderPreferences: new Map(),

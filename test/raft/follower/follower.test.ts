@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { follower } from "../../support/roles.ts";
 import { LoneReplica } from "../../support/lone-replica.ts";
+import type { Start } from "../../support/replica-start.ts";
 
 const electionMinMs = 100;
 
@@ -288,6 +289,78 @@ describe("a follower whose leader has ended", () => {
     n1.receive("n2->n1 appendEntriesRequest t1 prev 0/0 commit 0");
     expect(n1.receive("n3->n1 preVoteRequest t2 last 0/0")).toEqual([]);
     expect(n1.wait(electionMinMs - 1)).toEqual([]);
+  });
+});
+
+describe("a follower whose leader hangs", () => {
+  const preVote = "send n1->n3 preVoteRequest t2 last 0/0";
+
+  /** A follower whose contact is pending. Heartbeats and the timeout of the contact are 10 ms. */
+  function contacting(silentMs: number, start: Start = {}): LoneReplica {
+    const n1 = follower(start);
+    n1.wait(silentMs);
+    n1.poke();
+    return n1;
+  }
+
+  test.each([
+    ["campaigns if its contact times out and a heartbeat is overdue", 3, 10, true],
+    ["waits if the contact fails before its timeout", 30, 9, false],
+    ["waits if no heartbeat is overdue", 2, 10, false],
+    ["waits if it notices the timeout very late", 3, 20, false],
+  ])("[E24] %s", (_, silentMs, contactMs, campaigns) => {
+    const n1 = contacting(silentMs);
+    n1.wait(contactMs);
+    expect(n1.unreachable("n2").includes(preVote)).toBe(campaigns);
+  });
+
+  test("[E24] waits if it has heard the leader since the contact", () => {
+    const n1 = contacting(3, { contactTimeoutMs: 30 });
+    n1.receive("n2->n1 appendEntriesRequest t1 prev 0/0 commit 0");
+    n1.wait(30);
+    expect(n1.unreachable("n2")).toEqual([]);
+  });
+
+  test("[E24] [E8] pokes alone neither start an election nor end the protection", () => {
+    const n1 = contacting(3);
+    n1.wait(50);
+    expect(n1.poke()).toEqual(["then send n1->n2 appendEntriesResponse t1 match 0"]);
+    expect(n1.receive("n3->n1 preVoteRequest t2 last 0/0")).toEqual([]);
+  });
+
+  test("[E24] grants the pre-vote that it has ignored during the contact, and yields its turn", () => {
+    const n1 = contacting(3);
+    expect(n1.receive("n3->n1 preVoteRequest t2 last 0/0")).toEqual([]);
+    n1.wait(10);
+    expect(n1.unreachable("n2")).toEqual(["then send n1->n3 preVoteResponse t2 granted"]);
+    expect(n1.wait(10)).toContain(preVote);
+  });
+
+  test("[E24] [E10] does not grant it to a replica whose log is behind", () => {
+    const n1 = contacting(3, { log: [1] });
+    n1.receive("n3->n1 preVoteRequest t2 last 0/0");
+    n1.wait(10);
+    expect(n1.unreachable("n2")).toEqual([
+      "send n1->n2 preVoteRequest t2 last 1/1",
+      "send n1->n3 preVoteRequest t2 last 1/1",
+    ]);
+  });
+
+  test("[E24] contacts the replica that has its vote after a restart", () => {
+    const n1 = new LoneReplica("n1", { term: 1, vote: "n2", log: [1] });
+    expect(n1.poke()).toEqual(["then send n1->n2 preVoteRequest t1 last 1/1"]);
+    expect(n1.poke()).toEqual([]);
+    n1.wait(10);
+    expect(n1.unreachable("n3")).toEqual([]);
+    expect(n1.unreachable("n2")).toContain("send n1->n3 preVoteRequest t2 last 1/1");
+  });
+
+  test.each<[string, Start]>([
+    ["has not voted", { term: 1, log: [1] }],
+    ["has voted for itself", { term: 1, vote: "n1", log: [1] }],
+    ["has no entry of its term", { term: 2, vote: "n2", log: [1] }],
+  ])("[E24] contacts nobody after a restart if it %s", (_, start) => {
+    expect(new LoneReplica("n1", start).poke()).toEqual([]);
   });
 });
 

@@ -29,6 +29,7 @@ function peersThat(
       return answer(call);
     },
     timeoutMs,
+    contactTimeoutMs: timeoutMs,
     maxCallsPerPeer: 1,
     onResponse: nothing,
     onOutdated: nothing,

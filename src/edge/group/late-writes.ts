@@ -1,0 +1,115 @@
+import type { StatusResult } from "../../protocol/management.ts";
+import type { ReplicaGroupClient } from "./client.ts";
+import type { KnownGroup } from "./known-group.ts";
+
+/** A call is late after this many times the usual duration. */
+const lateFactor = 3;
+
+/**
+ * No call is late before these parts of `contactTimeoutMs`: by default 250 ms, and 400 ms if objects may have
+ * to start.
+ */
+const minLateShare = { warm: 0.5, cold: 0.8 } as const;
+
+/** Objects stay in memory for at least this long after a call, in ms. */
+const warmMs = 5000;
+
+/** The usual duration rises by at most this factor with each call, so that a few slow ones have little effect. */
+const maxRise = 1.25;
+
+/** The pause between two pokes of a voter that knows no leader, and between the checks of a late call, in ms. */
+const checkMs = 40;
+
+/** The writes of an isolate to one group: how long they take, and the pokes that late ones share. */
+class WriteWatch {
+  readonly #contactTimeoutMs: number;
+  #usualMs: number;
+  #warmUntilMs = 0;
+  /** The time before which each voter gets no further poke. */
+  readonly #nextPokeMs = new Map<string, number>();
+
+  constructor(contactTimeoutMs: number) {
+    this.#contactTimeoutMs = contactTimeoutMs;
+    this.#usualMs = this.#minUsualMs;
+  }
+
+  /** The time after which a call that begins now is late. */
+  get lateMs(): number {
+    const isCold = Date.now() >= this.#warmUntilMs;
+    const startMs = isCold ? minLateShare.cold * this.#contactTimeoutMs : 0;
+    return Math.max(startMs, lateFactor * this.#usualMs);
+  }
+
+  get #minUsualMs(): number {
+    return (minLateShare.warm * this.#contactTimeoutMs) / lateFactor;
+  }
+
+  noteDuration(ms: number): void {
+    this.#usualMs = Math.max(this.#minUsualMs, Math.min(ms, maxRise * this.#usualMs));
+    this.#warmUntilMs = Date.now() + warmMs;
+  }
+
+  /** Pokes a voter and records a newer leader that it names, unless another call has just done so. */
+  async poke(group: ReplicaGroupClient, id: string): Promise<void> {
+    const { known, settings } = group;
+    if (Date.now() < (this.#nextPokeMs.get(id) ?? 0)) return;
+    const timeoutMs = 2 * settings.contactTimeoutMs;
+    // A request that is cancelled never ends its poke.
+    this.#nextPokeMs.set(id, Date.now() + timeoutMs);
+    const status = await group.poke(id, AbortSignal.timeout(timeoutMs)).catch(() => null);
+    const isElecting = status?.type === "status" && status.leader === null;
+    this.#nextPokeMs.set(id, Date.now() + (isElecting ? checkMs : settings.contactTimeoutMs / 2));
+    if (status !== null) noteNewerLeader(known, status);
+  }
+}
+
+function noteNewerLeader(known: KnownGroup, status: StatusResult): void {
+  if (status.type !== "status" || status.leader === null) return;
+  if (status.term > known.leaderTerm) known.noteLeader(status.leader, status.term);
+}
+
+const isolateWatches = new WeakMap<KnownGroup, WriteWatch>();
+
+function watchOf({ known, settings }: ReplicaGroupClient): WriteWatch {
+  const watch = isolateWatches.get(known) ?? new WriteWatch(settings.contactTimeoutMs);
+  isolateWatches.set(known, watch);
+  return watch;
+}
+
+/**
+ * Waits for a call with writes. While it is late, the other voters are poked, so that they find out whether
+ * their leader hangs (docs/raft-rules.md, E24).
+ *
+ * @throws Error as soon as another replica leads a newer term. The writes may have taken effect.
+ */
+export function unlessReplaced<T>(
+  group: ReplicaGroupClient,
+  leader: string,
+  call: Promise<T>,
+): Promise<T> {
+  const { known, settings } = group;
+  // A missing namespace has no other voters, and short election timeouts end before a contact does.
+  if (known.leaderTerm === 0 || settings.contactTimeoutMs >= settings.electionMinMs) return call;
+  // Another call may have found the successor while these writes were queued.
+  const isOutdated = known.leader !== null && known.leader !== leader;
+  const term = isOutdated ? known.leaderTerm - 1 : known.leaderTerm;
+  const watch = watchOf(group);
+  const beganMs = Date.now();
+  const { promise, resolve, reject } = Promise.withResolvers<T>();
+  const endIfReplaced = (): void => {
+    if (known.successorOf(leader, term) !== null)
+      reject(new Error(`replica ${leader} was replaced as the leader`));
+  };
+  const check = (): void => {
+    timer = setTimeout(check, checkMs);
+    endIfReplaced();
+    for (const { id } of group.voters)
+      if (id !== leader) void watch.poke(group, id).then(endIfReplaced);
+  };
+  let timer = setTimeout(check, watch.lateMs);
+  call.then((result) => {
+    watch.noteDuration(Date.now() - beganMs);
+    resolve(result);
+  }, reject);
+  return promise.finally(() => clearTimeout(timer));
+}

@@ -1,0 +1,66 @@
+import type { Context } from "../context.ts";
+import type { Message, PreVoteRequest } from "../messages.ts";
+import { isUpToDate, type NodeId } from "../types.ts";
+
+/**
+ * True if a message may be a follower's contact with its leader. The host reports a call with only such
+ * messages as lost after `contactTimeoutMs`. The pre-vote request of a campaign is for a term without entries.
+ */
+export const isContact = (message: Message): boolean =>
+  message.type === "appendEntriesResponse" ||
+  (message.type === "preVoteRequest" && message.term === message.last.term);
+
+/**
+ * The replica that probably leads, for a follower that knows no leader, as after a restart. The term has had
+ * a leader if the log ends with one of its entries, and most voters have voted for that one.
+ */
+export function probableLeader({ config, log, term, vote }: Context): NodeId | null {
+  return log.last.term === term && vote !== config.id ? vote : null;
+}
+
+/**
+ * A follower's call to its leader, which has not been heard since. It shows whether the leader hangs: see
+ * docs/raft-rules.md, E24.
+ */
+export class LeaderContact {
+  readonly #context: Context;
+  readonly #sentMs: number;
+  /** The last request that was ignored meanwhile to protect the leader. */
+  #ignored: PreVoteRequest | null = null;
+
+  constructor(context: Context) {
+    this.#context = context;
+    this.#sentMs = context.nowMs;
+  }
+
+  /**
+   * True if the host has had ample time to report a loss. Either the leader has responded, or this machine
+   * was suspended and the response may be waiting.
+   */
+  get isOutdated(): boolean {
+    const { nowMs, config } = this.#context;
+    return nowMs - this.#sentMs >= 2 * config.contactTimeoutMs;
+  }
+
+  /** True if a loss that the host reports now means that the call had no response in time. */
+  get hasTimedOut(): boolean {
+    const { nowMs, config } = this.#context;
+    return nowMs - this.#sentMs >= config.contactTimeoutMs && !this.isOutdated;
+  }
+
+  noteIgnored(request: PreVoteRequest): void {
+    this.#ignored = request;
+  }
+
+  /**
+   * Grants the ignored pre-vote if the log of its sender is complete enough, since the sender would repeat its
+   * request only after an election timeout. Returns whether it does.
+   */
+  grantIgnored(): boolean {
+    const { config, effects, log } = this.#context;
+    if (this.#ignored === null || !isUpToDate(this.#ignored.last, log.last)) return false;
+    const { from: to, term } = this.#ignored;
+    effects.sendAfterPersist({ type: "preVoteResponse", from: config.id, to, term, granted: true });
+    return true;
+  }
+}
