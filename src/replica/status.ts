@@ -2,6 +2,7 @@ import { isDeleted } from "../kv/state-machine.ts";
 import type { ClientBatch, ServedBy } from "../protocol/client.ts";
 import type { MemberStatus, StatusResult, UsageCounts } from "../protocol/management.ts";
 import { anyRegion } from "../protocol/settings.ts";
+import { probableLeader } from "../raft/follower/leader-contact.ts";
 import type { RaftLog } from "../raft/log.ts";
 import { includesMember, memberRegion, votersOf } from "../raft/membership.ts";
 import type { Raft } from "../raft/raft.ts";
@@ -70,11 +71,9 @@ export function describeServer(
   };
 }
 
-/** The leader, or the candidate that has probably become it: a sleeping follower forgets its leader with its memory. */
-export function probableLeader({ leader, vote, term, log, config, isAsleep }: Raft): string | null {
-  const hasWon = isAsleep && log.last.term === term && vote !== config.id;
-  return leader ?? (hasWon ? vote : null);
-}
+/** The leader to name to an edge. A sleeping follower forgets its leader with its memory, but not its vote. */
+export const leaderHint = (raft: Raft): string | null =>
+  raft.leader ?? (raft.isAsleep ? probableLeader(raft) : null);
 
 /** Names the voters for an edge that knows none, or those of an older configuration. */
 export function nameNewVoters(
