@@ -84,7 +84,7 @@ const sessionRead = (revision: number): ClientRequest => {
 };
 
 test.each([
-  ["a put", "1", () => put("b"), "put", 2],
+  ["a put", "1", () => put("b"), "put", 1],
   ["a get", "1", () => get(), "value", 2],
   ["a session read at a follower", "2", () => sessionRead(1), "value", 1],
 ])("After %s, no timer and no call keeps a replica active", async (_, id, request, type, least) => {

@@ -96,7 +96,7 @@ describe("A write to an evicted group", () => {
   test("is not lost with a leader that the others have replaced while it was away", async () => {
     await asleep(async (world) => {
       world.strike("1", "dead");
-      await world.succeed("weur", "PUT", "/keys/a", { body: "2" });
+      await world.succeed("wnam", "PUT", "/keys/a", { body: "2" });
       await world.pause(120_000);
       evictAll(world);
       world.strike("1", null);

@@ -32,7 +32,8 @@ describe("The first write to a namespace", () => {
     const objects = new NamespacesUnderTest();
     const name = newName();
     expect(await send(objects, name)).toMatchObject(completed({ type: "put", created: true }));
-    expect(objects.calls.splice(0)).toEqual(["_quorumkv /client", `${name} /client`]);
+    // The first call asks for the leader.
+    expect(objects.calls.splice(0)).toEqual([`${name} /client`, "_quorumkv /client", `${name} /client`]);
     expect(await send(objects, name)).toMatchObject(completed({ type: "put", created: false }));
     expect(objects.calls).toEqual([`${name} /client`]);
   });
@@ -87,7 +88,9 @@ describe("The first write to a namespace", () => {
     const name = newName();
     const sending = send(objects, name, put, createForWrite, 300);
     await expect(sending).rejects.toMatchObject({ code: "unavailable", outcome: "not_applied" });
-    expect(objects.calls).toEqual([]);
+    // The edge has only asked for the leader.
+    expect(objects.calls).toEqual([`${name} /client`]);
+    expect(objects.stores.has(name)).toBe(false);
   });
 
   test("succeeds if another request creates the namespace at the same time", async () => {

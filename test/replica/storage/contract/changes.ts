@@ -91,13 +91,13 @@ export function describeChanges(newDisk: () => ContractDisk): void {
     await disk.run((storage) => {
       save(storage, [changed(1)], 1, 1);
       save(storage, [changed(2)], 2, 2);
-      save(storage, [changed(3)], 3, dedupWindowSize + 1);
-      save(storage, [changed(4)], 4, dedupWindowSize + 1);
+      save(storage, [changed(3)], 3, dedupWindowSize + 2);
+      save(storage, [changed(4)], 4, dedupWindowSize + 2);
     });
     await disk.run((storage) => {
       const gone = allAfter(storage, 0);
-      expect(gone).toEqual({ type: "compacted", revision: 1 });
-      expect(allAfter(storage, 1)).toEqual([2, 3, 4].map((revision) => changed(revision)));
+      expect(gone).toEqual({ type: "compacted", revision: 2 });
+      expect(allAfter(storage, 2)).toEqual([3, 4].map((revision) => changed(revision)));
     });
   });
 
