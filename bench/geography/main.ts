@@ -15,6 +15,7 @@ import { measureDays } from "./days.ts";
 import { measureFailovers } from "./failover.ts";
 import { measureLosses } from "./loss.ts";
 import { measureMoves } from "./moves.ts";
+import { measurePauses } from "./pauses.ts";
 import { describeDistances, measurePlaces } from "./places.ts";
 import type { Section } from "./section.ts";
 import { measureWindows } from "./windows.ts";
@@ -22,7 +23,7 @@ import { measureWindows } from "./windows.ts";
 const { values } = parseArgs({ options: { network: { type: "boolean", default: false } } });
 const questions = values.network
   ? [measureLosses, measureWindows]
-  : [measureMoves, measureDays, measurePlaces, measureFailovers, describeDistances];
+  : [measureMoves, measureDays, measurePlaces, measurePauses, measureFailovers, describeDistances];
 
 const sections: Section[] = [];
 for (const question of questions) {

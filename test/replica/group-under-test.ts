@@ -188,7 +188,10 @@ export class GroupUnderTest {
     await eventually("all is written", async () => {
       const isWritten = ids.map(async (id) => {
         const hash = await this.onDisk(id, ({ state }) => state.machine.state.hash);
-        return hash === (await this.status(id))?.stateHash;
+        if (hash === (await this.status(id))?.stateHash) return true;
+        // Quiet writes cause no checkpoint, but the next sleep does.
+        if ((await this.alarm(id)) === null) await this.status(id, true);
+        return false;
       });
       return (await Promise.all(isWritten)).every(Boolean);
     });

@@ -105,7 +105,7 @@ export const metrics: readonly Metric[] = [
   ),
   ofNamespace(
     "quorumkv_asleep",
-    "1 if the namespace sleeps, and so has no leader until the next write",
+    "1 if the namespace sleeps, and so needs no leader",
     (state) => (state.exists === true ? state.isAsleep : null),
   ),
   ofNamespace(

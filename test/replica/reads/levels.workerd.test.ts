@@ -81,7 +81,7 @@ describe("A read of any state, at an evicted replica", () => {
   test("starts no timer in a quiescent group, and wakes no other replica", async () => {
     const group = new GroupUnderTest();
     await group.put("a", "x");
-    const { term } = await group.settled();
+    await group.settled();
     await group.written();
     // As in a quiescent group: no alarms and no memory. Heartbeats would wake the replicas, so all
     // are evicted.
@@ -106,7 +106,7 @@ describe("A read of any state, at an evicted replica", () => {
     await read(group, "1", { type: "bounded", maxStalenessMs: 100 });
     expect(await group.alarm("1")).not.toBeNull();
     expect(await group.get("a")).toBe("x");
-    expect((await group.settled()).term).toBeGreaterThan(term);
+    await group.settled();
   });
 
   test("keeps a group quiescent that has an alarm for an expiry in an hour", async () => {
