@@ -114,7 +114,7 @@ describe("a group without requests", concurrent, () => {
 });
 
 test(
-  "a quiescent leader that restarts is re-elected without an election timeout",
+  "a quiescent leader that restarts continues its term",
   concurrent,
   async () => {
     const vars = { HEARTBEAT_MS: "100", ELECTION_MIN_MS: "400", ELECTION_MAX_MS: "300000" };
@@ -130,7 +130,7 @@ test(
       expect((await client.get("a")).body).toBe("2");
       expect(await cluster.status()).toMatchObject({
         leader: before.leader,
-        term: before.term + 1,
+        term: before.term,
       });
     } finally {
       await cluster.stop();

@@ -27,6 +27,17 @@ const valuesOf = (world: GeographySimulation): Promise<string[]> =>
     ),
   );
 
+test.each([
+  ["moves its leader", "POST", "/cluster/leader", '{"replica":"2"}'],
+  ["adds a member", "POST", "/cluster/members", '{"region":"weur"}'],
+  ["removes a member", "DELETE", "/cluster/members/3", null],
+  ["removes its leader", "DELETE", "/cluster/members/1", null],
+  ["is deleted", "DELETE", "?confirm=shop", null],
+])("An evicted group %s at the first request", async (_, method, path, body) => {
+  const { status, text } = await asleep((world) => world.ask("enam", method, path, { body }));
+  expect(status, text).toBeLessThan(300);
+});
+
 describe("A write to an evicted group", () => {
   test("[D9] takes one round trip, and sets no alarm", async () => {
     await asleep(async (world) => {

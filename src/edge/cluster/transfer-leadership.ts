@@ -1,5 +1,6 @@
 import type { Member } from "../../raft/types.ts";
 import type { ReplicaStatus } from "../../protocol/management.ts";
+import { backoffMs, pause } from "../backoff.ts";
 import { Problem } from "../problem.ts";
 import type { ReplicaGroupClient } from "../group/client.ts";
 import {
@@ -31,7 +32,7 @@ export async function transferLeadership(
   const { leader, members } = await waitForLeader(group, statusMs, deadline);
   const candidates = findCandidates(members, target, group.namespace);
   if (candidates.some(({ member }) => member.id === leader.id)) return leader;
-  const successor = await transferToBestCandidate(group, leader.id, candidates, deadline);
+  const successor = await transferToBestCandidate(group, leader, candidates, deadline);
   const status = await waitForLeadership(group, successor, leader.term, deadline);
   if (status !== null) return status;
   throw new Problem(
@@ -58,17 +59,26 @@ function findCandidates(
 /** Begins the transfer to the most advanced candidate that the leader accepts. Returns its id. */
 async function transferToBestCandidate(
   group: ReplicaGroupClient,
-  leader: string,
+  leader: ReplicaStatus,
   candidates: readonly MemberWithStatus[],
   deadline: AbortSignal,
 ): Promise<string> {
   const reachable = mostAdvancedFirst(candidates);
-  for (const { id } of reachable) {
-    if (deadline.aborted) {
-      const detail = "the time limit was reached before the transfer began; nothing was changed";
-      throw new Problem("unavailable", detail);
+  // A leader that has just woken from its storage has yet to hear from its followers.
+  const { heartbeatMs } = group.settings;
+  const isComplete = reachable.some(({ lastLogIndex }) => lastLogIndex === leader.lastLogIndex);
+  const retryUntilMs = Date.now() + (isComplete ? 2 * heartbeatMs : 0);
+  for (let n = 0; ; n++) {
+    for (const { id } of reachable) {
+      if (deadline.aborted) {
+        const detail = "the time limit was reached before the transfer began; nothing was changed";
+        throw new Problem("unavailable", detail);
+      }
+      if (await requestTransfer(group, leader.id, id, deadline)) return id;
     }
-    if (await requestTransfer(group, leader, id, deadline)) return id;
+    if (Date.now() >= retryUntilMs) break;
+    await pause(backoffMs(n, heartbeatMs / 4), deadline);
+    if (deadline.aborted) break;
   }
   const ids = candidates.map(({ member }) => member.id).join(", ");
   const reason =
