@@ -6,6 +6,7 @@ import {
   lossyLinks,
   majorityAlone,
   minorityAlone,
+  rareRequests,
   stopOne,
 } from "./faults.ts";
 import type { FaultPlan } from "./nemesis.ts";
@@ -32,7 +33,7 @@ export function faultPlanOf(family: Family): FaultPlan {
 
 /** All faults, up to two at a time. */
 export function fullPlan(replicas: number): FaultPlan {
-  const repeated = [...depositions, ...depositions, ...depositions];
+  const repeated = [1, 2, 3].flatMap(() => [...depositions, rareRequests]);
   return {
     faults: [...faultsFor(replicas), ...(replicas === 1 ? [] : repeated)],
     atOnce: 2,

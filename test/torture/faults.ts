@@ -83,6 +83,29 @@ export const stopOne: Fault = {
   },
 };
 
+/** Requests find the group asleep, and replicas lose their memory between or during them. */
+export const rareRequests: Fault = {
+  name: "rare requests with evictions",
+  isAlone: true,
+  async strike({ cluster, gate, random, log }) {
+    const all = [...cluster.replicas.values()];
+    await gate.closeDuring([...cluster.edges.keys()], async () => {
+      await pause(600);
+      const before = await cluster.leader();
+      for (let round = 0; round < 4; round++) {
+        for (let n = 0; n < 4; n++) {
+          await pause(random.between(60, 250));
+          gate.admitOne();
+        }
+        await pause(random.between(0, 1) === 0 ? random.between(0, 20) : 400);
+        await killFor(all.filter(() => random.between(0, 3) > 0), 0);
+      }
+      const after = await cluster.leader();
+      log(`rare requests with evictions, from term ${before?.term} to ${after?.term}, revision ${before?.revision} to ${after?.revision}`);
+    });
+  },
+};
+
 /** Not a fault, but it causes an election. */
 const transferLeadership: Fault = {
   name: "leadership transfer",
