@@ -20,7 +20,9 @@ export async function measurePauses(): Promise<Section> {
     rows.push([from].concat(times.map(String)));
   }
   const head = ["client in", "one after the other", "after a pause", "after an eviction"];
-  return { text: `**Put after a pause**, with replicas in ${regions.join(", ")}.\n\n${table(head, rows)}` };
+  return {
+    text: `**Put after a pause**, with replicas in ${regions.join(", ")}.\n\n${table(head, rows)}`,
+  };
 }
 
 async function timeRarePuts(

@@ -113,30 +113,26 @@ describe("a group without requests", concurrent, () => {
   });
 });
 
-test(
-  "a quiescent leader that restarts continues its term",
-  concurrent,
-  async () => {
-    const vars = { HEARTBEAT_MS: "100", ELECTION_MIN_MS: "400", ELECTION_MAX_MS: "300000" };
-    const cluster = await startCluster({ vars: { ...vars, SLEEP_AFTER_MS: "500" } });
-    try {
-      const client = new StoreClient(cluster.url);
-      expect(isWritten(await client.put("a", "1"))).toBe(true);
-      await asleep(cluster);
-      const before = await cluster.status();
-      await cluster.kill(before.leader!);
-      await cluster.restart(before.leader!);
-      expect(isWritten(await client.put("a", "2"))).toBe(true);
-      expect((await client.get("a")).body).toBe("2");
-      expect(await cluster.status()).toMatchObject({
-        leader: before.leader,
-        term: before.term,
-      });
-    } finally {
-      await cluster.stop();
-    }
-  },
-);
+test("a quiescent leader that restarts continues its term", concurrent, async () => {
+  const vars = { HEARTBEAT_MS: "100", ELECTION_MIN_MS: "400", ELECTION_MAX_MS: "300000" };
+  const cluster = await startCluster({ vars: { ...vars, SLEEP_AFTER_MS: "500" } });
+  try {
+    const client = new StoreClient(cluster.url);
+    expect(isWritten(await client.put("a", "1"))).toBe(true);
+    await asleep(cluster);
+    const before = await cluster.status();
+    await cluster.kill(before.leader!);
+    await cluster.restart(before.leader!);
+    expect(isWritten(await client.put("a", "2"))).toBe(true);
+    expect((await client.get("a")).body).toBe("2");
+    expect(await cluster.status()).toMatchObject({
+      leader: before.leader,
+      term: before.term,
+    });
+  } finally {
+    await cluster.stop();
+  }
+});
 
 test("a replica with an open event stream is evicted from memory", concurrent, async () => {
   const cluster = await startCluster({ vars: { SLEEP_AFTER_MS: "300" } });

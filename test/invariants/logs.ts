@@ -1,6 +1,13 @@
 import { describeId } from "../../src/raft/describe.ts";
 import type { Message } from "../../src/raft/messages.ts";
-import { type Entry, type EntryId, type LogIndex, type NodeId, type Term, offset } from "../../src/raft/types.ts";
+import {
+  type Entry,
+  type EntryId,
+  type LogIndex,
+  type NodeId,
+  type Term,
+  offset,
+} from "../../src/raft/types.ts";
 import { check, containsOrCompacted } from "./check.ts";
 import type { Incarnation, Step } from "./incarnation.ts";
 import type { Raft } from "../../src/raft/raft.ts";

@@ -14,10 +14,10 @@ import { QuietGroup } from "./quiet-group.ts";
 const table = `
 | | requests | between replicas | rows written | rows read | alarms set | alarms fired | bytes |
 |---|--:|--:|--:|--:|--:|--:|--:|
-| 256 puts, one after the other | 528 | 272 | 554 | 587 | 0 | 0 | 319456 |
-| the same, with \`ttl\` | 528 | 272 | 555 | 574 | 0 | 0 | 354272 |
-| the same, reported by a follower | 784 | 272 | 556 | 587 | 0 | 0 | 389088 |
-| 64 batches of 64 puts | 132 | 68 | 400 | 614 | 0 | 0 | 2358584 |
+| 256 puts, one after the other | 528 | 272 | 554 | 587 | 0 | 0 | 327888 |
+| the same, with \`ttl\` | 528 | 272 | 555 | 574 | 0 | 0 | 362704 |
+| the same, reported by a follower | 784 | 272 | 556 | 587 | 0 | 0 | 397520 |
+| 64 batches of 64 puts | 132 | 68 | 400 | 614 | 0 | 0 | 2360692 |
 | 1 get | 3 | 0 | 0 | 0 | 0 | 0 | 938 |
 | 8 gets in a batch | 3 | 0 | 0 | 0 | 0 | 0 | 2464 |
 | 64 gets in a batch | 3 | 0 | 0 | 0 | 0 | 0 | 16524 |
@@ -27,17 +27,17 @@ const table = `
 | the same after eviction from memory | 3 | 0 | 0 | 86 | 0 | 0 | 764 |
 | the same from an edge that knows no leader | 3 | 0 | 0 | 94 | 0 | 0 | 1360 |
 | 1 scrape of \`/metrics\` after eviction | 3 | 0 | 0 | 83 | 0 | 0 | 2802 |
-| a request that wakes the group, until it sleeps again | 7 | 6 | 2 | 2 | 5 | 2 | 2515 |
-| a request that wakes the group after eviction | 7 | 6 | 2 | 89 | 5 | 2 | 2877 |
-| 98 puts, each while the group is asleep in memory | 294 | 196 | 404 | 350 | 0 | 0 | 149664 |
-| 98 puts, each after eviction from memory | 294 | 196 | 404 | 18087 | 0 | 0 | 150594 |
-| 49 of them from an edge that knows no leader | 196 | 98 | 202 | 9048 | 0 | 0 | 89523 |
-| 1 put that wakes the group after eviction | 9 | 8 | 16 | 153 | 5 | 2 | 3430 |
-| 49 of them with \`ttl\` | 245 | 196 | 199 | 10471 | 0 | 0 | 103875 |
-| the same, with \`SLEEP_AFTER_MS\` at 10000 | 43 | 42 | 2 | 83 | 29 | 26 | 15585 |
-| 15 seconds awake without requests | 60 | 60 | 0 | 0 | 40 | 40 | 21180 |
-| 32 puts in a batch | 2 | 1 | 2 | 2 | 0 | 0 | 12831 |
-| 32 puts and 32 gets in a batch | 3 | 2 | 3 | 4 | 0 | 0 | 38452 |
+| a request that wakes the group, until it sleeps again | 7 | 6 | 2 | 2 | 5 | 2 | 2701 |
+| a request that wakes the group after eviction | 7 | 6 | 2 | 92 | 5 | 2 | 3063 |
+| 98 puts, each while the group is asleep in memory | 294 | 196 | 404 | 350 | 0 | 0 | 155740 |
+| 98 puts, each after eviction from memory | 294 | 196 | 404 | 18381 | 0 | 0 | 156670 |
+| 49 of them from an edge that knows no leader | 196 | 98 | 202 | 9195 | 0 | 0 | 92561 |
+| 1 put that wakes the group after eviction | 9 | 8 | 16 | 156 | 5 | 2 | 3678 |
+| 49 of them with \`ttl\` | 245 | 196 | 199 | 10618 | 0 | 0 | 109951 |
+| the same, with \`SLEEP_AFTER_MS\` at 10000 | 43 | 42 | 2 | 86 | 29 | 26 | 16887 |
+| 15 seconds awake without requests | 60 | 60 | 0 | 0 | 40 | 40 | 23040 |
+| 32 puts in a batch | 2 | 1 | 2 | 2 | 0 | 0 | 12862 |
+| 32 puts and 32 gets in a batch | 3 | 2 | 3 | 4 | 0 | 0 | 38514 |
 `;
 
 /** The settings of wrangler.toml. */

@@ -33,7 +33,7 @@ export function faultPlanOf(family: Family): FaultPlan {
 
 /** All faults, up to two at a time. */
 export function fullPlan(replicas: number): FaultPlan {
-  const repeated = [1, 2, 3].flatMap(() => [...depositions, rareRequests]);
+  const repeated = [1, 2, 3].flatMap(() => depositions.concat(rareRequests));
   return {
     faults: [...faultsFor(replicas), ...(replicas === 1 ? [] : repeated)],
     atOnce: 2,

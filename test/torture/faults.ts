@@ -98,10 +98,15 @@ export const rareRequests: Fault = {
           gate.admitOne();
         }
         await pause(random.between(0, 1) === 0 ? random.between(0, 20) : 400);
-        await killFor(all.filter(() => random.between(0, 3) > 0), 0);
+        await killFor(
+          all.filter(() => random.between(0, 3) > 0),
+          0,
+        );
       }
       const after = await cluster.leader();
-      log(`rare requests with evictions, from term ${before?.term} to ${after?.term}, revision ${before?.revision} to ${after?.revision}`);
+      log(
+        `rare requests with evictions, from term ${before?.term} to ${after?.term}, revision ${before?.revision} to ${after?.revision}`,
+      );
     });
   },
 };

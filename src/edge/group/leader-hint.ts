@@ -20,7 +20,8 @@ export async function askForLeader(
     const batch = await group.send(id, [], signal, { findLeader: true }).catch(() => null);
     if (batch === null) return null;
     known.noteSequence(batch.sequence, batch.servedBy.epoch);
-    if (batch.leader !== undefined && known.leader === null) known.noteLeader(batch.leader, batch.servedBy.term);
+    if (batch.leader !== undefined && known.leader === null)
+      known.noteLeader(batch.leader, batch.servedBy.term);
     if (batch.leader !== undefined || batch.last === undefined) return batch.leader ?? null;
   }
   return null;

@@ -103,10 +103,8 @@ export const metrics: readonly Metric[] = [
     "1 if the namespace exists; 0 if it was deleted or never created",
     ({ exists }) => exists,
   ),
-  ofNamespace(
-    "quorumkv_asleep",
-    "1 if the namespace sleeps, and so needs no leader",
-    (state) => (state.exists === true ? state.isAsleep : null),
+  ofNamespace("quorumkv_asleep", "1 if the namespace sleeps, and so needs no leader", (state) =>
+    state.exists === true ? state.isAsleep : null,
   ),
   ofNamespace(
     "quorumkv_has_leader",

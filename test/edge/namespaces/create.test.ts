@@ -33,7 +33,11 @@ describe("The first write to a namespace", () => {
     const name = newName();
     expect(await send(objects, name)).toMatchObject(completed({ type: "put", created: true }));
     // The first call asks for the leader.
-    expect(objects.calls.splice(0)).toEqual([`${name} /client`, "_quorumkv /client", `${name} /client`]);
+    expect(objects.calls.splice(0)).toEqual([
+      `${name} /client`,
+      "_quorumkv /client",
+      `${name} /client`,
+    ]);
     expect(await send(objects, name)).toMatchObject(completed({ type: "put", created: false }));
     expect(objects.calls).toEqual([`${name} /client`]);
   });

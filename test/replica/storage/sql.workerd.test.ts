@@ -303,7 +303,9 @@ describe("Billed rows", () => {
         rowsWritten(sql, () => {
           const sequence = (appliedIndex * dedupWindowSize) / 4;
           // Too large to share a row with the next one.
-          const changes = [{ revision: 1, keys: [{ type: "delete", key: "k".repeat(50_000) }] }] as const;
+          const changes = [
+            { revision: 1, keys: [{ type: "delete", key: "k".repeat(50_000) }] },
+          ] as const;
           storage.state.machine.save({ ...counters, appliedIndex, sequence }, [], changes);
           storage.state.settle();
         });
@@ -316,18 +318,28 @@ describe("Billed rows", () => {
     await onDisk((storage, sql) => {
       const ids = Array.from({ length: 5000 }, (_, i) => `request ${i + 1}`);
       for (const [i, requestId] of ids.entries()) {
-        const [sequence, result] = [i + 1, { type: "put", created: true, revision: i + 1 }] as const;
-        const changes = [{ revision: sequence, keys: [{ type: "delete", key: requestId }] }] as const;
+        const [sequence, result] = [
+          i + 1,
+          { type: "put", created: true, revision: i + 1 },
+        ] as const;
+        const changes = [
+          { revision: sequence, keys: [{ type: "delete", key: requestId }] },
+        ] as const;
         const state = { ...counters, appliedIndex: sequence, sequence, revision: sequence };
         storage.state.machine.save(state, [{ requestId, sequence, result }], changes);
         if (sequence % 10 === 0) storage.state.settle();
       }
       const { machine } = new DurableStorage({ sql, sync: () => Promise.resolve() }).state;
       let stored: string[] = [];
-      const read = rowsRead(sql, () => (stored = [...machine.requestRecords()].map(({ requestId }) => requestId)));
+      const read = rowsRead(
+        sql,
+        () => (stored = [...machine.requestRecords()].map(({ requestId }) => requestId)),
+      );
       expect(stored).toEqual(ids);
       expect(read).toBeLessThan(10);
-      expect(machine.changesAfter(4998)).toMatchObject({ changes: [{ revision: 4999 }, { revision: 5000 }] });
+      expect(machine.changesAfter(4998)).toMatchObject({
+        changes: [{ revision: 4999 }, { revision: 5000 }],
+      });
     });
   });
 
