@@ -73,7 +73,10 @@ const faults = {
   smallSizes: [1, 1],
   /** The longest pause of each client between two requests, so that most of them find the group asleep. */
   rareRequestsMs: [300, 1200],
-  /** Crashes of a replica, in thousandths, soon after its rest has begun or ended, or after a quiet write. */
+  /**
+   * Crashes of a replica, in thousandths, soon after its rest has begun or ended, or after a quiet write. Some leaders
+   * are cut off instead.
+   */
   crashesAtRest: [30, 400],
 } as const satisfies Record<string, readonly [mildest: number, worst: number]>;
 

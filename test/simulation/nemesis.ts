@@ -67,9 +67,20 @@ export class Nemesis {
   /** Crashes replicas while the writes of sleeping groups become durable, or soon after. */
   #crashAtRests(random: Random): void {
     const world = this.#world;
-    world.onStep = ({ replica: { id, raft, isReplaced }, output: { persist } }) => {
-      const isAtRest = persist !== null && (persist.rest !== null || raft.isQuiescent);
-      if (!isAtRest || isReplaced || random.between(0, 999) >= world.faults.crashesAtRest) return;
+    world.onStep = ({ replica, before, output: { persist } }) => {
+      const { id, raft, isReplaced } = replica;
+      if (persist === null || isReplaced || world.scheduler.nowMs > this.#endMs) return;
+      // Its rest is still stored, beside the newer term.
+      const isDeposed = before.role === "leader" && before.isAsleep && persist.hardState !== null;
+      if (isDeposed) {
+        world.scheduler.after(0, () => world.host(id).crash({ survivors: 1, zombieMs: 0 }));
+        return;
+      }
+      const isAtRest = persist.rest !== null || raft.isQuiescent;
+      if (!isAtRest || random.between(0, 999) >= world.faults.crashesAtRest) return;
+      // The others then elect a leader, of which this one hears when it returns.
+      if (raft.role === "leader" && random.between(0, 3) === 0)
+        return this.#isolate(id, random.between(300, 2000));
       const afterMs = random.between(0, random.between(0, 1) === 0 ? 2 : 30);
       world.scheduler.after(afterMs, () => {
         if (world.scheduler.nowMs > this.#endMs) return;
@@ -81,6 +92,16 @@ export class Nemesis {
         world.host(id).crash({ survivors, zombieMs });
       });
     };
+  }
+
+  #isolate(id: string, ms: number): void {
+    const { links, ids, scheduler, trace } = this.#world;
+    trace.note(() => `cut ${id} from the other replicas for ${ms} ms`);
+    for (const other of ids) {
+      links.cut(id, other);
+      links.cut(other, id);
+    }
+    scheduler.after(ms, () => scheduler.nowMs <= this.#endMs && links.reconnectAll());
   }
 
   #crash(random: Random): void {
