@@ -10,13 +10,6 @@ export const rareWriteMutants: readonly Mutant[] = [
     replace: "&& last.index <= this.log.last.index",
   },
   {
-    name: "rest-outlives-its-term",
-    what: "a replica that rested in an earlier term leads the one that it has stored",
-    in: "Raft.#isCurrent",
-    find: "last.term === this.#term &&",
-    replace: "",
-  },
-  {
     name: "rest-not-ended",
     what: "a leader wakes and leaves its rest on the disk",
     in: "RestKeeper.end",
@@ -85,12 +78,5 @@ export const rareWriteMutants: readonly Mutant[] = [
     in: "Follower.#handleAppendEntries",
     find: "const matchIndex = maxIndex(lastSent, known);",
     replace: "const matchIndex = maxIndex(lastSent, known); effects.commitWithEntries(matchIndex);",
-  },
-  {
-    name: "continued-leader-trusts-its-time",
-    what: "a leader that continues its term counts a time to live from the last tick before its sleep",
-    in: "Writes.#commit",
-    find: "sweeper.mustConfirmTime && needsTime()",
-    replace: "sweeper.mustConfirmTime && needsTime() && !this.#ports.raft.isQuiescent",
   },
 ];

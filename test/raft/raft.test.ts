@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { InvariantViolation } from "../../src/raft/checks/assert.ts";
 import { Raft } from "../../src/raft/raft.ts";
-import { asIndex } from "../../src/raft/types.ts";
+import { asIndex, asTerm } from "../../src/raft/types.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { MemoryRaftStorage } from "../support/memory-log.ts";
 import {
@@ -340,5 +340,18 @@ describe("determinism", () => {
     const boot = (seed: number): number | null =>
       new Raft(testConfig("n1", { seed }), storageOf({}).persisted, 0).nextDeadlineMs;
     expect(new Set([1, 2, 3, 4, 5].map(boot)).size).toBeGreaterThan(1);
+  });
+});
+
+describe("a replica that starts with a rest after entry 2 of term 5", () => {
+  const rest = { last: { index: asIndex(2), term: asTerm(5) }, round: 0, shipment: 0 };
+
+  test.each([
+    ["continues its term", { term: 5, log: [1, 5] }, "leader"],
+    ["follows if it has stored a newer term", { term: 6, log: [1, 5] }, "follower"],
+    ["follows if it has stored another entry", { term: 5, log: [1, 5, 5] }, "follower"],
+  ])("[D9] %s", (_, start, role) => {
+    const raft = new Raft(testConfig("n1"), { ...storageOf(start).persisted, rest }, 0);
+    expect(raft).toMatchObject({ role, term: start.term });
   });
 });
