@@ -1,6 +1,7 @@
 import { runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { beforeAll } from "vitest";
+import type { RevisionChanges } from "../../src/kv/changes.ts";
 import type { DeleteCommand, PutCommand } from "../../src/kv/command.ts";
 import type { ClientBatchResult, ClientRequest, ClientResult } from "../../src/protocol/client.ts";
 import {
@@ -194,6 +195,21 @@ export class GroupUnderTest {
         return false;
       });
       return (await Promise.all(isWritten)).every(Boolean);
+    });
+  }
+
+  /** Deletes the stored changes up to a revision, as many later writes would. A row may have later ones too. */
+  deleteChanges(id: string, last: number): Promise<void> {
+    return this.inside(id, (_, { storage: { sql } }) => {
+      sql.exec("DELETE FROM machine WHERE revision <= ?", last);
+      const rows = sql.exec<{ applied_index: number; changes: ArrayBuffer }>(
+        "SELECT applied_index, changes FROM machine WHERE changes IS NOT NULL",
+      );
+      for (const { applied_index, changes } of rows.toArray()) {
+        const all = fromBytes<RevisionChanges[]>(new Uint8Array(changes));
+        const later = toBytes(all.filter(({ revision }) => revision > last));
+        sql.exec("UPDATE machine SET changes = ? WHERE applied_index = ?", later, applied_index);
+      }
     });
   }
 

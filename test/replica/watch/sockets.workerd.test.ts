@@ -89,8 +89,6 @@ describe("A socket", () => {
 
   test("is refused if some of its changes are compacted", async () => {
     const { group, leader } = await newGroup("a", "b");
-    // Changes that are stored in one row are also deleted together.
-    await group.written([leader]);
     await group.put("c", "x");
     await compact(group, leader, 2);
     const response = await TestSocket.request(group, leader, { after: 1 });
@@ -164,8 +162,6 @@ describe("A socket without acknowledgements", () => {
     const { group, leader } = await newGroup();
     const socket = await TestSocket.open(group, leader, { after: 0 });
     await putMany(group, 1.5 * watchWindowEvents);
-    // Changes that are stored in one row are also deleted together.
-    await group.written([leader]);
     await putMany(group, 0.5 * watchWindowEvents);
     await socket.reaches(watchWindowEvents);
     await compact(group, leader, 1.5 * watchWindowEvents);
@@ -356,8 +352,6 @@ describe("A socket whose replica is evicted from memory", () => {
 /** Deletes the changes up to a revision in storage and memory, as many later writes would. */
 async function compact(group: GroupUnderTest, id: string, revision: number): Promise<void> {
   await group.written([id]);
-  await group.inside(id, (_, { storage }) => {
-    storage.sql.exec("DELETE FROM machine WHERE revision <= ?", revision);
-  });
+  await group.deleteChanges(id, revision);
   await evictDurableObject(group.stub(id));
 }

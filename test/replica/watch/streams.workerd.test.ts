@@ -143,9 +143,7 @@ describe("A watch stream", () => {
     for (let i = 0; i < 3; i++) {
       await group.serve(...Array.from({ length: 500 }, () => putRequest("k", "x")));
     }
-    await group.inside(leader, (_, { storage }) => {
-      storage.sql.exec("DELETE FROM machine WHERE revision <= 21");
-    });
+    await group.deleteChanges(leader, 21);
     const text = await response.text();
     const events = [...text.matchAll(/^event: (.*)$/gm)].map(([, type]) => type);
     expect(events[0]).toBe("put");
