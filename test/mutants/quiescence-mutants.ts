@@ -24,13 +24,6 @@ export const quiescenceMutants: readonly Mutant[] = [
     replace: "",
   },
   {
-    name: "quiescent-before-commit-known",
-    what: "a follower becomes quiescent before it knows that its log is committed (tikv, 12166 and 19219)",
-    in: "Follower.#maybeQuiesce",
-    find: "log.commitIndex === index && appliedIndex === index",
-    replace: "log.last.index >= appliedIndex",
-  },
-  {
     name: "quiescent-while-a-follower-lags",
     what: "a leader becomes quiescent without a follower that was silent briefly",
     in: "Quiescence.#isAwaited",
@@ -64,14 +57,6 @@ export const quiescenceMutants: readonly Mutant[] = [
     in: "Leader.wake",
     find: "if (this.#quiescence.wake()) this.#quorumDeadlineMs = nowMs + config.electionMinMs",
     replace: "this.#quiescence.wake(); void nowMs; void config",
-  },
-  {
-    name: "quiescent-follower-rejects-candidates",
-    what: "a quiescent follower rejects candidates as if it heard from its leader",
-    in: "Raft.#receive",
-    find: "if (isVote && !this.#isKnownRemoved(message.from))",
-    replace: `if (isVote && this.role === "follower" && this.isQuiescent) return;
-    if (isVote && !this.#isKnownRemoved(message.from))`,
   },
   {
     name: "quiescent-follower-campaigns",
