@@ -106,9 +106,15 @@ export class RandomWalk {
     const { term } = cluster.leaders[0]!.raft;
     // The leader's own state may turn out to be the wrong one.
     const mayFall = this.#isAnyWrong;
-    this.#propose(cluster.leaders[0]!);
-    cluster.stabilize();
-    cluster.advance(10 * electionMaxMs, true);
+    const write = (): void => {
+      this.#propose(cluster.leaders[0]!);
+      cluster.stabilize();
+      cluster.advance(10 * electionMaxMs, true);
+    };
+    const mayBeQuiet = cluster.leaders[0]!.raft.isQuiescent;
+    write();
+    // The digests of a quiet write are compared at the next one (A1).
+    if (mayBeQuiet && this.#isAnyWrong) write();
     const isSteady = mayFall || cluster.leaders[0]?.raft.term === term;
     check(this.#isCalm() && isSteady && !this.#isAnyWrong, "calm", () => this.#state());
     this.#requests.checkCommitted();
