@@ -170,7 +170,7 @@ export function isUpToDate(a: EntryId, b: EntryId): boolean {
   return a.term > b.term || (a.term === b.term && a.index >= b.index);
 }
 
-/** What a quiescent leader stores, so that a later instance can continue its term. */
+/** A quiescent leader stores this record, so that a later instance can continue its term. */
 export interface Rest {
   /** The end of its log, which is committed and of its term. */
   readonly last: EntryId;

@@ -184,7 +184,7 @@ async function checkWakeUp(
   trace.note(() => `fault while quiescent: ${what}`);
   // Replicas with similar timers may split the vote repeatedly.
   const electionsMs = 10 * electionMaxMs;
-  // A restarted leader campaigns at once.
+  // A restarted leader continues its term, or campaigns at once.
   let lateMs = electionMinMs > promptMs ? 0 : electionsMs;
   if (what === "restart") first.crash({ survivors: 0, zombieMs: 0 });
   if (what === "restart of all") {

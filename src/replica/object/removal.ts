@@ -4,7 +4,7 @@ import { asTerm, type RemovalNotice } from "../../raft/types.ts";
 import type { SqlDatabase } from "../ports.ts";
 import { readNote, saveNote } from "./notes.ts";
 
-/** What a replica stores when it leaves its group. */
+/** A replica stores this record when it leaves its group. */
 export interface Departure extends RemovalNotice {
   /** Set if it has left because it had lost its storage. The group may still count it as a member. */
   readonly isLost?: true;

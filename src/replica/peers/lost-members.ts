@@ -9,7 +9,7 @@ interface MemberChanger {
   changeMembership(change: MembershipChange): Promise<unknown>;
 }
 
-/** What a leader does about a lost member, and how its log says so. */
+/** The leader's membership change for a lost member, and its log message. */
 interface Remedy {
   readonly change: MembershipChange | null;
   readonly text: string;
