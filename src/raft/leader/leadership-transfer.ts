@@ -66,8 +66,9 @@ export class LeadershipTransfer {
   transferToBest(): void {
     const { nowMs, config } = this.#context;
     if (this.#transferee !== null || nowMs < this.#nextTransferMs) return;
-    this.#nextTransferMs = nowMs + config.peerTimeoutMs;
     this.begin();
+    // No voter is eligible until it has responded, as after a restart.
+    if (this.transferee !== null) this.#nextTransferMs = nowMs + config.peerTimeoutMs;
   }
 
   checkDeadlines(): void {

@@ -122,6 +122,16 @@ describe("a restarted replica", () => {
     );
   });
 
+  test("[M7] transfers its leadership for its own removal as soon as it knows the logs of its followers", () => {
+    const n1 = restart(resting());
+    const remove = () => n1.step({ type: "change", id: 1, change: { type: "remove", id: "n1" } });
+    remove();
+    expect(n1.raft.transferee).toBeNull();
+    acceptAll(n1, 1);
+    remove();
+    expect(n1.raft.transferee).toBe("n2");
+  });
+
   test("[D9] [R3] does not let a response to the earlier instance confirm a read", () => {
     const n1 = restart(resting());
     n1.read(7);
