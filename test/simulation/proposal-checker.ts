@@ -1,10 +1,10 @@
-import type { Command } from "../../src/kv/command.ts";
+import { type ClientCommand, type Command, isTimeDependent } from "../../src/kv/command.ts";
 import { fromBytes } from "../../src/protocol/codec.ts";
 import { check } from "../invariants/check.ts";
 import type { Step } from "../invariants/incarnation.ts";
 import type { World } from "./world.ts";
 
-/** Checks that leaders propose no time ahead of their clocks. */
+/** Checks that leaders propose no time ahead of their clocks, and no earlier one for a time to live. */
 export class ProposalChecker {
   readonly #world: World;
 
@@ -23,9 +23,14 @@ export class ProposalChecker {
   #isOfNow(id: string, commands: readonly Command[]): void {
     if (!this.#world.clocksAreRight) return;
     const { nowMs } = this.#world.scheduler;
+    const needsTime = commands.some((each) => isFromClient(each) && isTimeDependent(each));
     for (const command of commands) {
-      const isEarly = command.type === "tick" && command.nowMs > nowMs;
-      check(!isEarly, "expiry", () => `${id} proposes a later time than ${nowMs}`);
+      if (command.type !== "tick") continue;
+      check(command.nowMs <= nowMs, "expiry", () => `${id} proposes a later time than ${nowMs}`);
+      const isLate = needsTime && command.nowMs < nowMs;
+      check(!isLate, "expiry", () => `${id} counts a lifetime from ${command.nowMs}, not ${nowMs}`);
     }
   }
 }
+
+const isFromClient = (command: Command): command is ClientCommand => "requestId" in command;

@@ -70,7 +70,7 @@ export class GroupClock {
   /** The time of the next event, by the replica's clock; null if none is expected. */
   #nextEventMs: number | null = null;
   /** The time from which the group's time continues while it is in doubt; null otherwise. */
-  #beforeJump: Reading | null = null;
+  #beforeJump: (Reading & { readonly isRestart?: true }) | null = null;
 
   /** @param groupMs the group's time as of the last applied tick. */
   constructor(clock: Clock, groupMs: number, others: OtherClocks) {
@@ -109,9 +109,9 @@ export class GroupClock {
     return this.#beforeJump !== null;
   }
 
-  /** Lets the group's time continue from its last tick until the others were asked. */
+  /** After a restart, lets the group's time continue from its last tick until the others were asked. */
   doubt(): void {
-    this.#beforeJump = this.#latestTick;
+    this.#beforeJump = { ...this.#latestTick, isRestart: true };
   }
 
   /** To be called when a majority has responded, even if it runs release 0.1, and tells no time. */
@@ -138,12 +138,20 @@ export class GroupClock {
     const wallMs = this.#clock.wallMs();
     if (wallMs < this.#lastReading.wallMs - maxSkewMs) this.#others.forget();
     this.#detectJump(atMs);
-    if (this.#beforeJump !== null && this.#others.majorityOffsetMs !== null)
-      this.#beforeJump = null;
+    if (this.#beforeJump !== null && this.#isSettledByOthers) this.#beforeJump = null;
     const ownMs = this.#beforeJump === null ? this.#realMs : continued(this.#beforeJump, atMs);
     const groupMs = Math.max(ownMs, continued(this.#latestTick, atMs));
     this.#lastReading = { groupMs, atMs, wallMs };
     return groupMs;
+  }
+
+  /**
+   * True if the clocks of the others end the doubt. After a restart, the only time of a peer may be that of a delayed
+   * request, from which a time to live would end early. So clocks that seem to be behind do not count then.
+   */
+  get #isSettledByOthers(): boolean {
+    const offsetMs = this.#others.majorityOffsetMs;
+    return offsetMs !== null && (this.#beforeJump?.isRestart !== true || offsetMs >= -maxSkewMs);
   }
 
   /**

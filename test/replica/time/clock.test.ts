@@ -164,6 +164,15 @@ describe("The group's time", () => {
     }
   });
 
+  test("of a restarted leader stays in doubt while the others seem to be behind, as in a delayed request", () => {
+    const { clock, others } = new ActiveReplica();
+    clock.doubt();
+    others.majorityOffsetMs = -5000;
+    expect(clock.isInDoubt).toBe(true);
+    others.majorityOffsetMs = -3;
+    expect(clock.isInDoubt).toBe(false);
+  });
+
   test("follows the clock of an only replica at once, since its alarm may have been lost", () => {
     const replica = new ActiveReplica(0, true);
     replica.wallMs += hourMs;
