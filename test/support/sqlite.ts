@@ -1,9 +1,14 @@
 import { DatabaseSync, type SQLInputValue, type StatementSync } from "node:sqlite";
 
+interface Statement {
+  readonly statement: StatementSync;
+  readonly isQuery: boolean;
+}
+
 /** The SQLite database of a Durable Object, in memory or in a file. It outlives the instances that use it. */
 export class MemoryDatabase {
   readonly #database: DatabaseSync;
-  readonly #statements = new Map<string, StatementSync>();
+  readonly #statements = new Map<string, Statement>();
 
   /** @param file the path of the database; left out, it is in memory. */
   constructor(file = ":memory:") {
@@ -15,10 +20,8 @@ export class MemoryDatabase {
     query: string,
     ...bindings: unknown[]
   ): SqlStorageCursor<T> => {
-    const statement = this.#statements.get(query) ?? this.#database.prepare(query);
-    this.#statements.set(query, statement);
+    const { statement, isQuery } = this.#statements.get(query) ?? this.#prepare(query);
     const values = bindings.map(toNodeValue);
-    const isQuery = statement.columns().length > 0;
     const rowsWritten = isQuery ? 0 : Number(statement.run(...values).changes);
     const rows = isQuery ? statement.all(...values).map((row) => fromNodeRow<T>(row)) : [];
     const cursor = {
@@ -32,6 +35,13 @@ export class MemoryDatabase {
     };
     return cursor as unknown as SqlStorageCursor<T>;
   };
+
+  #prepare(query: string): Statement {
+    const statement = this.#database.prepare(query);
+    const prepared = { statement, isQuery: statement.columns().length > 0 };
+    this.#statements.set(query, prepared);
+    return prepared;
+  }
 
   get databaseSize(): number {
     const pragma = (name: string): number =>
@@ -63,8 +73,10 @@ const toNodeValue = (value: unknown): SQLInputValue =>
 
 /** Durable Objects return blobs as ArrayBuffers. */
 function fromNodeRow<T>(row: Record<string, unknown>): T {
-  for (const [name, value] of Object.entries(row)) {
-    if (value instanceof Uint8Array) row[name] = new Uint8Array(value).buffer;
+  for (const name in row) {
+    const value = row[name];
+    // Node gives each blob a buffer of its own.
+    if (value instanceof Uint8Array) row[name] = value.buffer;
   }
   return row as T;
 }
