@@ -1,9 +1,11 @@
 import { Leader } from "../../src/raft/leader/leader.ts";
+import { isRemoved } from "../../src/raft/membership.ts";
+import { hasQuiesceFlag, type Message } from "../../src/raft/messages.ts";
 import { isQuorum } from "../../src/raft/quorum.ts";
 import type { Raft } from "../../src/raft/raft.ts";
 import type { NodeId } from "../../src/raft/types.ts";
 import { check, containsOrCompacted } from "./check.ts";
-import type { Incarnation, Step } from "./incarnation.ts";
+import type { Incarnation, StateBeforeStep, Step } from "./incarnation.ts";
 
 const rousing = new Set([
   "propose",
@@ -20,8 +22,8 @@ const rousing = new Set([
 /** Invariants of quiescent replicas: without a timer, no work may be pending. */
 export class QuiescenceInvariants {
   readonly #replicas: ReadonlyMap<NodeId, Pick<Incarnation, "durable">>;
-  /** The leaders that wait for the responses to a quiet write. */
-  readonly #writing = new WeakSet<Raft>();
+  /** The leaders that wait for the responses to the quiesce flag. */
+  readonly #waiting = new WeakSet<Raft>();
 
   constructor(replicas: ReadonlyMap<NodeId, Pick<Incarnation, "durable">>) {
     this.#replicas = replicas;
@@ -36,29 +38,32 @@ export class QuiescenceInvariants {
     check((output.nextDeadlineMs === null) === isTimeless, "sleep", () => {
       return `${id} wants to be woken at ${output.nextDeadlineMs}, and ${isQuiescent ? "sleeps" : "does not sleep"}`;
     });
-    const isWriting = this.#writing.has(raft);
+    const isWaiting = this.#waiting.has(raft);
     const mayWake =
       rousing.has(input.type) ||
-      // The result of a quiet write can show that the group has work to do.
-      (isWriting && ["unreachable", "persisted", "applied"].includes(input.type));
+      // The result of the quiesce flag or a quiet write can show that the group has work to do.
+      (isWaiting && ["unreachable", "persisted", "applied"].includes(input.type));
     check(
       !before.isAsleep || isQuiescent || mayWake,
       "sleep",
       () => `${id} wakes by ${input.type}`,
     );
-    const isSilent = !isQuiescent || input.type === "receive" || output.sendNow.length === 0;
+    if (input.type === "receive" && isQuiescent) checkReceived(replica, before, input.message);
+    // The step in which a leader becomes quiescent sends the flag.
+    const sent = output.sendNow.filter((message) => before.isAsleep || !hasQuiesceFlag(message));
+    const isSilent = !isQuiescent || input.type === "receive" || sent.length === 0;
     check(isSilent, "sleep", () => `${id} sends messages while quiescent`);
     if (isQuiescent && roleHandler instanceof Leader && !roleHandler.isResting) {
-      this.#writing.add(raft);
+      this.#waiting.add(raft);
       return;
     }
-    this.#writing.delete(raft);
+    this.#waiting.delete(raft);
     if (!isQuiescent) return;
     // The rest of the work needs no timer: a flush of the disk, and entries that the host is given.
     const isCommitted =
       log.commitIndex === log.last.index || (raft.awaitsDurability && raft.role === "follower");
     check(isCommitted, "sleep", () => `${id} is quiescent with entries not known to be committed`);
-    if (raft.role === "leader") this.#leads(replica, !before.isAsleep || isWriting);
+    if (raft.role === "leader") this.#leads(replica, !before.isAsleep || isWaiting);
   }
 
   /** @param beginsRest false for a leader that may have continued its term, and then knows nothing of its followers. */
@@ -91,4 +96,16 @@ export class QuiescenceInvariants {
     const isSafe = isQuorum(log.configuration, isHolder);
     check(isSafe, "sleep", () => `${id} is quiescent without a quorum that has its log`);
   }
+}
+
+/** Checks a message after which its receiver is quiescent. */
+function checkReceived({ id, raft }: Incarnation, before: StateBeforeStep, message: Message): void {
+  const { log, role } = raft;
+  const isVote = message.type === "preVoteRequest" || message.type === "requestVoteRequest";
+  const isIgnored = isRemoved(log.configurationAt(log.commitIndex), message.from);
+  check(!isVote || isIgnored, "sleep", () => `${id} sleeps on while ${message.from} campaigns`);
+  if (before.isAsleep || role !== "follower" || message.type !== "appendEntriesRequest") return;
+  // Without entries, the response is the last chance to report the digests of the whole log.
+  const isApplied = message.entries.length > 0 || before.appliedIndex === log.last.index;
+  check(isApplied, "sleep", () => `${id} becomes quiescent with entries that are not applied`);
 }

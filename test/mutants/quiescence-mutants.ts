@@ -24,6 +24,13 @@ export const quiescenceMutants: readonly Mutant[] = [
     replace: "",
   },
   {
+    name: "quiescent-before-commit-known",
+    what: "a follower becomes quiescent before it knows that its log is committed (tikv, 12166 and 19219)",
+    in: "Follower.#maybeQuiesce",
+    find: "log.commitIndex === index && appliedIndex === index",
+    replace: "log.last.index >= appliedIndex",
+  },
+  {
     name: "quiescent-while-a-follower-lags",
     what: "a leader becomes quiescent without a follower that was silent briefly",
     in: "Quiescence.#isAwaited",
@@ -59,6 +66,14 @@ export const quiescenceMutants: readonly Mutant[] = [
     replace: "this.#quiescence.wake(); void nowMs; void config",
   },
   {
+    name: "quiescent-follower-rejects-candidates",
+    what: "a quiescent follower rejects candidates as if it heard from its leader",
+    in: "Raft.#receive",
+    find: "if (isVote && !this.#isKnownRemoved(message.from))",
+    replace: `if (isVote && this.role === "follower" && this.isQuiescent) return;
+    if (isVote && !this.#isKnownRemoved(message.from))`,
+  },
+  {
     name: "quiescent-follower-campaigns",
     what: "a quiescent follower campaigns on any event",
     in: "Follower.checkDeadlines",
@@ -68,7 +83,7 @@ export const quiescenceMutants: readonly Mutant[] = [
   {
     name: "never-quiescent",
     what: "a group never becomes quiescent",
-    in: "Quiescence.#maybeQuiesce",
+    in: "Quiescence.maybeQuiesce",
     find: "config.quiesceAfterMs === 0 || this.#followers.size === 0",
     replace: "config.quiesceAfterMs >= 0",
   },

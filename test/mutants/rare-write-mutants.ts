@@ -47,9 +47,9 @@ export const rareWriteMutants: readonly Mutant[] = [
   {
     name: "rest-before-commit",
     what: "a leader rests as soon as it has sent a quiet write",
-    in: "Quiescence.endQuietWrite",
+    in: "Quiescence.maybeRest",
     find: "if (!isComplete || appliedIndex < log.last.index) return true; if (!this.#isIdle) return false;",
-    replace: "void isComplete; void log; void appliedIndex;",
+    replace: "void isComplete; void appliedIndex;",
   },
   {
     name: "reads-pass-a-quiet-write",
@@ -69,7 +69,7 @@ export const rareWriteMutants: readonly Mutant[] = [
     name: "quiet-write-ignores-failure",
     what: "a leader stays without timers after the call of a quiet write has failed",
     in: "Leader.reportUnreachable",
-    find: "if (this.#quiescence.isWriting) this.wake();",
+    find: "if (this.#quiescence.dependsOn(node)) this.wake();",
     replace: "",
   },
   {
@@ -78,5 +78,19 @@ export const rareWriteMutants: readonly Mutant[] = [
     in: "Follower.#handleAppendEntries",
     find: "const matchIndex = maxIndex(lastSent, known);",
     replace: "const matchIndex = maxIndex(lastSent, known); effects.commitWithEntries(matchIndex);",
+  },
+  {
+    name: "rest-outlives-its-term",
+    what: "a replica that rested in an earlier term leads the one that it has stored",
+    in: "Raft.#isCurrent",
+    find: "last.term === this.#term &&",
+    replace: "",
+  },
+  {
+    name: "continued-leader-trusts-its-time",
+    what: "a leader that continues its term counts a time to live from the last tick before its sleep",
+    in: "Writes.#commit",
+    find: "sweeper.mustConfirmTime && needsTime()",
+    replace: "sweeper.mustConfirmTime && needsTime() && !this.#ports.raft.isQuiescent",
   },
 ];

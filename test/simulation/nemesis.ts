@@ -80,7 +80,7 @@ export class Nemesis {
       if (!isAtRest || random.between(0, 999) >= world.faults.crashesAtRest) return;
       // The others then elect a leader, of which this one hears when it returns.
       if (raft.role === "leader" && random.between(0, 3) === 0)
-        return this.#isolate(id, random.between(300, 2000));
+        return this.#isolate(id, random.between(300, 2000), random.between(0, 1) === 0);
       const afterMs = random.between(0, random.between(0, 1) === 0 ? 2 : 30);
       world.scheduler.after(afterMs, () => {
         if (world.scheduler.nowMs > this.#endMs) return;
@@ -94,10 +94,13 @@ export class Nemesis {
     };
   }
 
-  #isolate(id: string, ms: number): void {
+  /** @param isHidden whether edges cannot reach it either, so that no request ends its rest. */
+  #isolate(id: string, ms: number, isHidden: boolean): void {
     const { links, ids, scheduler, trace } = this.#world;
-    trace.note(() => `cut ${id} from the other replicas for ${ms} ms`);
-    for (const other of ids) {
+    trace.note(
+      () => `cut ${id} from ${isHidden ? "everything" : "the other replicas"} for ${ms} ms`,
+    );
+    for (const other of isHidden ? [...ids, ...this.#edges.map(({ name }) => name)] : ids) {
       links.cut(id, other);
       links.cut(other, id);
     }

@@ -51,9 +51,9 @@ export async function awaitQuiescence(world: World, hosts: readonly Host[]): Pro
   await agreeAll(world, hosts);
 }
 
-/** Quiescent without a write in flight, or alone and so without a timer. */
+/** Quiescent without a message in flight, or alone and so without a timer. */
 const isAsleep = ({ current, hasAlarm }: Host): boolean =>
-  current?.isBooted() === true && !current.hasTimer && !hasAlarm && !current.isWritingQuietly;
+  current?.isBooted() === true && !current.hasTimer && !hasAlarm && !current.awaitsResponses;
 
 const alarmsOf = (hosts: readonly Host[]): number =>
   hosts.reduce((sum, { alarmsSet }) => sum + alarmsSet, 0);

@@ -53,7 +53,6 @@ describe("a leader without client activity", () => {
       "send n1->n3 appendEntriesRequest t1 prev 1/1 commit 1",
     ]);
     expect(n1.wait(10)).toEqual([mark("n2"), mark("n3")]);
-    expect(n1.wait(10)).toEqual([mark("n2"), mark("n3")]);
   });
 
   test("[Q1] sends none if quiesceAfterMs is 0 or there are no followers", () => {
@@ -86,8 +85,7 @@ describe("a leader without client activity", () => {
       expect(n1.wait(10).join()).not.toContain("sleep");
       acceptAll(n1, 2);
     }
-    n1.finishApplying();
-    expect(n1.wait(10).join()).toContain("sleep");
+    expect(n1.finishApplying().join()).toContain("sleep");
   });
 
   test("[Q1] sends none while a follower lacks entries", () => {
@@ -99,8 +97,7 @@ describe("a leader without client activity", () => {
       acceptAll(n1, 2, ["n2"]);
       acceptAll(n1, 1, ["n3"]);
     }
-    acceptAll(n1, 2);
-    expect(n1.wait(10).join()).toContain("sleep");
+    expect(acceptAll(n1, 2).join()).toContain("sleep");
   });
 
   test("[Q1] sends none while a read is pending", () => {
@@ -122,13 +119,17 @@ describe("a leader without client activity", () => {
 
   test("[Q2] waits for a silent follower for peerTimeoutMs, and then sends it no flag", () => {
     const n1 = settledLeader({ quiesceAfterMs });
-    pass(n1, quiesceAfterMs, ["n2"]);
+    pass(n1, quiesceAfterMs - 10);
+    expect(n1.wait(10)).toEqual([mark("n2"), mark("n3")]);
     sleeps(n1, "n2");
+    n1.unreachable("n3");
     expect(n1.raft.isQuiescent).toBe(false);
     // Then no follower gets the flag until the silent one counts as down.
-    expect(pass(n1, 940, ["n2"]).join()).not.toContain("sleep");
-    expect(n1.wait(10)).toEqual([mark("n2", 3), heartbeat("n3", 3)]);
-    sleeps(n1, "n2", 3);
+    expect(pass(n1, 980, ["n2"]).join()).not.toContain("sleep");
+    expect(n1.wait(10)).toEqual([mark("n2", 3)]);
+    // Earlier calls to it may still fail.
+    expect(n1.unreachable("n3")).toEqual([]);
+    expect(sleeps(n1, "n2", 3)).toEqual(["persist #3 rest at 1/1"]);
     expect(n1.raft.isQuiescent).toBe(true);
     // Responses of quiescent followers may be delayed and repeated. One that counted as down
     // responds again.
@@ -146,11 +147,12 @@ describe("a leader without client activity", () => {
       electionMaxMs: 101,
       peerTimeoutMs: 101,
     });
-    for (let ms = 0; ms < 150 && n1.raft.role === "leader"; ms += 10) {
+    for (let ms = 0; ms < 250 && n1.raft.role === "leader"; ms += 10) {
       n1.wait(10);
       sleeps(n1, "n2", 3);
       expect(n1.raft.isQuiescent).toBe(false);
     }
+    expect(n1.raft.role).toBe("follower");
   });
 
   test("[Q1] sends none while a state has diverged and must be repaired", () => {
@@ -192,10 +194,10 @@ describe("a leader without client activity", () => {
     expect(n1.raft.isQuiescent).toBe(true);
   });
 
-  test("[Q4] becomes quiescent once all followers are: no heartbeats, no quorum check", () => {
+  test("[Q4] has no heartbeats and no quorum check after the flag, and rests once all followers are quiescent", () => {
     const n1 = asking();
+    expect(n1.raft.nextDeadlineMs).toBeNull();
     expect(sleeps(n1, "n2")).toEqual([]);
-    expect(n1.raft.isQuiescent).toBe(false);
     expect(sleeps(n1, "n3")).toEqual(["persist #3 rest at 1/1"]);
     expect(n1.raft).toMatchObject({ isQuiescent: true, nextDeadlineMs: null });
     expect(n1.wait(1_000_000)).toEqual([]);
@@ -209,17 +211,26 @@ describe("a leader without client activity", () => {
     expect(n1.raft.isQuiescent).toBe(true);
   });
 
-  test("[Q4] a response without the field asleep, as from replicas that do not know the flag, keeps all active", () => {
+  test("[Q10] wakes for a proposal before all followers have responded to the flag", () => {
     const n1 = asking();
-    for (let ms = 0; ms < 90; ms += 10) {
-      n1.wait(10);
-      sleeps(n1, "n2");
-      n1.receive("n3->n1 appendEntriesResponse t1 match 1 round 1");
-    }
+    sleeps(n1, "n2");
+    expect(n1.propose([7]).join()).not.toMatch(/sleep|early/);
     expect(n1.raft.isQuiescent).toBe(false);
+  });
+
+  test.each<[string, (n1: LoneReplica) => string[]]>([
+    [
+      "a response without the field asleep, as from replicas that do not know the flag,",
+      (n1) => n1.receive("n3->n1 appendEntriesResponse t1 match 1 round 1"),
+    ],
+    ["a failed call", (n1) => n1.unreachable("n3")],
+  ])("[Q4] %s keeps all active", (_, fail) => {
+    const n1 = asking();
+    sleeps(n1, "n2");
     // From here on the followers have election timers again, and get the flag after another
     // quiesceAfterMs.
-    expect(n1.wait(10)).toEqual([heartbeat("n2", 2), heartbeat("n3", 2)]);
+    expect(fail(n1)).toEqual([heartbeat("n2", 2), heartbeat("n3", 2)]);
+    expect(n1.raft.isQuiescent).toBe(false);
     expect(sentTo("n2", pass(n1, quiesceAfterMs - 10)).join()).not.toContain("sleep");
     expect(n1.wait(10)).toEqual([mark("n2", 3), mark("n3", 3)]);
   });
@@ -344,9 +355,9 @@ describe("a leader outside of the preferred region", () => {
     n1.unreachable("n3");
     n1.propose([1]);
     acceptAll(n1, 2, ["n2"]);
-    let lines: string[] = [];
+    const lines: string[] = [];
     for (let ms = 0; ms < 1050; ms += 10) {
-      lines = n1.wait(10);
+      lines.push(...n1.wait(10));
       acceptAll(n1, 2, ["n2"]);
     }
     expect(sentTo("n2", lines).join()).toContain("sleep");
@@ -354,8 +365,8 @@ describe("a leader outside of the preferred region", () => {
 
   test("[Q9] checks no preference during quiescence, nor directly after waking", () => {
     const n1 = settledLeader({ quiesceAfterMs, leaderPreferences });
-    pass(n1, 1100);
-    expect(n1.wait(10)).toEqual([mark("n2"), mark("n3")]);
+    const sent = Array.from({ length: 111 }, () => pass(n1, 10)).findLast((all) => all.length > 0);
+    expect(sent).toEqual([mark("n2"), mark("n3")]);
     for (const from of ["n2", "n3"]) sleeps(n1, from);
     expect(n1.raft.isQuiescent).toBe(true);
     expect(n1.wait(1_000_000)).toEqual([]);
