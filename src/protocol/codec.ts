@@ -71,6 +71,13 @@ export function toBytes(value: unknown): Uint8Array<ArrayBuffer> {
   return bytes;
 }
 
+/** The same without a copy, for a caller that has used the bytes before anything else is encoded. */
+export function toBorrowedBytes(value: unknown): Uint8Array {
+  const bytes = encoder.encodeSharedRef(value);
+  if (bytes.byteLength > maxKeptBytes) encoder = new Encoder();
+  return bytes;
+}
+
 /**
  * Decodes `bytes`. The caller vouches for the type T or checks the value itself. Byte strings in
  * the result share memory with `bytes`.

@@ -1,7 +1,7 @@
 import { compareKeys, type KeyRange, nextKey } from "../../../kv/key-range.ts";
 import type { SortOrder } from "../../../kv/table.ts";
 import type { SqlDatabase } from "../../ports.ts";
-import { type Entries, EntriesWriter, type Entry, type Name } from "./entries.ts";
+import { type Entries, EntriesWriter, type Name } from "./entries.ts";
 import { BlockLevels, type BlockLimits, type EntryOwner } from "./levels.ts";
 import {
   fromKeyName,
@@ -48,6 +48,7 @@ export interface Base<Value> {
 }
 
 export interface MapOptions<Value> {
+  /** The map copies the bytes at once, so they can be those of a reused buffer. */
   readonly encode: (value: Value) => Uint8Array;
   readonly decode: (data: Uint8Array, version: number) => Value;
   readonly owner: Omit<EntryOwner, "hasBase">;
@@ -306,8 +307,7 @@ export class BlockMap<Value> {
         const next = changes[i + 1];
         // A long value would take a row at once.
         if (next !== undefined && !this.#options.owner.isNeeded(version, next.version)) continue;
-        const data = value === null ? null : this.#options.encode(value);
-        writer.add([toName(name, version), data]);
+        writer.add([toName(name, version), this.#encode(value)]);
       }
     }
     this.#levels.merge(1, writer.pack());
@@ -320,13 +320,10 @@ export class BlockMap<Value> {
   writeBase(versions: readonly Version<Value>[]): void {
     this.#changes++;
     const entries = versions
-      .map(({ key, version, value }): Entry => {
-        const data = value === null ? null : this.#options.encode(value);
-        return [toName(toKeyName(key), version), data];
-      })
-      .sort(([a], [b]) => (a < b ? -1 : 1));
+      .map(({ key, version, value }) => ({ name: toName(toKeyName(key), version), value }))
+      .sort((a, b) => (a.name < b.name ? -1 : 1));
     const writer = new EntriesWriter();
-    for (const entry of entries) writer.add(entry);
+    for (const { name, value } of entries) writer.add([name, this.#encode(value)]);
     const level = Math.max(1, this.#levels.depth);
     this.#levels.merge(level, writer.pack(), { areOlder: true });
   }
@@ -424,6 +421,10 @@ export class BlockMap<Value> {
     const name = part.nameAt(index);
     const read = (): Value => this.#decode(part.valueAt(index), versionOf(name))!;
     return { name, read: part.isDeletedAt(index) ? null : read };
+  }
+
+  #encode(value: Value | null): Uint8Array | null {
+    return value === null ? null : this.#options.encode(value);
   }
 
   #decode(data: Uint8Array | null, version: number): Value | null {

@@ -83,8 +83,15 @@ export class Entries {
   }
 }
 
-/** Collects sorted entries, and packs them. */
+/** A larger buffer is not kept for the next writer. */
+const maxReusedBytes = 1024 * 1024;
+
+/**
+ * Collects sorted entries, and packs them. A new writer takes over the buffer of the one before, which must be finished:
+ * with a buffer for each block, the garbage collector would interrupt many checkpoints.
+ */
 export class EntriesWriter {
+  static #newest: EntriesWriter | null = null;
   /** The bytes of all entries, and room for more. */
   #data: Uint8Array;
   /** The end of each entry in these bytes. */
@@ -93,9 +100,11 @@ export class EntriesWriter {
   /** See Entries. */
   isPlain = true;
 
-  /** @param expectedBytes about the bytes of all entries, which saves copies. */
-  constructor(expectedBytes = 1024) {
-    this.#data = new Uint8Array(expectedBytes);
+  constructor() {
+    const before = EntriesWriter.#newest;
+    const canReuse = before !== null && before.#data.byteLength <= maxReusedBytes;
+    this.#data = canReuse ? before.#data : new Uint8Array(1024);
+    EntriesWriter.#newest = this;
   }
 
   get length(): number {
@@ -178,6 +187,7 @@ export class EntriesWriter {
   }
 
   #pack(from: number, to: number): Entries {
+    if (EntriesWriter.#newest !== this) throw new Error("a later writer has taken the buffer");
     const first = 4 + 4 * (to - from);
     const start = this.#ends[from - 1] ?? 0;
     const data = new Uint8Array(4 + this.#bytesOf(from, to));

@@ -250,7 +250,6 @@ export class BlockLevels {
       dropsDeletions: level === this.depth && !this.#owner.hasBase,
       older: hasOlder ? place.first : null,
       end,
-      expectedBytes: this.#limits.blockBytes,
     });
   }
 
@@ -430,14 +429,14 @@ function startsOf(parts: readonly Entries[]): Entries {
 }
 
 function join(parts: readonly Entries[]): Entries {
-  const writer = new EntriesWriter(parts.reduce((sum, { data }) => sum + data.byteLength, 0));
+  const writer = new EntriesWriter();
   for (const part of parts) writer.copy(part, 0, part.length);
   writer.isPlain = parts.every(({ isPlain }) => isPlain);
   return writer.pack();
 }
 
 function copyFrom(entries: Entries, index: number): EntriesWriter {
-  const writer = new EntriesWriter(entries.data.byteLength);
+  const writer = new EntriesWriter();
   writer.copy(entries, index, entries.length);
   writer.isPlain = entries.isPlain;
   return writer;
@@ -460,14 +459,13 @@ interface MergeOptions {
   readonly older: Name | null;
   /** The name at which the next block begins, perhaps with a later version of the last key. */
   readonly end: Name | null;
-  readonly expectedBytes: number;
 }
 
 /** Merges the entries of a block with others, without those that nobody can read any more. */
 class Merge {
   readonly #owner: EntryOwner;
   readonly #options: MergeOptions;
-  readonly #writer: EntriesWriter;
+  readonly #writer = new EntriesWriter();
   /** The last entry, which the next one can replace. */
   #last: {
     readonly name: Name;
@@ -481,7 +479,6 @@ class Merge {
     this.#owner = owner;
     this.#options = options;
     this.#written = options.older;
-    this.#writer = new EntriesWriter(options.expectedBytes);
   }
 
   /** Adds a part of the block, and of the others those from `from` to before `to`. Parts come in their order. */

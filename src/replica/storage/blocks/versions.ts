@@ -25,12 +25,10 @@ export function fromKeyName(name: KeyName): string {
 const utf8 = new TextDecoder("utf-8", { fatal: false, ignoreBOM: true });
 
 export function toName(key: KeyName, version: number): Name {
-  let [text, rest] = ["", version];
-  for (let i = 0; i < versionLength; i++) {
-    text = String.fromCharCode(rest % 256) + text;
-    rest = Math.floor(rest / 256);
-  }
-  return `${key}\0${text}`;
+  const byte = (place: number): number => Math.floor(version / 256 ** place) % 256;
+  return (
+    key + String.fromCharCode(0, byte(6), byte(5), byte(4), byte(3), byte(2), byte(1), byte(0))
+  );
 }
 
 /** The name before all versions of a key. */

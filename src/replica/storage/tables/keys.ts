@@ -1,7 +1,7 @@
 import type { ReplacedRow, TableAtRevision } from "../../../kv/history.ts";
 import { type KeyRange, prefixRange } from "../../../kv/key-range.ts";
 import type { KvTable, Row, RowMetadata, SortOrder } from "../../../kv/table.ts";
-import { fromBytes, toBytes } from "../../../protocol/codec.ts";
+import { fromBytes, toBorrowedBytes } from "../../../protocol/codec.ts";
 import type { KeyedRow, SqlDatabase } from "../../ports.ts";
 import { type Base, BlockMap, deployedLimits, newest } from "../blocks/block-map.ts";
 import type { LongValues } from "./long-values.ts";
@@ -211,7 +211,7 @@ export class KeySpace implements KvTable {
       row.lease,
       row.large?.upload ?? null,
     ];
-    return toBytes(packed.slice(0, 1 + packed.findLastIndex((each) => each !== null)));
+    return toBorrowedBytes(packed.slice(0, 1 + packed.findLastIndex((each) => each !== null)));
   }
 }
 
