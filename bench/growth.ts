@@ -1,13 +1,20 @@
 /**
- * Measures whether puts slow down as a namespace grows: `npm run bench:growth -- KEYS …` (default
- * 1,000 to 1,000,000). For each number of keys, all written through the log, it prints latency,
- * throughput, processor time, and the time from a restart of all replicas to the first response;
+ * Measures whether puts slow down as a namespace grows: `npm run bench:growth -- [--bytes N] KEYS …` (default
+ * 1,000 to 1,000,000, with values of 100 bytes). For each number of keys, all written through the log, it prints latency,
+ * throughput, processor time, and the time from a restart of all replicas to the first response (the median of 15);
  * then the memory of active groups.
  */
+import { parseArgs } from "node:util";
 import { measure } from "./load/measure.ts";
+import { median } from "./median.ts";
 import { type Subject, startWithLongTimeouts, startSubject } from "./subject.ts";
 
-const counts = process.argv.slice(2).map(Number);
+const { values, positionals } = parseArgs({
+  options: { bytes: { type: "string", default: "100" } },
+  allowPositionals: true,
+});
+const value = "x".repeat(Number(values.bytes));
+const counts = positionals.map(Number);
 if (counts.length === 0) counts.push(1000, 10_000, 100_000, 1_000_000);
 const groups = [1, 100, 1000];
 
@@ -22,7 +29,7 @@ async function fill(subject: Subject, from: number, to: number): Promise<void> {
       const first = next;
       next = Math.min(next + 128, to);
       const then = Array.from({ length: next - first }, (_, i) => {
-        return { op: "put", key: `k${first + i}`, value: "x".repeat(100) };
+        return { op: "put", key: `k${first + i}`, value };
       });
       const response = await fetch(url, { method: "POST", body: JSON.stringify({ then }) });
       if (!response.ok) throw new Error(await response.text());
@@ -54,7 +61,9 @@ try {
     const load = { seconds: 3, gets: 0, valueBytes: 100, keys };
     const one = await measure(subject, { ...load, connections: 1 });
     const many = await measure(subject, { ...load, connections: 64 });
-    const restartMs = await firstAnswerMs(subject);
+    const restartsMs: number[] = [];
+    while (restartsMs.length < 15) restartsMs.push(await firstAnswerMs(subject));
+    const restartMs = median(restartsMs);
     const cells = [`${one.p50Ms.toFixed(2)} ms`, many.perSecond.toFixed(0)];
     row(String(keys), ...cells, `${many.cpuUs.toFixed(0)} µs`, `${restartMs.toFixed(0)} ms`);
   }

@@ -91,7 +91,7 @@ function timeToStart(file: string): number {
 function describe(times: readonly number[]): string {
   const sorted = times.toSorted((a, b) => a - b);
   const at = (share: number): string => sorted[Math.floor(sorted.length * share)]!.toFixed(1);
-  return `median ${at(0.5)} ms, 99 % ${at(0.99)}, longest ${at(1 - 1e-9)}`;
+  return `median ${at(0.5)} ms, 90 % ${at(0.9)}, 99 % ${at(0.99)}, longest ${at(1 - 1e-9)}`;
 }
 
 try {
