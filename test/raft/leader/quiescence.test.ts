@@ -211,6 +211,13 @@ describe("a leader without client activity", () => {
     expect(n1.raft.isQuiescent).toBe(true);
   });
 
+  test("[Q4] a response from before the flag does not wake it while another follower is awaited", () => {
+    const n1 = asking();
+    sleeps(n1, "n2");
+    expect(acceptAll(n1, 1)).toEqual([]);
+    expect(sleeps(n1, "n3")).toEqual(["persist #3 rest at 1/1"]);
+  });
+
   test("[Q10] wakes for a proposal before all followers have responded to the flag", () => {
     const n1 = asking();
     sleeps(n1, "n2");
