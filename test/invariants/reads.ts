@@ -1,4 +1,6 @@
 import type { RequestId } from "../../src/raft/io.ts";
+import type { Progress } from "../../src/raft/leader/progress.ts";
+import type { Message } from "../../src/raft/messages.ts";
 import type { Raft } from "../../src/raft/raft.ts";
 import { check } from "./check.ts";
 import type { CommitInvariants } from "./commits.ts";
@@ -17,6 +19,8 @@ export class ReadInvariants {
   readonly #commits: CommitInvariants;
   readonly #following: LeaderContacts;
   readonly #open = new WeakMap<Raft, Map<RequestId, Open>>();
+  /** The newest round to which each follower has responded in the term of its leader. */
+  readonly #rounds = new WeakMap<Progress, number>();
   /** The highest commit index when the current event began; null outside of events. */
   #floor: number | null = null;
 
@@ -42,6 +46,7 @@ export class ReadInvariants {
   }
 
   stepped({ replica, input, output, before }: Step): void {
+    if (input.type === "receive") this.#confirmsOwnRounds(replica, input.message);
     const open = this.#openAt(replica);
     if (input.type === "read") {
       const floor = this.#floor ?? this.#commits.committed.length;
@@ -52,6 +57,18 @@ export class ReadInvariants {
       open.delete(id);
     }
     for (const { id } of output.failed) open.delete(id);
+  }
+
+  /** Each term numbers its rounds anew, so a response to a request of an earlier one confirms none. */
+  #confirmsOwnRounds({ id, raft }: Incarnation, message: Message): void {
+    const progress = raft.followers.get(message.from);
+    if (progress === undefined || message.type !== "appendEntriesResponse") return;
+    const isOwn = message.term === raft.term && message.result.type !== "stale";
+    const round = Math.max(this.#rounds.get(progress) ?? 0, isOwn ? message.round : 0);
+    this.#rounds.set(progress, round);
+    check(progress.confirmedRound <= round, "linearizable reads", () => {
+      return `${id} counts round ${progress.confirmedRound} as confirmed by ${message.from}`;
+    });
   }
 
   /**
