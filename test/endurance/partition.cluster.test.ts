@@ -69,9 +69,10 @@ test("a read sent to the old leader during a partition never returns an old valu
 });
 
 test("without a majority, every request fails within its deadline", async () => {
-  // Replicas that sleep do not notice that they are cut off.
   expect(isWritten(await client.put("before", "x"))).toBe(true);
   await cluster.partition([["1"], ["2"], ["3"]]);
+  // Replicas that sleep notice only by a request that they are cut off.
+  expect([500, 503]).toContain((await client.put("unnoticed", "x", "?timeout=500")).status);
   await eventually("there is no leader", async () => (await cluster.status()).leader === null);
   const { status } = await client.put("nowhere", "x", "?timeout=500");
   expect([500, 503]).toContain(status);
