@@ -1,5 +1,4 @@
-import type { defaultSizes } from "../../src/raft/config.ts";
-
+import { defaultSizes } from "../../src/raft/config.ts";
 import type { Random } from "../../src/raft/random.ts";
 import { type LogLimits, logLimits } from "../../src/replica/storage/compaction.ts";
 
@@ -31,4 +30,16 @@ export function drawSizes(random: Random): Sizes {
     maxDeferredEntries: random.between(1, 5),
     maxDeferredBytes: random.between(1, 800),
   };
+}
+
+/**
+ * Returns sizes with which a majority computes digests. A log whose hard limit cannot hold the
+ * deferred entries drops them unsent, and their follower gets only snapshots, which have no digest
+ * (docs/raft-rules.md, A12). Such a world defers nothing. The product's hard limit is 4,096 times
+ * its deferred bytes.
+ */
+export function sizesForVerdicts(sizes: Sizes, { hardLimitBytes }: LogLimits): Sizes {
+  return hardLimitBytes > defaultSizes.maxDeferredBytes
+    ? sizes
+    : { ...sizes, maxDeferredEntries: 1 };
 }

@@ -22,7 +22,7 @@ import type { SimulatedIncarnation } from "./incarnation.ts";
 import { type MessageKind, Links } from "./links.ts";
 import { ReadWaitChecker } from "./read-wait-checker.ts";
 import { ProposalChecker } from "./proposal-checker.ts";
-import { type Sizes, drawLogLimits, drawSizes } from "./limits.ts";
+import { type Sizes, drawLogLimits, drawSizes, sizesForVerdicts } from "./limits.ts";
 import { Coverage } from "./coverage.ts";
 import { CounterChecker } from "./counter-checker.ts";
 import { type Timing, drawTiming } from "./timing.ts";
@@ -123,7 +123,6 @@ export class World {
     this.founders = Array.from({ length: replicas }, (_, i) => String(i + 1));
     this.#calls = this.random("calls");
     this.#pauses = this.random("pauses");
-    this.sizes = faults.smallSizes > 0 ? drawSizes(this.random("sizes")) : defaultSizes;
     this.requestWindow = [8, 50, dedupWindowSize, dedupWindowSize][
       this.random("window").between(0, 3)
     ]!;
@@ -156,6 +155,8 @@ export class World {
     const awake = isAwake ? { quiesceAfterMs: 0 } : {};
     this.timing = { ...timing, core: { ...timing.core, ...awake, ...core } };
     this.logLimits = drawLogLimits(this.random("log"));
+    const sizes = faults.smallSizes > 0 ? drawSizes(this.random("sizes")) : defaultSizes;
+    this.sizes = faults.corruptEveryMs > 0 ? sizesForVerdicts(sizes, this.logLimits) : sizes;
     this.chunkBytes = [50, 100, 100, 300, usualChunkBytes][this.random("chunks").between(0, 4)]!;
     this.virtual = new VirtualHost(this.scheduler, this.random("edges"));
     this.links = new Links(this.scheduler, this.random("links"), this.coverage, faults);
