@@ -19,6 +19,7 @@ type State = keyof typeof evictions;
 
 const states = Object.keys(evictions) as State[];
 const seeds = [1, 2, 3];
+const origins: Region[] = [...replicas, "apac"];
 
 const increment = (world: GeographySimulation, from: Region): Promise<TimedResponse> =>
   world.succeed(from, "POST", "/txn", {
@@ -68,7 +69,7 @@ function delayCalls(
 }
 
 describe.each(states)("In a group that is %s", (state) => {
-  test.each(replicas)("[E24] a hanging leader delays a write from %s by 1.5 s", async (from) => {
+  test.each(origins)("[E24] a hanging leader delays a write from %s by 1.5 s", async (from) => {
     for (const seed of seeds) {
       await inGroup(state, from, seed, async (world) => {
         world.strike("1", "silent");

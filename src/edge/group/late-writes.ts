@@ -17,7 +17,7 @@ const warmMs = 5000;
 /** The usual duration rises by at most this factor with each call, so that a few slow ones have little effect. */
 const maxRise = 1.25;
 
-/** The pause between two pokes of a voter that knows no leader, and between the checks of a late call, in ms. */
+/** The least time between two pokes of a voter that knows no leader, and between the checks of a late call, in ms. */
 const checkMs = 40;
 
 /** The writes of an isolate to one group: how long they take, and the pokes that late ones share. */
@@ -27,6 +27,8 @@ class WriteWatch {
   #warmUntilMs = 0;
   /** The time before which each voter gets no further poke. */
   readonly #nextPokeMs = new Map<string, number>();
+  /** The voters whose last response named no leader. */
+  readonly #electing = new Set<string>();
 
   constructor(contactTimeoutMs: number) {
     this.#contactTimeoutMs = contactTimeoutMs;
@@ -54,11 +56,17 @@ class WriteWatch {
     const { known, settings } = group;
     if (Date.now() < (this.#nextPokeMs.get(id) ?? 0)) return;
     const timeoutMs = 2 * settings.contactTimeoutMs;
-    // A request that is cancelled never ends its poke.
-    this.#nextPokeMs.set(id, Date.now() + timeoutMs);
+    // A request that is cancelled never ends its poke. Pokes overlap during an election, so that a
+    // far edge does not learn the result a round trip late.
+    this.#nextPokeMs.set(id, Date.now() + (this.#electing.has(id) ? 2 * checkMs : timeoutMs));
     const status = await group.poke(id, AbortSignal.timeout(timeoutMs)).catch(() => null);
-    const isElecting = status?.type === "status" && status.leader === null;
-    this.#nextPokeMs.set(id, Date.now() + (isElecting ? checkMs : settings.contactTimeoutMs / 2));
+    if (status?.type === "status" && status.leader === null) {
+      this.#electing.add(id);
+      this.#nextPokeMs.set(id, Math.min(this.#nextPokeMs.get(id)!, Date.now() + checkMs));
+    } else {
+      this.#electing.delete(id);
+      this.#nextPokeMs.set(id, Date.now() + settings.contactTimeoutMs / 2);
+    }
     if (status !== null) noteNewerLeader(known, status);
   }
 }
