@@ -1,4 +1,4 @@
-import { defaultSizes } from "../../src/raft/config.ts";
+import type { defaultSizes } from "../../src/raft/config.ts";
 import type { Random } from "../../src/raft/random.ts";
 import { type LogLimits, logLimits } from "../../src/replica/storage/compaction.ts";
 
@@ -39,7 +39,7 @@ export function drawSizes(random: Random): Sizes {
  * its deferred bytes.
  */
 export function sizesForVerdicts(sizes: Sizes, { hardLimitBytes }: LogLimits): Sizes {
-  return hardLimitBytes > defaultSizes.maxDeferredBytes
-    ? sizes
-    : { ...sizes, maxDeferredEntries: 1 };
+  const rowOverheadBytes = 1000;
+  const hasRoom = hardLimitBytes > sizes.maxDeferredBytes + rowOverheadBytes;
+  return hasRoom ? sizes : { ...sizes, maxDeferredEntries: 1 };
 }
