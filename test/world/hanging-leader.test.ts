@@ -174,3 +174,39 @@ test("Late writes share their pokes, and punctual ones cause none", async () => 
     expect(pokes).toBeLessThanOrEqual(10);
   });
 });
+
+test.each([450, 900])("[Q12] A group sleeps although a follower is %i ms slow", async (slowMs) => {
+  await inGroup("asleep", "wnam", 1, async (world) => {
+    let calls = 0;
+    delayCalls(world, (id, path) => {
+      if (path !== replicaPaths.peer) return 0;
+      calls++;
+      return id === "3" ? slowMs : 0;
+    });
+    for (let n = 0; n < 5; n++) await increment(world, "wnam");
+    await world.pause(20_000);
+    expect(calls).toBeGreaterThan(0);
+    calls = 0;
+    await world.pause(60_000);
+    expect(calls).toBe(0);
+  });
+});
+
+test("Pokes do not pile up at a hanging voter that knew no leader earlier", async () => {
+  await inGroup("evicted", "wnam", 1, async (world) => {
+    // The write ends before a follower has found its leader.
+    delayCalls(world, (id, path) => (id === "1" && path === replicaPaths.client ? 320 : 0));
+    await increment(world, "wnam");
+    await world.pause(60_000);
+    vi.restoreAllMocks();
+    let pokes = 0;
+    delayCalls(world, (id, path) => {
+      if (id === "1" && path === replicaPaths.client) return 1100;
+      if (id !== "2" || path !== replicaPaths.poke) return 0;
+      pokes++;
+      return 5000;
+    });
+    await increment(world, "wnam");
+    expect(pokes).toBe(1);
+  });
+});

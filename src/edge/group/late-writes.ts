@@ -27,8 +27,8 @@ class WriteWatch {
   #warmUntilMs = 0;
   /** The time before which each voter gets no further poke. */
   readonly #nextPokeMs = new Map<string, number>();
-  /** The voters whose last response named no leader. */
-  readonly #electing = new Set<string>();
+  /** The time until which the pokes of a voter overlap: shortly after it has named no leader. */
+  readonly #overlapUntilMs = new Map<string, number>();
 
   constructor(contactTimeoutMs: number) {
     this.#contactTimeoutMs = contactTimeoutMs;
@@ -56,17 +56,16 @@ class WriteWatch {
     const { known, settings } = group;
     if (Date.now() < (this.#nextPokeMs.get(id) ?? 0)) return;
     const timeoutMs = 2 * settings.contactTimeoutMs;
-    // A request that is cancelled never ends its poke. Pokes overlap during an election, so that a
-    // far edge does not learn the result a round trip late.
-    this.#nextPokeMs.set(id, Date.now() + (this.#electing.has(id) ? 2 * checkMs : timeoutMs));
+    const pauseMs = settings.contactTimeoutMs / 2;
+    // Pokes overlap during an election, so that a far edge does not learn the result a round trip late.
+    const overlaps = Date.now() < (this.#overlapUntilMs.get(id) ?? 0);
+    // A request that is cancelled never ends its poke.
+    this.#nextPokeMs.set(id, Date.now() + (overlaps ? 2 * checkMs : timeoutMs));
     const status = await group.poke(id, AbortSignal.timeout(timeoutMs)).catch(() => null);
-    if (status?.type === "status" && status.leader === null) {
-      this.#electing.add(id);
-      this.#nextPokeMs.set(id, Math.min(this.#nextPokeMs.get(id)!, Date.now() + checkMs));
-    } else {
-      this.#electing.delete(id);
-      this.#nextPokeMs.set(id, Date.now() + settings.contactTimeoutMs / 2);
-    }
+    const isElecting = status?.type === "status" && status.leader === null;
+    const soonMs = Math.min(this.#nextPokeMs.get(id)!, Date.now() + checkMs);
+    this.#nextPokeMs.set(id, isElecting ? soonMs : Date.now() + pauseMs);
+    this.#overlapUntilMs.set(id, isElecting ? Date.now() + pauseMs : 0);
     if (status !== null) noteNewerLeader(known, status);
   }
 }
