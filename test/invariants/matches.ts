@@ -25,6 +25,7 @@ export class MatchInvariants {
     for (const [node, { matchIndex, nextIndex, inflightMessages }] of roleHandler.followers) {
       check(inflightMessages <= config.maxInflightMessages, "window", () => `${id} to ${node}`);
       check(nextIndex > matchIndex, "match index", () => `${id} sends ${node} entries that it has`);
+      check(matchIndex <= raft.log.last.index, "match index", () => `${id} lacks ${matchIndex}`);
       const key = `${id} ${raft.term} ${node}`;
       const known = matches.get(key) ?? 0;
       check(matchIndex >= known, "match index", () => `${key} decreased`);

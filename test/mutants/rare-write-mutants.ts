@@ -45,6 +45,13 @@ export const rareWriteMutants: readonly Mutant[] = [
     replace: "0",
   },
   {
+    name: "match-beyond-the-log",
+    what: "a replaced leader counts entries that its next instance has added",
+    in: "Leader.receive",
+    find: "message.result.matchIndex > log.last.index",
+    replace: "false",
+  },
+  {
     name: "rest-before-commit",
     what: "a leader rests as soon as it has sent a quiet write",
     in: "Quiescence.maybeRest",

@@ -139,6 +139,12 @@ describe("a restarted replica", () => {
     expect(n1.receive("n2->n1 appendEntriesResponse t1 match 1 round 3")).toEqual(["read #7 at 1"]);
   });
 
+  test("[D9] has an earlier instance that ignores the acceptance of entries beyond its log", () => {
+    const n1 = resting();
+    expect(n1.receive("n2->n1 appendEntriesResponse t1 match 2 round 1")).toEqual([]);
+    expect(n1.raft.followers.get("n2")?.matchIndex).toBe(1);
+  });
+
   test("[D9] continues if the entry that would have ended its rest was lost, since that was never sent", () => {
     const n1 = resting();
     n1.fastDisk = false;

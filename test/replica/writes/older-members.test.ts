@@ -94,7 +94,7 @@ test("A new leader learns the versions with an entry that all members know", asy
   expect(bench.driver.raft.log.last.index, "the noop and a tick").toBe(2);
   versions["2"] = 4;
   bench.accept("2", 2);
-  await bench.settle();
+  await vi.waitFor(() => expect(bench.driver.raft.log.last.index).toBe(3), { timeout: 5000 });
   bench.accept("2", 3);
   expect(await results).toMatchObject([{ type: "pieceBegun" }]);
 });
