@@ -7,6 +7,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { GCProfiler } from "node:v8";
 import { initialMachineState } from "../src/kv/state-machine.ts";
 import { asIndex, asTerm } from "../src/raft/types.ts";
 import { DurableStorage } from "../src/replica/storage/storage.ts";
@@ -43,13 +44,31 @@ interface Batches {
   readonly stride: number;
 }
 
-/** Returns the time of each row of the log, in ms. */
+/** The time of one row of the log, and the part of it in pauses of the garbage collector. */
+interface RowTime {
+  readonly ms: number;
+  readonly pauseMs: number;
+}
+
+function measure(work: () => void): RowTime {
+  const profiler = new GCProfiler();
+  profiler.start();
+  const beginMs = performance.now();
+  work();
+  const ms = performance.now() - beginMs;
+  return {
+    ms,
+    pauseMs: profiler.stop().statistics.reduce((sum, { cost }) => sum + cost / 1000, 0),
+  };
+}
+
+/** Returns the time of each row of the log. */
 function write(
   sql: MemoryDatabase,
   { from, to, keysInEach, bytes, stride }: Batches,
-): Record<"checkpoint" | "other", number[]> {
+): Record<"checkpoint" | "other", RowTime[]> {
   const storage = open(sql);
-  const times = { checkpoint: [] as number[], other: [] as number[] };
+  const times = { checkpoint: [] as RowTime[], other: [] as RowTime[] };
   const data = new Uint8Array(keysInEach * (bytes + 40));
   for (let index = from; index < to; index++) {
     for (let i = 0; i < keysInEach; i++) {
@@ -60,13 +79,12 @@ function write(
     }
     const state = { ...initialMachineState, appliedIndex: index, revision: index };
     const entry = { index: asIndex(index), term: asTerm(1), type: "command", data } as const;
-    const beginMs = performance.now();
-    sql.begin();
-    storage.state.machine.save(state, [], []);
-    storage.persist({ ...nothing, entries: [entry] });
-    times[storage.state.machine.hasChanges ? "other" : "checkpoint"].push(
-      performance.now() - beginMs,
-    );
+    const time = measure(() => {
+      sql.begin();
+      storage.state.machine.save(state, [], []);
+      storage.persist({ ...nothing, entries: [entry] });
+    });
+    times[storage.state.machine.hasChanges ? "other" : "checkpoint"].push(time);
     sql.commit();
     if (index % 1000 !== 0) continue;
     storage.state.settle();
@@ -88,7 +106,13 @@ function timeToStart(file: string): number {
   );
 }
 
-function describe(times: readonly number[]): string {
+function describe(times: readonly RowTime[]): string {
+  const whole = percentiles(times.map(({ ms }) => ms));
+  const own = percentiles(times.map(({ ms, pauseMs }) => ms - pauseMs));
+  return `${whole}\n  without the garbage collector: ${own}`;
+}
+
+function percentiles(times: readonly number[]): string {
   const sorted = times.toSorted((a, b) => a - b);
   const at = (share: number): string => sorted[Math.floor(sorted.length * share)]!.toFixed(1);
   return `median ${at(0.5)} ms, 90 % ${at(0.9)}, 99 % ${at(0.99)}, longest ${at(1 - 1e-9)}`;
