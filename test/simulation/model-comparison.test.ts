@@ -257,3 +257,15 @@ test("the initial state is as described", () => {
   expect(results.map(({ type }) => type)).toEqual(types);
   expect([...pair.model.holdings.leases.keys()]).toEqual(["4", "6", "named.x.6"]);
 });
+
+test("the mark of a released lock outlasts a second release after its lease was revoked", () => {
+  const comparison = new ModelComparison();
+  const lease = "a.x.1";
+  const release = { type: "releaseLock", key: "a", token: 1, lock: "a", keepsOtherKeys: true };
+  const attach = put("b", "1", { expiry: { type: "lease", lease } });
+  const steps = [acquire("a", "x"), attach, release, { type: "revoke", lease }, release];
+  comparison.apply([{ type: "tick", nowMs: 1000 }]);
+  for (const [n, draft] of steps.entries())
+    comparison.apply([{ ...draft, requestId: `r${n}`, floor: 0 } as Command]);
+  expect([...comparison.model.holdings.leases.keys()]).toEqual([`${lease}.`]);
+});
