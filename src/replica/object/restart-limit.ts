@@ -2,9 +2,12 @@
 const maxStarts = 20;
 const windowMs = 60_000;
 
-/** The pauses before an instance may write, in ms. */
+/** The platform evicts an object after this idle time, in ms. A start that late is no restart. */
+const evictionMs = 10_000;
+
+/** The pauses before an instance may write, in ms. The longest leaves a request time to succeed. */
 const minPauseMs = 1000;
-const maxPauseMs = 5000;
+const maxPauseMs = 3000;
 
 interface Starts {
   /** The times of the starts within the last `windowMs`. */
@@ -18,15 +21,19 @@ interface Starts {
  * runtime resets such an object at each write, and tells neither the old instance nor the new one.
  * So their starts are counted here, in the memory of the isolate, and an instance that follows too
  * many others does not write at first. It can serve reads meanwhile.
+ *
+ * A durable write or an eviction ends the limit, so ordinary traffic cannot keep it alive.
  */
 export class RestartLimit {
   readonly #starts = new Map<string, Starts>();
 
   /** Records the start of an instance. Returns the time from which on it may write. */
   started(object: string, nowMs: number): number {
-    const { atMs = [], pauseMs = 0 } = this.#starts.get(object) ?? {};
+    const last = this.#starts.get(object);
+    const isRestart = last !== undefined && nowMs - last.atMs.at(-1)! < evictionMs;
+    const { atMs, pauseMs } = isRestart ? last : { atMs: [], pauseMs: 0 };
     const recent = [...atMs.filter((each) => nowMs - each < windowMs), nowMs];
-    const isTooOften = recent.length > maxStarts || (pauseMs > 0 && recent.length > 1);
+    const isTooOften = recent.length > maxStarts || pauseMs > 0;
     const nextPauseMs = isTooOften ? Math.min(Math.max(minPauseMs, 2 * pauseMs), maxPauseMs) : 0;
     this.#starts.delete(object);
     this.#starts.set(object, { atMs: recent.slice(-maxStarts), pauseMs: nextPauseMs });
@@ -34,10 +41,20 @@ export class RestartLimit {
     return nowMs + nextPauseMs;
   }
 
+  /** True if the present instance has followed another one so soon that it counts as a restart. */
+  hasRestarted(object: string): boolean {
+    return (this.#starts.get(object)?.atMs.length ?? 0) > 1;
+  }
+
+  /** Records that a write of the object has become durable, so its storage works again. */
+  wrote(object: string): void {
+    this.#starts.delete(object);
+  }
+
   /** Objects are in the order of their last start. */
   #forgetOld(nowMs: number): void {
     for (const [object, { atMs }] of this.#starts) {
-      if (nowMs - atMs.at(-1)! < windowMs) return;
+      if (nowMs - atMs.at(-1)! < evictionMs) return;
       this.#starts.delete(object);
     }
   }

@@ -15,7 +15,7 @@ function pausesOf(limit: RestartLimit, starts: number, object = "shop/1", startM
 test("An object that restarts in a loop has to wait ever longer before it may write", () => {
   const pauses = pausesOf(new RestartLimit(), 30);
   expect(pauses.slice(0, 20)).toEqual(Array(20).fill(0));
-  expect(pauses.slice(20)).toEqual([1000, 2000, 4000, 5000, 5000, 5000, 5000, 5000, 5000, 5000]);
+  expect(pauses.slice(20)).toEqual([1000, 2000, 3000, 3000, 3000, 3000, 3000, 3000, 3000, 3000]);
 });
 
 test("Restarts of other objects do not count", () => {
@@ -34,4 +34,17 @@ test("An object that is evicted and woken every ten seconds never waits", () => 
   const limit = new RestartLimit();
   const writesFromMs = Array.from({ length: 50 }, (_, i) => limit.started("shop/1", 10_000 * i));
   expect(writesFromMs).toEqual(Array.from({ length: 50 }, (_, i) => 10_000 * i));
+});
+
+test("An eviction ends the limit", () => {
+  const limit = new RestartLimit();
+  pausesOf(limit, 25);
+  expect(pausesOf(limit, 1, "shop/1", 20_000)).toEqual([0]);
+});
+
+test("A durable write ends the limit", () => {
+  const limit = new RestartLimit();
+  pausesOf(limit, 25);
+  limit.wrote("shop/1");
+  expect(pausesOf(limit, 20, "shop/1", 12_100)).toEqual(Array(20).fill(0));
 });
