@@ -35,7 +35,7 @@ function inGroup<T>(
   work: (world: GeographySimulation) => Promise<T>,
 ): Promise<T> {
   const vars = { SLEEP_AFTER_MS: state === "active" ? "0" : "1000" };
-  const world = new GeographySimulation({ regions: replicas, seed, vars });
+  const world = new GeographySimulation({ regions: replicas, seed, vars, coldStartMs: 0 });
   return world.run(async () => {
     await increment(world, from);
     await world.pause(5000);

@@ -1,19 +1,11 @@
 /** Replicas whose objects lose their storage. */
-import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { afterEach, expect, test, vi } from "vitest";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import type { PeerRequest, PeerResponse } from "../../src/protocol/peer.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
 import { Replica } from "../../src/replica/replica.ts";
 import { inWorld, replicas } from "./in-world.ts";
 import { GeographySimulation } from "./world.ts";
-
-let errors: string[] = [];
-
-beforeEach(() => {
-  errors = [];
-  vi.spyOn(console, "error").mockImplementation((line: string) => void errors.push(line));
-  vi.spyOn(console, "warn").mockImplementation(() => {});
-});
 
 afterEach(() => {
   vi.restoreAllMocks();
@@ -80,7 +72,7 @@ test.each([
       await world.pause(20_000);
       expect(await read(world)).toBe(503);
     }
-    expect(errors).toEqual([]);
+    expect(world.errors).toEqual([]);
     world.mend();
     world.strike("1", null);
     expect(await read(world)).toBe("2");
@@ -123,7 +115,9 @@ test("The leader replaces a wiped follower in its region, and logs one line", as
   await inWorld({}, async (world) => {
     world.wipe("2");
     expect(await members(world)).toEqual(without2);
-    expect(errors).toEqual([expect.stringMatching(/replica 2 HAS LOST ITS STORAGE.* replaces it/)]);
+    expect(world.errors).toEqual([
+      expect.stringMatching(/replica 2 HAS LOST ITS STORAGE.* replaces it/),
+    ]);
     world.strike("1", "dead");
     expect(await read(world)).toBe("1");
   });
@@ -165,7 +159,7 @@ test("Two wiped replicas of five are replaced one after the other", async () => 
     const regions = (await members(world)).map((member) => member.slice(2));
     expect(regions.slice(3).toSorted()).toEqual(["weur voter", "wnam voter"]);
     expect(regions.slice(0, 3)).toEqual(["enam voter", "apac voter", "oc voter"]);
-    expect(errors).toEqual([
+    expect(world.errors).toEqual([
       expect.stringMatching(/replaces it$/),
       expect.stringMatching(/replaces it after the present change/),
     ]);
@@ -198,7 +192,7 @@ test.each(["dead", "silent"] as const)("A replica that was %s stays a member", a
       await put(world, id);
     }
     expect(await members(world)).toEqual(unchanged);
-    expect(errors).toEqual([]);
+    expect(world.errors).toEqual([]);
   });
 });
 
@@ -217,7 +211,7 @@ test("A replica of an earlier release stays a member, also after its upgrade", a
       expect(await members(world)).toEqual(unchanged);
       isUpgraded = true;
     }
-    expect(errors).toEqual([]);
+    expect(world.errors).toEqual([]);
   });
 });
 
@@ -292,7 +286,9 @@ test("A wiped learner is removed", async () => {
     });
     await world.ask("enam", "POST", "/cluster/members", { body: '{"replaces":"2"}' });
     expect(await members(world)).toEqual(unchanged);
-    expect(errors).toEqual([expect.stringMatching(/replica 4 HAS LOST ITS STORAGE.* removed/)]);
+    expect(world.errors).toEqual([
+      expect.stringMatching(/replica 4 HAS LOST ITS STORAGE.* removed/),
+    ]);
   });
 });
 
@@ -331,6 +327,6 @@ test.each([
     await world.pause(1000);
     world.wipe("2");
     expect((await members(world)).map(([id]) => id)).toEqual(expected);
-    expect(errors).toEqual([expect.stringMatching(line)]);
+    expect(world.errors).toEqual([expect.stringMatching(line)]);
   });
 });

@@ -30,7 +30,7 @@ async function moveAll(world: GeographySimulation, afterEach: Ask | null): Promi
 
 /** The round trips of two requests after the moves. */
 async function tripsAfterMoves(ask: Ask, duringMoves: Ask | null): Promise<number[]> {
-  const responses = await inWorld({}, async (world) => {
+  const responses = await inWorld({ coldStartMs: 0 }, async (world) => {
     await put(world);
     await moveAll(world, duringMoves);
     return [await ask(world), await ask(world)];

@@ -10,7 +10,7 @@ const evictAll = (world: GeographySimulation): void => {
 };
 
 const asleep = <T>(work: (world: GeographySimulation) => Promise<T>): Promise<T> =>
-  inWorld({ vars: { SLEEP_AFTER_MS: "1000" } }, async (world) => {
+  inWorld({ vars: { SLEEP_AFTER_MS: "1000" }, coldStartMs: 0 }, async (world) => {
     await world.pause(20_000);
     evictAll(world);
     return work(world);

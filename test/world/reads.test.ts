@@ -16,6 +16,9 @@ test.each<[Region, string]>([
   expect(served(response)).toBe(expected);
 });
 
+/** These tests count round trips, to which cold starts would add. */
+const sleeping = { vars: { SLEEP_AFTER_MS: "2000" }, coldStartMs: 0 };
+
 const restartAll = (world: GeographySimulation): void => {
   for (const id of ["1", "2", "3"]) world.restart(id);
 };
@@ -29,7 +32,7 @@ test.each<[string, string, (world: GeographySimulation) => void]>([
 ])(
   "[R18] [R24] An edge that knows no leader reads a sleeping group at once if %s",
   async (_, expected, fail) => {
-    const responses = await inWorld({ vars: { SLEEP_AFTER_MS: "2000" } }, async (world) => {
+    const responses = await inWorld(sleeping, async (world) => {
       await world.pause(60_000);
       fail(world);
       const both = [
@@ -46,7 +49,7 @@ test.each<[string, string, (world: GeographySimulation) => void]>([
 test.each(["dead", "silent"] as const)(
   "[R18] An edge that knows the leader of a sleeping group reads at once from others if it is %s",
   async (fate) => {
-    const responses = await inWorld({ vars: { SLEEP_AFTER_MS: "2000" } }, async (world) => {
+    const responses = await inWorld(sleeping, async (world) => {
       await world.pause(60_000);
       world.strike("1", fate);
       // The second one does not ask the lost leader again.
@@ -57,7 +60,7 @@ test.each(["dead", "silent"] as const)(
 );
 
 test("[R22] A read shows the state of a rebuilt group, also if its lost replicas return", async () => {
-  const reads = await inWorld({ vars: { SLEEP_AFTER_MS: "2000" } }, async (world) => {
+  const reads = await inWorld(sleeping, async (world) => {
     await world.pause(60_000);
     for (const id of ["1", "2"]) world.strike(id, "dead");
     const confirm = "I accept that acknowledged writes may be lost";

@@ -1,0 +1,36 @@
+/** What objects have done, counted outside of the product's own meter. */
+export interface ObjectCounts {
+  /** Calls that have reached the object. */
+  requests: number;
+  alarmsSet: number;
+  alarmsRung: number;
+  /** Rows written, without those of indexes. */
+  rows: number;
+  /** Cold starts. */
+  starts: number;
+  /** The billed time, in which an event, a call or a timer was pending. */
+  busyMs: number;
+}
+
+export const noCounts = (): ObjectCounts => ({
+  requests: 0,
+  alarmsSet: 0,
+  alarmsRung: 0,
+  rows: 0,
+  starts: 0,
+  busyMs: 0,
+});
+
+const names = Object.keys(noCounts()) as (keyof ObjectCounts)[];
+
+export function sumOf(all: readonly ObjectCounts[]): ObjectCounts {
+  const sum = noCounts();
+  for (const counts of all) for (const name of names) sum[name] += counts[name];
+  return sum;
+}
+
+export function difference(after: ObjectCounts, before: ObjectCounts): ObjectCounts {
+  const result = noCounts();
+  for (const name of names) result[name] = after[name] - before[name];
+  return result;
+}

@@ -1,0 +1,71 @@
+import type { Scheduler } from "../simulation/scheduler.ts";
+import { SimulatedSocket } from "./socket.ts";
+import { timerGlobals } from "./timers.ts";
+
+const NodeResponse = Response;
+
+/** Node refuses status 101, with which a Worker returns a WebSocket. */
+class WorkerResponse extends NodeResponse {
+  constructor(body?: BodyInit | null, init?: ResponseInit) {
+    super(body, init?.status === 101 ? {} : init);
+    if (init?.status !== 101) return;
+    Object.defineProperties(this, { status: { value: 101 }, webSocket: { value: init.webSocket } });
+  }
+
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    return value instanceof NodeResponse;
+  }
+}
+
+export class AutoResponse {
+  readonly request: string;
+  readonly response: string;
+
+  constructor(request: string, response: string) {
+    this.request = request;
+    this.response = response;
+  }
+}
+
+class SocketPair {
+  readonly 0: SimulatedSocket;
+  readonly 1: SimulatedSocket;
+
+  constructor() {
+    [this[0], this[1]] = SimulatedSocket.pair();
+  }
+}
+
+/**
+ * Installs the globals of the Workers runtime that `VirtualHost` lacks, and collects logged errors.
+ * Returns a function that restores the previous globals.
+ */
+export function installGlobals(agenda: Scheduler, errors: string[]): () => void {
+  const restoreGlobals = override(globalThis, {
+    ...timerGlobals(agenda),
+    Response: WorkerResponse,
+    WebSocketPair: SocketPair,
+    WebSocketRequestResponsePair: AutoResponse,
+  });
+  const restoreConsole = override(console, {
+    error: (...parts: unknown[]) => errors.push(parts.map(textOf).join(" ")),
+    warn: () => {},
+  });
+  return () => {
+    restoreGlobals();
+    restoreConsole();
+  };
+}
+
+export const textOf = (logged: unknown): string =>
+  logged instanceof Error ? (logged.stack ?? logged.message) : String(logged);
+
+function override(owner: object, values: Record<string, unknown>): () => void {
+  const originals = Object.keys(values).map((name) => [name, Reflect.get(owner, name)] as const);
+  Object.assign(owner, values);
+  return () => {
+    for (const [name, value] of originals)
+      if (value === undefined) Reflect.deleteProperty(owner, name);
+      else Reflect.set(owner, name, value);
+  };
+}

@@ -1,0 +1,132 @@
+import type { Region } from "../../src/edge/group/regions.ts";
+import { fromBytes } from "../../src/protocol/codec.ts";
+import { replicaOrigin } from "../../src/protocol/replica-call.ts";
+import type { Instance, SimulatedObject } from "./object.ts";
+import { socketOf } from "./socket.ts";
+import type { NetworkLinks } from "./ways.ts";
+
+/** A chain of Workers and objects ends at this depth (developers.cloudflare.com/workers/observability/errors, 2026). */
+const maxDepth = 16;
+
+/**
+ * A fault of the calls in one direction.
+ * - "request": calls are lost.
+ * - "response": calls arrive, and their responses are lost.
+ * - "error": calls fail without arriving.
+ * - "limit": the caller's runtime refuses them with `Too many subrequests`.
+ */
+export type LinkFault = "request" | "response" | "error" | "limit";
+
+/** An edge or an object that makes calls. */
+export interface Caller {
+  readonly region: Region;
+  /** Null for an edge. */
+  readonly instance: Instance | null;
+}
+
+/** A call that has been handled or has failed. Calls that are lost on their way are not reported. */
+export interface ObservedCall {
+  /** The name of an object, or the region of an edge. */
+  readonly from: string;
+  readonly to: string;
+  readonly path: string;
+  /** The position of the call in its chain. A call from an edge has depth 2. */
+  readonly depth: number;
+  /** The decoded body, or null without one. */
+  readonly request: unknown;
+  /** The decoded body of a response with status 200, another status, or the error. */
+  readonly response: unknown;
+}
+
+/** A response without its stream, which belongs to the object. */
+interface Reply {
+  readonly response: Response;
+  readonly body: ArrayBuffer | null;
+}
+
+const never = <T>(): Promise<T> => new Promise(() => {});
+
+const nameOf = ({ region, instance }: Caller): string => instance?.object.name ?? region;
+
+/** Carries calls to objects, with the faults of links and the limits of the runtime. */
+export class Network {
+  /** The keys are "caller callee", with the name of an object or the region of an edge. */
+  readonly faults = new Map<string, LinkFault>();
+  onCall: ((call: ObservedCall) => void) | null = null;
+  readonly #links: NetworkLinks;
+
+  constructor(links: NetworkLinks) {
+    this.#links = links;
+  }
+
+  async call(
+    caller: Caller,
+    object: SimulatedObject,
+    depth: number,
+    url: string,
+    init: RequestInit,
+  ): Promise<Response> {
+    const observe = (outcome: Reply | Error): void =>
+      this.onCall?.({
+        from: nameOf(caller),
+        to: object.name,
+        path: url.slice(replicaOrigin.length),
+        depth,
+        request: init.body instanceof Uint8Array ? fromBytes(init.body) : null,
+        response: outcome instanceof Error ? outcome : decode(outcome),
+      });
+    const fault = (): LinkFault | undefined => this.#faultBetween(caller, object);
+    const refusal = limitError(depth, fault());
+    if (refusal !== null) {
+      observe(refusal);
+      throw refusal;
+    }
+
+    await this.#links.travel(caller.region, object.region);
+    if (fault() === "request") return never();
+    const outcome =
+      object.fate === "dead" || fault() === "error"
+        ? new Error(`${object.name} is unreachable`)
+        : await deliver(object, depth, new Request(url, init)).catch(
+            (error: unknown) => error as Error,
+          );
+    observe(outcome);
+    const socket = outcome instanceof Error ? null : socketOf(outcome.response);
+    socket?.connect({
+      travel: () => this.#links.travel(caller.region, object.region),
+      isCut: () => object.fate !== null || fault() !== undefined,
+    });
+
+    await this.#links.travel(object.region, caller.region);
+    if (fault() === "request" || fault() === "response") {
+      socket?.close();
+      return never();
+    }
+    if (outcome instanceof Error) throw outcome;
+    const { response, body } = outcome;
+    return socket === null ? new Response(body, { status: response.status }) : response;
+  }
+
+  #faultBetween(caller: Caller, object: SimulatedObject): LinkFault | undefined {
+    if (object.fate === "silent" || caller.instance?.object.fate === "silent") return "request";
+    return this.faults.get(`${nameOf(caller)} ${object.name}`);
+  }
+}
+
+/** Returns the error with which the caller's own runtime refuses a call, if it does. */
+function limitError(depth: number, fault: LinkFault | undefined): Error | null {
+  if (fault === "limit") return new Error("Too many subrequests.");
+  if (depth <= maxDepth) return null;
+  return new Error(
+    "Subrequest depth limit exceeded. This request recursed through Workers too many times.",
+  );
+}
+
+async function deliver(object: SimulatedObject, depth: number, request: Request): Promise<Reply> {
+  object.counts.requests++;
+  const response = await object.handle(depth, (replica) => replica.fetch(request));
+  return { response, body: response.status === 101 ? null : await response.arrayBuffer() };
+}
+
+const decode = ({ response, body }: Reply): unknown =>
+  response.status === 200 && body !== null ? fromBytes(body) : response.status;

@@ -1,0 +1,47 @@
+import type { AutoResponse } from "./globals.ts";
+import type { Instance } from "./object.ts";
+import type { SimulatedSocket } from "./socket.ts";
+
+const changesRows = /^\s*(INSERT|REPLACE|UPDATE|DELETE)/;
+
+/** Returns the `ctx` of an instance. It has no effect after the instance has ended. */
+export function objectState(instance: Instance): DurableObjectState {
+  const { object } = instance;
+  const { disk, sockets } = object;
+  const exec = (query: string, ...values: SqlStorageValue[]): unknown => {
+    if (instance.isOver) throw new Error("this instance is over");
+    const cursor = disk.exec(query, ...values);
+    // A statement with RETURNING has changed the rows that it returns.
+    if (changesRows.test(query)) object.counts.rows += cursor.rowsWritten + cursor.rowsRead;
+    return cursor;
+  };
+  const setAlarm = (atMs: number | null): Promise<void> => {
+    if (!instance.isOver) object.setAlarm(atMs);
+    return Promise.resolve();
+  };
+  const state = {
+    id: { name: object.name, toString: () => object.id },
+    storage: {
+      sql: {
+        exec,
+        get databaseSize(): number {
+          return disk.databaseSize;
+        },
+      },
+      sync: () => instance.gate(),
+      getAlarm: () => Promise.resolve(object.alarmMs),
+      setAlarm,
+      deleteAlarm: () => setAlarm(null),
+    },
+    getWebSockets: () => (instance.isOver ? [] : sockets.open),
+    acceptWebSocket: (socket: SimulatedSocket) => {
+      if (!instance.isOver) sockets.accept(socket);
+    },
+    setWebSocketAutoResponse: (pair: AutoResponse) => void (sockets.autoResponse = pair),
+    blockConcurrencyWhile: (work: () => Promise<unknown>) => work(),
+    abort: () => {
+      if (!instance.isOver) object.restart();
+    },
+  };
+  return state as unknown as DurableObjectState;
+}

@@ -1,0 +1,85 @@
+import type { EdgeBindings } from "../../src/edge/env.ts";
+import { type Region, roundTripMs } from "../../src/edge/group/regions.ts";
+import { homeRegions } from "../../src/edge/placement/choose.ts";
+import type { SettingsVars } from "../../src/protocol/settings.ts";
+import { Connections } from "./connections.ts";
+import type { Caller, Network } from "./network.ts";
+import { type FailureMode, type ObjectEnvironment, SimulatedObject } from "./object.ts";
+
+export interface PlatformOptions extends Omit<ObjectEnvironment, "envOf"> {
+  /** The number of the world. */
+  readonly world: number;
+  readonly network: Network;
+  readonly vars: SettingsVars;
+  /** The limit of concurrent calls for each object. */
+  readonly connections: number;
+  readonly coldStartMs: number;
+}
+
+/** Finds out where Cloudflare creates an object for a location hint. */
+const homeNear = (hint: Region): Region =>
+  homeRegions.reduce((a, b) => (roundTripMs(hint, b) < roundTripMs(hint, a) ? b : a));
+
+/** The objects of a world, and the binding through which edges and objects call them. */
+export class Platform {
+  readonly objects = new Map<string, SimulatedObject>();
+  readonly downRegions = new Map<Region, FailureMode>();
+  readonly #options: PlatformOptions;
+
+  constructor(options: PlatformOptions) {
+    this.#options = options;
+  }
+
+  strikeRegion(region: Region, fate: FailureMode | null): void {
+    if (fate === null) this.downRegions.delete(region);
+    else this.downRegions.set(region, fate);
+    for (const object of this.objects.values()) if (object.region === region) object.strike(fate);
+  }
+
+  /** Returns the variables and bindings of an edge or an object. */
+  envOf(caller: Caller): EdgeBindings {
+    const { network, vars } = this.#options;
+    const { region, instance } = caller;
+    // An edge has its own limit for each request.
+    const connections = new Connections(instance === null ? Infinity : this.#options.connections);
+    const REPLICA = {
+      idFromName: (name: string) => name,
+      // Without a hint, Cloudflare creates the object near its caller.
+      get: (
+        name: string,
+        { locationHint = region }: DurableObjectNamespaceGetDurableObjectOptions = {},
+      ) => ({
+        fetch: (url: string, { signal = null, ...init }: RequestInit = {}) => {
+          const depth = (instance?.depth ?? 1) + 1;
+          // The output gate holds the call only for writes made before it.
+          const leaves = instance?.gate();
+          const call = async (): Promise<Response> => {
+            await leaves;
+            return network.call(caller, this.#objectAt(name, locationHint), depth, url, init);
+          };
+          const answer = connections.use(call, signal);
+          return instance === null ? answer : instance.hear(answer);
+        },
+      }),
+    };
+    return { ...vars, REPLICA: REPLICA as unknown as DurableObjectNamespace };
+  }
+
+  /** Returns the object of this name. Its first call creates it, and alone decides where. */
+  #objectAt(name: string, hint: Region): SimulatedObject {
+    const known = this.objects.get(name);
+    if (known !== undefined) return known;
+    const { world, agenda, random, errors, coldStartMs } = this.#options;
+    const region = homeNear(hint);
+    const object = new SimulatedObject(name, world, region, {
+      agenda,
+      random,
+      errors,
+      envOf: (instance) => this.envOf({ region, instance }),
+    });
+    object.coldStartMs = coldStartMs;
+    object.strike(this.downRegions.get(region) ?? null);
+    this.objects.set(name, object);
+    return object;
+  }
+}

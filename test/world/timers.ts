@@ -1,0 +1,39 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+import type { Scheduler } from "../simulation/scheduler.ts";
+
+/** The instance of an object whose code sets a timer. */
+export interface TimerOwner {
+  readonly isOver: boolean;
+  /** Keeps the instance in memory until the result is called. */
+  hold(): () => void;
+}
+
+interface Timer {
+  readonly cancel: () => void;
+}
+
+const owners = new AsyncLocalStorage<TimerOwner | null>();
+
+/** Runs code of an object. Its timers, also those after an `await`, belong to the owner. */
+export const inside = <T>(owner: TimerOwner, work: () => T): T => owners.run(owner, work);
+
+export const outsideObjects = <T>(work: () => T): T => owners.run(null, work);
+
+/** Returns global timer functions. A timer of an object prevents its eviction, and ends with it. */
+export const timerGlobals = (agenda: Scheduler): Record<string, unknown> => ({
+  setTimeout: (callback: () => void, ms = 0): Timer => {
+    const owner = owners.getStore() ?? null;
+    const release = owner?.hold();
+    const event = agenda.after(ms, () => {
+      release?.();
+      if (owner?.isOver !== true) owners.run(owner, callback);
+    });
+    return {
+      cancel: () => {
+        event.isCancelled = true;
+        release?.();
+      },
+    };
+  },
+  clearTimeout: (timer?: Timer | null): void => timer?.cancel(),
+});
