@@ -35,7 +35,7 @@ function inGroup<T>(
   work: (world: GeographySimulation) => Promise<T>,
 ): Promise<T> {
   const vars = { SLEEP_AFTER_MS: state === "active" ? "0" : "1000" };
-  const world = new GeographySimulation({ regions: replicas, seed, vars, coldStartMs: 0 });
+  const world = new GeographySimulation({ regions: replicas, seed, vars });
   return world.run(async () => {
     await increment(world, from);
     await world.pause(5000);
@@ -69,17 +69,23 @@ function delayCalls(
 }
 
 describe.each(states)("In a group that is %s", (state) => {
-  test.each(origins)("[E24] a hanging leader delays a write from %s by 1.5 s", async (from) => {
-    for (const seed of seeds) {
-      await inGroup(state, from, seed, async (world) => {
-        world.strike("1", "silent");
-        const delayed = await increment(world, from);
-        const usual = await increment(world, from);
-        expect(delayed.ms - usual.ms).toBeLessThanOrEqual(1500);
-        expect((await world.succeed(from, "GET", "/keys/n")).text).toBe("4");
-      });
-    }
-  });
+  // The edge and the followers each allow for a cold start of a sleeping leader.
+  const maxMs = state === "active" ? 1500 : 3100;
+
+  test.each(origins)(
+    `[E24] a hanging leader delays a write from %s by ${maxMs} ms`,
+    async (from) => {
+      for (const seed of seeds) {
+        await inGroup(state, from, seed, async (world) => {
+          world.strike("1", "silent");
+          const delayed = await increment(world, from);
+          const usual = await increment(world, from);
+          expect(delayed.ms - usual.ms).toBeLessThanOrEqual(maxMs);
+          expect((await world.succeed(from, "GET", "/keys/n")).text).toBe("4");
+        });
+      }
+    },
+  );
 });
 
 test.each(replicas)(
@@ -110,9 +116,12 @@ describe.each(states.slice(0, -1))("A group that is %s keeps a leader", (state) 
     });
   });
 
-  test.each(replicas)("[E24] that is 600 ms late for a write from %s", async (from) => {
+  // This is long enough for pokes.
+  const lateMs = state === "active" ? 600 : 1600;
+
+  test.each(replicas)(`[E24] that is ${lateMs} ms late for a write from %s`, async (from) => {
     await inGroup(state, from, 1, async (world) => {
-      const untilMs = world.agenda.nowMs + 600;
+      const untilMs = world.agenda.nowMs + lateMs;
       delayCalls(world, (id) => (id === "1" ? untilMs - world.agenda.nowMs : 0));
       await increment(world, from);
       expect(await finalTerm(world)).toBe(1);
@@ -195,13 +204,13 @@ test.each([450, 900])("[Q12] A group sleeps although a follower is %i ms slow", 
 test("Pokes do not pile up at a hanging voter that knew no leader earlier", async () => {
   await inGroup("evicted", "wnam", 1, async (world) => {
     // The write ends before a follower has found its leader.
-    delayCalls(world, (id, path) => (id === "1" && path === replicaPaths.client ? 320 : 0));
+    delayCalls(world, (id, path) => (id === "1" && path === replicaPaths.client ? 1120 : 0));
     await increment(world, "wnam");
     await world.pause(60_000);
     vi.restoreAllMocks();
     let pokes = 0;
     delayCalls(world, (id, path) => {
-      if (id === "1" && path === replicaPaths.client) return 1100;
+      if (id === "1" && path === replicaPaths.client) return 1900;
       if (id !== "2" || path !== replicaPaths.poke) return 0;
       pokes++;
       return 5000;

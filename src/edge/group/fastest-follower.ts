@@ -22,11 +22,6 @@ export function findFastestFollower(
   if (from === null || home === undefined) return null;
   const followers = voters.filter(({ id }) => id !== leader);
   const toLeaderMs = roundTripMs(from, home);
-  /** The time until the leader has heard from `count` of these followers. */
-  const heardMs = (among: readonly Member[], count: number): number =>
-    count === 0
-      ? 0
-      : among.map(({ region }) => roundTripMs(home, region)).sort(ascending)[count - 1]!;
   // The leader itself completes the majority.
   const needed = Math.floor(voters.length / 2);
   if (needed === 0) return null;
@@ -34,11 +29,29 @@ export function findFastestFollower(
     const { id, region } = follower;
     const others = followers.filter((other) => other !== follower);
     const travelMs = (toLeaderMs + roundTripMs(home, region) + roundTripMs(region, from)) / 2;
-    return { id, ms: travelMs + heardMs(others, needed - 1) };
+    return { id, ms: travelMs + heardMs(home, others, needed - 1) };
   });
   const [fastest] = times.sort((a, b) => ascending(a.ms, b.ms));
-  const viaLeaderMs = toLeaderMs + heardMs(followers, needed);
+  const viaLeaderMs = writeMsViaLeader(voters, leader, from);
   return fastest!.ms <= viaLeaderMs - minSavingMs ? fastest!.id : null;
 }
+
+/** Estimates the time until the leader's response to a write arrives, in ms. Unknown distances count as 0. */
+export function writeMsViaLeader(
+  voters: readonly Member[],
+  leader: string,
+  from: Region | null,
+): number {
+  const home = voters.find(({ id }) => id === leader)?.region;
+  if (home === undefined) return 0;
+  const followers = voters.filter(({ id }) => id !== leader);
+  return roundTripMs(from ?? home, home) + heardMs(home, followers, Math.floor(voters.length / 2));
+}
+
+/** The time until a leader in `home` has heard from `count` of these followers. */
+const heardMs = (home: string, among: readonly Member[], count: number): number =>
+  count === 0
+    ? 0
+    : among.map(({ region }) => roundTripMs(home, region)).sort(ascending)[count - 1]!;
 
 const ascending = (a: number, b: number): number => a - b;

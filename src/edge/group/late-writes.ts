@@ -1,18 +1,21 @@
+import { maxColdStartMs } from "../../protocol/cold-starts.ts";
 import type { StatusResult } from "../../protocol/management.ts";
 import type { ReplicaGroupClient } from "./client.ts";
+import { writeMsViaLeader } from "./fastest-follower.ts";
 import type { KnownGroup } from "./known-group.ts";
+import { mayBeEvicted } from "./preload.ts";
 
 /** A call is late after this many times the usual duration. */
 const lateFactor = 3;
 
-/**
- * No call is late before these parts of `contactTimeoutMs`: by default 250 ms, and 400 ms if objects may have
- * to start.
- */
-const minLateShare = { warm: 0.5, cold: 0.8 } as const;
+/** No call is late before this many times the duration that the distances explain. */
+const distanceFactor = 1.5;
 
-/** Objects stay in memory for at least this long after a call, in ms. */
-const warmMs = 5000;
+/**
+ * No call is late before these parts of `contactTimeoutMs`: by default 250 ms, and 400 ms for the first
+ * write after a pause, which finds the caches of the replicas empty.
+ */
+const minLateShare = { usual: 0.5, first: 0.8 } as const;
 
 /** The usual duration rises by at most this factor with each call, so that a few slow ones have little effect. */
 const maxRise = 1.25;
@@ -24,7 +27,6 @@ const checkMs = 40;
 class WriteWatch {
   readonly #contactTimeoutMs: number;
   #usualMs: number;
-  #warmUntilMs = 0;
   /** The time before which each voter gets no further poke. */
   readonly #nextPokeMs = new Map<string, number>();
   /** The time until which the pokes of a voter overlap: shortly after it has named no leader. */
@@ -35,20 +37,21 @@ class WriteWatch {
     this.#usualMs = this.#minUsualMs;
   }
 
-  /** The time after which a call that begins now is late. */
-  get lateMs(): number {
-    const isCold = Date.now() >= this.#warmUntilMs;
-    const startMs = isCold ? minLateShare.cold * this.#contactTimeoutMs : 0;
-    return Math.max(startMs, lateFactor * this.#usualMs);
+  /** The time after which a call that begins now is late, unless it waits for a cold start. */
+  lateMs({ known, voters, clientRegion }: ReplicaGroupClient, leader: string): number {
+    return Math.max(
+      known.loaded.hasRecentWrite ? 0 : minLateShare.first * this.#contactTimeoutMs,
+      distanceFactor * writeMsViaLeader(voters, leader, clientRegion),
+      lateFactor * this.#usualMs,
+    );
   }
 
   get #minUsualMs(): number {
-    return (minLateShare.warm * this.#contactTimeoutMs) / lateFactor;
+    return (minLateShare.usual * this.#contactTimeoutMs) / lateFactor;
   }
 
   noteDuration(ms: number): void {
     this.#usualMs = Math.max(this.#minUsualMs, Math.min(ms, maxRise * this.#usualMs));
-    this.#warmUntilMs = Date.now() + warmMs;
   }
 
   /** Pokes a voter and records a newer leader that it names, unless another call has just done so. */
@@ -85,7 +88,8 @@ function watchOf({ known, settings }: ReplicaGroupClient): WriteWatch {
 
 /**
  * Waits for a call with writes. While it is late, the other voters are poked, so that they find out whether
- * their leader hangs (docs/raft-rules.md, E24).
+ * their leader hangs (docs/raft-rules.md, E24). A poke wakes a sleeping group, so a call that may wait for a
+ * cold start gets more time, unless a follower reports meanwhile that the group is active.
  *
  * @throws Error as soon as another replica leads a newer term. The writes may have taken effect.
  */
@@ -102,6 +106,10 @@ export function unlessReplaced<T>(
   const term = isOutdated ? known.leaderTerm - 1 : known.leaderTerm;
   const watch = watchOf(group);
   const beganMs = Date.now();
+  const lateMs = watch.lateMs(group, leader);
+  const isCold = group.voters.some(({ id }) => mayBeEvicted(group, id));
+  const mayBeStarting = (): boolean =>
+    isCold && !known.loaded.isGroupActive && Date.now() < beganMs + lateMs + maxColdStartMs;
   const { promise, resolve, reject } = Promise.withResolvers<T>();
   const endIfReplaced = (): void => {
     if (known.successorOf(leader, term) !== null)
@@ -110,12 +118,13 @@ export function unlessReplaced<T>(
   const check = (): void => {
     timer = setTimeout(check, checkMs);
     endIfReplaced();
+    if (mayBeStarting()) return;
     for (const { id } of group.voters)
       if (id !== leader) void watch.poke(group, id).then(endIfReplaced);
   };
-  let timer = setTimeout(check, watch.lateMs);
+  let timer = setTimeout(check, lateMs);
   call.then((result) => {
-    watch.noteDuration(Date.now() - beganMs);
+    if (!mayBeStarting()) watch.noteDuration(Date.now() - beganMs);
     resolve(result);
   }, reject);
   return promise.finally(() => clearTimeout(timer));

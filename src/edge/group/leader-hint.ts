@@ -1,7 +1,14 @@
+import type { ClientBatchResult } from "../../protocol/client.ts";
+import { maxColdStartMs } from "../../protocol/cold-starts.ts";
 import type { ReplicaGroupClient } from "./client.ts";
+import { isLate } from "./late-response.ts";
+import { mayBeEvicted, preloadVoters, probe } from "./preload.ts";
 import { roundTripMs, sortByLatency } from "./regions.ts";
 
-/** The time for a response beyond the round trip, in ms. It lets the platform start an object. */
+/** A replica whose response takes this much longer than the round trip is probably starting, in ms. */
+const startingMs = 50;
+
+/** The time for the response of a replica in memory beyond the round trip, in ms. */
 const maxDelayMs = 300;
 
 /**
@@ -15,9 +22,8 @@ export async function askForLeader(
   const { voters, clientRegion, known } = group;
   for (const id of sortByLatency(voters, clientRegion, null)) {
     const { region } = voters.find((voter) => voter.id === id)!;
-    const timeout = AbortSignal.timeout(roundTripMs(clientRegion ?? region, region) + maxDelayMs);
-    const signal = AbortSignal.any([deadline, timeout]);
-    const batch = await group.send(id, [], signal, { findLeader: true }).catch(() => null);
+    const expectedMs = roundTripMs(clientRegion ?? region, region);
+    const batch = await ask(group, id, expectedMs, deadline).catch(() => null);
     if (batch === null) return null;
     known.noteSequence(batch.sequence, batch.servedBy.epoch);
     if (batch.leader !== undefined && known.leader === null)
@@ -25,4 +31,20 @@ export async function askForLeader(
     if (batch.leader !== undefined || batch.last === undefined) return batch.leader ?? null;
   }
   return null;
+}
+
+/** Probes a replica. If it seems to be starting, the other voters are started at the same time. */
+async function ask(
+  group: ReplicaGroupClient,
+  id: string,
+  expectedMs: number,
+  deadline: AbortSignal,
+): Promise<ClientBatchResult> {
+  const timeout = new AbortController();
+  const response = probe(group, id, AbortSignal.any([deadline, timeout.signal]));
+  if (!(await isLate(response, expectedMs + startingMs))) return response;
+  preloadVoters(group, [id]);
+  if (!(await isLate(response, maxDelayMs - startingMs))) return response;
+  if (!mayBeEvicted(group, id) || (await isLate(response, maxColdStartMs))) timeout.abort();
+  return response;
 }

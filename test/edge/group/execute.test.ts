@@ -97,9 +97,18 @@ test("An edge that knows no leader reads on if a replica leaves its group during
 });
 
 describe("A call to a replica", () => {
+  /** After a write, the edge knows its leader and preloads no followers. */
+  async function writeAtLeader(edge: EdgeUnderTest): Promise<void> {
+    await edge.cacheLeader("1");
+    edge.group.choose = () => "leads";
+    await edge.put("a");
+    edge.group.choose = null;
+    edge.group.got.length = 0;
+  }
+
   test("goes to the object of its name, without a location hint if it has no region, and without retries", async () => {
     const edge = EdgeUnderTest.withLeader();
-    await edge.cacheLeader("1");
+    await writeAtLeader(edge);
     await edge.put("a");
     const name = `${edge.group.namespace}/1`;
     expect(edge.group.got).toEqual([{ name, locationHint: undefined, maxRetries: 0 }]);
@@ -107,7 +116,7 @@ describe("A call to a replica", () => {
 
   test("has the location hint of the settings", async () => {
     const edge = new EdgeUnderTest({ replicas: 5, regions: "wnam, weur" });
-    await edge.cacheLeader("1");
+    await writeAtLeader(edge);
     edge.group.script("1", "follows 2").script("2", "follows 3").script("3", "follows 7");
     edge.group.script("7", "leads");
     await edge.put("a");
@@ -122,7 +131,7 @@ describe("A call to a replica", () => {
 
   test("has a stub of its own", async () => {
     const edge = new EdgeUnderTest();
-    await edge.cacheLeader("1");
+    await writeAtLeader(edge);
     edge.group.script("1", "drops", "drops", "leads");
     await inVirtualTime(() => edge.put("a"));
     expect(edge.group.got).toHaveLength(3);

@@ -1,0 +1,44 @@
+import { minInMemoryMs } from "../../protocol/cold-starts.ts";
+
+const isRecent = (ms = -Infinity): boolean => Date.now() - ms < minInMemoryMs;
+
+/** What an isolate knows about which replicas of a group are in memory. Any other one may need a cold start. */
+export class LoadedReplicas {
+  readonly #respondedMs = new Map<string, number>();
+  readonly #preloadedMs = new Map<string, number>();
+  #writtenMs = -Infinity;
+  #activeMs = -Infinity;
+
+  /** True if the group was awake a moment ago. Heartbeats then keep all its replicas in memory. */
+  get isGroupActive(): boolean {
+    return isRecent(this.#activeMs);
+  }
+
+  /** True if a write of this isolate has just reached the replicas. */
+  get hasRecentWrite(): boolean {
+    return isRecent(this.#writtenMs);
+  }
+
+  has(id: string): boolean {
+    return this.hasRecentWrite || this.isGroupActive || isRecent(this.#respondedMs.get(id));
+  }
+
+  /** Returns true unless a call is already starting the replica. The caller must then make one. */
+  beginPreload(id: string): boolean {
+    if (isRecent(this.#preloadedMs.get(id))) return false;
+    this.#preloadedMs.set(id, Date.now());
+    return true;
+  }
+
+  noteResponse(id: string): void {
+    this.#respondedMs.set(id, Date.now());
+  }
+
+  noteWrite(): void {
+    this.#writtenMs = Date.now();
+  }
+
+  noteActive(): void {
+    this.#activeMs = Date.now();
+  }
+}

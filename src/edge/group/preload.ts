@@ -1,0 +1,35 @@
+import type { ClientBatchResult } from "../../protocol/client.ts";
+import { maxColdStartMs } from "../../protocol/cold-starts.ts";
+import type { ReplicaGroupClient } from "./client.ts";
+
+/** True if a call to the replica may have to wait for a cold start. */
+export const mayBeEvicted = ({ settings, known }: ReplicaGroupClient, id: string): boolean =>
+  settings.quiesceAfterMs > 0 && !known.loaded.has(id);
+
+/**
+ * Sends an empty batch, which loads a replica into memory and does not wake its group. The response
+ * names the leader, and shows whether the group is active.
+ */
+export async function probe(
+  group: ReplicaGroupClient,
+  id: string,
+  signal: AbortSignal,
+): Promise<ClientBatchResult> {
+  const batch = await group.send(id, [], signal, { findLeader: true });
+  if (batch.last === undefined && batch.servedBy.role !== "none") group.known.loaded.noteActive();
+  return batch;
+}
+
+/**
+ * Loads the voters that may have been evicted. Otherwise a follower would start only when its leader has
+ * started and calls it, and a write would wait for two cold starts in sequence.
+ *
+ * @param called the replicas that this request calls anyway.
+ */
+export function preloadVoters(group: ReplicaGroupClient, called: readonly string[]): void {
+  for (const { id } of group.voters) {
+    const isNeeded = mayBeEvicted(group, id) && group.known.loaded.beginPreload(id);
+    if (!isNeeded || called.includes(id)) continue;
+    group.waitUntil(probe(group, id, AbortSignal.timeout(2 * maxColdStartMs)).catch(() => null));
+  }
+}
