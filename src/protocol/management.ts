@@ -58,6 +58,8 @@ export interface ReplicaStatus {
   readonly storageBytes?: number;
   /** The size above which the replica rejects writes that add data. */
   readonly maxStorageBytes?: number;
+  /** The members and removed replicas that this replica calls from its slow alarm. Left out if there are none. */
+  readonly absent?: readonly string[];
 }
 
 /**
@@ -156,11 +158,16 @@ export type RebuildResult =
   /** Nothing changed: the replica leads, or is not a member of a group. */
   | { readonly type: "refused" };
 
-/** Tells a replica that its group was rebuilt without it. */
+/** Tells a replica that its group was rebuilt without it, or has removed it. */
 export interface RetireRequest {
   readonly version: typeof clientProtocolVersion;
   /** The group's present epoch. */
   readonly epoch: number;
   /** The group's present members. */
   readonly members: readonly Member[];
+  /**
+   * Set if `members` are those of a committed configuration, which has assigned all ids below this one. Ignored by
+   * release 0.3 and earlier ones.
+   */
+  readonly nextId?: number;
 }

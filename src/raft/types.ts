@@ -177,4 +177,6 @@ export interface Rest {
   /** The numbers of its last read round and snapshot transfer. */
   readonly round: number;
   readonly shipment: number;
+  /** The followers that were down when the group became quiescent. Left out if there were none. */
+  readonly absent?: readonly NodeId[];
 }

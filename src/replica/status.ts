@@ -13,6 +13,7 @@ export function describeStatus(
   id: string,
   { raft, machine, storage, maxStorageBytes }: Driver,
   counts: UsageCounts | null = null,
+  absent: readonly string[] = [],
 ): StatusResult {
   const { log, role, term, leader, vote } = raft;
   const { configuration } = log;
@@ -42,6 +43,7 @@ export function describeStatus(
     counts,
     storageBytes: storage.usedBytes,
     maxStorageBytes,
+    ...(absent.length > 0 ? { absent } : {}),
   };
 }
 

@@ -43,6 +43,8 @@ function start(id: string): ReplicaRuntime {
     storage,
     watches: { hasWatchers: false },
     callPeer,
+    wakeGroup: () => {},
+    scheduleAlarm: () => {},
     onOutdated: () => {},
     onRemoved: () => {},
     abort: (reason) => expect.fail(reason),

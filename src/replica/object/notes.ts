@@ -10,6 +10,10 @@ const stateNotes = [
   "asleep",
   /** See Rest. */
   "rest",
+  /** The replicas that the slow alarm calls. */
+  "absent",
+  /** The members when this replica last led. */
+  "seen_members",
   /** Where the parts of the state are stored. */
   "places",
   /** The rows of long values that are free. */

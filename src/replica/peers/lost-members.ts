@@ -27,6 +27,11 @@ export class LostMembers {
     this.#log = log;
   }
 
+  /** False if REPLICA_URLS has no Worker for the next member. */
+  canAdd({ nextId }: Configuration): boolean {
+    return this.#settings.remoteReplicas?.urls.has(String(nextId)) !== false;
+  }
+
   /** Does nothing unless this replica leads. */
   replace(id: NodeId, driver: MemberChanger): void {
     const { configuration } = driver.raft.log;
@@ -45,7 +50,7 @@ export class LostMembers {
       return { change: { type: "remove", id }, text: "it has no vote yet, and is removed" };
     if (learners.length > 0 || isJoint(configuration))
       return { change: null, text: "a new member replaces it after the present change of members" };
-    if (this.#settings.remoteReplicas?.urls.has(String(nextId)) === false) {
+    if (!this.canAdd(configuration)) {
       const text = `add a URL for replica ${nextId} to REPLICA_URLS and deploy all Workers, so that it can be replaced`;
       return { change: null, text };
     }

@@ -1,0 +1,70 @@
+import type { Alarm } from "../ports.ts";
+import type { DurableAlarm } from "./alarm.ts";
+
+/** Work that must finish although its group sleeps, and so has no timers. */
+export interface SlowTask {
+  /**
+   * Returns the time of the next run, by the replica's clock; null while there is no work. It is called after
+   * each event, so it must be cheap. Further calls must not postpone a run.
+   *
+   * @param deadlineMs the driver's next deadline; null if it has none.
+   */
+  nextRunMs(deadlineMs: number | null): number | null;
+  /** Called first when the alarm fires. Returns whether the task must run now, and if so plans its next run. */
+  takeDueRun(): boolean;
+  run(): void;
+}
+
+/** The delays between the runs of a task, in ms. The longest one finishes work within 15 minutes. */
+const minDelayMs = 3000;
+const maxDelayMs = 12 * 60_000;
+
+/**
+ * Returns the first run after `afterMs` of work that began at `sinceMs`, both in Unix ms. The delay doubles with each
+ * run, up to a limit. The schedule follows from its start, so a run costs no row and a restart postpones none.
+ */
+export function nextRunWithBackoff(sinceMs: number, afterMs: number): number {
+  const elapsedMs = afterMs - sinceMs;
+  // A negative time shows that the clock was set back.
+  if (elapsedMs >= maxDelayMs || elapsedMs < 0)
+    return sinceMs + (Math.floor(elapsedMs / maxDelayMs) + 1) * maxDelayMs;
+  let offsetMs = minDelayMs;
+  while (offsetMs <= elapsedMs) offsetMs *= 2;
+  return sinceMs + Math.min(offsetMs, maxDelayMs);
+}
+
+/**
+ * Shares the object's only alarm between the deadlines of the driver and slow tasks. A replica with neither has no
+ * alarm.
+ */
+export class SlowAlarm implements Alarm {
+  readonly #alarm: DurableAlarm;
+  readonly #tasks: readonly SlowTask[];
+
+  constructor(alarm: DurableAlarm, tasks: readonly SlowTask[]) {
+    this.#alarm = alarm;
+    this.#tasks = tasks;
+  }
+
+  schedule(deadlineMs: number | null): void {
+    this.#alarm.schedule(this.#earliestMs(deadlineMs));
+  }
+
+  adopt(wallMs: number | null): void {
+    this.#alarm.adopt(wallMs);
+  }
+
+  /** Like `DurableAlarm.alarmFired`. Returns the tasks that the caller must run. */
+  alarmFired(deadlineMs: number | null, fallbackMs: number): readonly SlowTask[] {
+    const due = this.#tasks.filter((task) => task.takeDueRun());
+    this.#alarm.alarmFired(this.#earliestMs(deadlineMs), fallbackMs);
+    return due;
+  }
+
+  #earliestMs(deadlineMs: number | null): number | null {
+    let earliestMs = deadlineMs ?? Infinity;
+    for (const task of this.#tasks)
+      earliestMs = Math.min(earliestMs, task.nextRunMs(deadlineMs) ?? Infinity);
+    return earliestMs === Infinity ? null : earliestMs;
+  }
+}

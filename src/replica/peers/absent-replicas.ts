@@ -1,0 +1,216 @@
+/**
+ * Finishes what an outage leaves undone in a sleeping group (docs/raft-rules.md, H1 to H4).
+ *
+ * A replica is _absent_ if the group has fallen asleep without it, or if it was removed and has not confirmed that.
+ * The leader stores these replicas, and gives the list to one follower, its _deputy_, in case its own region fails
+ * next. Both call the absent replicas from the slow alarm, without waking the group:
+ *
+ * - A member is poked. Once it responds, the caller wakes the group, and the leader brings it up to date. The member
+ *   leaves the list when the group falls asleep with it.
+ * - A removed replica gets the notice of its removal, and leaves the list when it confirms that.
+ *
+ * The list only causes calls. No rule of the consensus depends on it.
+ */
+import { fromBytes, toBytes } from "../../protocol/codec.ts";
+import {
+  clientProtocolVersion,
+  type RetireRequest,
+  type StatusResult,
+} from "../../protocol/management.ts";
+import type { PeerRequest } from "../../protocol/peer.ts";
+import { type ReplicaCall, replicaPaths } from "../../protocol/replica-call.ts";
+import { isMember, isRemoved, removalNoticeFor } from "../../raft/membership.ts";
+import { hasQuiesceFlag } from "../../raft/messages.ts";
+import type { Raft } from "../../raft/raft.ts";
+import type { Configuration, NodeId } from "../../raft/types.ts";
+import { deleteNote, readNote, saveNote } from "../object/notes.ts";
+import { nextRunWithBackoff, type SlowTask } from "../object/slow-alarm.ts";
+import type { Clock, SqlDatabase } from "../ports.ts";
+import { Deadlines } from "./deadlines.ts";
+import type { RemovedMembers } from "./removed-members.ts";
+
+/** The timeout of a call, in ms. It covers a cold start. The caller is billed for it each time that a replica hangs. */
+const callTimeoutMs = 2000;
+
+/** A removed replica that has not responded for this long counts as gone for good, in ms. */
+const maxRemovalMs = 90 * 86_400_000;
+
+/** An alarm that fires up to this much too early counts as the planned run, in ms. */
+const maxEarlyMs = 1000;
+
+/** The stored list. */
+interface Absence {
+  readonly ids: readonly NodeId[];
+  /** The time at which the last replica was added, in Unix ms. The back-off begins then. */
+  readonly sinceMs: number;
+  /** The end of the log when a deputy fell asleep; null for a leader, whose rest shows that. */
+  readonly asleepAt: number | null;
+}
+
+export interface AbsentReplicasPorts {
+  readonly sql: SqlDatabase;
+  readonly clock: Clock;
+  readonly raft: () => Raft;
+  readonly removedMembers: RemovedMembers;
+  readonly call: (to: NodeId, call: ReplicaCall) => Promise<Response>;
+  /** False if the leader could do nothing about a member that has lost its storage. */
+  readonly canReplaceMember: () => boolean;
+  readonly wakeGroup: () => void;
+  /** Called when the list has become shorter outside of a step of the driver. */
+  readonly onProgress: () => void;
+}
+
+export class AbsentReplicas implements SlowTask {
+  readonly #ports: AbsentReplicasPorts;
+  readonly #deadlines: Deadlines;
+  /** Undefined until it is needed: an instance that only serves reads saves the row. */
+  #stored: Absence | null | undefined;
+  /** By the replica's clock; null until this instance has planned a run. */
+  #nextRunMs: number | null = null;
+  #isStopped = false;
+
+  constructor(ports: AbsentReplicasPorts) {
+    this.#ports = ports;
+    this.#deadlines = new Deadlines(() => ports.clock.nowMs());
+  }
+
+  get ids(): readonly NodeId[] {
+    return this.#absence?.ids ?? [];
+  }
+
+  /** True if an earlier instance has fallen asleep with this list, so that its alarm does not show an active group. */
+  get explainsAlarm(): boolean {
+    const { role, log } = this.#ports.raft();
+    const absence = this.#absence;
+    return absence !== null && (role === "leader" || absence.asleepAt === log.last.index);
+  }
+
+  /** The fields of a request to a peer. Only the deputy of a quiescent leader gets the list. */
+  fieldsFor(to: NodeId): Pick<PeerRequest, "absent"> {
+    const { absentFollowers, followers } = this.#ports.raft();
+    if (absentFollowers === null) return {};
+    this.#update();
+    const deputy = [...followers.keys()].find((id) => !absentFollowers.includes(id));
+    return to === deputy && this.ids.length > 0 ? { absent: this.ids } : {};
+  }
+
+  /** To be called after the driver has handled a request of a peer. */
+  received({ from, messages, absent = [] }: PeerRequest): void {
+    const { isQuiescent, leader } = this.#ports.raft();
+    if (!isQuiescent || leader !== from || !messages.some(hasQuiesceFlag)) return;
+    if (this.#store(absent)) this.#ports.onProgress();
+  }
+
+  nextRunMs(): number | null {
+    this.#update();
+    const absence = this.#absence;
+    if (absence === null) return null;
+    return (this.#nextRunMs ??= this.#firstRunAfter(absence, 0));
+  }
+
+  /** An instance that has planned no run was probably started for one. */
+  takeDueRun(): boolean {
+    const absence = this.#absence;
+    const dueMs = (this.#nextRunMs ?? -Infinity) - maxEarlyMs;
+    if (absence === null || this.#ports.clock.nowMs() < dueMs) return false;
+    this.#nextRunMs = this.#firstRunAfter(absence, maxEarlyMs);
+    return true;
+  }
+
+  run(): void {
+    const { isAsleep, log } = this.#ports.raft();
+    const ageMs = this.#ports.clock.wallMs() - (this.#absence?.sinceMs ?? Infinity);
+    for (const id of this.ids) {
+      if (ageMs >= maxRemovalMs && !isMember(log.configuration, id)) this.#drop(id);
+      else if (isRemoved(this.#committed, id)) void this.#informOfRemoval(id);
+      // An active group calls its members anyway. A restarted deputy may not know that a removal is committed.
+      else if (isAsleep) void this.#pokeMember(id);
+    }
+  }
+
+  /** Ends the effects of pending calls, because this replica has left its group. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Lets a leader list the members that it has removed, and the followers without which it sleeps. */
+  #update(): void {
+    const { role, absentFollowers } = this.#ports.raft();
+    if (role !== "leader") return;
+    const committed = this.#committed;
+    const removed = this.#ports.removedMembers.takeNew(committed);
+    if (absentFollowers === null && removed.length === 0) return;
+    const kept = this.ids.filter((id) => absentFollowers === null || isRemoved(committed, id));
+    this.#store([...new Set([...kept, ...removed, ...(absentFollowers ?? [])])]);
+  }
+
+  /** Returns whether the list has changed. */
+  #store(ids: readonly NodeId[]): boolean {
+    const { sql, clock, raft } = this.#ports;
+    const { role, isAsleep, log } = raft();
+    const before = this.#absence;
+    if (ids.length === 0) {
+      this.#nextRunMs = null;
+      if (before !== null) deleteNote(sql, "absent");
+      this.#stored = null;
+      return before !== null;
+    }
+    const isNew = before === null || ids.some((id) => !before.ids.includes(id));
+    const asleepAt = role === "follower" && isAsleep ? log.last.index : null;
+    if (!isNew && ids.length === before.ids.length && asleepAt === before.asleepAt) return false;
+    if (isNew) this.#nextRunMs = null;
+    this.#stored = { ids, sinceMs: isNew ? clock.wallMs() : before.sinceMs, asleepAt };
+    saveNote(sql, "absent", this.#stored);
+    return true;
+  }
+
+  /** The poke alone makes a member with a log contact its leader, even if the response is lost. */
+  async #pokeMember(id: NodeId): Promise<void> {
+    const status = await this.#call(id, { path: replicaPaths.poke, method: "POST" });
+    if (status === null || this.#isStopped) return;
+    if (status.type !== "left" || this.#ports.canReplaceMember()) this.#ports.wakeGroup();
+  }
+
+  async #informOfRemoval(id: NodeId): Promise<void> {
+    const committed = this.#committed;
+    const request: RetireRequest = {
+      version: clientProtocolVersion,
+      epoch: committed.epoch,
+      ...removalNoticeFor(committed, id),
+    };
+    const body = toBytes(request);
+    const status = await this.#call(id, { path: replicaPaths.retire, method: "POST", body });
+    if (status !== null && status.type !== "status" && !this.#isStopped) this.#drop(id);
+  }
+
+  #drop(id: NodeId): void {
+    if (this.#store(this.ids.filter((each) => each !== id))) this.#ports.onProgress();
+  }
+
+  /** Returns null if the call fails for any reason: the next run retries it. */
+  #call(id: NodeId, call: ReplicaCall): Promise<StatusResult | null> {
+    return this.#deadlines
+      .withTimeout(callTimeoutMs, async (signal) => {
+        const response = await this.#ports.call(id, { ...call, signal });
+        const body = await response.arrayBuffer();
+        return response.ok ? fromBytes<StatusResult>(body) : null;
+      })
+      .catch(() => null);
+  }
+
+  #firstRunAfter({ sinceMs }: Absence, delayMs: number): number {
+    const { clock } = this.#ports;
+    const wallMs = clock.wallMs();
+    return clock.nowMs() + nextRunWithBackoff(sinceMs, wallMs + delayMs) - wallMs;
+  }
+
+  get #absence(): Absence | null {
+    if (this.#stored === undefined) this.#stored = readNote<Absence>(this.#ports.sql, "absent");
+    return this.#stored;
+  }
+
+  get #committed(): Configuration {
+    const { log } = this.#ports.raft();
+    return log.configurationAt(log.commitIndex);
+  }
+}

@@ -1,0 +1,57 @@
+import { initialConfiguration, isRemoved, membersOf } from "../../raft/membership.ts";
+import type { Configuration, Member, NodeId } from "../../raft/types.ts";
+import { readNote, saveNote } from "../object/notes.ts";
+import type { SqlDatabase } from "../ports.ts";
+
+/** The part of a configuration from which later removals follow. */
+interface SeenMembers {
+  readonly ids: readonly NodeId[];
+  readonly nextId: number;
+  readonly epoch: number;
+}
+
+/**
+ * Finds the members that were removed since this replica last led, or since the bootstrap. A new leader cannot know
+ * which of them an earlier leader has informed, so it informs them all once.
+ */
+export class RemovedMembers {
+  readonly #sql: SqlDatabase;
+  readonly #first: SeenMembers;
+  /** Saves the comparison after almost every event. */
+  #lastChecked: Configuration | null = null;
+
+  constructor(sql: SqlDatabase, firstMembers: readonly Member[]) {
+    this.#sql = sql;
+    this.#first = toSeen(initialConfiguration(firstMembers));
+  }
+
+  /** Returns each removed member once. The caller must store them in the same transaction. */
+  takeNew(committed: Configuration): readonly NodeId[] {
+    if (committed === this.#lastChecked) return [];
+    this.#lastChecked = committed;
+    const present = toSeen(committed);
+    if (isSame(present, this.#first)) return [];
+    const seen = readNote<SeenMembers>(this.#sql, "seen_members") ?? this.#first;
+    // After a restart, the stored commit index can be that of an older configuration.
+    const isOlder = present.nextId < seen.nextId || hasReturned(present, seen);
+    if (isOlder || isSame(present, seen)) return [];
+    saveNote(this.#sql, "seen_members", present);
+    // A rebuild skips ids that were never assigned.
+    const length = present.epoch === seen.epoch ? present.nextId - seen.nextId : 0;
+    const added = Array.from({ length }, (_, i) => String(seen.nextId + i));
+    return [...seen.ids, ...added].filter((id) => isRemoved(committed, id));
+  }
+}
+
+const toSeen = (configuration: Configuration): SeenMembers => ({
+  ids: membersOf(configuration).map(({ id }) => id),
+  nextId: configuration.nextId,
+  epoch: configuration.epoch,
+});
+
+const isSame = (a: SeenMembers, b: SeenMembers): boolean =>
+  a.nextId === b.nextId && a.ids.join() === b.ids.join();
+
+/** True if `present` has a member that was removed before `seen`. */
+const hasReturned = (present: SeenMembers, seen: SeenMembers): boolean =>
+  present.ids.some((id) => Number(id) < seen.nextId && !seen.ids.includes(id));

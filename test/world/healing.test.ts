@@ -1,0 +1,296 @@
+/** Work that an outage leaves undone in a sleeping group, which must finish without any request. */
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import type { Region } from "../../src/edge/group/regions.ts";
+import type { FailureMode } from "./object.ts";
+import { GeographySimulation } from "./world.ts";
+
+const minuteMs = 60_000;
+const dayMs = 86_400_000;
+const three: Region[] = ["enam", "wnam", "weur"];
+const five: Region[] = [...three, "eeur", "apac"];
+const fates: FailureMode[] = ["dead", "silent"];
+
+beforeEach(() => {
+  for (const level of ["log", "warn", "error"] as const)
+    vi.spyOn(console, level).mockImplementation(() => {});
+});
+afterEach(() => void vi.restoreAllMocks());
+
+/** Runs a test with a namespace that has the value "old", sleeps, and is evicted. */
+function asleep(
+  work: (world: GeographySimulation) => Promise<void>,
+  regions = three,
+  vars = {},
+): Promise<void> {
+  const world = new GeographySimulation({ regions, vars: { SLEEP_AFTER_MS: "1000", ...vars } });
+  return world.run(async () => {
+    await put(world, "old");
+    await world.pause(30_000);
+    await work(world);
+  });
+}
+
+const put = (world: GeographySimulation, body: string) =>
+  world.succeed("enam", "PUT", "/keys/a", { body });
+
+const change = (world: GeographySimulation, body: object) =>
+  world.succeed("enam", "POST", "/cluster/members", { body: JSON.stringify(body) });
+
+/** The revision of each replica, or why it has none. Wakes nothing. */
+const revisions = (world: GeographySimulation, ...ids: string[]) =>
+  Promise.all(
+    ids.map(async (id) => {
+      const status = await world.describe(world.replica(id));
+      return status.type === "status" ? status.revision : status.type;
+    }),
+  );
+
+async function healAndWait(world: GeographySimulation): Promise<void> {
+  world.heal();
+  await world.pause(15 * minuteMs);
+}
+
+/** Replica 3 misses a write, and the others fall asleep without it. */
+async function leave3Behind(world: GeographySimulation, fate: FailureMode): Promise<void> {
+  world.strikeRegion("weur", fate);
+  await put(world, "new");
+  await world.pause(2 * minuteMs);
+}
+
+describe("A follower that was away", () => {
+  test.each(fates.flatMap((fate) => [0, dayMs].map((ms) => [fate, ms] as const)))(
+    "[H1] catches up after it was %s for %i ms more, and no alarm remains",
+    (fate, ms) =>
+      asleep(async (world) => {
+        await leave3Behind(world, fate);
+        await world.pause(ms);
+        await healAndWait(world);
+        expect(await revisions(world, "1", "2", "3")).toEqual([2, 2, 2]);
+        expect(world.alarms).toEqual([]);
+      }),
+  );
+
+  test.each(["dead", "wiped"])("[H2] catches up although the leader is %s by then", (fate) =>
+    asleep(async (world) => {
+      await leave3Behind(world, "dead");
+      world.strikeRegion("weur", null);
+      if (fate === "dead") world.strike("1", "dead");
+      else world.wipe("1");
+      await world.pause(15 * minuteMs);
+      expect(await revisions(world, "2", "3")).toEqual([2, 2]);
+    }),
+  );
+
+  test("[H1] catches up although the deputy is dead by then", () =>
+    asleep(async (world) => {
+      await leave3Behind(world, "dead");
+      world.strikeRegion("weur", null);
+      world.strike("2", "dead");
+      await world.pause(15 * minuteMs);
+      expect(await revisions(world, "1", "3")).toEqual([2, 2]);
+    }));
+
+  test("[H1] catches up by a snapshot", () =>
+    asleep(
+      async (world) => {
+        await leave3Behind(world, "dead");
+        for (let i = 0; i < 40; i++) await put(world, "x".repeat(900));
+        await world.pause(dayMs);
+        await healAndWait(world);
+        expect(await revisions(world, "1", "2", "3")).toEqual([42, 42, 42]);
+        expect(world.alarms).toEqual([]);
+      },
+      three,
+      { LOG_BYTES: "4096" },
+    ));
+
+  test("[H1] deletes the data of a namespace that was deleted meanwhile", () =>
+    asleep(async (world) => {
+      await put(world, "a secret".repeat(200));
+      await world.pause(minuteMs);
+      const hasSecret = (): boolean => storedText(world, "3").includes("a secret");
+      expect(hasSecret()).toBe(true);
+      world.strikeRegion("weur", "dead");
+      await world.succeed("enam", "DELETE", "?confirm=shop");
+      await world.pause(dayMs);
+      await healAndWait(world);
+      expect(hasSecret()).toBe(false);
+      expect(world.alarms).toEqual([]);
+    }));
+
+  test("[H4] is called on time although other events restart the callers", () =>
+    asleep(async (world) => {
+      await leave3Behind(world, "dead");
+      await world.pause(dayMs);
+      let pokes = 0;
+      world.observeCalls(({ from, to, path }) => {
+        if (from === "shop/1" && to === "shop/3" && path === "/poke") pokes++;
+      });
+      for (let i = 0; i < 6; i++) {
+        await put(world, "more");
+        await world.pause(5 * minuteMs);
+      }
+      expect(pokes).toBeGreaterThanOrEqual(2);
+    }));
+
+  test("[Q2] keeps the group awake only briefly after later writes", () =>
+    asleep(async (world) => {
+      await leave3Behind(world, "silent");
+      await world.pause(dayMs);
+      const { alarmsSet } = await world.count(async () => {
+        await put(world, "more");
+        await world.pause(minuteMs);
+      });
+      // A wait for `peerTimeoutMs` takes about a hundred.
+      expect(alarmsSet).toBeLessThan(15);
+    }));
+
+  test("does not keep values from expiring on time", () =>
+    asleep(async (world) => {
+      await leave3Behind(world, "dead");
+      await world.succeed("enam", "PUT", "/keys/b?ttl=1h", { body: "1" });
+      await world.pause(30 * minuteMs);
+      expect(await revisions(world, "1", "2")).toEqual([3, 3]);
+      await world.pause(30 * minuteMs + 5000);
+      expect(await revisions(world, "1", "2")).toEqual([4, 4]);
+    }));
+});
+
+/** All that a replica stores, as text. */
+function storedText(world: GeographySimulation, id: string): string {
+  const { disk } = world.replica(id);
+  const tables = disk.exec("SELECT name FROM sqlite_master WHERE type = 'table'").toArray();
+  return tables
+    .flatMap(({ name }) => disk.exec(`SELECT * FROM ${name}`).toArray())
+    .flatMap((row) => Object.values(row))
+    .map((value) => (typeof value === "object" && value ? Buffer.from(value).toString() : value))
+    .join();
+}
+
+describe("A replica that was removed during its outage", () => {
+  test.each(fates)("[H3] learns of it after it was %s, and deletes its data", (fate) =>
+    asleep(async (world) => {
+      await put(world, "a secret".repeat(200));
+      await world.pause(minuteMs);
+      world.strike("3", fate);
+      await change(world, { replaces: "3", region: "eeur" });
+      await world.pause(dayMs);
+      await healAndWait(world);
+      expect(await revisions(world, "3", "4")).toEqual(["left", 2]);
+      expect(storedText(world, "3")).not.toContain("a secret");
+      expect(world.alarms).toEqual([]);
+    }),
+  );
+
+  test("[H3] learns of it from a later leader", () =>
+    asleep(async (world) => {
+      world.strike("3", "dead");
+      await change(world, { replaces: "3", region: "eeur" });
+      await world.pause(minuteMs);
+      await change(world, { replaces: "1", region: "enam" });
+      await change(world, { replaces: "2", region: "wnam" });
+      await world.pause(dayMs);
+      await healAndWait(world);
+      expect(await revisions(world, "1", "2", "3")).toEqual(["left", "left", "left"]);
+      expect(world.alarms).toEqual([]);
+    }));
+
+  test("[H3] learns of it in a group that never sleeps", () =>
+    asleep(
+      async (world) => {
+        world.strike("3", "dead");
+        await change(world, { replaces: "3", region: "eeur" });
+        await world.pause(minuteMs);
+        // Without an alarm, the replica does not campaign after its return.
+        world.replica("3").setAlarm(null);
+        world.heal();
+        await world.pause(2 * minuteMs);
+        expect(await revisions(world, "3")).toEqual(["left"]);
+      },
+      three,
+      { SLEEP_AFTER_MS: "0" },
+    ));
+
+  test("[H3] learns of it as a learner, which never campaigns", () =>
+    asleep(async (world) => {
+      world.observeCalls(({ to }) => {
+        if (to !== "shop/4") return;
+        world.observeCalls(null);
+        world.strike("4", "dead");
+      });
+      await change(world, { region: "eeur" });
+      await world.succeed("enam", "DELETE", "/cluster/members/4");
+      await world.pause(dayMs);
+      await healAndWait(world);
+      expect(await revisions(world, "4")).toEqual(["left"]);
+      expect(world.alarms).toEqual([]);
+    }));
+
+  test("[H3] is given up after 90 days", () =>
+    asleep(async (world) => {
+      world.strike("3", "dead");
+      await change(world, { replaces: "3", region: "eeur" });
+      await world.pause(minuteMs);
+      // Late alarms save the simulation of all calls in between.
+      const ringAfter = async (ms: number): Promise<string[]> => {
+        for (const id of ["1", "2"]) world.replica(id).setAlarm(Date.now() + ms);
+        await world.pause(ms + minuteMs);
+        return world.alarms;
+      };
+      expect(await ringAfter(89 * dayMs)).toEqual(["shop/1", "shop/2"]);
+      expect(await ringAfter(2 * dayMs)).toEqual([]);
+    }));
+});
+
+test("[Q1] [H1] A new member in a region that is down lets the group sleep, and gets its vote later", () =>
+  asleep(async (world) => {
+    world.strikeRegion("eeur", "dead");
+    await change(world, { replaces: "3", region: "eeur" });
+    await world.pause(60 * minuteMs);
+    const { alarmsRung } = await world.count(() => world.pause(60 * minuteMs));
+    expect(alarmsRung).toBe(10);
+    await healAndWait(world);
+    expect(await revisions(world, "3", "4")).toEqual(["left", 1]);
+    expect(world.alarms).toEqual([]);
+  }));
+
+test.each([
+  ["dead", three],
+  ["silent", five],
+] as const)("[H4] A month with a %s replica costs less than $0.05", (fate, regions) =>
+  asleep(async (world) => {
+    const counts = await world.count(async () => {
+      await leave3Behind(world, fate);
+      await world.pause(31 * dayMs);
+    });
+    // Calls to the lost replica count as well, although they may not be billed.
+    const requests = counts.requests + 2 * counts.alarmsRung;
+    const perMillion =
+      0.15 * requests + counts.rows + counts.alarmsSet + (12.5 * 0.128 * counts.busyMs) / 1000;
+    expect(perMillion / 1e6).toBeLessThan(0.05);
+    expect(counts.alarmsRung).toBeGreaterThan(7000);
+  }, regions),
+);
+
+test("A healthy namespace has no alarm after a move of a replica", () =>
+  asleep(async (world) => {
+    await change(world, { replaces: "1", region: "eeur" });
+    await world.pause(minuteMs);
+    expect(world.alarms).toEqual([]);
+  }));
+
+test("[H5] Long polls notice that their replica is cut off from the others", () =>
+  asleep(async (world) => {
+    const poll = async (): Promise<number> => {
+      const { status, text } = await world.ask("weur", "GET", "/watch?key=a&from=1&wait=5s");
+      return status === 200 ? JSON.parse(text).events.length : 0;
+    };
+    await world.succeed("weur", "GET", "/keys/a");
+    for (let i = 0; i < 5; i++) await poll();
+    for (const id of ["1", "2"]) world.cut(id, "3");
+    await put(world, "new");
+    const endMs = world.agenda.nowMs + 11 * minuteMs;
+    let events = 0;
+    while (events === 0 && world.agenda.nowMs < endMs) events = await poll();
+    expect(events).toBe(1);
+  }));
