@@ -51,6 +51,8 @@ export function clientRegionOf({ cf }: Request): Region | null {
     case "AF":
       return "afr";
     case "AS":
+      // Turkey and the Levant are much nearer to eastern Europe than the Gulf, which the table has for `me`.
+      if (east < 45) return "eeur";
       if (east < 60) return "me";
       if (north < 12 || east < 108) return "apac-se";
       return east >= 123 ? "apac-ne" : "apac";
