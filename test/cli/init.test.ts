@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { projectFiles } from "../../src/cli/init/files.ts";
 import { CliUnderTest } from "./cli-under-test.ts";
 
 const cli = new CliUnderTest();
@@ -40,5 +41,17 @@ test("init without a name needs an empty folder", async () => {
   expect(stderr).toMatch(/the current folder is not empty|cannot be the name of a Worker/);
   expect((await cli.run(["init", "a", "--url", "http://a"])).stderr).toBe(
     "quorumkv: init has no option --url\n",
+  );
+});
+
+const files = projectFiles({ name: "app", packedFile: "quorumkv.tgz" });
+
+test("the Worker of a new project tells the store where its client is", () => {
+  expect(files["src/index.ts"]).toMatch(/new QuorumKV\(.*\{ cf: request\.cf \}\)/);
+});
+
+test("a new project does not log every request and alarm of its replicas", () => {
+  expect(files["wrangler.toml"]).toMatch(
+    /^\[observability\.logs\]\n[^[]*^invocation_logs = false$/m,
   );
 });

@@ -76,6 +76,11 @@ CORS_ORIGINS = ""
 enabled = true
 # Browsers send the tokens of their watches in the query string.
 redact_query_string = true
+
+[observability.logs]
+enabled = true
+# Otherwise Cloudflare logs, and bills, a line for each request and alarm of each replica.
+invocation_logs = false
 `;
 
 const tsconfig = `{
@@ -118,7 +123,9 @@ export default {
     if (pathname.startsWith("/kv/")) return store.fetch(request, env, ctx);
     if (pathname !== "/") return new Response("Not found\\n", { status: 404 });
     // This Worker needs no token: the props grant it all rights in one namespace.
-    const kv = new QuorumKV(ctx.exports.Store({ props: { namespace: "default" } }));
+    const binding = ctx.exports.Store({ props: { namespace: "default" } });
+    // cf has the location of the client, near which the store creates and reads its replicas.
+    const kv = new QuorumKV(binding, { cf: request.cf });
     const page = \`<h1>Visit \${await countVisit(kv)}</h1><a href="/kv/ui">Dashboard</a>\\n\`;
     return new Response(page, { headers: { "Content-Type": "text/html; charset=utf-8" } });
   },
