@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { callReplica, type ReplicaCall } from "../../src/protocol/replica-call.ts";
+import { backupWriterId, callReplica, type ReplicaCall } from "../../src/protocol/replica-call.ts";
 import { parseSettings } from "../../src/protocol/settings.ts";
 
 const vars = {
@@ -58,13 +58,30 @@ test("Without URLs, calls go to a Durable Object with a location hint and no ret
   expect(fetched).not.toHaveBeenCalled();
 });
 
-test.each(["eu", "fedramp"])("%s.orders is in that jurisdiction, without a hint", async (name) => {
-  const replica = { namespace: `${name}.orders`, id: "2", region: "weur" };
-  await callReplica(objects, parseSettings(vars), replica, call);
+test.each([
+  ["eu", "1", "weur"],
+  ["eu", "2", "eeur"],
+  ["eu", "3", "weur"],
+  ["fedramp", "1", "enam"],
+  ["fedramp", "2", "wnam"],
+  ["fedramp", "7", "enam"],
+])("In the jurisdiction %s, replica %s gets the hint %s", async (name, id, locationHint) => {
+  for (const region of ["local", "oc"]) {
+    const replica = { namespace: `${name}.orders`, id, region };
+    await callReplica(objects, parseSettings(vars), replica, call);
+  }
+  const options = { locationHint, retry: { maxRetries: 0 } };
+  const init = { method: "POST", body: "messages" };
+  const expected = [`${name}.orders/${id} in ${name}`, options, "https://replica/peer", init];
+  expect(objectCalls).toEqual([expected, expected]);
+});
+
+test("The backup writer of a jurisdiction is in that jurisdiction, without a hint", async () => {
+  const writer = { namespace: "eu.orders", id: backupWriterId, region: "local" };
+  await callReplica(objects, parseSettings(vars), writer, call);
   const options = { retry: { maxRetries: 0 } };
   const init = { method: "POST", body: "messages" };
-  const called = `${name}.orders/2 in ${name}`;
-  expect(objectCalls).toEqual([[called, options, "https://replica/peer", init]]);
+  expect(objectCalls).toEqual([["eu.orders/backups in eu", options, "https://replica/peer", init]]);
 });
 
 test("With URLs, calls go to the gateway of the other Worker, with the secret and without redirects", async () => {
