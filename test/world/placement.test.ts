@@ -86,3 +86,16 @@ test("The requests that a replaced leader has counted still count", async () => 
   });
   expect(clients.weur?.writes).toBeGreaterThan(40);
 });
+
+test("Replicas move to Europe for clients in Africa, although most of their reads get no faster", async () => {
+  const world = earth({});
+  const [placement, putMs] = await world.run(async () => {
+    await whileWorking(world, ["afr"], async () => {
+      await world.pause(100_000);
+      await followClients(world, "afr");
+    });
+    return [await regionsOf(world, "afr"), await timeBusyPuts(world, "afr")] as const;
+  });
+  expect(placement).toEqual(expect.arrayContaining(["weur", "eeur"]));
+  expect(putMs).toBeLessThan(210);
+});

@@ -59,8 +59,11 @@ export const homeRegions: readonly Region[] = [
   "oc",
 ];
 
-/** The present placement stays unless another one is better by this factor and by so many ms. */
-const minGain = { factor: 1.1, ms: 5 };
+/**
+ * The present placement stays unless another one saves so many ms of the mean request, and this share of its time.
+ * Reads at an equally near replica do not count towards that time: far from all replicas, they would hide any gain.
+ */
+const minGain = { share: 0.1, ms: 5 };
 
 /** Each replacement copies all data, so a further one must make requests faster by this factor. */
 const replacementFactor = 1.03;
@@ -98,8 +101,10 @@ export function choosePlacement(
   const leaderFirst = members.toSorted((a, b) => Number(b.id === leader) - Number(a.id === leader));
   const present = leaderFirst.map(({ region }) => region);
   const nowMs = meanMs(present, clients, roundTrips);
-  const isWorthwhile = (ms: number): boolean =>
-    nowMs >= ms * minGain.factor && nowMs >= ms + minGain.ms;
+  const isWorthwhile = ({ placement, ms }: Timed): boolean => {
+    const affectedMs = ms - unchangedReadsMs(present, placement, clients, roundTrips);
+    return nowMs - ms >= Math.max(minGain.ms, minGain.share * affectedMs);
+  };
   const withBestLeader = (regions: Placement): Timed =>
     regions
       .map((first, i) => [first, ...regions.toSpliced(i, 1)])
@@ -108,14 +113,14 @@ export function choosePlacement(
 
   // This copies no data, so it comes first.
   const led = withBestLeader(present);
-  if (isWorthwhile(led.ms)) {
+  if (isWorthwhile(led)) {
     const { id } = leaderFirst.find(({ region }) => region === led.placement[0])!;
     return { type: "lead", id, nowMs, thenMs: led.ms, endMs: led.ms, endRegions: led.placement };
   }
 
   const newRegions = members.filter(({ isNew }) => isNew).map(({ region }) => region);
   const reached = findReachable({ placement: present, ms: nowMs }, newRegions, withBestLeader);
-  if (!reached.some(({ ms }) => isWorthwhile(ms))) return null;
+  if (!reached.some(isWorthwhile)) return null;
   /** Of equal placements, the one whose followers are nearer is faster while one of them is lost. */
   const spreadMs = ([first, ...rest]: Placement): number =>
     rest.reduce((sum, region) => sum + roundTrips(first!, region), 0);
@@ -135,6 +140,24 @@ export function choosePlacement(
     endMs: last.ms,
     endRegions: last.placement,
   };
+}
+
+/** The part of the mean request's time that is reads whose nearest replica is equally far in both placements. */
+function unchangedReadsMs(
+  before: Placement,
+  after: Placement,
+  clients: Clients,
+  roundTrips: RoundTrips,
+): number {
+  let sumMs = 0;
+  let count = 0;
+  for (const [from, { writes, reads, nearReads }] of clients) {
+    const nearestMs = (placement: Placement): number =>
+      Math.min(...placement.map((region) => roundTrips(from, region)));
+    if (nearestMs(before) === nearestMs(after)) sumMs += nearReads * nearestMs(after);
+    count += writes + reads + nearReads;
+  }
+  return count === 0 ? 0 : sumMs / count;
 }
 
 /** Finds all placements that can be reached without a replacement that makes requests slower. */
