@@ -1,4 +1,5 @@
 import { type Region, regions, roundTripMs } from "../../src/edge/group/regions.ts";
+import { canShareRegion } from "../../src/edge/placement/overlap.ts";
 import { majority } from "../../src/raft/quorum.ts";
 import { table } from "../markdown.ts";
 import { measureClients } from "./clients.ts";
@@ -9,7 +10,7 @@ import type { Section } from "./section.ts";
 const others: readonly (readonly Region[])[] = [
   ["weur", "eeur", "enam"],
   ["enam", "enam", "weur"],
-  ["apac-se", "apac", "apac-ne"],
+  ["apac-ne", "apac-se", "wnam"],
   ["enam", "weur", "apac-ne"],
   ["enam", "wnam", "weur", "eeur", "apac-ne"],
 ];
@@ -60,7 +61,7 @@ ${[line(["", ...regions]), ...rows].join("\n")}
 /** Names the regions whose loss the group survives, one at a time. */
 function weakSpots(replicas: readonly Region[]): string {
   const survives = (lost: Region): boolean =>
-    replicas.filter((region) => region !== lost).length >= majority(replicas.length);
+    replicas.filter((region) => !canShareRegion(region, lost)).length >= majority(replicas.length);
   const safe = [...new Set(replicas)].filter(survives);
   return safe.length === new Set(replicas).size ? "any region" : `${safe.join(" or ")} only`;
 }

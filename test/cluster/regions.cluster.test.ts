@@ -98,9 +98,9 @@ describe("With REGIONS=auto", () => {
     expect((await send("PUT", "apac-ne", "1")).status).toBe(201);
     const { leader, replicas } = await automatic.status("orders");
     expect(leader).toBe("1");
-    expect(replicas.map(({ region }) => region)).toEqual(["apac", "wnam", "apac-ne"]);
+    expect(replicas.map(({ region }) => region)).toEqual(["apac-ne", "wnam", "apac-se"]);
     const found = await send("GET", "weur");
-    expect([found.body, found.headers.get("KV-Served-By")]).toEqual(["1", "apac/leader/1"]);
+    expect([found.body, found.headers.get("KV-Served-By")]).toEqual(["1", "apac-ne/leader/1"]);
     expect((await send("PUT", "enam", "2")).status).toBe(200);
     expect((await send("GET", "apac-ne")).body).toBe("2");
   });

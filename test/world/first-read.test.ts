@@ -7,7 +7,7 @@ import { GeographySimulation, type WorldOptions } from "./world.ts";
 
 const america = ["enam", "wnam", "weur"];
 const europe = ["eeur", "wnam", "weur"];
-const asia = ["apac", "wnam", "apac-se"];
+const asia = ["apac-ne", "wnam", "apac-se"];
 
 /** The table in docs/operations.md. */
 const near = {
@@ -17,10 +17,10 @@ const near = {
   weur: europe,
   eeur: europe,
   afr: europe,
-  me: asia,
+  me: europe,
   "apac-se": asia,
   apac: asia,
-  "apac-ne": ["apac", "wnam", "apac-ne"],
+  "apac-ne": asia,
   oc: ["oc", "wnam", "apac-se"],
 };
 
@@ -71,7 +71,7 @@ test("The replicas of such a namespace move to its clients", async () => {
     });
     return timeBusyPuts(world, "apac-ne");
   });
-  expect(putMs).toBeLessThan(70);
+  expect(putMs).toBeLessThan(93);
 });
 
 const networks = {

@@ -18,6 +18,9 @@ const earth = (vars: Partial<SettingsVars>): GeographySimulation =>
 /** The longest time of a write to the disk, which a put to a sleeping group takes more. */
 const flushMs = 13;
 
+/** A put from Japan waits for apac-se, the nearest separate region, and for a disk. */
+const japanPutMs = 93;
+
 /** Returns the medians of requests from a region, in ms: of a busy client, and of one that lets the group sleep. */
 async function timesFrom(
   world: GeographySimulation,
@@ -47,10 +50,10 @@ test("Replicas follow clients from Europe to Japan, and no request fails", async
   });
   expect(placements).toEqual([
     ["weur", "enam", "eeur"],
-    ["apac", "weur", "apac-ne"],
+    ["apac-se", "weur", "apac-ne"],
   ]);
-  expect(times.put).toBeLessThan(70);
-  expect(times.rarePut).toBeLessThan(70 + flushMs);
+  expect(times.put).toBeLessThan(japanPutMs);
+  expect(times.rarePut).toBeLessThan(japanPutMs + flushMs);
   expect(times.any).toBeLessThan(20);
 });
 
@@ -61,9 +64,9 @@ test("A namespace that a client in Japan creates is near it from the second requ
     const { ms } = await world.succeed("apac-ne", "PUT", "/keys/a", { body: "2" });
     return [ms, await timesFrom(world, "apac-ne")];
   });
-  expect(second).toBeLessThan(70);
-  expect(times.put).toBeLessThan(70);
-  expect(times.rarePut).toBeLessThan(70 + flushMs);
+  expect(second).toBeLessThan(japanPutMs);
+  expect(times.put).toBeLessThan(japanPutMs);
+  expect(times.rarePut).toBeLessThan(japanPutMs + flushMs);
   expect(times.any).toBeLessThan(20);
 });
 
@@ -98,4 +101,32 @@ test("Replicas move to Europe for clients in Africa, although most of their read
   });
   expect(placement).toEqual(expect.arrayContaining(["weur", "eeur"]));
   expect(putMs).toBeLessThan(210);
+});
+
+test("Replicas in apac and apac-ne are separated, and no request fails", async () => {
+  const world = new GeographySimulation({ regions: ["apac", "wnam", "apac-ne"] });
+  const warnings = async (): Promise<unknown> =>
+    JSON.parse((await world.succeed("apac-ne", "GET", "/cluster")).text).warnings;
+  await world.run(async () => {
+    await whileWorking(world, ["apac-ne"], async () => {
+      await world.pause(20_000);
+      expect(await warnings()).toMatchObject([{ replicas: ["1", "3"] }]);
+      await followClients(world, "apac-ne");
+    });
+    expect((await regionsOf(world, "apac-ne")).toSorted()).toEqual(["apac-ne", "apac-se", "wnam"]);
+    expect(await warnings()).toEqual([]);
+  });
+});
+
+test("An edge finds a namespace that is in other regions than those that it would choose", async () => {
+  const world = earth({ REGIONS: "auto" });
+  await world.run(async () => {
+    const regions = ["apac", "wnam", "apac-ne"];
+    await world.succeed("apac-ne", "PUT", "", { body: JSON.stringify({ regions }) });
+    await world.succeed("apac-ne", "PUT", "/keys/a", { body: "1" });
+    for (const from of ["apac-se", "me"] as const) {
+      expect((await world.succeed(from, "GET", "/keys/a")).text).toBe("1");
+      expect(await regionsOf(world, from)).toEqual(regions);
+    }
+  });
 });

@@ -1,6 +1,7 @@
 /** Finds out where the replicas of a namespace and its leader should be, from where its clients are. */
 import { minSavingMs } from "../group/fastest-follower.ts";
 import { type Region, roundTripMs } from "../group/regions.ts";
+import { canShareRegion } from "./overlap.ts";
 
 export interface PlacedMember {
   readonly id: string;
@@ -42,11 +43,13 @@ export type PlacementStep =
       readonly id: string;
       readonly region: Region;
       readonly leaderRegion: string;
+      /** True if the step removes an overlap of regions, and so can make requests slower. */
+      readonly isRepair: boolean;
     });
 
 /**
- * The regions in which Cloudflare creates Durable Objects. It places those for `sam`, `afr` and `me`
- * elsewhere (developers.cloudflare.com/durable-objects/reference/data-location, 2026).
+ * The separate regions in which Cloudflare creates Durable Objects. The other location hints lead to one of these:
+ * see overlap.ts.
  */
 export const homeRegions: readonly Region[] = [
   "wnam",
@@ -54,7 +57,6 @@ export const homeRegions: readonly Region[] = [
   "weur",
   "eeur",
   "apac-se",
-  "apac",
   "apac-ne",
   "oc",
 ];
@@ -98,28 +100,25 @@ export function choosePlacement(
   clients: Clients,
   roundTrips: RoundTrips = roundTripMs,
 ): PlacementStep | null {
-  const leaderFirst = members.toSorted((a, b) => Number(b.id === leader) - Number(a.id === leader));
-  const present = leaderFirst.map(({ region }) => region);
+  if (clients.size === 0) return null;
+  const leaderFirst = sortLeaderFirst(members, leader);
+  const present = regionsOf(members, leader);
   const nowMs = meanMs(present, clients, roundTrips);
   const isWorthwhile = ({ placement, ms }: Timed): boolean => {
     const affectedMs = ms - unchangedReadsMs(present, placement, clients, roundTrips);
     return nowMs - ms >= Math.max(minGain.ms, minGain.share * affectedMs);
   };
-  const withBestLeader = (regions: Placement): Timed =>
-    regions
-      .map((first, i) => [first, ...regions.toSpliced(i, 1)])
-      .map((placement) => ({ placement, ms: meanMs(placement, clients, roundTrips) }))
-      .reduce((a, b) => (b.ms < a.ms ? b : a));
+  const time = (regions: Placement): Timed => withBestLeader(regions, clients, roundTrips);
 
   // This copies no data, so it comes first.
-  const led = withBestLeader(present);
+  const led = time(present);
   if (isWorthwhile(led)) {
     const { id } = leaderFirst.find(({ region }) => region === led.placement[0])!;
     return { type: "lead", id, nowMs, thenMs: led.ms, endMs: led.ms, endRegions: led.placement };
   }
 
   const newRegions = members.filter(({ isNew }) => isNew).map(({ region }) => region);
-  const reached = findReachable({ placement: present, ms: nowMs }, newRegions, withBestLeader);
+  const reached = findReachable({ placement: present, ms: nowMs }, newRegions, time);
   if (!reached.some(isWorthwhile)) return null;
   /** Of equal placements, the one whose followers are nearer is faster while one of them is lost. */
   const spreadMs = ([first, ...rest]: Placement): number =>
@@ -135,11 +134,31 @@ export function choosePlacement(
     id,
     region: first.region,
     leaderRegion: first.placement[0]!,
+    isRepair: false,
     nowMs,
     thenMs: first.ms,
     endMs: last.ms,
     endRegions: last.placement,
   };
+}
+
+const sortLeaderFirst = (members: readonly PlacedMember[], leader: string | null): PlacedMember[] =>
+  members.toSorted((a, b) => Number(b.id === leader) - Number(a.id === leader));
+
+/** The regions of the voters, that of the leader first. Without a leader, any voter can be the next one. */
+export const regionsOf = (members: readonly PlacedMember[], leader: string | null): Placement =>
+  sortLeaderFirst(members, leader).map(({ region }) => region);
+
+/** Returns the placement in these regions whose leader makes the mean request fastest. */
+export function withBestLeader(
+  regions: readonly string[],
+  clients: Clients,
+  roundTrips: RoundTrips = roundTripMs,
+): Timed {
+  return regions
+    .map((first, i) => [first, ...regions.toSpliced(i, 1)])
+    .map((placement) => ({ placement, ms: meanMs(placement, clients, roundTrips) }))
+    .reduce((a, b) => (b.ms < a.ms ? b : a));
 }
 
 /** The part of the mean request's time that is reads whose nearest replica is equally far in both placements. */
@@ -164,7 +183,7 @@ function unchangedReadsMs(
 function findReachable(
   start: Timed,
   newRegions: readonly string[],
-  withBestLeader: (regions: Placement) => Timed,
+  time: (regions: Placement) => Timed,
 ): readonly Reached[] {
   const nameOf = (regions: Placement): string => regions.toSorted().join();
   const known = new Map<string, Timed>();
@@ -175,11 +194,15 @@ function findReachable(
     for (const [i, replaced] of placement.entries()) {
       if (newRegions.includes(replaced)) continue;
       // Two replicas in one region could be lost together.
-      for (const region of homeRegions.filter((home) => !placement.includes(home))) {
+      const staying = placement.toSpliced(i, 1);
+      const free = homeRegions.filter(
+        (home) => !staying.some((each) => canShareRegion(each, home)),
+      );
+      for (const region of free) {
         const regions = placement.with(i, region);
         const name = nameOf(regions);
         if (found.has(name)) continue;
-        const next = known.get(name) ?? withBestLeader(regions);
+        const next = known.get(name) ?? time(regions);
         known.set(name, next);
         if (next.ms > ms) continue;
         found.add(name);

@@ -34,6 +34,7 @@ export function describeStep(step: PlacementStep, members: readonly PlacedMember
     replica: id,
     region,
     leader_region: step.type === "replace" ? step.leaderRegion : region,
+    ...(step.type === "replace" && step.isRepair ? { repair: true } : {}),
     ms: { now: Math.round(nowMs), then: Math.round(thenMs), end: Math.round(endMs) },
   };
 }

@@ -5,13 +5,14 @@ type FirstRegions = readonly [Region, Region, Region];
 
 const america: FirstRegions = ["enam", "wnam", "weur"];
 const europe: FirstRegions = ["eeur", "wnam", "weur"];
-const asia: FirstRegions = ["apac", "wnam", "apac-se"];
+const asia: FirstRegions = ["apac-ne", "wnam", "apac-se"];
 
 /**
  * Where a new namespace begins, by the region of its first client: choosePlacement would hardly change it.
  *
  * A replica is created where its first caller expects it, which can be a read from another region than the
  * first write. So no region is in two columns: then the replicas are in three regions, whoever calls them.
+ * For the same reason, no hint is used that can lead to another one's region, such as `apac`: see overlap.ts.
  */
 const firstRegions: Readonly<Record<Region, FirstRegions>> = {
   wnam: america,
@@ -20,10 +21,10 @@ const firstRegions: Readonly<Record<Region, FirstRegions>> = {
   weur: europe,
   eeur: europe,
   afr: europe,
-  me: asia,
+  me: europe,
   "apac-se": asia,
   apac: asia,
-  "apac-ne": ["apac", "wnam", "apac-ne"],
+  "apac-ne": asia,
   oc: ["oc", "wnam", "apac-se"],
 };
 

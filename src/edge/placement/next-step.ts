@@ -1,6 +1,7 @@
 import type { ReplicaGroupClient } from "../group/client.ts";
 import type { Region } from "../group/regions.ts";
 import type { PlacementStep } from "./choose.ts";
+import { findOverlaps } from "./overlap.ts";
 import type { PlacementSummary } from "./summary.ts";
 import { type StepProgress, takeStep } from "./take-step.ts";
 
@@ -57,7 +58,8 @@ export function explainStay({
   clients,
 }: PlacementSummary): string {
   if (offReason !== null) return `placement is off: ${offReason}`;
-  if (clients.size === 0) return "too few requests were counted so far";
+  const needsRepair = findOverlaps(members).length > 0;
+  if (clients.size === 0 && !needsRepair) return "too few requests were counted so far";
   const changing = replicas.find(({ member }) => !members.some(({ id }) => id === member.id));
   if (changing !== undefined) return `replica ${changing.member.id} is being added or removed`;
   const silent = replicas.find(({ status }) => status?.type !== "status");

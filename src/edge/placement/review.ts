@@ -73,7 +73,7 @@ async function reviewPlacement(group: ReplicaGroupClient): Promise<void> {
 }
 
 /** The other conditions hold whenever there is a next step. */
-function isWorthwhile({ clients, replicas }: PlacementSummary, { type }: PlacementStep): boolean {
+function isWorthwhile({ clients, replicas }: PlacementSummary, step: PlacementStep): boolean {
   const requests = [...clients.values()].reduce(
     (sum, { writes, reads, nearReads }) => sum + writes + reads + nearReads,
     0,
@@ -81,7 +81,8 @@ function isWorthwhile({ clients, replicas }: PlacementSummary, { type }: Placeme
   const bytes = replicas.map(({ status }) =>
     status?.type === "status" ? (status.storageBytes ?? Infinity) : Infinity,
   );
-  return requests >= minRequests && (type === "lead" || Math.max(...bytes) <= maxBytes);
+  if (step.type === "lead") return requests >= minRequests;
+  return (step.isRepair || requests >= minRequests) && Math.max(...bytes) <= maxBytes;
 }
 
 /** The id of the next new replica. In a sleeping group, none may know that it leads. */

@@ -12,7 +12,9 @@ import {
   meanMs,
   type PlacedMember,
   type PlacementStep,
+  regionsOf,
 } from "./choose.ts";
+import { chooseRepair } from "./repair.ts";
 
 /** A new replica stays for so long, since the counts of the clients must first show the effect. */
 const newForMs = 7 * 24 * 60 * 60_000;
@@ -63,7 +65,7 @@ export async function summarisePlacement(
   const clients = sumClients(replicas);
   const offReason = findOffReason(group, members);
   const summary = { replicas, members, leader: leader?.id ?? null, clients, offReason };
-  if (offReason !== null || clients.size === 0) return { ...summary, times: new Map(), next: null };
+  if (offReason !== null) return { ...summary, times: new Map(), next: null };
   const isSettled =
     leader !== null &&
     replicas.length === voters.length &&
@@ -78,23 +80,28 @@ export async function summarisePlacement(
   return { ...summary, times: new Map(times), next };
 }
 
-/** A better leader comes first, since it copies no data. What follows is the last step nevertheless. */
+/**
+ * A repair comes first, and then a better leader, which copies no data. The end of the returned step is that of all
+ * steps nevertheless.
+ */
 function findNextStep(
   members: readonly PlacedMember[],
   leader: string,
   clients: Clients,
 ): PlacementStep | null {
-  const next = choosePlacement(members, leader, clients);
-  if (next?.type !== "lead") return next;
-  const last = choosePlacement(members, next.id, clients) ?? next;
+  const next = chooseRepair(members, leader, clients) ?? choosePlacement(members, leader, clients);
+  if (next === null || (next.type === "replace" && !next.isRepair)) return next;
+  const after =
+    next.type === "lead"
+      ? members
+      : members.map((member) =>
+          member.id === next.id ? { id: member.id, region: next.region, isNew: true } : member,
+        );
+  const nextLeader =
+    next.type === "lead" ? next.id : after.find(({ region }) => region === next.leaderRegion)!.id;
+  const last = findNextStep(after, nextLeader, clients) ?? next;
   return { ...next, endMs: last.endMs, endRegions: last.endRegions };
 }
-
-/** The regions of the voters, that of the leader first. Any voter can be the next one. */
-const regionsOf = (members: readonly PlacedMember[], leader: string | null): readonly string[] =>
-  members
-    .toSorted((a, b) => Number(b.id === leader) - Number(a.id === leader))
-    .map(({ region }) => region);
 
 function isNew(replicas: readonly DescribedMember[], id: string): boolean {
   const joinedMs = replicas.find(({ member }) => member.id === id)?.metrics?.joinedMs;
@@ -114,7 +121,8 @@ function sumClients(replicas: readonly DescribedMember[]): Clients {
   );
 }
 
-function findOffReason(
+/** Returns the reason why the replicas have to stay where they are; null if there is none. */
+export function findOffReason(
   { namespace, settings }: ReplicaGroupClient,
   members: readonly PlacedMember[],
 ): string | null {

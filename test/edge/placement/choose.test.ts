@@ -216,8 +216,8 @@ describe("In 90 days in which clients sleep at night", () => {
 
 test.each([
   [["weur", "eeur"], "eeur, enam, weur", 165, 36],
-  [["apac-ne"], "apac, wnam, apac-ne", 181, 56],
-  [["apac-se", "apac", "apac-ne"], "apac, apac-se, apac-ne", 203, 47],
+  [["apac-ne"], "apac-se, weur, apac-ne", 181, 79],
+  [["apac-se", "apac", "apac-ne"], "apac-se, weur, apac-ne", 203, 76],
   [["oc"], "apac-se, weur, oc", 213, 103],
   [["wnam", "enam"], "wnam, enam, weur", 81, 81],
 ])("Clients in %o get replicas in %s", (from, placement, beforeMs, afterMs) => {

@@ -55,7 +55,7 @@ test("A read creates replica 1 near its client, too", async () => {
   const name = newName();
   objects.from = "apac-ne";
   expect((await objects.send("GET", `/${name}/keys/a`)).status).toBe(404);
-  expect(objects.homes.get(`${name}/1`)).toBe("apac");
+  expect(objects.homes.get(`${name}/1`)).toBe("apac-ne");
 });
 
 test("The first write creates the namespace near its client, too", async () => {
@@ -63,8 +63,8 @@ test("The first write creates the namespace near its client, too", async () => {
   const name = newName();
   objects.from = "apac-ne";
   expect((await objects.send("PUT", `/${name}/keys/a`, "1")).status).toBe(201);
-  expect(objects.founders.map(regionsOf)).toEqual([["apac", "wnam", "apac-ne"]]);
-  expect(objects.homes.get(`${name}/1`)).toBe("apac");
+  expect(objects.founders.map(regionsOf)).toEqual([["apac-ne", "wnam", "apac-se"]]);
+  expect(objects.homes.get(`${name}/1`)).toBe("apac-ne");
   expect(objects.homes.get("_quorumkv/1")).toBe("enam");
 });
 
@@ -90,7 +90,31 @@ describe("A founder of release 0.1", () => {
 
 test("Five replicas are in the same regions, in turn", async () => {
   const members = await createFrom("apac-ne", automatic, "", '{"replicas":5}');
-  expect(regionsOf(members)).toEqual(["apac", "wnam", "apac-ne", "apac", "wnam"]);
+  expect(regionsOf(members)).toEqual(["apac-ne", "wnam", "apac-se", "apac-ne", "wnam"]);
+});
+
+test.each([3, 5, 7])("No region has a majority of %i new replicas", async (replicas) => {
+  for (const from of regions) {
+    for (const members of [
+      await createFrom(from, { ...automatic, REPLICAS: String(replicas) }),
+      await createFrom(from, automatic, "", JSON.stringify({ replicas })),
+    ]) {
+      for (const lost of regions) {
+        // Cloudflare can create an object for apac in either part of it.
+        const inside = regionsOf(members).filter(
+          (region) => region === lost || (region === "apac" && lost.startsWith("apac")),
+        );
+        expect(inside.length, `${lost} for a client in ${from}`).toBeLessThan(replicas / 2);
+      }
+    }
+  }
+});
+
+test("Regions that overlap are accepted, in REGIONS and in a request", async () => {
+  const named = ["apac", "wnam", "apac-se"];
+  const body = JSON.stringify({ regions: named });
+  expect(regionsOf(await createFrom("oc", { ...automatic, REGIONS: named.join() }))).toEqual(named);
+  expect(regionsOf(await createFrom("oc", automatic, "", body))).toEqual(named);
 });
 
 test("Requested regions stay", async () => {

@@ -149,7 +149,7 @@ test.each<[string, readonly (Replica | null)[], Options]>([
       { ...quiet, joinedMs: Date.now() },
       { ...quiet, joinedMs: Date.now() },
     ],
-    { members: voters("apac-se", "apac", "apac-ne") },
+    { members: voters("apac-se", "weur", "apac-ne") },
   ],
 ])("There is no next step %s", async (_, replicas, options) => {
   expect(await describeGroup(replicas, options)).toMatchObject({ placement: "advise", next: null });

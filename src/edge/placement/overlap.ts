@@ -1,0 +1,40 @@
+/** Finds replicas that can be in the same region although their location hints differ. */
+import type { Member } from "../../raft/types.ts";
+import type { Region } from "../group/regions.ts";
+
+/**
+ * The regions in which Cloudflare can create an object, for each hint that names no single one. `apac` contains its
+ * two parts. Objects for the other hints are created "in a nearby location", which is documented only for `sam`
+ * (developers.cloudflare.com/durable-objects/reference/data-location, 2026), so the nearest regions are assumed.
+ */
+const ambiguousHints: ReadonlyMap<string, readonly Region[]> = new Map([
+  ["apac", ["apac-ne", "apac-se"]],
+  ["sam", ["enam"]],
+  ["afr", ["weur", "eeur"]],
+  ["me", ["weur", "eeur", "apac-se"]],
+]);
+
+const regionsFor = (hint: string): readonly string[] => ambiguousHints.get(hint) ?? [hint];
+
+/** True if objects with these location hints can be in the same region. */
+export const canShareRegion = (a: string, b: string): boolean =>
+  regionsFor(a).some((region) => regionsFor(b).includes(region));
+
+export interface Overlap {
+  /** A replica with an ambiguous hint. Replacing it removes the overlap. */
+  readonly member: Member;
+  /** The replicas with other hints that can be in its region. */
+  readonly others: readonly Member[];
+}
+
+/** Replicas with the same hint are no overlap: they share a region visibly, and usually on purpose. */
+export const findOverlaps = (voters: readonly Member[]): readonly Overlap[] =>
+  voters
+    .filter(({ region }) => ambiguousHints.has(region))
+    .map((member) => ({
+      member,
+      others: voters.filter(
+        ({ region }) => region !== member.region && canShareRegion(region, member.region),
+      ),
+    }))
+    .filter(({ others }) => others.length > 0);

@@ -1,0 +1,38 @@
+import type { Member } from "../../raft/types.ts";
+import type { ReplicaGroupClient } from "../group/client.ts";
+import { type MemberWithStatus, votersOrThrow } from "../group/members.ts";
+import { findOverlaps } from "./overlap.ts";
+import { findOffReason } from "./summary.ts";
+
+/** An entry of `warnings` in the cluster status. */
+export interface ClusterWarning {
+  readonly code: "overlapping_regions";
+  /** The ids of the replicas that it is about. */
+  readonly replicas: readonly string[];
+  readonly detail: string;
+}
+
+/** Warns about each voter that can be in the same region as voters with other location hints. */
+export function warnAboutOverlaps(
+  group: ReplicaGroupClient,
+  members: readonly MemberWithStatus[],
+): readonly ClusterWarning[] {
+  // Only a replica knows the actual regions.
+  if (!members.some(({ status }) => status?.type === "status")) return [];
+  const voters = votersOrThrow(members);
+  const canOptimize = findOffReason(group, voters) === null;
+  return findOverlaps(voters).map(({ member, others }) => {
+    const remedy = canOptimize
+      ? `optimize -n ${group.namespace}`
+      : `add -n ${group.namespace} --replaces ${member.id} --region REGION`;
+    return {
+      code: "overlapping_regions",
+      replicas: [member, ...others].map(({ id }) => id),
+      detail:
+        `${nameReplica(member)} and ${others.map(nameReplica).join(" or ")} can be in the same region ` +
+        `and fail together; run \`quorumkv cluster ${remedy}\``,
+    };
+  });
+}
+
+const nameReplica = ({ id, region }: Member): string => `replica ${id} (${region})`;
