@@ -16,7 +16,7 @@ export function formatPlacement(
     }))
     .toSorted((a, b) => b.requests - a.requests);
   const mode = `placement     ${placement}`;
-  if (regions.length === 0) return [mode];
+  if (regions.length === 0) return next === null ? [mode] : [mode, "", formatNext(namespace, next)];
   const table = formatTable([
     ["clients in", "requests", "ms now", "ms with the best regions"],
     ...regions.map(({ region, requests, ms }) => [
@@ -35,11 +35,12 @@ const formatNext = (namespace: string, next: JsonPlacementStep | null): string =
     : `${formatStep(next)}: quorumkv cluster optimize -n ${namespace}`;
 
 /** Describes a step with its gain. */
-export function formatStep({ type, replica, region, ms }: JsonPlacementStep): string {
+export function formatStep({ type, replica, region, repair, ms }: JsonPlacementStep): string {
+  const why = repair === true ? ", which can share a region with another replica," : "";
   const change =
     type === "lead"
       ? `Make replica ${replica} in ${region} the leader`
-      : `Replace replica ${replica} by one in ${region}`;
-  const end = ms.end < ms.then ? `, and ${ms.end} ms after all steps` : "";
+      : `Replace replica ${replica}${why} by one in ${region}`;
+  const end = ms.end !== ms.then ? `, and ${ms.end} ms after all steps` : "";
   return `${change}, and a request takes ${ms.then} ms instead of ${ms.now} ms on average${end}`;
 }

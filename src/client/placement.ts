@@ -19,7 +19,7 @@ interface JsonClients {
   readonly ms: { readonly now: number; readonly best: number };
 }
 
-/** A change that makes requests faster. */
+/** A change that makes requests faster, or separates replicas. */
 export interface JsonPlacementStep {
   readonly type: "lead" | "replace";
   /** The next leader, or the replica that is replaced. */
@@ -28,6 +28,8 @@ export interface JsonPlacementStep {
   readonly region: string;
   /** The region that leads afterwards. */
   readonly leader_region: string;
+  /** True if the replaced replica can share a region with another one. Requests can then get slower. */
+  readonly repair?: true;
   /** The mean time of a request: at present, after this step, and after the last one. */
   readonly ms: { readonly now: number; readonly then: number; readonly end: number };
 }

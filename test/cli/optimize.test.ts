@@ -1,5 +1,6 @@
 /** `quorumkv cluster optimize` */
 import { expect, test } from "vitest";
+import { formatPlacement } from "../../src/cli/placement.ts";
 import { CliUnderTest, type Completed } from "./cli-under-test.ts";
 
 const next = {
@@ -35,6 +36,16 @@ test.each<[string, object, string]>([
       "`quorumkv cluster remove 4 -n shop` stops it",
   ],
   [
+    "why a repair makes requests slower",
+    {
+      next: { ...next, region: "apac-se", repair: true, ms: { now: 56, then: 79, end: 79 } },
+      added: "4",
+      done: true,
+    },
+    "done: Replace replica 2, which can share a region with another replica, by one in apac-se, " +
+      "and a request takes 79 ms instead of 56 ms on average",
+  ],
+  [
     "why nothing happens",
     { next: null, reason: "too few requests were counted so far" },
     "nothing was changed: too few requests were counted so far",
@@ -54,4 +65,10 @@ test("--dry-run only says what would happen", async () => {
 test("--json prints the response", async () => {
   const result = { next, added: "4", done: false };
   expect(JSON.parse((await optimize(result, "--json")).stdout)).toMatchObject(result);
+});
+
+test("ns show recommends a repair before any request is counted", () => {
+  const repair = { ...next, type: "replace", repair: true } as const;
+  const lines = formatPlacement("shop", { placement: "advise", clients: {}, next: repair });
+  expect(lines.at(-1)).toMatch(/^Replace replica 2, .*: quorumkv cluster optimize -n shop$/);
 });

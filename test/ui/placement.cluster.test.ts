@@ -70,3 +70,21 @@ describe.skipIf(browserPath === null)("The dashboard of a store with regions", (
     await page.getByRole("button", { name: "Only suggest steps" }).waitFor();
   });
 });
+
+describe.skipIf(browserPath === null)("The dashboard of a store with overlapping regions", () => {
+  let dashboard: DashboardUnderTest;
+
+  beforeAll(async () => {
+    dashboard = await DashboardUnderTest.start(["apac", "wnam", "apac-se"]);
+    await new QuorumKV({ url: dashboard.cluster.url, token: rootToken }).put("a", 1);
+  });
+
+  afterAll(() => dashboard?.stop());
+
+  test("shows the warning and the repair", async () => {
+    const { page } = dashboard;
+    await dashboard.open("#/default/replicas");
+    await page.getByText("Warning: replica 1 (apac) and replica 3 (apac-se) can be").waitFor();
+    await page.getByText(/^Next step: replace replica 1, which can share a region/).waitFor();
+  });
+});

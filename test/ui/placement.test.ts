@@ -86,6 +86,22 @@ test.each<readonly [string, JsonPlacement, string]>([
     },
     "Next step: make replica 2 in Eastern North America the leader, and a request takes 106 ms instead of 171 ms on average.",
   ],
+  [
+    "a repair without requests",
+    {
+      placement: "advise",
+      clients: {},
+      next: {
+        type: "replace",
+        replica: "1",
+        region: "apac-se",
+        leader_region: "apac-ne",
+        repair: true,
+        ms: { now: 56, then: 79, end: 79 },
+      },
+    },
+    "Next step: replace replica 1, which can share a region with another replica, by one in Southeast Asia-Pacific, and a request takes 79 ms instead of 56 ms on average.",
+  ],
   ["good regions", { ...placement, next: null }, "No other regions make requests much faster."],
   ["no requests", { placement: "advise", clients: {}, next: null }, "No requests are counted yet."],
   [

@@ -23,6 +23,8 @@ interface JsonCluster {
   /** Left out by release 0.2. */
   readonly asleep?: boolean;
   readonly replicas: readonly JsonReplica[];
+  /** Left out by older releases. */
+  readonly warnings?: readonly { readonly detail: string }[];
 }
 
 interface JsonMembers {
@@ -63,6 +65,7 @@ export function addClusterCommands(program: Command, context: Context): void {
       if (status.asleep === true) {
         await context.tell(`the namespace is asleep; replica ${status.leader} leads when it wakes`);
       }
+      for (const { detail } of status.warnings ?? []) await context.tell(`warning: ${detail}`);
     });
 
   cluster
@@ -108,7 +111,7 @@ export function addClusterCommands(program: Command, context: Context): void {
   cluster
     .command("optimize")
     .description(
-      "Moves a replica or the leadership, so that the requests of the known clients take less time.",
+      "Moves a replica or the leadership, so that no regions overlap and the requests of the known clients take less time.",
     )
     .option("--dry-run", "only say what would happen")
     .action(async ({ dryRun = false }: { readonly dryRun?: boolean }) => {

@@ -60,17 +60,18 @@ export function describePlacement(
   if (clients === undefined) {
     return "The regions of the clients are unknown: the store has an older release.";
   }
-  if (Object.keys(clients).length === 0) return "No requests are counted yet.";
+  if (Object.keys(clients).length === 0 && next === null) return "No requests are counted yet.";
   if (!isSettled) return "The next step appears when all replicas respond and have a vote.";
   return next === null ? "No other regions make requests much faster." : describeStep(next);
 }
 
-function describeStep({ type, replica, region, ms }: JsonPlacementStep): string {
+function describeStep({ type, replica, region, repair, ms }: JsonPlacementStep): string {
+  const why = repair === true ? ", which can share a region with another replica," : "";
   const change =
     type === "lead"
       ? `make replica ${replica} in ${nameRegion(region)} the leader`
-      : `replace replica ${replica} by one in ${nameRegion(region)}`;
-  const end = ms.end < ms.then ? `, and ${formatMs(ms.end)} after the last step` : "";
+      : `replace replica ${replica}${why} by one in ${nameRegion(region)}`;
+  const end = ms.end !== ms.then ? `, and ${formatMs(ms.end)} after the last step` : "";
   return `Next step: ${change}, and a request takes ${formatMs(ms.then)} instead of ${formatMs(ms.now)} on average${end}.`;
 }
 

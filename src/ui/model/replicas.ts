@@ -8,6 +8,8 @@ export interface ClusterStatus {
   readonly term: number | null;
   readonly asleep: boolean;
   readonly replicas: readonly ReplicaStatus[];
+  /** Left out by older releases. */
+  readonly warnings?: readonly { readonly detail: string }[];
 }
 
 export interface ReplicaStatus {

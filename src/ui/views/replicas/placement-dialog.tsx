@@ -37,7 +37,7 @@ export function PlacementDialog(props: PlacementDialogProps): VNode {
       >
         <p>
           {isAutomatic
-            ? "The store then moves the leader and replicas by itself, one at a time, where this makes requests faster. Each move of a replica copies all data, and each copied key is billed as a written row. You can return to suggestions at any time."
+            ? "The store then moves the leader and replicas by itself, one at a time, where this makes requests faster or separates overlapping regions. Each move of a replica copies all data, and each copied key is billed as a written row. You can return to suggestions at any time."
             : "The store then takes no further steps. One that has begun continues."}
         </p>
       </ConfirmDialog>

@@ -93,6 +93,11 @@ export function Replicas({ namespace }: { readonly namespace: string }): VNode {
           {summary.text}
         </p>
       )}
+      {status?.warnings?.map(({ detail }) => (
+        <p key={detail} class="notice warning">
+          Warning: {detail}
+        </p>
+      ))}
       {status === null ? (
         error === null ? (
           <Loading />

@@ -1,0 +1,20 @@
+/** `quorumkv cluster status` */
+import { expect, test } from "vitest";
+import { CliUnderTest, type Completed } from "./cli-under-test.ts";
+
+const showStatus = (more: object): Promise<Completed> =>
+  new CliUnderTest().run(["cluster", "status"], {
+    fetch: async () => Response.json({ leader: "1", replicas: [], ...more }),
+  });
+
+test("prints the warnings of the store", async () => {
+  const warnings = [{ code: "overlapping_regions", replicas: ["1", "3"], detail: "too close" }];
+  expect(await showStatus({ warnings })).toMatchObject({
+    code: 0,
+    stderr: "quorumkv: warning: too close\n",
+  });
+});
+
+test("accepts the status of an older store, which has no warnings", async () => {
+  expect(await showStatus({})).toMatchObject({ code: 0, stderr: "" });
+});
