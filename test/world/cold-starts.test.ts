@@ -1,12 +1,13 @@
 /** Rare requests to a sleeping group whose replicas need time to start: E24. */
 import { describe, expect, test } from "vitest";
-import { type Region, regions } from "../../src/edge/group/regions.ts";
-import { regionsNear } from "../../src/edge/placement/first-regions.ts";
+import type { Region } from "../../src/edge/group/regions.ts";
 import type { ObjectCounts } from "./counts.ts";
 import { GeographySimulation } from "./world.ts";
 
-const defaultSets = [...new Set(regions.map((client) => regionsNear(client).join()))];
 const america = "enam,wnam,weur";
+
+/** The regions of new namespaces, as in first-read.test.ts. */
+const defaultSets = [america, "eeur,wnam,weur", "apac-ne,wnam,apac-se", "oc,wnam,apac-se"];
 
 /** Long enough for a group to fall asleep and be evicted. */
 const idleMs = 30_000;

@@ -87,9 +87,7 @@ export class Network {
     const outcome =
       object.fate === "dead" || fault() === "error"
         ? new Error(`${object.name} is unreachable`)
-        : await deliver(object, depth, new Request(url, init)).catch(
-            (error: unknown) => error as Error,
-          );
+        : await deliver(object, depth, new Request(url, init)).catch(remoteError);
     observe(outcome);
     const socket = outcome instanceof Error ? null : socketOf(outcome.response);
     socket?.connect({
@@ -127,6 +125,10 @@ async function deliver(object: SimulatedObject, depth: number, request: Request)
   const response = await object.handle(depth, (replica) => replica.fetch(request));
   return { response, body: response.status === 101 ? null : await response.arrayBuffer() };
 }
+
+/** The caller gets a copy of an object's exception, with a mark. */
+const remoteError = (error: unknown): Error =>
+  Object.assign(new Error((error as Error).message), { remote: true });
 
 const decode = ({ response, body }: Reply): unknown =>
   response.status === 200 && body !== null ? fromBytes(body) : response.status;

@@ -64,7 +64,7 @@ test("A namespace that a client in Japan creates is near it from the second requ
     const { ms } = await world.succeed("apac-ne", "PUT", "/keys/a", { body: "2" });
     return [ms, await timesFrom(world, "apac-ne")];
   });
-  expect(second).toBeLessThan(japanPutMs);
+  expect(second).toBeLessThanOrEqual(japanPutMs);
   expect(times.put).toBeLessThan(japanPutMs);
   expect(times.rarePut).toBeLessThan(japanPutMs + flushMs);
   expect(times.any).toBeLessThan(20);

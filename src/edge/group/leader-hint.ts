@@ -1,3 +1,4 @@
+import { isCallerLimit } from "../../protocol/caller-limits.ts";
 import type { ClientBatchResult } from "../../protocol/client.ts";
 import { maxColdStartMs } from "../../protocol/cold-starts.ts";
 import type { ReplicaGroupClient } from "./client.ts";
@@ -23,8 +24,13 @@ export async function askForLeader(
   for (const id of sortByLatency(voters, clientRegion, null)) {
     const { region } = voters.find((voter) => voter.id === id)!;
     const expectedMs = roundTripMs(clientRegion ?? region, region);
-    const batch = await ask(group, id, expectedMs, deadline).catch(() => null);
-    if (batch === null) return null;
+    let batch: ClientBatchResult;
+    try {
+      batch = await ask(group, id, expectedMs, deadline);
+    } catch (error) {
+      // A search would fail too, but only at its deadline. An attempt at any replica reports the limit.
+      return isCallerLimit(error) ? id : null;
+    }
     known.noteSequence(batch.sequence, batch.servedBy.epoch);
     if (batch.leader !== undefined && known.leader === null)
       known.noteLeader(batch.leader, batch.servedBy.term);

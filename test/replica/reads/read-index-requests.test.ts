@@ -50,7 +50,7 @@ describe("a question for an index", () => {
     const [{ to, call }] = calls as [{ to: string; call: ReplicaCall }];
     expect([to, call.method, call.path]).toEqual(["2", "POST", "/client"]);
     const batch = fromBytes<ClientBatch>(call.body as Uint8Array);
-    expect(batch).toEqual({ version: 2, requests: [request] });
+    expect(batch).toEqual({ version: 2, requests: [request], chain: 1 });
     expect(parseClientBatch(batch)).toBe(batch);
   });
 
