@@ -1,5 +1,6 @@
 import type { MembershipChange, MembershipChangeError } from "../raft/membership.ts";
 import type { Member } from "../raft/types.ts";
+import type { ReplicaStorage, StorageId } from "./peer.ts";
 
 /**
  * Status and membership of a group: the calls between edges and replicas besides client requests
@@ -13,8 +14,8 @@ import type { Member } from "../raft/types.ts";
 export const clientProtocolVersion = 1;
 
 export type StatusResult =
-  /** This object has never been a member of the group. */
-  | { readonly type: "uninitialised" }
+  /** This object has never been a member of the group. `storage` is in the response to a reservation. */
+  | { readonly type: "uninitialised"; readonly storage?: StorageId }
   /** This object was removed from the group. `members` are those that it last knew. */
   | { readonly type: "left"; readonly id: string; readonly members: readonly Member[] }
   | ({ readonly type: "status" } & ReplicaStatus);
@@ -138,11 +139,21 @@ export interface FoundRequest {
   readonly members: readonly Member[];
 }
 
+/** The identity of a group, which the registry stores before the group starts. */
+export interface BootstrapRecord extends Pick<FoundRequest, "members"> {
+  /** The storage ids of the members that had responded by then. These are a majority. */
+  readonly storages: readonly ReplicaStorage[];
+}
+
+export interface BootstrapRequest extends BootstrapRecord {
+  readonly version: typeof clientProtocolVersion;
+}
+
 export type FoundResult =
   | { readonly type: "founded" }
   /** Nothing changed: the namespace has a group, which may have other members, or be deleted. */
   | { readonly type: "exists" }
-  /** Nothing changed: too few members have responded to tell whether there is a group. */
+  /** Nothing changed: this replica may not create the group, or cannot tell whether there is one. */
   | { readonly type: "unavailable" };
 
 /** Makes a replica the only voter of its group, after the quorum was lost for good. */

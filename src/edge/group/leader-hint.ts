@@ -21,6 +21,7 @@ export async function askForLeader(
 ): Promise<string | null> {
   const { voters, clientRegion, known } = group;
   for (const id of sortByLatency(voters, clientRegion, null)) {
+    if (group.routes.isUnreachable(id)) return null;
     const { region } = voters.find((voter) => voter.id === id)!;
     const expectedMs = roundTripMs(clientRegion ?? region, region);
     const batch = await ask(group, id, expectedMs, deadline).catch(() => null);
@@ -45,6 +46,9 @@ async function ask(
   if (!(await isLate(response, expectedMs + startingMs))) return response;
   preloadVoters(group, [id]);
   if (!(await isLate(response, maxDelayMs - startingMs))) return response;
-  if (!mayBeEvicted(group, id) || (await isLate(response, maxColdStartMs))) timeout.abort();
+  if (!mayBeEvicted(group, id) || (await isLate(response, maxColdStartMs))) {
+    group.routes.noteUnreachable(id);
+    timeout.abort();
+  }
   return response;
 }

@@ -23,7 +23,7 @@ export class LeaderSearch {
   #hasAnyResponse = false;
   #isGroupMissing = false;
 
-  /** @param founder the replica that creates the group, if there is none yet. */
+  /** @param founder the replica that serves the namespace while it has no group. */
   constructor(founder: string) {
     this.#founder = founder;
   }
@@ -41,10 +41,17 @@ export class LeaderSearch {
     return this.#isGroupMissing;
   }
 
-  /** True if a majority of these members has reported that it knows no group, and nobody knows one. */
-  isMissingAt(members: readonly Member[]): boolean {
-    const missing = members.filter(({ id }) => this.#uninitialised.has(id));
-    return !this.#hasGroup && missing.length > members.length / 2;
+  /** Returns those of the members that have reported that they know no group; none if any replica knows one. */
+  emptyAmong(members: readonly Member[]): string[] {
+    const ids = this.#hasGroup ? [] : members.map(({ id }) => id);
+    return ids.filter((id) => this.#uninitialised.has(id));
+  }
+
+  /** To be called when the group may have been created, so that earlier responses no longer count. */
+  restart(): void {
+    this.#uninitialised.clear();
+    this.#ruledOut.clear();
+    this.#isGroupMissing = false;
   }
 
   /** Records that `id` is not the leader. Returns the leader that it names, if that is credible. */
@@ -75,10 +82,9 @@ export class LeaderSearch {
     // leader.
     const hasDiverged = !isUninitialised && status.diverged;
     if (hasDiverged) this.#ruledOut.add(id);
-    // Only the founder creates the group, at its first request. Its own status shows that it is
-    // reachable.
+    // The founder finds out itself whether there is a group, unless it has failed to do so before.
     const canServe = isUninitialised
-      ? id === this.#founder
+      ? id === this.#founder && !this.#ruledOut.has(id)
       : status.role === "leader" && !hasDiverged;
     if (canServe) return term < this.#term ? null : id;
     return this.#credibleLeader(term, leader);
@@ -100,8 +106,16 @@ export class LeaderSearch {
 
 const pokeTimeoutMs = 1000;
 
-/** A founder whose calls have failed for this long counts as lost, in ms. A restart takes less. */
-const maxFounderRestartMs = 500;
+/** A replica whose calls have failed for this long counts as unreachable, in ms. A restart takes less. */
+const maxRestartMs = 500;
+
+/** The result of a search in which no replica has known a group. */
+export interface NoGroup {
+  /** A replica that has responded. */
+  readonly emptyReplica: string;
+  /** False if only a majority has responded. A group may exist then, if one of these replicas has lost its storage. */
+  readonly isCertain: boolean;
+}
 
 /**
  * The longest delay between two attempts, in ms: short enough to notice a new leader soon, and long
@@ -126,69 +140,69 @@ export class LeaderDiscovery {
 
   /**
    * Pokes all members, also those that only other members know, until the status of one shows which
-   * replica to ask. Returns null after the deadline.
+   * replica to ask, or all show that there is no group. Returns null after the deadline, and if no replica can run.
    *
-   * @param canGiveUp whether to return null earlier if no group exists, and its founder is lost. This also happens
-   * if no replica can run.
+   * @param acceptsMajority whether to end the search once a majority knows no group, and the others are unreachable.
    */
-  async findLeader(deadline: AbortSignal, canGiveUp: boolean): Promise<string | null> {
+  async findLeader(
+    deadline: AbortSignal,
+    acceptsMajority: boolean,
+  ): Promise<string | NoGroup | null> {
+    if (deadline.aborted) return null;
     const found = new AbortController();
     const signal = AbortSignal.any([deadline, found.signal]);
     // The first search begins without a delay. Each further one begins with a longer delay.
     const firstRetry = this.#searchCount++;
     const polled = new Set<string>();
-    const known = this.#group.known.voters;
-    const beganMs = Date.now();
-    const isLost = (id: string, isHanging: boolean): boolean => {
-      if (!this.#group.canReplicasRun) return true;
-      const { founder, members, settings } = this.#group;
-      if (!canGiveUp || id !== founder || known.length > 0) return false;
-      const limitMs = isHanging ? settings.electionMaxMs : maxFounderRestartMs;
-      return Date.now() - beganMs >= limitMs && this.#search.isMissingAt(members);
+    const { promise, resolve } = Promise.withResolvers<string | NoGroup | null>();
+    const poll = async ({ id }: Member): Promise<void> => {
+      if (polled.has(id)) return;
+      polled.add(id);
+      if (this.#group.routes.isUnreachable(id)) this.#search.noteNoResponse(id);
+      for await (const status of this.#pokeRepeatedly(id, firstRetry, signal)) {
+        if (!this.#group.canReplicasRun) return resolve(null);
+        const leader = status && this.#search.noteStatus(id, status);
+        const result = leader ?? this.#findNoGroup(acceptsMajority);
+        if (result !== null) return resolve(result);
+        if (status === null || status.type === "uninitialised") continue;
+        for (const member of status.members) void poll(member);
+        if (status.type === "left") return;
+      }
     };
-    const leader = await new Promise<string | null>((resolve) => {
-      const poll = ({ id }: Member): void => {
-        if (polled.has(id)) return;
-        polled.add(id);
-        this.#pollMember(id, firstRetry, signal, poll, isLost).then(resolve, () => {});
-      };
-      if (deadline.aborted) return resolve(null);
-      deadline.addEventListener("abort", () => resolve(null));
-      for (const member of [...known, ...this.#group.members]) poll(member);
-    });
-    found.abort();
-    return leader;
+    deadline.addEventListener("abort", () => resolve(null));
+    for (const member of [...this.#group.known.voters, ...this.#group.members]) void poll(member);
+    return promise.finally(() => found.abort());
   }
 
-  /**
-   * Pokes one member until its status shows which replica to ask. Does not wait for other members.
-   *
-   * @param onMember is called for each member that the status names.
-   * @param isLost tells after a failed call whether to end the search. Then this returns null.
-   * @throws when `signal` is aborted, and when the replica was removed from the group.
-   */
-  async #pollMember(
+  /** Yields the status of a member after each poke, or null without a response, until the signal aborts. */
+  async *#pokeRepeatedly(
     id: string,
     firstRetry: number,
     signal: AbortSignal,
-    onMember: (member: Member) => void,
-    isLost: (id: string, isHanging: boolean) => boolean,
-  ): Promise<string | null> {
+  ): AsyncGenerator<StatusResult | null, void> {
+    const beganMs = Date.now();
     for (let retry = firstRetry; ; retry++) {
       if (retry > 0) await pause(backoffMs(retry - 1, maxDiscoveryBackoffMs), signal);
-      signal.throwIfAborted();
-      const timeout = AbortSignal.timeout(pokeTimeoutMs);
-      const status = await this.#group
-        .poke(id, AbortSignal.any([signal, timeout]))
-        .catch(() => null);
-      if (status === null) {
-        if (isLost(id, timeout.aborted)) return null;
-        continue;
-      }
-      const leader = this.#search.noteStatus(id, status);
-      if (leader !== null) return leader;
-      if (status.type !== "uninitialised") for (const member of status.members) onMember(member);
-      if (status.type === "left") throw new Error(`replica ${id} was removed`);
+      if (signal.aborted) return;
+      const timeout = AbortSignal.any([signal, AbortSignal.timeout(pokeTimeoutMs)]);
+      const status = await this.#group.poke(id, timeout).catch(() => null);
+      if (signal.aborted) return;
+      if (status === null && Date.now() - beganMs >= maxRestartMs) this.#group.routes.noteUnreachable(id);
+      yield status;
     }
+  }
+
+  /** Returns null while a group may be found. An isolate that has seen one needs the response of every member. */
+  #findNoGroup(acceptsMajority: boolean): NoGroup | null {
+    const { members, known } = this.#group;
+    const empty = this.#search.emptyAmong(members);
+    const [emptyReplica] = empty;
+    if (emptyReplica === undefined) return null;
+    const others = members.filter(({ id }) => !empty.includes(id));
+    const areKnownEmpty = this.#search.emptyAmong(known.voters).length === known.voters.length;
+    if (others.length === 0 && areKnownEmpty) return { emptyReplica, isCertain: true };
+    const isMajority = acceptsMajority && known.voters.length === 0 && empty.length > others.length;
+    const isOver = isMajority && others.every(({ id }) => this.#group.routes.isUnreachable(id));
+    return isOver ? { emptyReplica, isCertain: false } : null;
   }
 }

@@ -68,9 +68,15 @@ export function existenceOf(
     .flatMap(({ status }) => (status?.type === "status" ? [status] : []))
     .sort((a, b) => b.lastApplied - a.lastApplied);
   if (newest !== undefined) return newest.deleted === true ? "deleted" : "exists";
-  // Only the founder creates the group. Members that are unreachable would not know of it either.
+  // Each group had replica 1 at first, even one with fewer members than the settings name.
   const founder = members.find(({ member }) => member.id === group.founder);
   return founder?.status?.type === "uninitialised" ? "missing" : "exists";
+}
+
+/** True if no replica knows a group, and a majority says so. The registry then decides whether one can be created. */
+export function mayBeMissing(members: readonly MemberWithStatus[]): boolean {
+  const types = members.flatMap(({ status }) => status?.type ?? []);
+  return types.length > members.length / 2 && types.every((type) => type === "uninitialised");
 }
 
 export function namespaceNotFound(namespace: string): Problem {
@@ -82,12 +88,12 @@ export function namespaceNotFound(namespace: string): Problem {
   return new Problem("namespace_not_found", detail);
 }
 
-/** No replica knows the namespace, and its founder does not respond. */
-export const founderUnavailable = {
+/** No replica that responds knows the namespace, but those that do not respond may. */
+export const membersUnavailable = {
   code: "unavailable",
   detail:
-    "replica 1 cannot be reached; it alone creates namespaces, and no other replica knows this one; nothing was changed; " +
-    "try again when replica 1 runs: /v1/ns/_quorumkv/cluster shows it",
+    "the replicas that respond do not know this namespace, and those that may have its data cannot be reached; " +
+    "nothing was changed; try again when they run: /v1/ns/_quorumkv/cluster shows which replicas do",
 } as const;
 
 /**
@@ -138,7 +144,7 @@ export function votersOrThrow(members: readonly MemberWithStatus[]): readonly Me
   const known = newestMembers(members.map(({ status }) => status));
   if (known !== null) return known.filter(({ role }) => role === "voter");
   if (members.some(({ status }) => status?.type === "uninitialised")) {
-    throw new Problem(founderUnavailable.code, founderUnavailable.detail);
+    throw new Problem(membersUnavailable.code, membersUnavailable.detail);
   }
   throw new Problem("unavailable", "no replica could be reached in time; nothing was changed");
 }

@@ -7,6 +7,7 @@ import {
   existenceOf,
   fetchMemberStatuses,
   type MemberWithStatus,
+  mayBeMissing,
   statusTimeoutMs,
   votersOrThrow,
 } from "../group/members.ts";
@@ -84,7 +85,7 @@ export async function restoreSettings(
   const wanted = parseSettings(namespace, { ...saved, ...(isBound && { regions: undefined }) });
   try {
     const members = await fetchMemberStatuses(group, Math.min(statusTimeoutMs, timeoutMs));
-    const existence = existenceOf(group, members);
+    const existence = mayBeMissing(members) ? "missing" : existenceOf(group, members);
     const keepMs = wanted.keepMs ?? undefined;
     if (existence === "exists") {
       if (keepMs === undefined || keepMs <= ((await readHistory(group, timeoutMs)) ?? 0)) return;

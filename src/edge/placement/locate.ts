@@ -28,6 +28,8 @@ export async function locateFounders(
   const { clientRegion, settings, namespace } = group;
   if (!settings.isPlacementAutomatic || clientRegion === null || jurisdictionOf(namespace) !== null)
     return founders;
+  // The calls would only wait for their timeout.
+  if (founders.some(({ id }) => group.routes.isUnreachable(id))) return founders;
   const deadline = AbortSignal.timeout(Math.ceil(Math.min(maxLocatingMs, timeoutMs / 3)));
   let shortestMs = founders.map(() => Infinity);
   for (let call = 1; ; call++) {

@@ -17,9 +17,8 @@ export interface ReplicaIdentity {
 }
 
 /**
- * The only replica that may found a group. All others join on the first request from a peer.
- * Otherwise two replicas with different settings, before and after a deploy, could found two
- * groups.
+ * The replica that serves a namespace without a group. Without a bootstrap record, it alone may create one: two
+ * replicas with different settings, before and after a deploy, could otherwise create two groups.
  */
 export const founderId = "1";
 

@@ -34,6 +34,8 @@ export type NoteName =
   | "schema_version"
   /** The replica and the founding members of its group. */
   | "group"
+  /** The storage id that the replica has drawn before it belonged to a group. */
+  | "reserved"
   /** The first storage id that it has learnt of each peer. */
   | "storages"
   /** The notice of its removal. */

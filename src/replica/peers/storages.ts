@@ -72,7 +72,7 @@ export class PeerStorages {
   /** False if the sender has lost its storage. Otherwise this replica learns what the sender knows. */
   acceptsRequest(request: PeerRequest): boolean {
     if (this.#isLost(request.from, storageIn(request, request.from))) return false;
-    this.#learn(request.storages ?? []);
+    this.learn(request.storages ?? []);
     return true;
   }
 
@@ -87,7 +87,7 @@ export class PeerStorages {
       this.#ports.onPeerLost(from);
       return false;
     }
-    if (storage !== undefined) this.#learn([[from, storage]]);
+    if (storage !== undefined) this.learn([[from, storage]]);
     return true;
   }
 
@@ -101,8 +101,8 @@ export class PeerStorages {
     return storage === lostStorage || storage !== (this.#known.get(peer) ?? storage);
   }
 
-  /** Also forgets removed members. Writes only if something changes. */
-  #learn(storages: readonly ReplicaStorage[]): void {
+  /** Keeps the ids of peers that it knows none of, and forgets removed members. Writes only if something changes. */
+  learn(storages: readonly ReplicaStorage[]): void {
     const unknown = storages.filter(([id]) => id !== this.#id && !this.#known.has(id));
     const learnt = this.#unremoved(unknown);
     const kept = this.#unremoved(this.#known);

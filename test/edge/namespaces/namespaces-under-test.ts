@@ -4,7 +4,7 @@ import type { Region } from "../../../src/edge/group/regions.ts";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import type { ClientBatch, ClientBatchResult } from "../../../src/protocol/client.ts";
 import type { FoundRequest, FoundResult } from "../../../src/protocol/management.ts";
-import { replicaPaths } from "../../../src/protocol/replica-call.ts";
+import { replicaOrigin, replicaPaths } from "../../../src/protocol/replica-call.ts";
 import type { Member } from "../../../src/raft/types.ts";
 import { executeOnEmptyState } from "../../../src/replica/missing/empty-state.ts";
 import { RealStore } from "../../support/real-store.ts";
@@ -44,6 +44,8 @@ export class NamespacesUnderTest {
   readonly lost = new Set<string>();
   /** Namespaces whose founder runs release 0.1, which creates groups only at their first write. */
   readonly older = new Set<string>();
+  /** Namespaces whose founder runs release 0.2 or 0.3, which know no bootstrap records. */
+  readonly withoutBootstrap = new Set<string>();
   /** The region of the clients; null if it is unknown. */
   from: Region | null = null;
   /** Runs once before a call, such as `shop /found`. */
@@ -115,7 +117,9 @@ export class NamespacesUnderTest {
     if (this.unreachable.has(namespace) || id !== "1") throw new Error(`${name} is unreachable`);
     const isStatus = path === replicaPaths.status || path === replicaPaths.poke;
     if (!isStatus && this.calls.at(-1) !== call) this.calls.push(call);
-    if (path === replicaPaths.found) return this.#answerFound(namespace, init);
+    if (path === replicaPaths.reserve) return this.#answerReserve(name, namespace);
+    if (path === replicaPaths.found || path === replicaPaths.bootstrap)
+      return this.#answerFound(namespace, init);
     const store = this.stores.get(namespace);
     if (store !== undefined) return store.env.REPLICA.get(name).fetch(url, init);
     if (path !== replicaPaths.client) return new Response(toBytes({ type: "uninitialised" }));
@@ -128,6 +132,14 @@ export class NamespacesUnderTest {
     const { version } = batch;
     const result: ClientBatchResult = { version, results, servedBy, sequence: 0, revision: 0 };
     return new Response(toBytes(result));
+  }
+
+  async #answerReserve(name: string, namespace: string): Promise<Response> {
+    if (this.older.has(namespace) || this.withoutBootstrap.has(namespace))
+      return new Response("no POST /reserve here", { status: 404 });
+    const store = this.stores.get(namespace);
+    if (store === undefined) return new Response(toBytes({ type: "uninitialised", storage: 7 }));
+    return store.env.REPLICA.get(name).fetch(`${replicaOrigin}${replicaPaths.status}`, {});
   }
 
   #answerFound(namespace: string, { body }: RequestInit): Response {

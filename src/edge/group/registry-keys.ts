@@ -1,0 +1,9 @@
+/** The keys of a namespace in the registry. Other keys there belong to other parts of the edge. */
+
+export const entryPrefix = "ns/";
+
+/** The entry that lists a namespace. It ends with the deletion of the namespace. */
+export const entryKeyOf = (namespace: string): string => `${entryPrefix}${namespace}`;
+
+/** The bootstrap record of its group. It stays after a deletion, as the group does. */
+export const recordKeyOf = (namespace: string): string => `group/${namespace}`;

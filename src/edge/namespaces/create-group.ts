@@ -1,0 +1,82 @@
+import { systemNamespace } from "../../protocol/limits.ts";
+import type { BootstrapRecord } from "../../protocol/management.ts";
+import type { Member } from "../../raft/types.ts";
+import {
+  type BootstrapObstacle,
+  bootstrapGroup,
+  intactMembers,
+  prepareRegistry,
+  registryOf,
+  type Reservation,
+  reserveMembers,
+  toRecord,
+} from "../group/bootstrap.ts";
+import type { ReplicaGroupClient } from "../group/client.ts";
+import { recordGroup, registerAgain, registerExisting, type StoredRecord } from "./registry.ts";
+
+export type GroupCreation =
+  | BootstrapObstacle
+  | "created"
+  /** No replica has responded to the bootstrap, which may have succeeded. */
+  | "unconfirmed"
+  /** The group was created before, and none of its recorded members has its storage any more. */
+  | "lost";
+
+/**
+ * Registers a namespace that no replica knows, and bootstraps its group. If the registry has a record already, this
+ * completes that creation instead, and never begins a second one.
+ *
+ * @param locating the members with the regions in which their objects turn out to be.
+ * @throws Problem if the registry is unavailable.
+ */
+export async function createGroup(
+  group: ReplicaGroupClient,
+  members: readonly Member[],
+  locating: Promise<readonly Member[]> | readonly Member[],
+  timeoutMs: number,
+): Promise<GroupCreation> {
+  const deadlineMs = Date.now() + timeoutMs;
+  const leftMs = (): number => Math.max(deadlineMs - Date.now(), 0);
+  const deadline = AbortSignal.timeout(timeoutMs);
+  const registry = registryOf(group);
+  // Each of the three can wait for a cold start, or for a replica that is down.
+  const preparing = prepareRegistry(registry, deadline);
+  group.waitUntil(preparing);
+  const reservation = await reserveMembers(group, members, deadline);
+  if (typeof reservation === "string") return reservation;
+  const [located] = await Promise.all([locating, preparing]);
+  const record = toRecord(located, reservation);
+  const { namespace } = group;
+  const stored = await recordGroup(registry, namespace, record, reservation.isComplete, leftMs());
+  if (stored === "recorded") return bootstrapGroup(group, record, reservation, deadline);
+  // The group of an earlier release has no record, and may be at the replicas that have not responded.
+  if (stored === "listed") return "unreachable";
+  const present =
+    stored.members.length === members.length
+      ? reservation
+      : await reserveMembers(group, stored.members, deadline);
+  if (typeof present === "string") return present;
+  const creation = await resumeCreation(group, stored, present, leftMs);
+  return creation === "created" && !hasMembers(stored, located) ? "exists" : creation;
+}
+
+/** Completes the creation of another request, which may have been interrupted long ago. */
+async function resumeCreation(
+  group: ReplicaGroupClient,
+  stored: StoredRecord,
+  present: Reservation,
+  leftMs: () => number,
+): Promise<GroupCreation> {
+  const registry = group.ofNamespace(systemNamespace);
+  if (intactMembers(stored, present).length === 0) {
+    if (!present.isComplete) return "unreachable";
+    // A deletion removes the record only together with an entry.
+    await registerExisting(registry, group.namespace, leftMs());
+    return "lost";
+  }
+  if (!(await registerAgain(registry, group.namespace, stored, leftMs()))) return "unreachable";
+  return bootstrapGroup(group, stored, present, AbortSignal.timeout(leftMs()));
+}
+
+const hasMembers = ({ members }: BootstrapRecord, wanted: readonly Member[]): boolean =>
+  members.length === wanted.length && members.every(({ region }, i) => region === wanted[i]!.region);

@@ -1,0 +1,68 @@
+/** Creates groups while a replica runs release 0.3 or an earlier one. Replica 1 alone can do so then. */
+import { jurisdictionOf, systemNamespace } from "../../protocol/limits.ts";
+import type { Member } from "../../raft/types.ts";
+import { backoffMs, pause } from "../backoff.ts";
+import { RefusedCall, type ReplicaGroupClient } from "../group/client.ts";
+import { Problem } from "../problem.ts";
+import { register } from "./registry.ts";
+
+/** The longest pause between two attempts, in ms. */
+const maxBackoffMs = 250;
+
+/**
+ * Registers a namespace, and lets replica 1 create its group.
+ *
+ * @returns false if the group exists.
+ * @throws Problem if that is impossible in time. The namespace may be created nevertheless.
+ */
+export async function createAtFounder(
+  group: ReplicaGroupClient,
+  members: readonly Member[],
+  timeoutMs: number,
+): Promise<boolean> {
+  const deadline = AbortSignal.timeout(timeoutMs);
+  await register(group.ofNamespace(systemNamespace), group.namespace, timeoutMs);
+  for (let n = 0; !deadline.aborted; n++) {
+    const result = await group.found(members, deadline).catch((error: unknown) => {
+      const isOlder = error instanceof RefusedCall && error.status === 404;
+      if (isOlder && group.settings.remoteReplicas === null) throw firstReleaseFounder();
+      return null;
+    });
+    if (result?.type === "founded") return true;
+    if (result?.type === "exists") return false;
+    await pause(backoffMs(n, maxBackoffMs), deadline);
+  }
+  throw new Problem(
+    "outcome_unknown",
+    `replica ${group.founder} has not confirmed in time that the namespace was created; try again`,
+    { outcome: "unknown" },
+  );
+}
+
+/** Like `createAtFounder`, for a write. If possible, the write itself creates the group, which takes less time. */
+export async function prepareWriteAtFounder(
+  group: ReplicaGroupClient,
+  members: readonly Member[],
+  timeoutMs: number,
+): Promise<void> {
+  const { namespace, settings } = group;
+  // In a jurisdiction, the members of the settings would let data leave it.
+  const canUseSettings = jurisdictionOf(namespace) === null;
+  if (canUseSettings && members.every(({ region }, i) => region === settings.members[i]!.region)) {
+    await register(group.ofNamespace(systemNamespace), namespace, timeoutMs);
+    return group.leaveCreationToFounder();
+  }
+  try {
+    await createAtFounder(group, members, timeoutMs);
+  } catch (error) {
+    if (!canUseSettings || !(error instanceof Problem) || error.code !== "not_ready") throw error;
+    group.leaveCreationToFounder();
+  }
+}
+
+/** Replicas of release 0.1 create a group only at its first write, with the members that they know. */
+const firstReleaseFounder = (): Problem =>
+  new Problem(
+    "not_ready",
+    "replica 1 creates namespaces with these members once it runs a release after 0.1; try again after the deploy",
+  );

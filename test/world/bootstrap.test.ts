@@ -1,0 +1,252 @@
+/** The creation of groups: while a region is down, and never a second time. */
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import type { Region } from "../../src/edge/group/regions.ts";
+import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
+import { replicaPaths } from "../../src/protocol/replica-call.ts";
+import type { FailureMode } from "./object.ts";
+import { GeographySimulation, type WorldOptions } from "./world.ts";
+
+const regions: Region[] = ["enam", "wnam", "weur"];
+const fates: FailureMode[] = ["dead", "silent"];
+const minuteMs = 60_000;
+
+beforeEach(() => {
+  for (const level of ["log", "warn", "error"] as const)
+    vi.spyOn(console, level).mockImplementation(() => {});
+});
+afterEach(() => void vi.restoreAllMocks());
+
+function inNewWorld(
+  work: (world: GeographySimulation) => Promise<void>,
+  options: Partial<WorldOptions> = {},
+): Promise<void> {
+  const vars = { SLEEP_AFTER_MS: "1000", ...options.vars };
+  const world = new GeographySimulation({ regions, ...options, vars });
+  return world.run(() => work(world));
+}
+
+const put = async (world: GeographySimulation, key: string, from: Region = "sam") =>
+  (await world.ask(from, "PUT", `/keys/${key}`, { body: "1" })).status;
+
+const get = async (world: GeographySimulation, key: string, from: Region = "sam") =>
+  (await world.ask(from, "GET", `/keys/${key}`)).status;
+
+async function createRegistry(world: GeographySimulation): Promise<void> {
+  await world.succeed("enam", "PUT", "/v1/ns/other");
+  await world.pause(30_000);
+  world.forget();
+}
+
+const states = (world: GeographySimulation) =>
+  Promise.all(["1", "2", "3"].map(async (id) => (await world.describe(world.replica(id))).type));
+
+async function call(world: GeographySimulation, name: string, path: string, body: object = {}) {
+  const init = { method: "POST", body: toBytes(body) };
+  return fromBytes(await (await world.callObject(name, path, init)).arrayBuffer());
+}
+
+/** Changes a key of the registry, which no client can do. */
+async function deleteRecord(world: GeographySimulation): Promise<void> {
+  const request = { type: "delete", key: "group/shop", requestId: "r", floor: 0 };
+  const batch = { version: 2, requests: [request] };
+  const { results } = await call(world, "_quorumkv/1", replicaPaths.client, batch);
+  expect(results).toMatchObject([{ deleted: true }]);
+}
+
+const outages = regions.flatMap((region) =>
+  fates.flatMap((fate) => ["new", "used"].map((store) => [region, fate, store] as const)),
+);
+
+describe.each(outages)("While %s is %s, in a %s store,", (region, fate, store) => {
+  const duringOutage = (work: (world: GeographySimulation) => Promise<void>) =>
+    inNewWorld(async (world) => {
+      if (store === "used") await createRegistry(world);
+      world.strikeRegion(region, fate);
+      await work(world);
+    });
+
+  test("[B1] [H1] a write creates a namespace, and the missing replica joins later", () =>
+    duringOutage(async (world) => {
+      expect(await put(world, "a")).toBe(201);
+      await world.pause(5 * minuteMs);
+      world.heal();
+      await world.pause(15 * minuteMs);
+      expect(await states(world)).toEqual(["status", "status", "status"]);
+      expect([...world.objects.values()].filter(({ alarmMs }) => alarmMs !== null)).toEqual([]);
+      expect(await get(world, "a", "weur")).toBe(200);
+    }));
+
+  test("[B1] a PUT creates a namespace", () =>
+    duringOutage(async (world) => {
+      expect((await world.ask("sam", "PUT", "")).status).toBe(201);
+      expect(await put(world, "a", "oc")).toBe(201);
+    }));
+
+  test("[B5] a namespace is empty until a conditional write creates it", () =>
+    duringOutage(async (world) => {
+      expect(await get(world, "a")).toBe(404);
+      const request = { body: "1", headers: { "If-None-Match": "*" } };
+      const write = async () => (await world.ask("sam", "PUT", "/keys/a", request)).status;
+      const first = await write();
+      // Each step waits for a region that hangs, so clients may have to retry once.
+      expect(first === 503 && fate === "silent" ? await write() : first).toBe(201);
+    }));
+});
+
+test("[B5] Replica 1 serves no empty state after the others have created the group without it", () =>
+  inNewWorld(async (world) => {
+    await createRegistry(world);
+    expect(await get(world, "a", "enam")).toBe(404);
+    for (const other of ["2", "3", "weur"]) world.cut("1", other);
+    expect(await put(world, "a", "weur")).toBe(201);
+    expect(await get(world, "a", "enam")).toBe(200);
+  }));
+
+test.each([1, 2, 3, 4, 5])("[B2] Edges that reach different replicas create one group (%i)", (seed) =>
+  inNewWorld(
+    async (world) => {
+      await createRegistry(world);
+      // Replica 1 alone, and replicas 2 and 3 of three, are majorities without a common member.
+      world.links.set("weur shop/1", "error");
+      world.cut("1", "2");
+      world.cut("1", "3");
+      const create = (from: Region, replicas: number) =>
+        world.ask(from, "PUT", "", { body: JSON.stringify({ replicas }) });
+      const late = world.pause(100 * seed - 100).then(() => create("enam", 1));
+      const responses = await Promise.all([create("weur", 3), late]);
+      expect(responses.filter(({ status }) => status === 201)).toHaveLength(1);
+      await world.pause(5000);
+      const [first, second] = await states(world);
+      expect([first, second].toSorted()).toEqual(["status", "uninitialised"]);
+    },
+    { seed },
+  ),
+);
+
+describe("After one lost disk, with a replica that has never joined and the third out of reach,", () => {
+  /** Only replica 3 has the key `a`. */
+  async function loseReplica1(world: GeographySimulation, isRecorded: boolean): Promise<void> {
+    await createRegistry(world);
+    for (const from of ["sam", "shop/1", "shop/3"]) world.links.set(`${from} shop/2`, "error");
+    expect(await put(world, "a")).toBe(201);
+    if (!isRecorded) await deleteRecord(world);
+    await world.pause(minuteMs);
+    world.wipe("1");
+    world.strike("3", "dead");
+    world.mend();
+    world.forget();
+  }
+
+  test.each([
+    ["this release", true],
+    ["an earlier release", false],
+  ])("[B2] [B4] [B5] a group of %s is not created again, and no key is missing", (_, isRecorded) =>
+    inNewWorld(async (world) => {
+      await loseReplica1(world, isRecorded);
+      const write = await world.ask("enam", "PUT", "/keys/b", { body: "1" });
+      expect(JSON.parse(write.text)).toMatchObject({
+        status: 503,
+        outcome: "not_applied",
+        detail: expect.stringContaining("those that may have its data cannot be reached"),
+      });
+      expect((await world.ask("wnam", "PUT", "")).status).toBe(503);
+      expect((await world.ask("oc", "DELETE", "?confirm=shop")).status).toBe(503);
+      expect(await get(world, "a")).toBe(503);
+      expect((await states(world)).slice(0, 2)).toEqual(["uninitialised", "uninitialised"]);
+      world.heal();
+      await world.pause(15 * minuteMs);
+      expect([await get(world, "a"), await put(world, "b")]).toEqual([200, 201]);
+    }),
+  );
+});
+
+describe("A creation that was interrupted after its record was stored", () => {
+  async function interrupt(world: GeographySimulation): Promise<void> {
+    await createRegistry(world);
+    world.observeCalls(({ to, request }) => {
+      if (!to.startsWith("_quorumkv") || !JSON.stringify(request)?.includes("group/shop")) return;
+      for (const id of ["1", "2", "3"]) world.links.set(`sam shop/${id}`, "error");
+    });
+    expect(await put(world, "a")).toBe(503);
+    world.observeCalls(null);
+    await world.pause(2 * minuteMs);
+    world.mend();
+    expect(await states(world)).toEqual(Array(3).fill("uninitialised"));
+  }
+
+  test.each(["1", "2"])("[B3] is completed by the next write while replica %s is down", (id) =>
+    inNewWorld(async (world) => {
+      await interrupt(world);
+      world.strike(id, "dead");
+      expect(await put(world, "a", "weur")).toBe(201);
+    }),
+  );
+
+  test("[B3] counts no vote of a replica that has lost its storage since", () =>
+    inNewWorld(async (world) => {
+      await interrupt(world);
+      world.wipe("1");
+      world.strike("3", "dead");
+      expect(await put(world, "a", "weur")).toBeGreaterThanOrEqual(500);
+      expect((await states(world))[0]).toBe("left");
+      world.heal();
+      await world.pause(minuteMs);
+      expect(await put(world, "b", "weur")).toBe(201);
+    }));
+
+  test("is forgotten after a deletion, so that other members can be chosen", () =>
+    inNewWorld(async (world) => {
+      await interrupt(world);
+      expect((await world.ask("weur", "DELETE", "?confirm=shop")).status).toBe(404);
+      expect((await world.ask("weur", "PUT", "", { body: '{"replicas":1}' })).status).toBe(201);
+      expect(await states(world)).toEqual(["status", "uninitialised", "uninitialised"]);
+    }));
+});
+
+test("[B3] A replica refuses a record without its storage id", () =>
+  inNewWorld(async (world) => {
+    const { storage } = await call(world, "shop/1", replicaPaths.reserve);
+    const members = [{ id: "1", region: "enam" }];
+    const bootstrap = () =>
+      call(world, "shop/1", replicaPaths.bootstrap, {
+        version: 1,
+        members,
+        storages: [["1", storage]],
+      });
+    world.restart("1");
+    expect(await bootstrap()).toEqual({ type: "founded" });
+    expect(await bootstrap()).toEqual({ type: "exists" });
+    world.wipe("1");
+    expect(await bootstrap()).toEqual({ type: "unavailable" });
+    await call(world, "shop/1", replicaPaths.reserve);
+    expect(await bootstrap()).toEqual({ type: "unavailable" });
+  }));
+
+test("[B2] A namespace whose only replica has lost its storage begins again only after a deletion", () =>
+  inNewWorld(
+    async (world) => {
+      await put(world, "a");
+      await world.pause(2 * minuteMs);
+      world.wipe("1");
+      const { status, text } = await world.ask("sam", "PUT", "/keys/b", { body: "1" });
+      expect([status, text]).toEqual([503, expect.stringContaining("first send DELETE")]);
+      expect((await world.ask("sam", "DELETE", "?confirm=shop")).status).toBe(404);
+      expect(await put(world, "b")).toBe(201);
+    },
+    { regions: ["enam"] },
+  ));
+
+test("A namespace with one replica is not created again while that is down", () =>
+  inNewWorld(async (world) => {
+    await world.succeed("enam", "PUT", "", { body: '{"replicas":1}' });
+    await put(world, "a");
+    world.strike("1", "dead");
+    world.forget();
+    expect([await put(world, "b"), await get(world, "a")]).toEqual([503, 503]);
+    world.heal();
+    expect(await get(world, "a")).toBe(200);
+  }));
+
+test.each([200, 1000])("The first write to a store succeeds with cold starts of %i ms", (coldStartMs) =>
+  inNewWorld(async (world) => expect(await put(world, "a", "oc")).toBe(201), { coldStartMs }),
+);
