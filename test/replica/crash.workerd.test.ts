@@ -1,9 +1,10 @@
-import { evictDurableObject, reset } from "cloudflare:test";
+import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import type { PeerResponse } from "../../src/protocol/peer.ts";
 import { eventually } from "../support/eventually.ts";
 import { type ClientOperation, type Request, checkHistory } from "../support/history.ts";
+import { evict } from "./evict.ts";
 import { GroupUnderTest, putRequest, within, sleepSoon } from "./group-under-test.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
 
@@ -13,7 +14,7 @@ afterEach(() => reset());
 
 /** The ways in which a replica loses its memory. */
 const losses: Record<string, (group: GroupUnderTest, id: string) => Promise<void>> = {
-  evicted: (group, id) => evictDurableObject(group.stub(id)),
+  evicted: (group, id) => evict(group.stub(id)),
   aborted: (group, id) => group.crash(id),
 };
 

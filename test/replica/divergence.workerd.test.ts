@@ -1,7 +1,8 @@
-import { evictDurableObject, reset } from "cloudflare:test";
+import { reset } from "cloudflare:test";
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { defaultConsistencyCheck } from "../../src/replica/settings.ts";
 import { eventually } from "../support/eventually.ts";
+import { evict } from "./evict.ts";
 import { GroupUnderTest, putRequest, sleepSoon } from "./group-under-test.ts";
 
 sleepSoon();
@@ -37,7 +38,7 @@ async function tamper(group: GroupUnderTest, id: string, ...keys: string[]): Pro
       storage.state.table.put(key, { ...storage.state.table.get(key)!, value });
     storage.state.settle();
   });
-  await evictDurableObject(group.stub(id));
+  await evict(group.stub(id));
 }
 
 /** Reads a value from one replica, whatever the others have. */
@@ -99,7 +100,7 @@ test("A diverged replica serves no requests and does not lead, even after a rest
     const audit = { digests: [], verifiedIndex: 0, divergedIndex: 1_000_000, changes: 1 };
     storage.sql.exec("INSERT OR REPLACE INTO meta VALUES ('audit', ?)", JSON.stringify(audit));
   });
-  await evictDurableObject(group.stub(id));
+  await evict(group.stub(id));
   expect(await group.status(id)).toMatchObject({ diverged: true, role: "follower" });
   const { results } = await group.ask(id, [
     { type: "get", key: "a", metadataOnly: false },

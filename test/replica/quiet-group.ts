@@ -1,4 +1,4 @@
-import { evictDurableObject, runDurableObjectAlarm } from "cloudflare:test";
+import { runDurableObjectAlarm } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { vi } from "vitest";
 import { fetchNamespaceState } from "../../src/edge/metrics/fetch-state.ts";
@@ -16,6 +16,7 @@ import type {
 import type { UsageCounts } from "../../src/protocol/management.ts";
 import type { SettingsVars } from "../../src/protocol/settings.ts";
 import { addUsage, createUsageCounts } from "../../src/replica/object/metering.ts";
+import { evict } from "./evict.ts";
 import { GroupUnderTest } from "./group-under-test.ts";
 
 /** Far enough in the future that no alarm fires by itself during a test. */
@@ -119,7 +120,7 @@ export class QuietGroup extends GroupUnderTest {
 
   /** Evicts all replicas, which resets their counts. */
   async evict(): Promise<void> {
-    for (const id of this.ids) await evictDurableObject(this.stub(id));
+    for (const id of this.ids) await evict(this.stub(id));
     await this.#watchCalls();
   }
 

@@ -1,7 +1,8 @@
-import { evictDurableObject, reset } from "cloudflare:test";
+import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
 import type { DeleteCommand, PutCommand } from "../../src/kv/command.ts";
 import { maxKeyBytes, maxValueBytes } from "../../src/protocol/limits.ts";
+import { evict } from "./evict.ts";
 import { GroupUnderTest, putRequest, sleepSoon } from "./group-under-test.ts";
 
 sleepSoon();
@@ -198,7 +199,7 @@ describe("A group of three", () => {
 test("A replica to which the runtime gives no name takes it from its storage", async () => {
   const group = new GroupUnderTest();
   await group.put("a", "x");
-  await evictDurableObject(group.stub("1"));
+  await evict(group.stub("1"));
   // As after an alarm that starts the object, in older runtimes.
   await group.inside("1", (_, state) => void Object.defineProperty(state, "id", { value: {} }));
   expect(await group.status("1")).toMatchObject({ id: "1" });

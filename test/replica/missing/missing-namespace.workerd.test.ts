@@ -1,10 +1,11 @@
 /** Requests to namespaces that do not exist, through the API and to the replicas themselves. */
-import { createExecutionContext, evictDurableObject, reset } from "cloudflare:test";
+import { createExecutionContext, reset } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, describe, expect, test } from "vitest";
 import { operations } from "../../../src/edge/openapi/operations.ts";
 import worker from "../../../src/worker.ts";
 import { eventually } from "../../support/eventually.ts";
+import { evict } from "../evict.ts";
 import { GroupUnderTest } from "../group-under-test.ts";
 
 afterEach(() => reset());
@@ -224,7 +225,7 @@ describe("A watch of a namespace that does not exist receives its first change",
     webSocket!.addEventListener("message", ({ data }) => messages.push(data as string));
     webSocket!.accept();
     expect(await stored(group)).toEqual(nothing);
-    await evictDurableObject(group.stub("1"));
+    await evict(group.stub("1"));
     await group.put("a", "x");
     await eventually("the change arrives", () => messages.length === 2);
     expect(messages.map((text) => JSON.parse(text) as unknown)).toMatchObject([

@@ -1,7 +1,8 @@
-import { evictDurableObject, reset, runDurableObjectAlarm } from "cloudflare:test";
+import { reset, runDurableObjectAlarm } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { eventually } from "../../support/eventually.ts";
+import { evict } from "../evict.ts";
 import { GroupUnderTest, putRequest } from "../group-under-test.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { get } from "../../support/driver-harness.ts";
@@ -127,7 +128,7 @@ describe("An alarm", () => {
     const group = new GroupUnderTest();
     const { id } = await group.settled();
     for (const each of group.ids.filter((other) => other !== id)) {
-      await evictDurableObject(group.stub(each));
+      await evict(group.stub(each));
       await runDurableObjectAlarm(group.stub(each));
       expect(await group.alarm(each)).not.toBeNull();
     }

@@ -1,4 +1,4 @@
-import { evictDurableObject, reset } from "cloudflare:test";
+import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
 import type {
   ClientBatchResult,
@@ -8,6 +8,7 @@ import type {
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { eventually } from "../../support/eventually.ts";
+import { evict } from "../evict.ts";
 import { GroupUnderTest, sleepSoon } from "../group-under-test.ts";
 
 sleepSoon();
@@ -138,7 +139,7 @@ describe("A read of any state, at an evicted replica", () => {
     await group.put("a", "y");
     const { id } = await group.settled();
     const other = group.ids.find((each) => each !== id)!;
-    await evictDurableObject(group.stub(other));
+    await evict(group.stub(other));
     expect(await read(group, other, any)).toMatchObject({ type: "value" });
     expect(await group.alarm(other)).not.toBeNull();
     await group.settled();

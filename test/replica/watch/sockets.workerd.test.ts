@@ -1,4 +1,4 @@
-import { evictDurableObject, reset } from "cloudflare:test";
+import { reset } from "cloudflare:test";
 import { env } from "cloudflare:workers";
 import { afterEach, describe, expect, test } from "vitest";
 import { allKeys, prefixRange } from "../../../src/kv/key-range.ts";
@@ -6,6 +6,7 @@ import { readGrants } from "../../../src/protocol/grants.ts";
 import { maxKeyBytes, watchWindowBytes, watchWindowEvents } from "../../../src/protocol/limits.ts";
 import { Replica } from "../../../src/replica/replica.ts";
 import { eventually } from "../../support/eventually.ts";
+import { evict } from "../evict.ts";
 import { GroupUnderTest, putRequest, sleepSoon } from "../group-under-test.ts";
 import { TestSocket } from "../watch-under-test.ts";
 
@@ -81,7 +82,7 @@ describe("A socket", () => {
     // Three bytes of UTF-8 each, and two in the attachment of the socket.
     const key = "\u6f22".repeat(maxKeyBytes / 3);
     const socket = await TestSocket.open(group, leader, { range: prefixRange(key) });
-    await evictDurableObject(group.stub(leader));
+    await evict(group.stub(leader));
     await group.put(key, "x");
     await socket.reaches(2);
     expect(socket.events).toEqual([`2 put ${key}`]);
@@ -254,9 +255,9 @@ describe("A socket whose replica is evicted from memory", () => {
     );
     await sockets[0]!.reaches(2);
     for (let round = 0; round < 3; round++) {
-      await evictDurableObject(group.stub(leader));
+      await evict(group.stub(leader));
       await group.put("c", "x");
-      await evictDurableObject(group.stub(leader));
+      await evict(group.stub(leader));
       await group.put("b", "x");
     }
     await Promise.all(sockets.slice(0, 2).map((socket) => socket.reaches(8)));
@@ -281,7 +282,7 @@ describe("A socket whose replica is evicted from memory", () => {
     ];
     // The last one is of an edge of release 0.2.
     const ended = [await open(ofRootTokens[1]), await open(ofScopedTokens[1]), await open()];
-    await evictDurableObject(group.stub(leader));
+    await evict(group.stub(leader));
     // The runtime of the tests starts objects only with its own secrets.
     await group.inside(leader, (_, state) => {
       const restarted = new Replica(state, { ...env, KV_ROOT_TOKEN: newer });
@@ -301,7 +302,7 @@ describe("A socket whose replica is evicted from memory", () => {
     await group.inside(leader, (_, { storage }) => {
       storage.sql.exec("UPDATE machine SET changes = NULL WHERE revision = 2");
     });
-    await evictDurableObject(group.stub(leader));
+    await evict(group.stub(leader));
     await group.put("quiet", "x");
     await socket.reaches(3);
     expect(socket.events).toEqual(["3 put quiet"]);
@@ -315,11 +316,11 @@ describe("A socket whose replica is evicted from memory", () => {
     // Long enough for messages in flight to arrive.
     await group.settled();
     const { length } = socket.events;
-    await evictDurableObject(group.stub(leader));
+    await evict(group.stub(leader));
     await group.put("k", "x");
     await group.settled();
     expect(socket.events).toHaveLength(length);
-    await evictDurableObject(group.stub(leader));
+    await evict(group.stub(leader));
     socket.ack(length);
     await socket.reaches(watchWindowEvents + 201);
     socket.expectAll(1, watchWindowEvents + 201);
@@ -328,7 +329,7 @@ describe("A socket whose replica is evicted from memory", () => {
   test("can be closed by the client", async () => {
     const { group, leader } = await newGroup("a");
     const socket = await TestSocket.open(group, leader);
-    await evictDurableObject(group.stub(leader));
+    await evict(group.stub(leader));
     socket.close(1000);
     expect(await socket.closed).toMatchObject({ code: 1000 });
     await eventually("the socket is gone", async () => (await openSockets(group, leader)) === 0);
@@ -343,7 +344,7 @@ describe("A socket whose replica is evicted from memory", () => {
       const audit = { digests: [], verifiedIndex: 0, divergedIndex: 1_000_000, changes: 1 };
       storage.sql.exec("INSERT OR REPLACE INTO meta VALUES ('audit', ?)", JSON.stringify(audit));
     });
-    await evictDurableObject(group.stub(id));
+    await evict(group.stub(id));
     socket.ack(1);
     expect(await socket.closed).toMatchObject({ code: 1012 });
   });
@@ -353,5 +354,5 @@ describe("A socket whose replica is evicted from memory", () => {
 async function compact(group: GroupUnderTest, id: string, revision: number): Promise<void> {
   await group.written([id]);
   await group.deleteChanges(id, revision);
-  await evictDurableObject(group.stub(id));
+  await evict(group.stub(id));
 }

@@ -1,11 +1,12 @@
 /** Watches of edges of release 0.2, which ask replicas for streams and long polls. */
-import { evictDurableObject, reset } from "cloudflare:test";
+import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
 import { prefixRange } from "../../../src/kv/key-range.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { maxWatchers, watchWindowBytes } from "../../../src/protocol/limits.ts";
 import { eventually } from "../../support/eventually.ts";
+import { evict } from "../evict.ts";
 import { GroupUnderTest, putRequest, sleepSoon } from "../group-under-test.ts";
 import {
   TestSocket,
@@ -127,7 +128,7 @@ describe("A watch stream", () => {
 
   test("can continue after its replica was evicted from memory", async () => {
     const { group, leader } = await newGroup("a", "b");
-    await evictDurableObject(group.stub(leader));
+    await evict(group.stub(leader));
     const stream = await TestStream.open(group, leader, { after: 1 });
     await group.put("c", "x");
     await receivedEvents(stream, 2);
