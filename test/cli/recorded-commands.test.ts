@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { runScripted, type ScriptedCommand } from "../fixtures/scripted-commands.ts";
 import { commandsIn } from "../support/command-line.ts";
-import { type Release, releases } from "../support/rolling-cluster.ts";
+import { type Release, releases, releasesSince } from "../support/rolling-cluster.ts";
 import { CliUnderTest } from "./cli-under-test.ts";
 
 const read = <Content>(release: Release, name: string): Content => {
@@ -15,10 +15,15 @@ const read = <Content>(release: Release, name: string): Content => {
 const recorded = (release: Release) =>
   read<Readonly<Record<"quorumkv" | "npm start", string[]>>>(release, "commands");
 
-test("quorumkv has the commands and options of release 0.2", async () => {
-  const present = commandsIn(await new CliUnderTest().output(["completion", "fish"]));
-  expect(recorded("0.2").quorumkv.filter((line) => !present.includes(line))).toEqual([]);
-});
+const releasesWithCli = releasesSince("0.2");
+
+test.each(releasesWithCli)(
+  "quorumkv has the commands and options of release %s",
+  async (release) => {
+    const present = commandsIn(await new CliUnderTest().output(["completion", "fish"]));
+    expect(recorded(release).quorumkv.filter((line) => !present.includes(line))).toEqual([]);
+  },
+);
 
 test.each(releases)("npm start accepts the flags of release %s", (release) => {
   const flags = recorded(release)["npm start"].flatMap((flag) => flag.split(" "));
@@ -33,9 +38,9 @@ test.each(releases)("npm start accepts the flags of release %s", (release) => {
 const linesOf = (output: string): unknown[] =>
   output.split("\n").map((line) => (line.startsWith("{") ? JSON.parse(line) : line) as unknown);
 
-test("The commands of a script have the results of release 0.2", async () => {
+test.each(releasesWithCli)("A script has the results of release %s", async (release) => {
   const cli = new CliUnderTest();
-  for (const { code, stdout, ...command } of read<ScriptedCommand[]>("0.2", "script")) {
+  for (const { code, stdout, ...command } of read<ScriptedCommand[]>(release, "script")) {
     const result = await runScripted(cli, command);
     const name = command.args.join(" ");
     expect(result.code, name).toBe(code);

@@ -15,9 +15,15 @@ const ids = ["1", "2", "3"] as const;
 const laterIds = ["4", "5", "6"] as const;
 
 /** The releases that test/fixtures/record.ts has recorded. */
-export const releases = ["0.1", "0.2"] as const;
+export const releases = ["0.1", "0.2", "0.3"] as const;
 
 export type Release = (typeof releases)[number];
+
+export const releasesSince = (first: Release): readonly Release[] =>
+  releases.slice(releases.indexOf(first));
+
+export const releasesBefore = (next: Release): readonly Release[] =>
+  releases.slice(0, releases.indexOf(next));
 
 /** The code of a Worker: the present one, or that of a release. */
 export type Build = "present" | Release;

@@ -3,13 +3,11 @@ import { afterEach, expect, test } from "vitest";
 import { quiescent } from "../support/cluster-status.ts";
 import { EventSource } from "../support/event-source.ts";
 import { eventually } from "../support/eventually.ts";
-import { RollingCluster, releases } from "../support/rolling-cluster.ts";
+import { RollingCluster, releases, releasesSince } from "../support/rolling-cluster.ts";
 import { type StoreResponse, StoreClient, isWritten } from "../support/store-client.ts";
 
 let cluster: RollingCluster;
 afterEach(() => cluster.stop());
-
-/** Enough for a machine that is much slower. */
 
 /** Repeats a request while it is refused with 503, as during an election. It must succeed then. */
 async function succeed(
@@ -142,7 +140,7 @@ async function useEverything(client: StoreClient, at: string): Promise<void> {
 }
 
 /** Uses requests that release 0.2 has added, on keys that begin with `at`. */
-async function useLaterRequests(client: StoreClient, url: string, at: string): Promise<void> {
+async function useRequestsOf02(client: StoreClient, url: string, at: string): Promise<void> {
   const { token } = await json<{ token: number }>(
     succeed(client, "POST", `/locks/${at}/renewed?ttl=1h`, "me"),
   );
@@ -158,6 +156,24 @@ async function useLaterRequests(client: StoreClient, url: string, at: string): P
   const value = `${url}/client/v4/accounts/any/storage/kv/namespaces/default/values/${at}%2Fkv`;
   expect((await fetch(value, { method: "PUT", body: "x" })).status).toBe(200);
   expect(await (await fetch(value)).text()).toBe("x");
+}
+
+/** Uses requests that release 0.3 has added, on keys that begin with `at`. */
+async function useRequestsOf03(client: StoreClient, at: string): Promise<void> {
+  const key = `${at}/limited`;
+  const then = [
+    { op: "increment", key, by: 2, max: 9, ttl: "1h" },
+    { op: "touch", key, ttl: "2h" },
+  ];
+  expect(await json(succeed(client, "POST", "/txn", JSON.stringify({ then })))).toMatchObject({
+    results: [{ value: 2 }, { found: true }],
+  });
+
+  // A retry with the same lock id learns the fencing token of the first attempt.
+  const id = { "KV-Lock-Id": crypto.randomUUID() };
+  const lock = ["POST", `/locks/${at}/with-id?ttl=1h`, "me", id] as const;
+  const { token } = await json<{ token: number }>(succeed(client, ...lock));
+  expect(await json(client.send(...lock))).toMatchObject({ code: "lock_held", own_token: token });
 }
 
 /** Reads from a namespace that does not exist, and watches its creation, through the edge at `url`. */
@@ -192,6 +208,28 @@ test.each(releases)("a scrape creates no namespace at a replica of release %s", 
   }
 });
 
+test.each(releasesSince("0.3"))(
+  "both edges create namespaces while replica 1 runs release %s",
+  async (release) => {
+    cluster = await RollingCluster.start([release, "present", "present"]);
+    const edges = [cluster.url("1"), cluster.url("2")];
+    for (const [i, edge] of edges.entries()) {
+      await succeed(new StoreClient(edge, `by-put-${i}`), "PUT", "");
+      await succeed(new StoreClient(edge, `by-write-${i}`), "PUT", "/keys/a", "x");
+      const other = new StoreClient(edges[1 - i]!, `by-write-${i}`);
+      expect((await succeed(other, "GET", "/keys/a")).body).toBe("x");
+    }
+    const names = ["by-put-0", "by-put-1", "by-write-0", "by-write-1"];
+    for (const edge of edges) {
+      await eventually("all namespaces are listed", async () => {
+        const listed: unknown = await (await fetch(`${edge}/v1/ns`)).json();
+        expect(listed).toMatchObject({ namespaces: names.map((name) => ({ name })) });
+        return true;
+      });
+    }
+  },
+);
+
 test.each(releases)(
   "every request works through both edges while a replica of release %s follows, and while it leads",
   async (release) => {
@@ -208,7 +246,8 @@ test.each(releases)(
         cluster.clients.map(async (client, i) => {
           const at = `leader-${leader}/edge-${i}`;
           await useEverything(client, at);
-          if (!isFirst) await useLaterRequests(client, cluster.url(i === 0 ? "1" : "3"), at);
+          if (!isFirst) await useRequestsOf02(client, cluster.url(i === 0 ? "1" : "3"), at);
+          if (releasesSince("0.3").includes(release)) await useRequestsOf03(client, at);
         }),
       );
       await cluster.settled("1");
@@ -310,7 +349,7 @@ test("keys can be replaced and namespaces deleted once no replica runs release 0
   expect((await cluster.clients[1].get("without-3")).body).toBe("x");
 });
 
-test.each(releases.filter((release) => release !== "0.1"))(
+test.each(releasesSince("0.2"))(
   "keys are replaced and namespaces deleted while a replica of release %s follows, and while it leads",
   async (release) => {
     cluster = await RollingCluster.halfway(release);
@@ -321,12 +360,17 @@ test.each(releases.filter((release) => release !== "0.1"))(
         succeed(older, "POST", `/import?replace&restore=r-${leader}&piece=${piece}`, text);
       await importPiece(1, `${lines[0]}\n${lines[1]}\n`);
       expect(await json(importPiece(2, lines[2]!))).toMatchObject({ imported: 1 });
-      // The present edge restores leases, too, which replica 3 could not.
-      const refused = await present.send("POST", "/import?replace", lines.join("\n"));
-      expect([refused.status, refused.body]).toEqual([
-        503,
-        expect.stringContaining("the existing keys are unchanged"),
-      ]);
+      const restore = ["POST", "/import?replace", lines.join("\n")] as const;
+      if (release === "0.2") {
+        // The present edge restores leases, too, which replica 3 could not.
+        const refused = await present.send(...restore);
+        expect([refused.status, refused.body]).toEqual([
+          503,
+          expect.stringContaining("the existing keys are unchanged"),
+        ]);
+      } else {
+        expect(await json(succeed(present, ...restore))).toMatchObject({ imported: 1 });
+      }
       for (const client of cluster.clients) {
         expect(await json(succeed(client, "GET", "/keys?count"))).toMatchObject({ count: 1 });
         await succeed(client, "DELETE", "?confirm=default");

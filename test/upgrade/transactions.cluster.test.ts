@@ -1,7 +1,7 @@
 /** Workers of their own: operations of transactions that a release does not know, during an upgrade from it. */
 import { afterEach, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
-import { releases, RollingCluster } from "../support/rolling-cluster.ts";
+import { releasesBefore, RollingCluster } from "../support/rolling-cluster.ts";
 import type { StoreClient } from "../support/store-client.ts";
 
 let cluster: RollingCluster;
@@ -15,7 +15,7 @@ const operations = [
 const send = (client: StoreClient, operation: object) =>
   client.send("POST", "/txn", JSON.stringify({ then: [operation] }));
 
-test.each(releases)(
+test.each(releasesBefore("0.3"))(
   "later operations are refused until no replica runs release %s, and all replicas stay equal",
   async (release) => {
     cluster = await RollingCluster.halfway(release);

@@ -1,7 +1,12 @@
 /** Workers of their own: groups that are upgraded from a release, or whose members change then. */
 import { afterEach, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
-import { type Build, RollingCluster, releases } from "../support/rolling-cluster.ts";
+import {
+  type Build,
+  RollingCluster,
+  releases,
+  releasesBefore,
+} from "../support/rolling-cluster.ts";
 import { type StoreClient, Writer, isWritten, findMissingKeys } from "../support/store-client.ts";
 
 let cluster: RollingCluster;
@@ -86,7 +91,7 @@ test.each(releases)(
   },
 );
 
-test.each(releases)(
+test.each(releasesBefore("0.3"))(
   "release %s refuses to start on converted tables, and a later upgrade finds every write",
   async (release) => {
     cluster = await RollingCluster.start(["present", "present", "present"], smallLog);

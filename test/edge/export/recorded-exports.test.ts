@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { readPacked, recordedAtMs } from "../../fixtures/stored-state.ts";
-import { releases } from "../../support/rolling-cluster.ts";
+import { releases, releasesSince } from "../../support/rolling-cluster.ts";
 import { StoreUnderTest, jsonIn, onRealStores } from "../store-under-test.ts";
 
 onRealStores();
@@ -17,6 +17,8 @@ const pathOf = (release: string, name: string): string =>
 interface Line {
   readonly key: string;
   readonly lease?: string;
+  /** Since release 0.3. With it, an import that replaces all keys restores the lease. */
+  readonly lease_ttl?: number;
 }
 
 const linesIn = (text: string): Line[] =>
@@ -26,30 +28,35 @@ const linesIn = (text: string): Line[] =>
     .map((line) => JSON.parse(line) as Line)
     .slice(1, -1);
 
-/** Expects a store to have exactly these keys, but those with a lease. */
+/** Returns the lines that an import keeps. It skips keys whose lease it does not restore. */
+const keptOf = (lines: readonly Line[], isReplacing: boolean): Line[] =>
+  lines.filter((line) => line.lease === undefined || (isReplacing && "lease_ttl" in line));
+
+/** Expects a store to have exactly these keys. */
 async function expectKeys(store: StoreUnderTest, lines: readonly Line[]): Promise<void> {
   const exported = await store.send("GET", "/export");
-  const kept = lines.filter(({ lease }) => lease === undefined);
-  expect(linesIn(await exported.text())).toMatchObject(kept);
+  expect(linesIn(await exported.text())).toMatchObject(lines);
 }
-
-const skipped = { leased: 2, expired: 0 };
 
 describe.each(releases)("An export of release %s", (release) => {
   const body = readFileSync(pathOf(release, "export.ndjson.gz"));
   const lines = linesIn(gunzipSync(body).toString());
-  const imported = lines.length - skipped.leased;
 
   test.each(["", "?replace"])("is imported completely with %j", async (query) => {
     const store = new StoreUnderTest();
     const response = await store.send("POST", `/import${query}`, { body });
-    expect(await jsonIn(response)).toMatchObject({ imported, skipped });
-    await expectKeys(store, lines);
+    const isReplacing = query !== "";
+    const leased = isReplacing && releasesSince("0.3").includes(release) ? 0 : 2;
+    expect(await jsonIn(response)).toMatchObject({
+      imported: lines.length - leased,
+      skipped: { leased, expired: 0 },
+    });
+    await expectKeys(store, keptOf(lines, isReplacing));
   });
 });
 
-test("Pairs in bulk that release 0.2 returns are imported completely", async () => {
-  const body = readFileSync(pathOf("0.2", "bulk.json"));
+test.each(releasesSince("0.2"))("Bulk pairs of release %s are imported", async (release) => {
+  const body = readFileSync(pathOf(release, "bulk.json"));
   const pairs = JSON.parse(body.toString()) as { key: string; value: string }[];
   const store = new StoreUnderTest();
   const response = await store.send("POST", "/import", { body });
@@ -65,9 +72,9 @@ type Objects = Readonly<
   Record<string, { readonly data: Uint8Array; readonly customMetadata: Record<string, string> }>
 >;
 
-test("A backup of release 0.2 is listed, read and restored completely", async () => {
+test.each(releasesSince("0.2"))("A backup of release %s is restored", async (release) => {
   const store = new StoreUnderTest();
-  const objects = Object.entries(readPacked<Objects>(pathOf("0.2", "backup.br")));
+  const objects = Object.entries(readPacked<Objects>(pathOf(release, "backup.br")));
   for (const [name, { data, customMetadata }] of objects) {
     await store.bucket.put(name, data, { customMetadata });
   }
@@ -83,9 +90,9 @@ test("A backup of release 0.2 is listed, read and restored completely", async ()
     const query = `restore=r&piece=${piece + 1}&backup=${namespace}/${id}`;
     result = await jsonIn(await store.send("POST", `/import?replace&${query}`));
   }
-  expect(result).toMatchObject({ imported: manifest.count - 1 });
+  expect(result).toMatchObject({ imported: manifest.count - (release === "0.2" ? 1 : 0) });
   const texts = manifest.files.map(({ name }) =>
     gunzipSync(store.bucket.objects.get(`${namespace}/${id}/${name}`)!.data).toString(),
   );
-  await expectKeys(store, linesIn(texts.join("")));
+  await expectKeys(store, keptOf(linesIn(texts.join("")), true));
 });
