@@ -241,3 +241,15 @@ test.each(["SIGINT", "SIGHUP"] as const)(
     expect(await names()).toBe("");
   },
 );
+
+test("after Ctrl-C during its idle time, verify --cold deletes its namespace", async () => {
+  const verify = start(["verify", "--cold", "--idle", "60m"]);
+  let stderr = "";
+  verify.child.stderr!.on("data", (chunk: Buffer) => (stderr += chunk.toString()));
+  await expect.poll(() => stderr, { timeout: 60_000 }).toContain("before the cold write");
+  const names = (): Promise<string> => output("ns", "list", "--prefix", "verify-");
+  expect(await names()).not.toBe("");
+  verify.child.kill("SIGINT");
+  expect(await verify.ended).toMatchObject({ code: 130, stdout: "" });
+  expect(await names()).toBe("");
+});

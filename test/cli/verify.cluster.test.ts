@@ -82,3 +82,26 @@ test("A replica with another state is a violation", async () => {
   expect(stdout).toMatch(/^replicas +DIFFERENT: the state hashes at entry \d+ differ: 2\.\w+x at/m);
   expect(code).toBe(1);
 });
+
+test("--cold recognises restarted replicas, and a write that wakes them", async () => {
+  let idleTimes = 0;
+  const proxy: Fetch = async (url, init) => {
+    // Only before the cold write, the replicas lose their memory as by an eviction.
+    if (url.endsWith("/livez") && ++idleTimes === 1) {
+      for (const id of ["1", "2", "3"]) await cluster.kill(id);
+      for (const id of ["1", "2", "3"]) await cluster.restart(id);
+    }
+    // This header wakes the namespace. Whether a write without it does depends on the speed of the machine.
+    const headers = new Headers(init?.headers);
+    if (init?.method === "PUT" && url.includes("/keys/")) {
+      headers.set("Idempotency-Key", headers.get("KV-Request-Id")!);
+    }
+    return fetch(url, { ...init, headers });
+  };
+  const { code, stdout } = await verify(proxy, "--cold", "--idle", "10ms", "--json");
+  expect(JSON.parse(stdout)).toMatchObject({
+    write: { replicas: 3, restarted_replicas: 3, woke_namespace: true },
+    read: { replicas: 3, restarted_replicas: 0 },
+  });
+  expect(code).toBe(0);
+});
