@@ -37,10 +37,10 @@ export const startSubject = (name: SubjectName): Promise<Subject> => starts[name
 export const startTokenChecks = (): Promise<Subject> =>
   startWorker("bench/peers/token-checks.ts", "/");
 
-/** Starts many groups with timers so long that none of them acts by itself. */
+/** Starts a host for many groups that stay awake and in memory, with as few heartbeats as that allows. */
 export const startWithLongTimeouts = (): Promise<Subject> =>
   startQuorumkv(3, {
-    HEARTBEAT_MS: "30000",
+    HEARTBEAT_MS: "8000",
     ELECTION_MIN_MS: "120000",
     ELECTION_MAX_MS: "240000",
     SLEEP_AFTER_MS: "0",

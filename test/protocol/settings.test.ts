@@ -43,6 +43,25 @@ describe("REGIONS", () => {
   });
 });
 
+describe("HEARTBEAT_MS", () => {
+  const timers = { ELECTION_MIN_MS: "120000", ELECTION_MAX_MS: "240000" };
+
+  test.each([
+    ["7999", 7999],
+    ["8000", 8000],
+    ["10000", 8000],
+    ["60000", 8000],
+  ])("%s is accepted, and leaves no replica idle until its eviction", (HEARTBEAT_MS, ms) => {
+    expect(parseSettings({ ...timers, HEARTBEAT_MS }).heartbeatMs).toBe(ms);
+  });
+
+  test("sets the minimum of the timeouts also if it is longer than the heartbeat interval", () => {
+    const long = { ...timers, HEARTBEAT_MS: "60000" };
+    expect(parseSettings(long).contactTimeoutMs).toBe(60_000);
+    expect(() => parseSettings({ ...long, ELECTION_MIN_MS: "119999" })).toThrow(/from 120000/);
+  });
+});
+
 describe("SHARE_CALLS", () => {
   test("is on by default", () => {
     expect(parseSettings(vars).isBatchingEnabled).toBe(true);
