@@ -19,7 +19,12 @@ const secret = "only-for-this-torture";
  */
 const logBytes = "30000";
 /** Longer than in other local clusters, since processes that share two cores stall now and then. */
-const timers = { HEARTBEAT_MS: "100", ELECTION_MIN_MS: "400", ELECTION_MAX_MS: "800" };
+export const electionMinMs = 400;
+const timers = {
+  HEARTBEAT_MS: "100",
+  ELECTION_MIN_MS: String(electionMinMs),
+  ELECTION_MAX_MS: "800",
+};
 /** After this time without requests, a group becomes quiescent. */
 const sleepAfterMs = 200;
 /** The last one only has clients that read: a write would show a deposed leader that it is alone. */

@@ -1,5 +1,6 @@
 import type { LiveReplicaStatus, TortureCluster } from "./cluster.ts";
-import { type Fault, pause, type Scene } from "./faults.ts";
+import type { Fault, Scene } from "./faults.ts";
+import { pause } from "./pause.ts";
 
 /** The time in which a leader must appear, and a successor must lead and write. */
 const electionMs = 8000;

@@ -10,6 +10,7 @@ import {
   stopOne,
 } from "./faults.ts";
 import type { FaultPlan } from "./nemesis.ts";
+import { outages } from "./outages.ts";
 
 /** Faults of one kind each, and one family with all of them. */
 export const families = {
@@ -18,6 +19,7 @@ export const families = {
   crash: { faults: [killOne] },
   partition: { faults: [majorityAlone, minorityAlone] },
   deposed: { faults: depositions },
+  outage: { faults: outages },
   advanced: { faults: [lossyLinks, killOne, majorityAlone, minorityAlone, stopOne], atOnce: 2 },
 } as const satisfies Record<string, { faults: readonly Fault[]; atOnce?: number }>;
 
@@ -35,7 +37,7 @@ export function faultPlanOf(family: Family): FaultPlan {
 export function fullPlan(replicas: number): FaultPlan {
   const repeated = [1, 2, 3].flatMap(() => depositions.concat(rareRequests));
   return {
-    faults: [...faultsFor(replicas), ...(replicas === 1 ? [] : repeated)],
+    faults: [...faultsFor(replicas), ...(replicas === 1 ? [] : [...repeated, ...outages])],
     atOnce: 2,
     lastMs: [300, 2500],
     restMs: [200, 2500],

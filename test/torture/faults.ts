@@ -1,7 +1,9 @@
 import type { Random } from "../../src/raft/random.ts";
 import { type TortureCluster, namespace } from "./cluster.ts";
 import { call } from "./http.ts";
+import { pause } from "./pause.ts";
 import type { RequestGate } from "./request-gate.ts";
+import type { StallCheck } from "./stall-check.ts";
 import type { Workerd } from "../support/workerd.ts";
 
 /** A fault that lasts for a limited time. */
@@ -9,6 +11,8 @@ export interface Fault {
   readonly name: string;
   /** True if it needs a cluster without other faults. */
   readonly isAlone?: boolean;
+  /** True if writes must continue during it. Other faults excuse a stall. */
+  readonly isTolerated?: boolean;
   /** Resolves when the fault is over and killed processes run again. */
   readonly strike: (scene: Scene) => Promise<void>;
 }
@@ -16,15 +20,13 @@ export interface Fault {
 export interface Scene {
   readonly cluster: TortureCluster;
   readonly gate: RequestGate;
+  readonly stalls: StallCheck;
   readonly random: Random;
   /** A random process; often that of the leader. */
   readonly victim: string;
   readonly ms: number;
   readonly log: (line: string) => void;
 }
-
-export const pause = (ms: number): Promise<void> =>
-  new Promise((resolve) => setTimeout(resolve, ms));
 
 async function killFor(processes: readonly Workerd[], ms: number): Promise<void> {
   await Promise.all(processes.map((each) => each.kill()));

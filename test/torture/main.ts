@@ -10,6 +10,7 @@ const usage = `Usage: npm run torture -- [options]
 
 Runs each replica in a workerd process of its own and three edges in three more. Clients send requests
 while processes are killed and stopped and links are cut. Then the history of the requests is checked.
+The run also fails if a healthy majority acknowledges no write for 15 s.
 
   --minutes M        duration of the faults (default 1)
   --replicas 1|3|5|7 (default 3)

@@ -1,7 +1,9 @@
 import type { Random } from "../../src/raft/random.ts";
 import type { TortureCluster } from "./cluster.ts";
-import { type Fault, pause } from "./faults.ts";
+import type { Fault } from "./faults.ts";
+import { pause } from "./pause.ts";
 import type { RequestGate } from "./request-gate.ts";
+import type { StallCheck } from "./stall-check.ts";
 
 /** The faults of a run and their timing. */
 export interface FaultPlan {
@@ -17,6 +19,7 @@ export interface FaultPlan {
 export class TortureNemesis {
   readonly #cluster: TortureCluster;
   readonly #gate: RequestGate;
+  readonly #stalls: StallCheck;
   readonly #random: Random;
   readonly #plan: FaultPlan;
   readonly #log: (line: string) => void;
@@ -26,20 +29,22 @@ export class TortureNemesis {
   constructor(
     cluster: TortureCluster,
     gate: RequestGate,
+    stalls: StallCheck,
     random: Random,
     plan: FaultPlan,
     log: (line: string) => void,
   ) {
     this.#cluster = cluster;
     this.#gate = gate;
+    this.#stalls = stalls;
     this.#random = random;
     this.#plan = plan;
     this.#log = log;
   }
 
-  /** Injects faults until `isOver`. Resolves when the last one has ended. */
+  /** Injects faults until `isOver`. Resolves when the run is over and the last fault has ended. */
   async run(isOver: () => boolean): Promise<void> {
-    if (this.#plan.faults.length === 0) return;
+    while (this.#plan.faults.length === 0 && !isOver()) await pause(50);
     await Promise.all(Array.from({ length: this.#plan.atOnce }, () => this.#strike(isOver)));
   }
 
@@ -48,23 +53,27 @@ export class TortureNemesis {
     while (!isOver()) {
       await pause(this.#random.between(...restMs));
       const fault = faults[this.#random.between(0, faults.length - 1)]!;
-      while (this.#mustWait(fault)) await pause(50);
+      while (this.#mustWait(fault) && !isOver()) await pause(50);
       if (isOver()) return;
       this.#running.push(fault);
       this.counts.set(fault.name, (this.counts.get(fault.name) ?? 0) + 1);
-      await fault.strike({
+      const scene = {
         cluster: this.#cluster,
         gate: this.#gate,
+        stalls: this.#stalls,
         random: this.#random,
         victim: await this.#victim(),
         ms: this.#random.between(...lastMs),
         log: this.#log,
-      });
+      };
+      if (fault.isTolerated === true) await fault.strike(scene);
+      else await this.#stalls.excuse(() => fault.strike(scene));
       this.#running.splice(this.#running.indexOf(fault), 1);
     }
   }
 
   #mustWait({ isAlone = false }: Fault): boolean {
+    if (this.#stalls.isSuspicious) return true;
     return this.#running.some((other) => isAlone || other.isAlone === true);
   }
 

@@ -14,7 +14,7 @@ export function describeTortureResult(result: TortureResult, seconds: number): s
     `operations   ${operations.length}, ${Math.round(operations.length / seconds)} per second: ` +
       `${count("ok")} acknowledged, ${count("fail")} refused, ${count("info")} unknown`,
     `latency      median ${percentile(result, 0.5)} ms, 99 % ${percentile(result, 0.99)} ms`,
-    `longest gap  ${Math.round(longestGapMs)} ms without an acknowledged write`,
+    `longest gap  ${Math.round(longestGapMs)} ms without an acknowledged write; at most ${result.longestStallMs / 1000} s with a healthy majority`,
     `messages     ${peers.messages} between replicas, ${peers.lost} lost, ${peers.doubled} duplicated`,
     `faults       ${injected === "" ? "none" : injected}`,
     `watchers     ${watched.watchers} received ${watched.events} events each, on ${watched.visits} connections`,

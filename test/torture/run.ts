@@ -10,9 +10,11 @@ import { checkRevisions } from "../../src/linearizability/revisions.ts";
 import type { Mutant } from "../mutants/mutant.ts";
 import { TortureClient } from "./client.ts";
 import { type LiveReplicaStatus, TortureCluster } from "./cluster.ts";
+import { healthOf } from "./health.ts";
 import { RotatingKeys } from "./keys.ts";
 import { TortureNemesis, type FaultPlan } from "./nemesis.ts";
 import { RequestGate } from "./request-gate.ts";
+import { StallCheck } from "./stall-check.ts";
 import { checkWatched } from "./watch-check.ts";
 import { TortureWatcher } from "./watcher.ts";
 
@@ -36,6 +38,8 @@ export interface TortureResult {
   readonly latencies: readonly number[];
   /** The longest time without an acknowledged write during the faults, in ms. */
   readonly longestGapMs: number;
+  /** The longest part of such a time in which a majority was healthy and the machine responsive, in ms. */
+  readonly longestStallMs: number;
   readonly faults: ReadonlyMap<string, number>;
   /** Calls between replicas. */
   readonly peers: { readonly messages: number; readonly lost: number; readonly doubled: number };
@@ -48,7 +52,7 @@ export interface TortureResult {
    */
   readonly watched: { readonly watchers: number; readonly events: number; readonly visits: number };
   readonly verdict: LinearizabilityResult;
-  /** Other violations: revisions, or replicas that do not converge. */
+  /** Other violations: revisions, a stall, or replicas that do not converge. */
   readonly complaints: readonly string[];
 }
 
@@ -93,13 +97,16 @@ async function run(
   const operations: Operation[] = [];
   const latencies: number[] = [];
   const acknowledged: number[] = [];
+  const stalls = new StallCheck(healthOf(cluster), log);
   if (history !== null) writeFileSync(history, "");
   const record = (operation: Operation, ms: number): void => {
     operations.push(operation);
     if (history !== null) appendOperation(history, operation);
     if (operation.status !== "ok") return;
     latencies.push(ms);
-    if (operation.op !== "get") acknowledged.push(operation.return / 1e6);
+    if (operation.op === "get") return;
+    acknowledged.push(operation.return / 1e6);
+    stalls.noteWrite(ms);
   };
   const urls = [...cluster.edges.values(), ...cluster.replicas.values()].map(({ url }) => url);
   const watchers = Array.from({ length: watcherCount }, (_, i) => {
@@ -124,17 +131,30 @@ async function run(
   });
   const keys = new RotatingKeys(new Random(seed + 1));
   const endMs = Date.now() + seconds * 1000;
-  const isOver = (): boolean => Date.now() >= endMs;
-  const nemesis = new TortureNemesis(cluster, gate, new Random(seed + 2), plan, log);
+  const areFaultsOver = (): boolean => Date.now() >= endMs || stalls.violation !== null;
+  const nemesis = new TortureNemesis(cluster, gate, stalls, new Random(seed + 2), plan, log);
+  let isOver = false;
+  const injectFaults = async (): Promise<void> => {
+    await nemesis.run(areFaultsOver);
+    log("heal everything");
+    await cluster.heal();
+    // Clients continue, so that a stall after the last fault is noticed too.
+    await stalls.waitForWrite();
+  };
   // A process that does not restart ends the run, and not only the faults.
   await Promise.all([
-    nemesis.run(isOver),
-    ...all.map((client) => client.run(() => keys.next(), isOver)),
+    injectFaults().finally(() => (isOver = true)),
+    stalls.run(() => isOver),
+    ...all.map((client) =>
+      client.run(
+        () => keys.next(),
+        () => isOver,
+      ),
+    ),
   ]);
-  const longestGapMs = longestGap(acknowledged);
-  log("heal everything");
-  await cluster.heal();
-  const complaints: string[] = [];
+  // The run may end in a gap.
+  const longestGapMs = longestGap([...acknowledged, Number(process.hrtime.bigint()) / 1e6]);
+  const complaints = stalls.violation === null ? [] : [stalls.violation];
   const statuses = await agree(cluster);
   if (statuses === null) complaints.push(`replicas do not converge: ${await describe(cluster)}`);
   await readAll(all, keys.used, complaints);
@@ -147,6 +167,7 @@ async function run(
     operations,
     latencies: latencies.sort((a, b) => a - b),
     longestGapMs,
+    longestStallMs: stalls.longestStallMs,
     faults: nemesis.counts,
     peers: cluster.links.counts,
     term: statuses?.[0]?.term ?? 0,
