@@ -1,6 +1,7 @@
 import type { MembershipChange, MembershipChangeError } from "../raft/membership.ts";
 import type { Member } from "../raft/types.ts";
 import type { ReplicaStorage, StorageId } from "./peer.ts";
+import type { RelayablePath } from "./replica-call.ts";
 
 /**
  * Status and membership of a group: the calls between edges and replicas besides client requests
@@ -14,8 +15,14 @@ import type { ReplicaStorage, StorageId } from "./peer.ts";
 export const clientProtocolVersion = 1;
 
 export type StatusResult =
-  /** This object has never been a member of the group. `storage` is in the response to a reservation. */
-  | { readonly type: "uninitialised"; readonly storage?: StorageId }
+  /** This object has never been a member of the group. */
+  | {
+      readonly type: "uninitialised";
+      /** In the response to a reservation. */
+      readonly storage?: StorageId;
+      /** Set if the group may be smaller than the settings say. Only replica 1 can then rule out that it exists. */
+      readonly isFenced?: true;
+    }
   /** This object was removed from the group. `members` are those that it last knew. */
   | { readonly type: "left"; readonly id: string; readonly members: readonly Member[] }
   | ({ readonly type: "status" } & ReplicaStatus);
@@ -155,6 +162,15 @@ export type FoundResult =
   | { readonly type: "exists" }
   /** Nothing changed: this replica may not create the group, or cannot tell whether there is one. */
   | { readonly type: "unavailable" };
+
+/** Asks a replica to pass a call on to a member that the edge cannot reach. Release 0.3 responds with 404. */
+export interface RelayRequest {
+  readonly version: typeof clientProtocolVersion;
+  readonly to: string;
+  readonly path: RelayablePath;
+  readonly body?: Uint8Array<ArrayBuffer>;
+  readonly timeoutMs: number;
+}
 
 /** Makes a replica the only voter of its group, after the quorum was lost for good. */
 export interface RebuildRequest {

@@ -140,7 +140,8 @@ export class SimulatedEdge {
     return new Promise((resolve, reject) => {
       const { signal, body } = init;
       const fail = (): void => reject(signal?.reason ?? new Error("the call failed"));
-      if (signal?.aborted) return fail();
+      // Tests in test/world cover relays.
+      if (signal?.aborted || path === replicaPaths.relay) return fail();
       signal?.addEventListener("abort", fail);
       // A dead isolate has no further effects.
       if (attempts.isolate !== this.#isolate) return;

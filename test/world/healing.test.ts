@@ -272,6 +272,31 @@ test.each([
   }, regions),
 );
 
+test("The status and the metrics show a missing copy and a pending removal until they are done", () =>
+  asleep(async (world) => {
+    const shown = async () => {
+      const metrics = (await world.succeed("enam", "GET", "/metrics?ns=shop")).text;
+      const { warnings } = JSON.parse((await world.succeed("enam", "GET", "/cluster")).text);
+      return [
+        /^quorumkv_missing_copies.* (\d+)$/m.exec(metrics)![1],
+        /^quorumkv_pending_removals.* (\d+)$/m.exec(metrics)![1],
+        ...warnings.map(({ code, replicas }) => `${code} ${replicas}`),
+      ];
+    };
+    expect(await shown()).toEqual(["0", "0"]);
+    // The edge still reaches the replica.
+    for (const id of ["1", "2"]) world.cut(id, "3");
+    await put(world, "new");
+    await world.pause(2 * minuteMs);
+    expect(await shown()).toEqual(["1", "0", "missing_copy 3"]);
+    world.strike("3", "dead");
+    await change(world, { replaces: "3", region: "eeur" });
+    await world.pause(2 * minuteMs);
+    expect(await shown()).toEqual(["0", "1", "removal_pending 3"]);
+    await healAndWait(world);
+    expect(await shown()).toEqual(["0", "0"]);
+  }));
+
 test("A healthy namespace has no alarm after a move of a replica", () =>
   asleep(async (world) => {
     await change(world, { replaces: "1", region: "eeur" });

@@ -102,9 +102,26 @@ test("[M13] A founder that has founded again leaves when its own request is refu
     await world.pause(30_000);
     world.wipe("1");
     const log = vi.spyOn(console, "log");
-    // The edge reaches only the founder, so nothing else wakes the group.
-    for (const id of ["2", "3"]) world.cut("sam", id);
-    expect((await world.ask("sam", "PUT", "/keys/a", { body: "2" })).status).toBe(503);
+    // Only a request of a peer could tell the founder otherwise.
+    for (const id of ["2", "3"]) world.links.set(`shop/${id} shop/1`, "request");
+    const post = async (path: string, body: object) => {
+      const response = await world.callObject("shop/1", path, {
+        method: "POST",
+        body: toBytes(body),
+      });
+      return fromBytes(await response.arrayBuffer());
+    };
+    // No edge does this, since the registry has another record.
+    const { storage } = await post(replicaPaths.reserve, {});
+    const founders = replicas.map((region, i) => ({ id: String(i + 1), region }));
+    await post(replicaPaths.bootstrap, {
+      version: 1,
+      members: founders,
+      storages: [["1", storage]],
+    });
+    await world.pause(1000);
+    world.mend();
+    await world.pause(5000);
     expect(log).toHaveBeenCalledWith(expect.stringMatching(/shop.1 has left .* lost its storage/));
     log.mockRestore();
     expect(await read(world)).toBe("1");

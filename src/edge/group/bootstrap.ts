@@ -67,13 +67,16 @@ async function reserveOnce(
   const empty = new Set<string>();
   const pending = new Set(allIds);
   const { promise, resolve } = Promise.withResolvers<BootstrapObstacle | null>();
-  const hasMajority = (): boolean => storages.size > members.length / 2;
+  let isFenced = false;
+  const hasMajority = (): boolean =>
+    storages.size > members.length / 2 && (!isFenced || storages.has(group.founder));
   const ask = async (id: string): Promise<void> => {
     try {
       const isMember = memberIds.includes(id);
       const status = await (isMember ? group.reserve(id, signal) : group.status(id, signal));
       if (status.type !== "uninitialised") return resolve("exists");
       empty.add(id);
+      isFenced ||= status.isFenced === true;
       if (isMember) storages.set(id, status.storage!);
     } catch (error) {
       if (error instanceof RefusedCall && error.status === 404) return resolve("older");
@@ -98,7 +101,9 @@ export const toRecord = (
   { storages }: Reservation,
 ): BootstrapRecord => ({
   members,
-  storages: members.flatMap(({ id }) => (storages.has(id) ? [[id, storages.get(id)!] as const] : [])),
+  storages: members.flatMap(({ id }) =>
+    storages.has(id) ? [[id, storages.get(id)!] as const] : [],
+  ),
 });
 
 /** Returns the members of a record that have responded with their recorded storage. */

@@ -1,7 +1,8 @@
 import type { Member } from "../../raft/types.ts";
-import type { StatusResult } from "../../protocol/management.ts";
+import type { ReplicaStatus, StatusResult } from "../../protocol/management.ts";
 import { backoffMs, pause } from "../backoff.ts";
 import type { ReplicaGroupClient } from "./client.ts";
+import { pokeShared } from "./shared-poke.ts";
 
 /**
  * Decides, from the responses of replicas, which one a request should ask next. Without I/O or
@@ -20,6 +21,8 @@ export class LeaderSearch {
   /** The replicas that know no group. */
   readonly #uninitialised = new Set<string>();
   #hasGroup = false;
+  /** True if a replica has reported that a smaller group may exist without it. */
+  #isFenced = false;
   #hasAnyResponse = false;
   #isGroupMissing = false;
 
@@ -41,9 +44,10 @@ export class LeaderSearch {
     return this.#isGroupMissing;
   }
 
-  /** Returns those of the members that have reported that they know no group; none if any replica knows one. */
+  /** Returns those of the members that have reported that they know no group; none while a group may exist. */
   emptyAmong(members: readonly Member[]): string[] {
-    const ids = this.#hasGroup ? [] : members.map(({ id }) => id);
+    const mayExist = this.#hasGroup || (this.#isFenced && !this.#uninitialised.has(this.#founder));
+    const ids = mayExist ? [] : members.map(({ id }) => id);
     return ids.filter((id) => this.#uninitialised.has(id));
   }
 
@@ -68,6 +72,7 @@ export class LeaderSearch {
 
   /** Records the status of `id`. Returns the replica to ask, if the status shows one. */
   noteStatus(id: string, status: StatusResult): string | null {
+    this.#isFenced ||= status.type === "uninitialised" && status.isFenced === true;
     if (status.type === "uninitialised") this.#uninitialised.add(id);
     else this.#hasGroup = true;
     if (status.type === "left") {
@@ -104,7 +109,8 @@ export class LeaderSearch {
   }
 }
 
-const pokeTimeoutMs = 1000;
+/** The timeout of a poke through a relay, in ms. */
+const relayTimeoutMs = 1000;
 
 /** A replica whose calls have failed for this long counts as unreachable, in ms. A restart takes less. */
 const maxRestartMs = 500;
@@ -132,6 +138,8 @@ export class LeaderDiscovery {
   readonly #search: LeaderSearch;
   /** The number of searches so far. */
   #searchCount = 0;
+  /** The followers through which a poke is in flight. */
+  readonly #relays = new Set<string>();
 
   constructor(group: ReplicaGroupClient, search: LeaderSearch) {
     this.#group = group;
@@ -149,8 +157,8 @@ export class LeaderDiscovery {
     acceptsMajority: boolean,
   ): Promise<string | NoGroup | null> {
     if (deadline.aborted) return null;
-    const found = new AbortController();
-    const signal = AbortSignal.any([deadline, found.signal]);
+    const ended = new AbortController();
+    const signal = AbortSignal.any([deadline, ended.signal]);
     // The first search begins without a delay. Each further one begins with a longer delay.
     const firstRetry = this.#searchCount++;
     const polled = new Set<string>();
@@ -167,11 +175,12 @@ export class LeaderDiscovery {
         if (status === null || status.type === "uninitialised") continue;
         for (const member of status.members) void poll(member);
         if (status.type === "left") return;
+        void this.#tryRelay(status, signal).then((found) => found !== null && resolve(found));
       }
     };
     deadline.addEventListener("abort", () => resolve(null));
     for (const member of [...this.#group.known.voters, ...this.#group.members]) void poll(member);
-    return promise.finally(() => found.abort());
+    return promise.finally(() => ended.abort());
   }
 
   /** Yields the status of a member after each poke, or null without a response, until the signal aborts. */
@@ -184,12 +193,26 @@ export class LeaderDiscovery {
     for (let retry = firstRetry; ; retry++) {
       if (retry > 0) await pause(backoffMs(retry - 1, maxDiscoveryBackoffMs), signal);
       if (signal.aborted) return;
-      const timeout = AbortSignal.any([signal, AbortSignal.timeout(pokeTimeoutMs)]);
-      const status = await this.#group.poke(id, timeout).catch(() => null);
+      const status = await pokeShared(this.#group, id, signal);
       if (signal.aborted) return;
-      if (status === null && Date.now() - beganMs >= maxRestartMs) this.#group.routes.noteUnreachable(id);
+      if (status === null && Date.now() - beganMs >= maxRestartMs)
+        this.#group.routes.noteUnreachable(id);
       yield status;
     }
+  }
+
+  /**
+   * Pokes the leader of a follower through that follower, if this isolate cannot reach it. Returns the replica to ask,
+   * if the leader responds: later calls then take the same route.
+   */
+  async #tryRelay({ id, leader }: ReplicaStatus, signal: AbortSignal): Promise<string | null> {
+    const group = this.#group;
+    if (leader === null || !group.routes.isUnreachable(leader) || this.#relays.has(id)) return null;
+    this.#relays.add(id);
+    const timeout = AbortSignal.any([signal, AbortSignal.timeout(relayTimeoutMs)]);
+    const status = await group.pokeThrough(id, leader, relayTimeoutMs, timeout).catch(() => null);
+    this.#relays.delete(id);
+    return status && this.#search.noteStatus(leader, status);
   }
 
   /** Returns null while a group may be found. An isolate that has seen one needs the response of every member. */

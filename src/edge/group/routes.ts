@@ -3,9 +3,16 @@ import type { KnownGroup } from "./known-group.ts";
 /** A replica counts as unreachable for this long after its timeout, in ms. That covers the retry of a request. */
 const unreachableMs = 10_000;
 
-/** The replicas of a group that this isolate has failed to reach. An error here costs time, and does no harm. */
+/** The interval of the direct calls that test whether a relay is still needed, in ms. */
+const directProbeMs = 10_000;
+
+/**
+ * The replicas of a group that this isolate has failed to reach, and the relays through which it reaches them instead.
+ * An error here costs time, and does no harm.
+ */
 export class Routes {
   readonly #unreachableUntilMs = new Map<string, number>();
+  readonly #relays = new Map<string, { readonly relay: string; probeAtMs: number }>();
 
   /** True if a replica has just failed to respond, so that no step should wait for it again. */
   isUnreachable(id: string): boolean {
@@ -17,8 +24,34 @@ export class Routes {
     this.#unreachableUntilMs.set(id, Date.now() + unreachableMs);
   }
 
+  /** Records that a replica has responded to a direct call. */
   noteResponse(id: string): void {
     this.#unreachableUntilMs.delete(id);
+    this.#relays.delete(id);
+  }
+
+  /** Returns the replica that passes calls on to `id`; null if they are direct. */
+  relayTo(id: string): string | null {
+    return this.#relays.get(id)?.relay ?? null;
+  }
+
+  /** Records that a replica has responded through a relay. */
+  noteRelay(id: string, relay: string): void {
+    this.#unreachableUntilMs.delete(id);
+    if (this.relayTo(id) !== relay)
+      this.#relays.set(id, { relay, probeAtMs: Date.now() + directProbeMs });
+  }
+
+  forgetRelay(id: string): void {
+    this.#relays.delete(id);
+  }
+
+  /** Returns whether the caller must now test the direct route to a replica that has a relay. */
+  takeDirectProbe(id: string): boolean {
+    const route = this.#relays.get(id);
+    if (route === undefined || Date.now() < route.probeAtMs) return false;
+    route.probeAtMs = Date.now() + directProbeMs;
+    return true;
   }
 }
 
@@ -29,4 +62,3 @@ export function routesOf(known: KnownGroup): Routes {
   isolateRoutes.set(known, routes);
   return routes;
 }
-

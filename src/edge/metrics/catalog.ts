@@ -111,6 +111,16 @@ export const metrics: readonly Metric[] = [
     "1 if the namespace has a leader; left out while it sleeps",
     ({ exists, isAsleep, leader }) => (exists === true && !isAsleep ? leader !== null : null),
   ),
+  ofNamespace(
+    "quorumkv_missing_copies",
+    "members that do not respond, have not joined, or lack writes of the sleeping namespace",
+    ({ unfinishedCopies }) => unfinishedCopies?.missing.length,
+  ),
+  ofNamespace(
+    "quorumkv_pending_removals",
+    "removed replicas that have not confirmed the deletion of their data",
+    ({ unfinishedCopies }) => unfinishedCopies?.removed.length,
+  ),
   ofNamespace("quorumkv_term", "newest term of the replicas", ({ replicas }) =>
     maximum(replicas, "term"),
   ),

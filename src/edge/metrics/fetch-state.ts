@@ -1,4 +1,5 @@
 import type { ReplicaMetrics } from "../../protocol/metrics.ts";
+import { findUnfinishedCopies } from "../cluster/missing-copies.ts";
 import type { ReplicaGroupClient } from "../group/client.ts";
 import {
   existenceOf,
@@ -48,11 +49,13 @@ export async function fetchNamespaceState(
   }));
   const responding = replicas.filter(({ status }) => status !== null);
   const asleep = responding.filter((each) => each.metrics?.isAsleep === true);
+  // One that is cut off from the others may campaign, and cannot wake them.
+  const isAsleep = asleep.length > responding.length / 2;
   return {
     namespace: group.namespace,
     exists,
-    // One that is cut off from the others may campaign, and cannot wake them.
-    isAsleep: asleep.length > responding.length / 2,
+    isAsleep,
+    unfinishedCopies: exists === true ? findUnfinishedCopies(members, isAsleep) : null,
     leader: newestLeader(members),
     replicas: exists === false ? [] : replicas,
   };

@@ -1,6 +1,7 @@
 import type { Member } from "../../raft/types.ts";
 import type { ReplicaStatus } from "../../protocol/management.ts";
 import type { ReplicaMetrics } from "../../protocol/metrics.ts";
+import type { UnfinishedCopies } from "../cluster/missing-copies.ts";
 
 /** The state of a namespace, as a scrape finds it. */
 export interface NamespaceState {
@@ -10,6 +11,8 @@ export interface NamespaceState {
   /** True if most replicas that respond take no part in the group, so that there need not be a leader. */
   readonly isAsleep: boolean;
   readonly leader: ReplicaStatus | null;
+  /** Null unless the namespace exists. */
+  readonly unfinishedCopies: UnfinishedCopies | null;
   /** Null if the store makes no backups, or the newest one is unknown. */
   readonly lastBackup: LastBackup | null;
   /** Empty if the namespace does not exist. */

@@ -79,4 +79,5 @@ async function resumeCreation(
 }
 
 const hasMembers = ({ members }: BootstrapRecord, wanted: readonly Member[]): boolean =>
-  members.length === wanted.length && members.every(({ region }, i) => region === wanted[i]!.region);
+  members.length === wanted.length &&
+  members.every(({ region }, i) => region === wanted[i]!.region);

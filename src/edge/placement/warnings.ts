@@ -1,16 +1,9 @@
 import type { Member } from "../../raft/types.ts";
+import type { ClusterWarning } from "../cluster/missing-copies.ts";
 import type { ReplicaGroupClient } from "../group/client.ts";
 import { type MemberWithStatus, votersOrThrow } from "../group/members.ts";
 import { findOverlaps } from "./overlap.ts";
 import { findOffReason } from "./summary.ts";
-
-/** An entry of `warnings` in the cluster status. */
-export interface ClusterWarning {
-  readonly code: "overlapping_regions";
-  /** The ids of the replicas that it is about. */
-  readonly replicas: readonly string[];
-  readonly detail: string;
-}
 
 /** Warns about each voter that can be in the same region as voters with other location hints. */
 export function warnAboutOverlaps(

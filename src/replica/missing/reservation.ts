@@ -15,3 +15,12 @@ export function reserveStorage(sql: SqlDatabase): StorageId {
   saveNote(sql, "reserved", storage);
   return storage;
 }
+
+export const isFenced = (sql: SqlDatabase): boolean =>
+  hasTables(sql) && readNote(sql, "fenced") !== null;
+
+/** Records that a smaller group may exist without this replica (docs/raft-rules.md, B6). */
+export function fence(sql: SqlDatabase): void {
+  prepareTables(sql);
+  saveNote(sql, "fenced", true);
+}

@@ -36,6 +36,8 @@ export type NoteName =
   | "group"
   /** The storage id that the replica has drawn before it belonged to a group. */
   | "reserved"
+  /** Set if a group may exist that has never had this replica. */
+  | "fenced"
   /** The first storage id that it has learnt of each peer. */
   | "storages"
   /** The notice of its removal. */

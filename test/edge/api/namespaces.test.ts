@@ -75,7 +75,7 @@ describe("PUT /v1/ns/{ns}", () => {
     const again = await objects.send("PUT", `/${name}`, "{}");
     expect([again.status, await jsonOf(again)]).toEqual([200, described]);
     expect(await jsonOf(await objects.send("GET", `/${name}`))).toEqual(described);
-    expect(objects.calls.filter((call) => call === `${name} /found`)).toHaveLength(1);
+    expect(objects.calls.filter((call) => call === `${name} /bootstrap`)).toHaveLength(1);
   });
 
   test.each([
@@ -156,7 +156,7 @@ describe("PUT /v1/ns/{ns}", () => {
     const objects = new NamespacesUnderTest();
     const name = newName();
     const remove = () => objects.send("DELETE", `/${name}?confirm=${name}`);
-    objects.before.set(`${name} /found`, () => objects.before.set(`${name} /status`, remove));
+    objects.before.set(`${name} /bootstrap`, () => objects.before.set(`${name} /status`, remove));
     const problem = await problemIn(await objects.send("PUT", `/${name}`));
     expect(problem).toMatchObject({ status: 404, code: "namespace_not_found", outcome: "applied" });
     expect((await objects.send("PUT", `/${name}`)).status).toBe(201);
@@ -395,7 +395,8 @@ describe("DELETE /v1/ns/{ns}", () => {
   test("leaves no name behind if the namespace was created after the deletion began", async () => {
     const objects = new NamespacesUnderTest();
     const name = newName();
-    objects.before.set(`${name} /client`, () => create(objects, name));
+    // The deletion has read the registry by then.
+    objects.before.set(`${name} /status`, () => create(objects, name));
     expect(await gist(await objects.send("DELETE", `/${name}?confirm=${name}`))).toBe("204");
     expect(await jsonOf(await objects.send("GET", ""))).toMatchObject({ namespaces: [] });
   });
@@ -438,7 +439,7 @@ describe("DELETE /v1/ns/{ns}", () => {
   test("removes the entry of an interrupted creation once that cannot continue", async () => {
     const objects = new NamespacesUnderTest();
     const name = newName();
-    objects.before.set(`${name} /found`, () => void objects.unreachable.add(name));
+    objects.before.set(`${name} /bootstrap`, () => void objects.unreachable.add(name));
     expect(await gist(await objects.send("PUT", `/${name}?timeout=100`))).toContain("unknown");
     objects.unreachable.clear();
     const remove = () => objects.send("DELETE", `/${name}?confirm=${name}`);

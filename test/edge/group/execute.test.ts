@@ -190,21 +190,17 @@ describe("An edge without a known leader", () => {
   });
 
   test.each([
-    ["dead", null, 500, 1000],
-    ["hanging", "hangs", 3000, 4500],
+    ["dead", null],
+    ["hanging", "hangs"],
   ] as const)(
-    "names the founder of a missing namespace soon if it is %s",
-    async (_, status, minMs, maxMs) => {
+    "changes nothing if replica 1 is %s and the registry is silent",
+    async (_, status) => {
       const edge = new EdgeUnderTest({ electionMs: [2000, 3000] });
       for (const id of ["2", "3"]) edge.group.statuses.set(id, { type: "uninitialised" });
       if (status !== null) edge.group.statuses.set("1", status);
-      const { value, tookMs } = await inVirtualTime(() => edge.put("a"));
-      const { code, outcome, detail } = await problemIn(value);
-      expect([code, outcome]).toEqual(["unavailable", "not_applied"]);
-      expect(detail).toMatch(/^replica 1 cannot be reached/);
+      const { value } = await inVirtualTime(() => edge.put("a"));
+      expect(await gist(value)).toBe("503 unavailable not_applied");
       expect(edge.group.asked).toBe("");
-      expect(tookMs).toBeGreaterThanOrEqual(minMs);
-      expect(tookMs).toBeLessThan(maxMs);
     },
   );
 

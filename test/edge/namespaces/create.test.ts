@@ -27,17 +27,24 @@ async function send(
 
 const completed = (result: object): object => ({ result });
 
+/** In a new store. The first call to each group asks for its leader. */
+const callsOfFirstWrite = (name: string): string[] => [
+  `${name} /client`,
+  "_quorumkv /client",
+  `${name} /reserve`,
+  "_quorumkv /reserve",
+  "_quorumkv /bootstrap",
+  "_quorumkv /client",
+  `${name} /bootstrap`,
+  `${name} /client`,
+];
+
 describe("The first write to a namespace", () => {
   test("registers it before; the second one takes one call", async () => {
     const objects = new NamespacesUnderTest();
     const name = newName();
     expect(await send(objects, name)).toMatchObject(completed({ type: "put", created: true }));
-    // The first call asks for the leader.
-    expect(objects.calls.splice(0)).toEqual([
-      `${name} /client`,
-      "_quorumkv /client",
-      `${name} /client`,
-    ]);
+    expect(objects.calls.splice(0)).toEqual(callsOfFirstWrite(name));
     expect(await send(objects, name)).toMatchObject(completed({ type: "put", created: false }));
     expect(objects.calls).toEqual([`${name} /client`]);
   });
@@ -51,7 +58,7 @@ describe("The first write to a namespace", () => {
     const ifAbsent = { ...put, condition: { type: "absent" } } as const;
     const result = await send(objects, name, ifAbsent);
     expect(result).toMatchObject(completed({ type: "put", created: true }));
-    expect(objects.calls).toEqual([`${name} /client`, "_quorumkv /client", `${name} /client`]);
+    expect(objects.calls).toEqual(callsOfFirstWrite(name));
   });
 
   test("founds it with members for its jurisdiction", async () => {
@@ -60,6 +67,20 @@ describe("The first write to a namespace", () => {
     expect(await send(objects, name)).toMatchObject(completed({ type: "put", created: true }));
     expect(objects.founders).toEqual([[{ id: "1", region: "local" }]]);
   });
+
+  test.each(["", "eu."])(
+    "leaves it to replica 1 if that runs release 0.3: %sname",
+    async (prefix) => {
+      const objects = new NamespacesUnderTest();
+      const name = newName(`${prefix}ns-`);
+      for (const each of [name, "_quorumkv"]) objects.withoutBootstrap.add(each);
+      expect(await send(objects, name)).toMatchObject(completed({ type: "put", created: true }));
+      expect(objects.calls.filter((call) => call.endsWith("/bootstrap"))).toEqual([]);
+      expect(await (await objects.send("GET", "")).json()).toMatchObject({
+        namespaces: [{ name }],
+      });
+    },
+  );
 
   test("creates nothing in a jurisdiction while its founder does not know of that", async () => {
     const objects = new NamespacesUnderTest({ REGIONS: "local" });
@@ -92,8 +113,7 @@ describe("The first write to a namespace", () => {
     const name = newName();
     const sending = send(objects, name, put, createForWrite, 300);
     await expect(sending).rejects.toMatchObject({ code: "unavailable", outcome: "not_applied" });
-    // The edge has only asked for the leader.
-    expect(objects.calls).toEqual([`${name} /client`]);
+    expect(objects.calls).toEqual([`${name} /client`, `${name} /reserve`]);
     expect(objects.stores.has(name)).toBe(false);
   });
 
@@ -243,9 +263,10 @@ test("A write that its client repeats gets a record even if it has no effect", a
   expect(objects.stores.get(name)?.driver.machine.state.sequence).toBe(1);
 });
 
-test("Writes to the registry found its group directly", async () => {
+test("Writes to the registry bootstrap its group without a record", async () => {
   const objects = new NamespacesUnderTest();
   const result = await send(objects, "_quorumkv", put, null);
   expect(result).toMatchObject(completed({ type: "put", created: true }));
-  expect(objects.calls).toEqual(["_quorumkv /client"]);
+  const paths = ["/client", "/reserve", "/bootstrap", "/client"];
+  expect(objects.calls).toEqual(paths.map((path) => `_quorumkv ${path}`));
 });

@@ -20,6 +20,12 @@ const rootToken = "root-token-".padEnd(40, "x");
 export const accessControl = { KV_ROOT_TOKEN: rootToken };
 export const rootHeaders: HeaderMap = { Authorization: `Bearer ${rootToken}` };
 
+/** Replicas besides the first never join a group, and serve no batches. */
+function answerWithoutGroup(path: string): Response {
+  if (path === replicaPaths.client) throw new Error("this replica serves no batches");
+  return new Response(toBytes({ type: "uninitialised", storage: 7 }));
+}
+
 /**
  * The app with namespaces that do not exist until it creates them. Each then is a group of one real
  * replica.
@@ -27,11 +33,11 @@ export const rootHeaders: HeaderMap = { Authorization: `Bearer ${rootToken}` };
 export class NamespacesUnderTest {
   readonly stores = new Map<string, RealStore>();
   /**
-   * The calls of the edge to replicas, such as `shop /found`. Leaves out status requests, and
+   * The calls of the edge to replicas, such as `shop /bootstrap`. Leaves out status requests, and
    * repetitions: the leader cache may know the sequence number of an earlier test.
    */
   readonly calls: string[] = [];
-  /** The members with which groups were founded. */
+  /** The members with which groups were founded, except that of the registry. */
   readonly founders: (readonly Member[])[] = [];
   /**
    * The region that the first call to each object names, by the name of the object. Cloudflare
@@ -48,7 +54,7 @@ export class NamespacesUnderTest {
   readonly withoutBootstrap = new Set<string>();
   /** The region of the clients; null if it is unknown. */
   from: Region | null = null;
-  /** Runs once before a call, such as `shop /found`. */
+  /** Runs once before a call, such as `shop /bootstrap`. */
   readonly before = new Map<string, () => unknown>();
   readonly env: EdgeBindings;
 
@@ -114,7 +120,8 @@ export class NamespacesUnderTest {
     const first = this.before.get(call);
     this.before.delete(call);
     await first?.();
-    if (this.unreachable.has(namespace) || id !== "1") throw new Error(`${name} is unreachable`);
+    if (this.unreachable.has(namespace)) throw new Error(`${name} is unreachable`);
+    if (id !== "1") return answerWithoutGroup(path);
     const isStatus = path === replicaPaths.status || path === replicaPaths.poke;
     if (!isStatus && this.calls.at(-1) !== call) this.calls.push(call);
     if (path === replicaPaths.reserve) return this.#answerReserve(name, namespace);
@@ -138,7 +145,7 @@ export class NamespacesUnderTest {
     if (this.older.has(namespace) || this.withoutBootstrap.has(namespace))
       return new Response("no POST /reserve here", { status: 404 });
     const store = this.stores.get(namespace);
-    if (store === undefined) return new Response(toBytes({ type: "uninitialised", storage: 7 }));
+    if (store === undefined) return answerWithoutGroup(replicaPaths.reserve);
     return store.env.REPLICA.get(name).fetch(`${replicaOrigin}${replicaPaths.status}`, {});
   }
 
@@ -146,7 +153,8 @@ export class NamespacesUnderTest {
     if (this.older.has(namespace)) return new Response("no POST /found here", { status: 404 });
     const isNew = !this.stores.has(namespace) && !this.lost.has(namespace);
     if (isNew) {
-      this.founders.push(fromBytes<FoundRequest>(body as ArrayBuffer).members);
+      if (namespace !== "_quorumkv")
+        this.founders.push(fromBytes<FoundRequest>(body as ArrayBuffer).members);
       this.found(namespace);
     }
     return new Response(toBytes({ type: isNew ? "founded" : "exists" } satisfies FoundResult));

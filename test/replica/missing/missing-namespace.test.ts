@@ -16,11 +16,12 @@ function founderAmong(statuses: Statuses, replicas?: number): MissingNamespace {
   const urls = new Map(ids.map((id) => [id, `https://${id}.example`]));
   const remoteReplicas = replicas === undefined ? null : { urls, secret: "" };
   const settings = { members, heartbeatMs: 10, remoteReplicas } as unknown as Settings;
-  return new MissingNamespace(settings, (to) => {
+  const call = (to: string): Promise<Response> => {
     const type = statuses[to];
     if (type === null) return Promise.reject(new Error(`${to} is unreachable`));
     return Promise.resolve(new Response(toBytes({ type })));
-  });
+  };
+  return new MissingNamespace(settings, call, { namespace: "shop", id: "1" });
 }
 
 const read = async (founder: MissingNamespace) =>
@@ -30,6 +31,17 @@ describe("A founder without storage", () => {
   test("serves reads once a majority knows of no group", async () => {
     const founder = founderAmong({ 2: "uninitialised", 3: null });
     expect((await read(founder))?.results).toEqual([{ type: "absent", revision: 0 }]);
+  });
+
+  test("[B5] lets a present edge ask the registry unless all replicas know of no group", async () => {
+    const founder = founderAmong({ 2: "uninitialised", 3: null });
+    const batch = { version: 2, requests: [get()], edgeBootstraps: true } as const;
+    expect(await founder.execute(batch)).toMatchObject({
+      results: [{ type: "notLeader" }],
+      unreachable: ["3"],
+    });
+    const confirmed = await founder.execute({ ...batch, isMissing: true });
+    expect(confirmed?.results).toEqual([{ type: "absent", revision: 0 }]);
   });
 
   test("serves no read while it reaches no majority, and finds the group later", async () => {
@@ -70,15 +82,21 @@ describe("A founder whose Worker was created anew founds no second group", () =>
   });
 });
 
-test("A founder asks the members of the settings only once whether there is a group", async () => {
+test("[B5] A founder asks again for each read, since others can create the group", async () => {
   const statuses: Statuses = { 2: "uninitialised", 3: "uninitialised" };
   const founder = founderAmong(statuses);
-  await read(founder);
-  for (const id of ["2", "3"]) statuses[id] = null;
+  const first = read(founder);
+  for (const id of ["2", "3"]) statuses[id] = "status";
+  expect(await read(founder)).toBeNull();
+  expect((await first)?.results).toEqual([{ type: "absent", revision: 0 }]);
+});
+
+test("A founder creates no group for an edge of release 0.3 without a majority", async () => {
+  const founder = founderAmong({ 2: null, 3: null });
+  const served = await founder.execute({ version: 2, requests: [put] });
+  expect(served?.results).toEqual([{ type: "notLeader", leader: null }]);
   const members = ["1", "2", "3"].map((id) => ({ id, region: "weur" }));
-  expect(await founder.searchGroupAmong(members)).toBe("missing");
-  const more = ["1", "2", "3", "4", "5"].map((id) => ({ id, region: "weur" }));
-  expect(await founder.searchGroupAmong(more)).toBe("unknown");
+  expect(await founder.searchGroupAmong(members)).toBe("unknown");
 });
 
 test("Edges of release 0.1 found a group before they watch it", async () => {

@@ -1,0 +1,56 @@
+import type { ReplicaStatus } from "../../protocol/management.ts";
+import type { MemberWithStatus } from "../group/members.ts";
+
+/** An entry of `warnings` in the cluster status. */
+export interface ClusterWarning {
+  readonly code: "missing_copy" | "removal_pending" | "overlapping_regions";
+  /** The ids of the replicas that it is about. */
+  readonly replicas: readonly string[];
+  readonly detail: string;
+}
+
+/** The copies of the data that an outage has left missing, or left behind. */
+export interface UnfinishedCopies {
+  /** Members that are not known to have all committed writes. */
+  readonly missing: readonly string[];
+  /** Removed replicas that may still have data, and serve reads at the consistency level `any`. */
+  readonly removed: readonly string[];
+}
+
+/**
+ * A member's copy is missing if it does not respond, has not joined, or the group has fallen asleep without it. In an
+ * active group, followers are always a little behind, so that alone does not count.
+ */
+export function findUnfinishedCopies(
+  members: readonly MemberWithStatus[],
+  isAsleep: boolean,
+): UnfinishedCopies {
+  const statuses = members.flatMap(({ status }) => (status?.type === "status" ? [status] : []));
+  const absent = new Set(statuses.flatMap((status) => status.absent ?? []));
+  const committed = Math.max(...statuses.map(({ commitIndex }) => commitIndex));
+  const isBehind = ({ id, lastLogIndex }: ReplicaStatus): boolean =>
+    (isAsleep || absent.has(id)) && lastLogIndex < committed;
+  const ids = new Set(members.map(({ member }) => member.id));
+  return {
+    missing: members
+      .filter(({ status }) => status?.type !== "status" || isBehind(status))
+      .map(({ member }) => member.id),
+    removed: [...absent].filter((id) => !ids.has(id)),
+  };
+}
+
+export function warnAboutCopies({ missing, removed }: UnfinishedCopies): ClusterWarning[] {
+  const warn = (code: ClusterWarning["code"], id: string, text: string): ClusterWarning => ({
+    code,
+    replicas: [id],
+    detail: `replica ${id} ${text} within 15 minutes after the other replicas can reach it`,
+  });
+  return [
+    ...missing.map((id) =>
+      warn("missing_copy", id, "has no current copy of the data; it gets one"),
+    ),
+    ...removed.map((id) =>
+      warn("removal_pending", id, "was removed and may still have its copy; it deletes the data"),
+    ),
+  ];
+}

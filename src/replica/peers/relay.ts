@@ -1,0 +1,64 @@
+import type { RelayRequest } from "../../protocol/management.ts";
+import { type ReplicaCall, replicaPaths } from "../../protocol/replica-call.ts";
+import type { NodeId } from "../../raft/types.ts";
+import { Deadlines } from "./deadlines.ts";
+
+/** An object has six connections. The others remain for its own messages, such as those of an election. */
+const maxCalls = 3;
+
+/** Limits the memory of the calls that wait for a connection. */
+const maxWaitingBytes = 8 * 1024 * 1024;
+
+/** The status of a relayed call without a response. It may have had an effect. */
+const noResponseStatus = 503;
+
+/**
+ * Passes calls on to the leader, for edges that cannot reach it themselves. A relay reads and stores nothing, and
+ * does not wake its replica: to the leader and to the edge, it is part of the network.
+ */
+export class Relay {
+  readonly #call: (to: NodeId, call: ReplicaCall) => Promise<Response>;
+  readonly #deadlines = new Deadlines(() => Date.now());
+  readonly #waiting: (() => void)[] = [];
+  #waitingBytes = 0;
+  #freeCalls = maxCalls;
+
+  constructor(call: (to: NodeId, call: ReplicaCall) => Promise<Response>) {
+    this.#call = call;
+  }
+
+  /** Returns the response of the other replica. */
+  async forward({ to, path, body, timeoutMs }: RelayRequest): Promise<Response> {
+    const method = path === replicaPaths.status ? "GET" : "POST";
+    try {
+      return await this.#deadlines.withTimeout(timeoutMs, async (signal) => {
+        await this.#acquire(body?.byteLength ?? 0);
+        try {
+          signal.throwIfAborted();
+          const response = await this.#call(to, { path, method, signal, ...(body && { body }) });
+          return new Response(await response.arrayBuffer(), { status: response.status });
+        } finally {
+          this.#release();
+        }
+      });
+    } catch {
+      return new Response(`the relay has no response of replica ${to}`, {
+        status: noResponseStatus,
+      });
+    }
+  }
+
+  async #acquire(bytes: number): Promise<void> {
+    if (this.#freeCalls > 0) return void this.#freeCalls--;
+    if (this.#waitingBytes > maxWaitingBytes) throw new Error("too many calls are waiting");
+    this.#waitingBytes += bytes;
+    await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    this.#waitingBytes -= bytes;
+  }
+
+  #release(): void {
+    const next = this.#waiting.shift();
+    if (next === undefined) this.#freeCalls++;
+    else next();
+  }
+}
