@@ -119,7 +119,7 @@ test.each([1, 2, 3, 4, 5])(
         expect(responses.filter(({ status }) => status === 201)).toHaveLength(1);
         await world.pause(5000);
         const [first, second] = await states(world);
-        expect([first, second].toSorted()).toEqual(["status", "uninitialised"]);
+        expect(new Set([first, second])).toEqual(new Set(["status", "uninitialised"]));
       },
       { seed },
     ),

@@ -161,7 +161,7 @@ function storedText(world: GeographySimulation, id: string): string {
   const { disk } = world.replica(id);
   const tables = disk.exec("SELECT name FROM sqlite_master WHERE type = 'table'").toArray();
   return tables
-    .flatMap(({ name }) => disk.exec(`SELECT * FROM ${name}`).toArray())
+    .flatMap(({ name }) => disk.exec(`SELECT * FROM ${name as string}`).toArray())
     .flatMap((row) => Object.values(row))
     .map((value) => (typeof value === "object" && value ? Buffer.from(value).toString() : value))
     .join();

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { dedupWindowSize } from "../../../src/kv/repetition/dedup-window.ts";
 import { type FakeBehavior, statusOf } from "../../support/fake-group.ts";
-import { EdgeUnderTest, gist, problemIn } from "../edge-under-test.ts";
+import { EdgeUnderTest, gist } from "../edge-under-test.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 
 const floorsOf = ({ group }: EdgeUnderTest): unknown[] =>
