@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import type { Region } from "../../src/edge/group/regions.ts";
 import { inWorld, replicas, trips } from "./in-world.ts";
-import type { GeographySimulation, TimedResponse } from "./world.ts";
+import { GeographySimulation, type TimedResponse } from "./world.ts";
 
 describe("Round trips between regions", () => {
   test.each<[string, Region, number]>([
@@ -67,3 +67,24 @@ test.each(["2", "3"])(
     expect(Math.max(...answers.map(trips))).toBeLessThan(4);
   },
 );
+
+test.each([
+  [5, ["1", "3"]],
+  [7, ["1", "3", "6"]],
+])("%i replicas elect a leader although %j hang, and occupy connections", async (size, ids) => {
+  const homes: Region[] = ["enam", "wnam", "weur", "eeur", "apac-se", "apac-ne", "oc"];
+  for (const seed of [1, 2, 3]) {
+    const vars = { SLEEP_AFTER_MS: "1000" };
+    const world = new GeographySimulation({ regions: homes.slice(0, size), seed, vars });
+    await world.run(async () => {
+      const put = (): Promise<TimedResponse> => world.ask("sam", "PUT", "/keys/a", { body: "1" });
+      await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
+      await world.pause(30_000);
+      for (const id of ids) world.strike(id, "silent");
+      const endMs = world.agenda.nowMs + 15_000;
+      while ((await put()).status >= 300 && world.agenda.nowMs < endMs);
+      expect(world.agenda.nowMs).toBeLessThan(endMs);
+      for (let n = 0; n < 20; n++) expect((await put()).status).toBe(200);
+    });
+  }
+});
