@@ -16,24 +16,24 @@ const table = `
 |---|--:|--:|--:|--:|--:|--:|--:|
 | 256 puts, one after the other | 528 | 272 | 554 | 587 | 0 | 0 | 327888 |
 | the same, with \`ttl\` | 528 | 272 | 555 | 574 | 0 | 0 | 362704 |
-| the same, reported by a follower | 784 | 272 | 556 | 587 | 0 | 0 | 397520 |
+| the same, reported by a follower | 784 | 272 | 556 | 587 | 0 | 0 | 405712 |
 | 64 batches of 64 puts | 132 | 68 | 400 | 614 | 0 | 0 | 2360692 |
-| 1 get | 3 | 0 | 0 | 0 | 0 | 0 | 938 |
-| 8 gets in a batch | 3 | 0 | 0 | 0 | 0 | 0 | 2464 |
-| 64 gets in a batch | 3 | 0 | 0 | 0 | 0 | 0 | 16524 |
+| 1 get | 3 | 0 | 0 | 0 | 0 | 0 | 954 |
+| 8 gets in a batch | 3 | 0 | 0 | 0 | 0 | 0 | 2480 |
+| 64 gets in a batch | 3 | 0 | 0 | 0 | 0 | 0 | 16540 |
 | 1 get at level \`any\` | 1 | 0 | 0 | 0 | 0 | 0 | 415 |
 | one hour asleep | 0 | 0 | 0 | 0 | 0 | 0 | 0 |
-| 1 get while the group is asleep in memory | 3 | 0 | 0 | 0 | 0 | 0 | 764 |
-| the same after eviction from memory | 3 | 0 | 0 | 86 | 0 | 0 | 764 |
-| the same from an edge that knows no leader | 3 | 0 | 0 | 94 | 0 | 0 | 1360 |
+| 1 get while the group is asleep in memory | 3 | 0 | 0 | 0 | 0 | 0 | 780 |
+| the same after eviction from memory | 3 | 0 | 0 | 86 | 0 | 0 | 780 |
+| the same from an edge that knows no leader | 3 | 0 | 0 | 94 | 0 | 0 | 1408 |
 | 1 scrape of \`/metrics\` after eviction | 3 | 0 | 0 | 83 | 0 | 0 | 2802 |
 | a request that wakes the group, until it sleeps again | 7 | 6 | 2 | 2 | 5 | 2 | 2701 |
 | a request that wakes the group after eviction | 7 | 6 | 2 | 92 | 5 | 2 | 3063 |
 | 98 puts, each while the group is asleep in memory | 294 | 196 | 404 | 350 | 0 | 0 | 155740 |
-| 98 puts, each after eviction from memory | 294 | 196 | 404 | 18381 | 0 | 0 | 156670 |
-| 49 of them from an edge that knows no leader | 196 | 98 | 202 | 9195 | 0 | 0 | 92561 |
-| 1 put that wakes the group after eviction | 9 | 8 | 16 | 156 | 5 | 2 | 3678 |
-| 49 of them with \`ttl\` | 245 | 196 | 199 | 10618 | 0 | 0 | 109951 |
+| 98 puts, each after eviction from memory | 490 | 196 | 404 | 18381 | 0 | 0 | 203494 |
+| 49 of them from an edge that knows no leader | 294 | 98 | 202 | 9195 | 0 | 0 | 110985 |
+| 1 put that wakes the group after eviction | 11 | 8 | 16 | 156 | 5 | 2 | 4164 |
+| 49 of them with \`ttl\` | 343 | 196 | 199 | 10618 | 0 | 0 | 133853 |
 | the same, with \`SLEEP_AFTER_MS\` at 10000 | 43 | 42 | 2 | 86 | 29 | 26 | 16887 |
 | 15 seconds awake without requests | 60 | 60 | 0 | 0 | 40 | 40 | 23040 |
 | 32 puts in a batch | 2 | 1 | 2 | 2 | 0 | 0 | 12862 |
@@ -108,12 +108,16 @@ beforeAll(async () => {
   await count(group, asleepPuts, async () => {
     for (let n = 0; n < rareRepetitions; n++) await thenSleep(rarePut)();
   });
-  await countCold(coldPuts, rarePut, rareRepetitions);
-  await countCold(coldEdgePuts, () => group.putAtMembers(puts(1)[0]!), rareRepetitions / 2);
+  await countCold(coldPuts, () => group.putFromEdge(puts(1)[0]!, true), rareRepetitions);
+  await countCold(coldEdgePuts, () => group.putFromEdge(puts(1)[0]!, false), rareRepetitions / 2);
   const idempotency = { name: "once", fingerprint: "f" };
-  await countCold(coldWakingPut, () => group.send("1", [{ ...puts(1)[0]!, idempotency }]));
+  await countCold(coldWakingPut, () => group.putFromEdge({ ...puts(1)[0]!, idempotency }, true));
   await thenSleep(() => group.send("1", puts(1, aMonth)))();
-  await countCold(coldExpiringPuts, () => group.send("1", puts(1, aMonth)), rareRepetitions / 2);
+  await countCold(
+    coldExpiringPuts,
+    () => group.putFromEdge(puts(1, aMonth)[0]!, true),
+    rareRepetitions / 2,
+  );
   const patient = await QuietGroup.found({ ...deployed, SLEEP_AFTER_MS: "10000" });
   read = written;
   await patient.send("1", puts(1));
@@ -216,7 +220,11 @@ test("A million puts cost less than those of Workers KV", () => {
   expect(dollars(expiring) / dollars(oneByOne)).toBeLessThan(1.1);
   expect(dollars(batched, 64 * 64)).toBeLessThan(0.6);
   expect(dollars(asleepPuts, rareRepetitions)).toBeLessThanOrEqual(5.3);
-  expect(dollars(coldPuts, rareRepetitions)).toBeLessThanOrEqual(5.3);
+});
+
+test("A million puts after eviction cost at most 6 % more than those of Workers KV", () => {
+  const [, price] = priced("", coldPuts, 1e6 / rareRepetitions, 1e6);
+  expect(Number(price)).toBeLessThanOrEqual(1.06 * peers["Workers KV"]!.put);
 });
 
 test("Gets in a batch with puts need no requests besides those that carry the entry", () => {

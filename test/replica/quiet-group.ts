@@ -65,12 +65,17 @@ export class QuietGroup extends GroupUnderTest {
     await this.#settle();
   }
 
-  /** Writes as an edge that knows no leader. */
-  async putAtMembers(put: PutCommand): Promise<void> {
+  /** Writes as an edge does, which also preloads the followers after a pause. */
+  async putFromEdge(put: PutCommand, knowsLeader: boolean): Promise<void> {
     const { requestId: _, floor: __, ...draft } = put;
-    const edge = new ReplicaGroupClient(env, this.namespace);
-    edge.known.noteNotLeader("1");
+    const preloads: Promise<unknown>[] = [];
+    const context = { waitUntil: (work: Promise<unknown>) => void preloads.push(work) };
+    // The edge caches the settings of an environment, and earlier groups had others.
+    const edge = new ReplicaGroupClient({ ...env }, this.namespace, context);
+    if (knowsLeader) edge.known.noteLeader("1", 1);
+    else edge.known.noteNotLeader("1");
     await execute(edge, draft, { timeoutMs: 1000 });
+    await Promise.all(preloads);
     await this.#settle();
   }
 
