@@ -14,10 +14,13 @@ export function checkAlarms(scene: Scene): void {
 /**
  * Checks that no work is left in a group: its members have the same log and state, removed replicas know
  * of their removal, and these keys have expired. None of the calls wakes the group.
+ *
+ * @param exempt a member that may lack its data.
  */
 export async function checkConvergence(
   scene: Scene,
   expiredKeys: readonly string[],
+  exempt: SimulatedObject | null,
 ): Promise<void> {
   const { group, world } = scene;
   const { configuration, members, joined } = group;
@@ -36,7 +39,9 @@ export async function checkConvergence(
       .map((each) => world.describe(each)),
   );
   const statuses = described.filter((status): status is Status => status.type === "status");
-  const empty = members.filter(({ id }) => !statuses.some((status) => status.id === id));
+  const empty = members.filter(
+    ({ id }) => !statuses.some((status) => status.id === id) && id !== (exempt && idOf(exempt)),
+  );
   if (empty.length > 0)
     scene.find("empty", `no data at member ${empty.map(({ id }) => id).join()}`);
 

@@ -10,10 +10,21 @@ export class Faults {
   readonly #scene: Scene;
   /** A group tolerates the loss of one disk, so a walk loses at most one. */
   #mayWipe: boolean;
+  /** The wiped object, and the rows that it had written until then. */
+  #loss: { readonly object: SimulatedObject; readonly rows: number } | null = null;
 
   constructor(scene: Scene) {
     this.#scene = scene;
     this.#mayWipe = scene.dice.chance(50);
+  }
+
+  /**
+   * The wiped object if it is still blank, which shows that no peer has called it since. A sleeping group
+   * has no timer that would notice the loss, and its reads need only a majority.
+   */
+  get unnoticedLoss(): SimulatedObject | null {
+    const loss = this.#loss;
+    return loss !== null && loss.object.counts.rows === loss.rows ? loss.object : null;
   }
 
   /** Causes one fault. */
@@ -55,6 +66,7 @@ export class Faults {
     const object = dice.pick(joined);
     this.#note(`${object.name} loses its disk`);
     object.wipe();
+    this.#loss = { object, rows: object.counts.rows };
   }
 
   heal(): void {

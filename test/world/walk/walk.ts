@@ -41,7 +41,7 @@ export class Walk {
       await this.#checkHealing(watching);
       await checkFirstAttempts(scene, this.#clients);
       await world.pause(90_000);
-      await checkConvergence(scene, []);
+      await checkConvergence(scene, [], null);
     });
     this.#clients.checkHistory();
     for (const line of world.errors)
@@ -99,6 +99,6 @@ export class Walk {
       await scene.world.pause(healingMs);
     }
     checkAlarms(scene);
-    await checkConvergence(scene, this.#traffic.expiringKeys);
+    await checkConvergence(scene, this.#traffic.expiringKeys, this.#faults.unnoticedLoss);
   }
 }
