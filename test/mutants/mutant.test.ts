@@ -4,7 +4,10 @@ import { join } from "node:path";
 import { transformSync } from "esbuild";
 import { expect, test } from "vitest";
 import { mutate } from "./mutant.ts";
-import { mutants } from "./mutants.ts";
+import { mutants as simulatorMutants } from "./mutants.ts";
+import { platformMutants } from "./platform-mutants.ts";
+
+const mutants = [...simulatorMutants, ...platformMutants];
 
 test.each(mutants)("Mutant $name still has its place in the code", (mutant) => {
   const { file, source } = mutate(mutant);

@@ -1,0 +1,61 @@
+import type { Mutant } from "./mutant.ts";
+
+/** A mistake in code that the simulator replaces, with the file of test/world that must catch it. */
+export interface PlatformMutant extends Mutant {
+  readonly caughtBy: string;
+}
+
+const coldStarts = "test/world/cold-starts.test.ts";
+const callerLimits = "test/world/caller-limits.test.ts";
+
+/** Errors about cold starts and the limits of the runtime (docs/raft-rules.md, E20, E24 and R24). */
+export const platformMutants: readonly PlatformMutant[] = [
+  {
+    name: "starting-leader-is-late",
+    what: "an edge pokes the followers while their leader is starting",
+    in: "unlessReplaced",
+    find: "if (mayBeStarting()) return;",
+    replace: "",
+    caughtBy: coldStarts,
+  },
+  {
+    name: "active-leader-may-be-starting",
+    what: "an edge allows for a cold start although a follower reports an active group",
+    in: "unlessReplaced",
+    find: "!known.loaded.isGroupActive &&",
+    replace: "",
+    caughtBy: coldStarts,
+  },
+  {
+    name: "starting-leader-hangs",
+    what: "a follower's first contact leaves its leader no time to start",
+    in: "FetchTransport.#timeoutMs",
+    find: "this.#mayBeEvicted(to)",
+    replace: "false",
+    caughtBy: coldStarts,
+  },
+  {
+    name: "starting-reader-is-silent",
+    what: "an edge repeats a read at all voters while they are starting",
+    in: "ConfirmedRead.#isSilent",
+    find: "mayBeEvicted(this.#group, id)",
+    replace: "false",
+    caughtBy: coldStarts,
+  },
+  {
+    name: "own-limit-ends-peer",
+    what: "a call that the caller's runtime refuses counts as the end of the peer",
+    in: "PeerClient.#call",
+    find: "|| isCallerLimit(error)",
+    replace: "",
+    caughtBy: callerLimits,
+  },
+  {
+    name: "limit-of-replica-is-own",
+    what: "a write counts as not sent if its replica has thrown the error of a limit",
+    in: "isCallerLimit",
+    find: "&& !isRemote(error)",
+    replace: "",
+    caughtBy: callerLimits,
+  },
+];
