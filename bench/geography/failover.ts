@@ -8,6 +8,7 @@ const mishaps = {
   restarts: (world: GeographySimulation) => world.restart("1"),
   dies: (world: GeographySimulation) => world.strike("1", "dead"),
   "stops responding": (world: GeographySimulation) => world.strike("1", "silent"),
+  "stops responding while asleep": (world: GeographySimulation) => world.strike("1", "silent"),
 } as const;
 type Mishap = keyof typeof mishaps;
 
@@ -16,6 +17,8 @@ const timers = [
   [500, 2000, 4000],
   [250, 1000, 2000],
 ] as const;
+
+const isAsleep = (mishap: Mishap): boolean => mishap === "stops responding while asleep";
 
 const worlds = 40;
 
@@ -47,6 +50,7 @@ async function measureFailover(
     HEARTBEAT_MS: String(heartbeat),
     ELECTION_MIN_MS: String(least),
     ELECTION_MAX_MS: String(most),
+    SLEEP_AFTER_MS: isAsleep(mishap) ? "1000" : "0",
   };
   const taken: number[] = [];
   for (let seed = 1; seed <= worlds; seed++) {
@@ -62,6 +66,7 @@ async function interrupt(world: GeographySimulation, mishap: Mishap): Promise<nu
   // The failure happens at a random time between two heartbeats.
   await world.pause(5000 + 1000 * Math.random());
   await put();
+  if (isAsleep(mishap)) await world.pause(30_000);
   const { nowMs } = world.agenda;
   mishaps[mishap](world);
   while ((await put()).status >= 300);

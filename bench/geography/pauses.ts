@@ -6,34 +6,50 @@ import type { Section } from "./section.ts";
 
 const regions: readonly Region[] = ["enam", "wnam", "weur"];
 const puts = 40;
+const coldStartsMs = [200, 700];
+
+/** After these pauses, in ms, a group sleeps in memory, and is evicted. */
+const pauseMs = { asleep: 4000, evicted: 30_000 } as const;
 
 /** Measures the first put after a pause, in which the group has fallen asleep. */
 export async function measurePauses(): Promise<Section> {
   const rows: string[][] = [];
   for (const from of regions) {
-    const world = new GeographySimulation({ regions, vars: { SLEEP_AFTER_MS: "1000" } });
-    const times = await world.run(async () => [
-      await timeBusyPuts(world, from),
-      await timeRarePuts(world, from, []),
-      await timeRarePuts(world, from, ["1", "2", "3"]),
-    ]);
+    const times = [
+      await inNewWorld(0, (world) => timeBusyPuts(world, from)),
+      await inNewWorld(0, (world) => timeRarePuts(world, from, pauseMs.asleep)),
+    ];
+    for (const startMs of coldStartsMs)
+      times.push(await inNewWorld(startMs, (world) => timeRarePuts(world, from, pauseMs.evicted)));
     rows.push([from].concat(times.map(String)));
   }
-  const head = ["client in", "one after the other", "after a pause", "after an eviction"];
+  const evictions = coldStartsMs.map((ms) => `after an eviction, cold start of ${ms} ms`);
+  const head = ["client in", "one after the other", "after a pause", ...evictions];
   return {
     text: `**Put after a pause**, with replicas in ${regions.join(", ")}.\n\n${table(head, rows)}`,
   };
 }
 
+function inNewWorld<T>(
+  coldStartMs: number,
+  work: (world: GeographySimulation) => Promise<T>,
+): Promise<T> {
+  const world = new GeographySimulation({ regions, coldStartMs, vars: { SLEEP_AFTER_MS: "1000" } });
+  return world.run(async () => {
+    // With slow starts, the first write of a store can take longer than a request waits.
+    await world.ask(regions[0]!, "PUT", "/keys/a", { body: "1" });
+    return work(world);
+  });
+}
+
 async function timeRarePuts(
   world: GeographySimulation,
   from: Region,
-  evicted: readonly string[],
+  idleMs: number,
 ): Promise<number> {
   const timesMs: number[] = [];
   for (let i = 0; i < puts; i++) {
-    await world.pause(20_000);
-    for (const id of evicted) world.restart(id);
+    await world.pause(idleMs);
     timesMs.push((await world.succeed(from, "PUT", "/keys/a", { body: "1" })).ms);
   }
   return medianOf(timesMs);
