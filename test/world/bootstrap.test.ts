@@ -102,27 +102,25 @@ test("[B5] Replica 1 serves no empty state after the others have created the gro
     expect(await get(world, "a", "enam")).toBe(200);
   }));
 
-test.each([1, 2, 3, 4, 5])(
-  "[B2] Edges that reach different replicas create one group (%i)",
-  (seed) =>
-    inNewWorld(
-      async (world) => {
-        await createRegistry(world);
-        // Replica 1 alone, and replicas 2 and 3 of three, are majorities without a common member.
-        world.links.set("weur shop/1", "error");
-        world.cut("1", "2");
-        world.cut("1", "3");
-        const create = (from: Region, replicas: number) =>
-          world.ask(from, "PUT", "", { body: JSON.stringify({ replicas }) });
-        const late = world.pause(100 * seed - 100).then(() => create("enam", 1));
-        const responses = await Promise.all([create("weur", 3), late]);
-        expect(responses.filter(({ status }) => status === 201)).toHaveLength(1);
-        await world.pause(5000);
-        const [first, second] = await states(world);
-        expect([first, second].toSorted()).toEqual(["status", "uninitialised"]);
-      },
-      { seed },
-    ),
+test.each([1, 2, 3, 4, 5])("[B2] Edges that reach different replicas create one group (%i)", (seed) =>
+  inNewWorld(
+    async (world) => {
+      await createRegistry(world);
+      // Replica 1 alone, and replicas 2 and 3 of three, are majorities without a common member.
+      world.links.set("weur shop/1", "error");
+      world.cut("1", "2");
+      world.cut("1", "3");
+      const create = (from: Region, replicas: number) =>
+        world.ask(from, "PUT", "", { body: JSON.stringify({ replicas }) });
+      const late = world.pause(100 * seed - 100).then(() => create("enam", 1));
+      const responses = await Promise.all([create("weur", 3), late]);
+      expect(responses.filter(({ status }) => status === 201)).toHaveLength(1);
+      await world.pause(5000);
+      const [first, second] = await states(world);
+      expect([first, second].toSorted()).toEqual(["status", "uninitialised"]);
+    },
+    { seed },
+  ),
 );
 
 describe("After one lost disk, with a replica that has never joined and the third out of reach,", () => {
@@ -249,8 +247,6 @@ test("A namespace with one replica is not created again while that is down", () 
     expect(await get(world, "a")).toBe(200);
   }));
 
-test.each([200, 1000])(
-  "The first write to a store succeeds with cold starts of %i ms",
-  (coldStartMs) =>
-    inNewWorld(async (world) => expect(await put(world, "a", "oc")).toBe(201), { coldStartMs }),
+test.each([200, 1000])("The first write to a store succeeds with cold starts of %i ms", (coldStartMs) =>
+  inNewWorld(async (world) => expect(await put(world, "a", "oc")).toBe(201), { coldStartMs }),
 );
