@@ -58,13 +58,12 @@ export class GroupView {
   /** The present faults of replicas and of the links between them. */
   describeFaults(): string {
     const links = [...this.#world.links].filter(([link]) => link.startsWith("shop/"));
-    const objects = this.#world
-      .replicas()
-      .flatMap(({ name, fate, disk }) => [
-        ...(fate === null ? [] : [`${name} ${fate}`]),
-        ...(disk.slowMs > 0 ? [`${name} slow by ${disk.slowMs} ms`] : []),
-        ...(disk.isFailing ? [`${name} with a failing disk`] : []),
-      ]);
+    const objects: string[] = [];
+    for (const { name, fate, disk } of this.#world.replicas()) {
+      if (fate !== null) objects.push(`${name} ${fate}`);
+      if (disk.slowMs > 0) objects.push(`${name} slow by ${disk.slowMs} ms`);
+      if (disk.isFailing) objects.push(`${name} with a failing disk`);
+    }
     return [...links.map((fault) => fault.join(" ")), ...objects].join(", ") || "no fault";
   }
 }
