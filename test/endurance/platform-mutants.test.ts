@@ -2,9 +2,11 @@
 import { expect, test } from "vitest";
 import { mutate } from "../mutants/mutant.ts";
 import { platformMutants } from "../mutants/platform-mutants.ts";
+import { recoveryMutants } from "../mutants/recovery-mutants.ts";
 import { runOn } from "../mutants/run-on.ts";
 
-test.each(platformMutants)("$name is caught", async (mutant) => {
-  const failed = await runOn(mutate(mutant), ["test/mutants/run-tests.ts", mutant.caughtBy]);
+test.each([...platformMutants, ...recoveryMutants])("$name is caught", async (mutant) => {
+  const args = ["test/mutants/run-tests.ts", "--named", mutant.named ?? "", mutant.caughtBy];
+  const failed = await runOn(mutate(mutant), args);
   expect(failed).toEqual([mutant.caughtBy]);
 });

@@ -3,6 +3,8 @@ import type { Mutant } from "./mutant.ts";
 /** A mistake in code that the simulator replaces, with the file of test/world that must catch it. */
 export interface PlatformMutant extends Mutant {
   readonly caughtBy: string;
+  /** Runs only the tests with this text in their name. */
+  readonly named?: string;
 }
 
 const coldStarts = "test/world/cold-starts.test.ts";

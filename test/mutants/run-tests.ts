@@ -2,6 +2,7 @@
  * Runs the named test files on the mutant in the variable MUTATED, if there is one, and prints those that
  * fail. A process of its own, since a mutant may never end.
  */
+import { parseArgs } from "node:util";
 import { createVitest } from "vitest/node";
 import { nodeTests } from "../../vitest.config.mts";
 import { inRoot } from "../support/imports.ts";
@@ -11,6 +12,12 @@ const mutated = JSON.parse(process.env["MUTATED"] ?? "null") as MutatedFile | nu
 const mutatedSource = (id: string): string | undefined =>
   mutated !== null && id === inRoot(mutated.file) ? mutated.source : undefined;
 
+/** `--named TEXT` runs only the tests with this text in their name, until one fails. */
+const { values, positionals } = parseArgs({
+  options: { named: { type: "string", default: "" } },
+  allowPositionals: true,
+});
+
 const vitest = await createVitest(
   "test",
   {
@@ -18,6 +25,7 @@ const vitest = await createVitest(
     maxWorkers: 1,
     testTimeout: 30_000,
     watch: false,
+    ...(values.named === "" ? {} : { testNamePattern: RegExp.escape(values.named), bail: 1 }),
     reporters: [{}],
   },
   {
@@ -34,7 +42,7 @@ const vitest = await createVitest(
     ],
   },
 );
-const files = await vitest.globTestSpecifications(process.argv.slice(2));
+const files = await vitest.globTestSpecifications(positionals);
 const { testModules } = await vitest.runTestSpecifications(files);
 const failed = testModules.filter((module) => !module.ok());
 process.stdout.write(`\n${JSON.stringify(failed.map((module) => module.relativeModuleId))}\n`);
