@@ -114,6 +114,8 @@ test("Replicas in apac and apac-ne are separated, and no request fails", async (
       await followClients(world, "apac-ne");
     });
     expect((await regionsOf(world, "apac-ne")).toSorted()).toEqual(["apac-ne", "apac-se", "wnam"]);
+    // The status shows the removal as pending until the slow alarm has confirmed it.
+    await world.pause(15 * 60_000);
     expect(await warnings()).toEqual([]);
   });
 });
