@@ -1,7 +1,6 @@
 import type { MembershipChange, MembershipChangeError } from "../raft/membership.ts";
 import type { Member } from "../raft/types.ts";
 import type { ReplicaStorage, StorageId } from "./peer.ts";
-import type { RelayablePath } from "./replica-call.ts";
 
 /**
  * Status and membership of a group: the calls between edges and replicas besides client requests
@@ -162,15 +161,6 @@ export type FoundResult =
   | { readonly type: "exists" }
   /** Nothing changed: this replica may not create the group, or cannot tell whether there is one. */
   | { readonly type: "unavailable" };
-
-/** Asks a replica to pass a call on to a member that the edge cannot reach. Release 0.3 responds with 404. */
-export interface RelayRequest {
-  readonly version: typeof clientProtocolVersion;
-  readonly to: string;
-  readonly path: RelayablePath;
-  readonly body?: Uint8Array<ArrayBuffer>;
-  readonly timeoutMs: number;
-}
 
 /** Makes a replica the only voter of its group, after the quorum was lost for good. */
 export interface RebuildRequest {

@@ -29,7 +29,7 @@ export const initialConfiguration = (members: readonly Member[]): Configuration 
  * Skipped at a rebuild, because the lost replicas may have assigned ids that this replica does not
  * know.
  */
-const rebuildIdIncrement = 100;
+export const rebuildIdIncrement = 100;
 
 /** More than the number of terms that any group reaches, since each election takes one. */
 export const rebuildTermIncrement = 1_000_000;

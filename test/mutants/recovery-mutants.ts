@@ -4,7 +4,7 @@ const bootstrap = "test/world/bootstrap.test.ts";
 const healing = "test/world/healing.test.ts";
 const relay = "test/world/relay.test.ts";
 
-/** Errors in the bootstrap, healing and relays (docs/raft-rules.md, B1 to B6, H1 to H5, F1, Q1 and Q2). */
+/** Errors in the bootstrap, healing and relays (docs/raft-rules.md, B1 to B6, H1 to H6, F1, Q1 and Q2). */
 export const recoveryMutants: readonly PlatformMutant[] = [
   {
     name: "reservation-not-stored",
@@ -43,11 +43,20 @@ export const recoveryMutants: readonly PlatformMutant[] = [
     named: "[B3]",
   },
   {
+    name: "creation-resumed-with-minority",
+    what: "a creation is resumed although an unrecorded member may have lost the data",
+    in: "resumeCreation",
+    find: "intactCount <= stored.members.length / 2",
+    replace: "intactCount === 0",
+    caughtBy: bootstrap,
+    named: "not resumed",
+  },
+  {
     name: "earlier-group-created-again",
     what: "a majority without a group is enough for a namespace that has an entry and no record",
     in: "createGroup",
-    find: "reservation.isComplete",
-    replace: "true",
+    find: "record, false,",
+    replace: "record, true,",
     caughtBy: bootstrap,
     named: "[B4]",
   },
@@ -106,11 +115,29 @@ export const recoveryMutants: readonly PlatformMutant[] = [
     named: "as a learner",
   },
   {
+    name: "retired-by-other-rebuild",
+    what: "a replica leaves at the notice of a group that another rebuild has made",
+    in: "Replica.#retire",
+    find: "isDropped && isOwnGroup",
+    replace: "isDropped",
+    caughtBy: healing,
+    named: "another rebuild",
+  },
+  {
+    name: "campaigns-without-contact",
+    what: "a replica that reaches no peer campaigns without end",
+    in: "SlowAlarm.#earliestMs",
+    find: "!this.#areTimersSuspended()",
+    replace: "true",
+    caughtBy: healing,
+    named: "stops campaigning",
+  },
+  {
     name: "back-off-restarts",
     what: "each new instance counts the delay of the slow alarm from its own start",
-    in: "AbsentReplicas.#firstRunAfter",
-    find: "nextRunWithBackoff(sinceMs, wallMs + delayMs)",
-    replace: "wallMs + 720_000",
+    in: "BackoffSchedule.#plan",
+    find: "offsetMs - elapsedMs",
+    replace: "maxDelayMs",
     caughtBy: healing,
     named: "other events restart",
   },

@@ -188,7 +188,8 @@ describe("A creation that was interrupted after its record was stored", () => {
     inNewWorld(async (world) => {
       await interrupt(world);
       world.wipe("1");
-      world.strike("3", "dead");
+      // Replica 2 bootstraps, and reaches only replica 1.
+      world.cut("2", "3");
       expect(await put(world, "a", "weur")).toBeGreaterThanOrEqual(500);
       expect((await states(world))[0]).toBe("left");
       world.heal();
@@ -273,4 +274,91 @@ test("[B6] After REPLICAS was raised from 1, the new replicas create no second r
     world.heal();
     expect((await world.ask("weur", "PUT", "/v1/ns/other")).status).toBe(201);
     expect(await get(world, "a")).toBe(200);
+  }));
+
+test("[B3] A creation is not resumed if an unrecorded member may have lost the data", () =>
+  inNewWorld(async (world) => {
+    await createRegistry(world);
+    // The record has replicas 1 and 2, and the write is at 1 and 3.
+    for (const link of ["sam shop/3", "shop/1 shop/2", "shop/3 shop/2"])
+      world.links.set(link, "error");
+    expect(await put(world, "a")).toBe(201);
+    await world.pause(minuteMs);
+    world.wipe("3");
+    world.strike("1", "dead");
+    world.mend();
+    world.forget();
+    expect([await put(world, "b"), await get(world, "a")]).toEqual([503, 503]);
+    world.heal();
+    await world.pause(15 * minuteMs);
+    expect(await get(world, "a")).toBe(200);
+  }));
+
+describe("[B4] A namespace with one replica that an earlier release has deleted", () => {
+  async function deleteAsEarlierRelease(world: GeographySimulation): Promise<void> {
+    await world.succeed("enam", "PUT", "", { body: '{"replicas":1}' });
+    await deleteRecord(world);
+    await world.succeed("enam", "DELETE", "?confirm=shop");
+    await world.pause(2 * minuteMs);
+  }
+
+  test.each([0, 15])("gives way to a group that began without it, after %i minutes", (minutes) =>
+    inNewWorld(async (world) => {
+      await deleteAsEarlierRelease(world);
+      world.strike("1", "dead");
+      world.forget();
+      expect(await put(world, "a", "weur")).toBe(201);
+      await world.pause(60 * minuteMs);
+      world.heal();
+      await world.pause(minutes * minuteMs);
+      const isWritten = (await put(world, "b", "enam")) === 201;
+      await world.pause(15 * minuteMs);
+      expect((await states(world))[0]).toBe("left");
+      expect([await get(world, "a", "enam"), await get(world, "b", "weur")]).toEqual([
+        200,
+        isWritten ? 200 : 404,
+      ]);
+    }),
+  );
+
+  test("keeps its group if it is created again first", () =>
+    inNewWorld(async (world) => {
+      await deleteAsEarlierRelease(world);
+      expect(await put(world, "a")).toBe(201);
+      await world.succeed("enam", "DELETE", "?confirm=shop");
+      world.strike("1", "dead");
+      expect(await put(world, "a", "weur")).toBe(503);
+      world.heal();
+      expect(await put(world, "a", "weur")).toBe(201);
+    }));
+});
+
+test.each([true, false])(
+  "[B2] [B4] A group with more replicas than the settings survives the lost disk of replica 1 (record: %s)",
+  (isRecorded) =>
+    inNewWorld(
+      async (world) => {
+        await world.succeed("enam", "PUT", "", { body: JSON.stringify({ replicas: 3, regions }) });
+        await put(world, "a");
+        if (!isRecorded) await deleteRecord(world);
+        await world.pause(2 * minuteMs);
+        world.wipe("1");
+        world.forget();
+        expect((await world.ask("oc", "DELETE", "?confirm=shop")).status).toBe(503);
+        await put(world, "b");
+        await world.pause(minuteMs);
+        world.forget();
+        expect(await get(world, "a")).toBe(200);
+      },
+      { regions: ["enam"] },
+    ),
+);
+
+test("The status of a group that began without replica 1 is no 404 while only that responds", () =>
+  inNewWorld(async (world) => {
+    world.strikeRegion("enam", "dead");
+    await put(world, "a");
+    world.strikeRegion("enam", null);
+    for (const id of ["2", "3"]) world.strike(id, "dead");
+    expect((await world.ask("oc", "GET", "/cluster")).status).toBe(200);
   }));

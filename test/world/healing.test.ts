@@ -226,6 +226,38 @@ describe("A replica that was removed during its outage", () => {
       expect(world.alarms).toEqual([]);
     }));
 
+  test("[H3] learns of it after the leadership has left a replica and returned", () =>
+    asleep(async (world) => {
+      world.strike("3", "dead");
+      await change(world, { replaces: "3", region: "eeur" });
+      for (const replica of ["2", "4", "2"]) {
+        await world.pause(minuteMs);
+        await world.succeed("enam", "POST", "/cluster/leader", {
+          body: JSON.stringify({ replica }),
+        });
+      }
+      await world.pause(minuteMs);
+      await healAndWait(world);
+      expect(await revisions(world, "3")).toEqual(["left"]);
+    }));
+
+  test("[H3] ignores the notice of a group that another rebuild has made", () =>
+    asleep(async (world) => {
+      const confirm = "I accept that acknowledged writes may be lost";
+      for (const survivor of ["1", "3"]) {
+        const lost = ["1", "2", "3"].filter((id) => id !== survivor);
+        for (const id of lost) world.strike(id, "dead");
+        world.strike(survivor, null);
+        world.forget();
+        const body = JSON.stringify({ survivor, lost, confirm });
+        await world.succeed("enam", "POST", "/cluster/rebuild", { body });
+        await world.pause(minuteMs);
+      }
+      world.strike("1", null);
+      await world.pause(15 * minuteMs);
+      expect(await revisions(world, "3")).toEqual([expect.any(Number)]);
+    }));
+
   test("[H3] is given up after 90 days", () =>
     asleep(async (world) => {
       world.strike("3", "dead");
@@ -257,9 +289,11 @@ test("[Q1] [H1] A new member in a region that is down lets the group sleep, and 
 test.each([
   ["dead", three],
   ["silent", five],
-] as const)("[H4] A month with a %s replica costs less than $0.05", (fate, regions) =>
+] as const)("[H4] [H6] A month with a %s replica costs less than $0.05", (fate, regions) =>
   asleep(async (world) => {
     const counts = await world.count(async () => {
+      // The group is awake, so a replica that still runs begins to campaign.
+      await world.succeed("enam", "GET", "/cluster/members");
       await leave3Behind(world, fate);
       await world.pause(31 * dayMs);
     });
@@ -295,6 +329,48 @@ test("The status and the metrics show a missing copy and a pending removal until
     expect(await shown()).toEqual(["0", "1", "removal_pending 3"]);
     await healAndWait(world);
     expect(await shown()).toEqual(["0", "0"]);
+  }));
+
+describe("[H6] A replica that reaches no peer", () => {
+  async function isolateAll(world: GeographySimulation): Promise<void> {
+    await world.succeed("enam", "GET", "/cluster/members");
+    for (const [one, other] of ["12", "13", "23"]) world.cut(one!, other!);
+    expect((await world.ask("enam", "PUT", "/keys/a", { body: "new" })).status).toBe(500);
+    await world.pause(60 * minuteMs);
+  }
+
+  test("stops campaigning, and its group recovers without a request", () =>
+    asleep(async (world) => {
+      await isolateAll(world);
+      const { alarmsRung } = await world.count(() => world.pause(60 * minuteMs));
+      expect(alarmsRung).toBe(15);
+      await healAndWait(world);
+      expect(new Set(await revisions(world, "1", "2", "3")).size).toBe(1);
+      expect(world.alarms).toEqual([]);
+    }));
+
+  test("campaigns at once for a request", () =>
+    asleep(async (world) => {
+      await isolateAll(world);
+      world.mend();
+      expect((await put(world, "newer")).ms).toBeLessThan(3000);
+    }));
+});
+
+test("[H4] An alarm that is late keeps its call when another event starts the replica", () =>
+  asleep(async (world) => {
+    world.strike("3", "dead");
+    await change(world, { replaces: "3", region: "eeur" });
+    await world.pause(60 * minuteMs);
+    const leader = world.replica("1");
+    const dueMs = leader.alarmMs!;
+    leader.setAlarm(dueMs + 20_000);
+    await world.pause(dueMs + 10_000 - Date.now());
+    let calls = 0;
+    world.observeCalls(({ from, to }) => void (from === "shop/1" && to === "shop/3" && calls++));
+    await world.succeed("enam", "GET", "/cluster/members");
+    await world.pause(minuteMs);
+    expect(calls).toBe(1);
   }));
 
 test("A healthy namespace has no alarm after a move of a replica", () =>

@@ -33,6 +33,8 @@ async function relayed(world: GeographySimulation, work: () => Promise<unknown>)
   let calls = 0;
   world.observeCalls(({ path }) => void (path === replicaPaths.relay && calls++));
   await work();
+  // A follower can report a write before the relayed call ends.
+  await world.pause(1000);
   return calls;
 }
 
@@ -77,13 +79,42 @@ test("[F1] Many concurrent writes pass one relay", () =>
     expect((await read(world)).text).toBe("201");
   }));
 
+test("[F1] A relay with too many calls refuses some, and leaves no outcome unknown", () =>
+  cutOff("error", "1000", async (world) => {
+    await increment(world);
+    // A transaction with a read is sent in a call of its own.
+    const then = [
+      { op: "increment", key: "n", by: 1 },
+      { op: "get", key: "n" },
+    ];
+    const responses = [];
+    for (let i = 0; i < 300; i++) {
+      responses.push(world.ask("eeur", "POST", "/txn", { body: JSON.stringify({ then }) }));
+      await world.pause(20);
+    }
+    const codes = (await Promise.all(responses)).map(({ text }) => JSON.parse(text).code ?? "ok");
+    expect(new Set(codes)).toEqual(new Set(["ok", "overloaded"]));
+    expect(Number((await read(world)).text)).toBe(1 + codes.filter((code) => code === "ok").length);
+  }));
+
+test("A request that reaches a limit of the runtime during its search says so at once", () =>
+  cutOff("error", "0", async (world) => {
+    for (const id of ["2", "3"]) world.links.set(`eeur shop/${id}`, "limit");
+    world.forget();
+    const { text, ms } = await world.ask("eeur", "PUT", "/keys/n", { body: "1" });
+    expect(JSON.parse(text)).toMatchObject({
+      detail: expect.stringContaining("no further subrequests"),
+    });
+    expect(ms).toBeLessThan(1000);
+  }));
+
 test("[F1] Calls are direct again after the link has recovered", () =>
   cutOff("request", "1000", async (world) => {
     expect(await relayed(world, () => increment(world))).toBeGreaterThan(0);
     world.mend();
     await world.pause(60_000);
-    await increment(world);
-    await world.pause(1000);
+    // The relay may still be needed for this write.
+    expect(await relayed(world, () => increment(world))).toBeGreaterThan(0);
     expect(await relayed(world, () => increment(world))).toBe(0);
   }));
 

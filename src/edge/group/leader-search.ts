@@ -151,6 +151,7 @@ export class LeaderDiscovery {
    * replica to ask, or all show that there is no group. Returns null after the deadline, and if no replica can run.
    *
    * @param acceptsMajority whether to end the search once a majority knows no group, and the others are unreachable.
+   * @throws Error if the request has reached a limit of the runtime.
    */
   async findLeader(
     deadline: AbortSignal,
@@ -162,7 +163,7 @@ export class LeaderDiscovery {
     // The first search begins without a delay. Each further one begins with a longer delay.
     const firstRetry = this.#searchCount++;
     const polled = new Set<string>();
-    const { promise, resolve } = Promise.withResolvers<string | NoGroup | null>();
+    const { promise, resolve, reject } = Promise.withResolvers<string | NoGroup | null>();
     const poll = async ({ id }: Member): Promise<void> => {
       if (polled.has(id)) return;
       polled.add(id);
@@ -173,13 +174,14 @@ export class LeaderDiscovery {
         const result = leader ?? this.#findNoGroup(acceptsMajority);
         if (result !== null) return resolve(result);
         if (status === null || status.type === "uninitialised") continue;
-        for (const member of status.members) void poll(member);
+        for (const member of status.members) poll(member).catch(reject);
         if (status.type === "left") return;
         void this.#tryRelay(status, signal).then((found) => found !== null && resolve(found));
       }
     };
     deadline.addEventListener("abort", () => resolve(null));
-    for (const member of [...this.#group.known.voters, ...this.#group.members]) void poll(member);
+    for (const member of [...this.#group.known.voters, ...this.#group.members])
+      poll(member).catch(reject);
     return promise.finally(() => ended.abort());
   }
 

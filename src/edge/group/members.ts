@@ -1,12 +1,13 @@
 import type { Member } from "../../raft/types.ts";
+import { maxColdStartMs } from "../../protocol/cold-starts.ts";
 import { systemNamespace } from "../../protocol/limits.ts";
 import type { MemberStatus, ReplicaStatus, StatusResult } from "../../protocol/management.ts";
 import { Problem } from "../problem.ts";
 import { backoffMs, pause } from "../backoff.ts";
 import type { ReplicaGroupClient } from "./client.ts";
 
-/** A replica that does not return its status within this time, in ms, counts as unreachable. */
-export const statusTimeoutMs = 1000;
+/** A replica that does not return its status within this time, in ms, counts as unreachable. It may have to start. */
+export const statusTimeoutMs = maxColdStartMs + 500;
 
 /** A member of a group with its status; null if it did not respond in time. */
 export interface MemberWithStatus {
@@ -70,7 +71,7 @@ export function existenceOf(
   if (newest !== undefined) return newest.deleted === true ? "deleted" : "exists";
   // Each group had replica 1 at first, even one with fewer members than the settings name.
   const founder = members.find(({ member }) => member.id === group.founder);
-  return founder?.status?.type === "uninitialised" ? "missing" : "exists";
+  return founder?.status?.type === "uninitialised" && mayBeMissing(members) ? "missing" : "exists";
 }
 
 /** True if no replica knows a group, and a majority says so. The registry then decides whether one can be created. */

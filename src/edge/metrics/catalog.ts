@@ -140,7 +140,7 @@ export const metrics: readonly Metric[] = [
   ),
   ofReplica(
     "quorumkv_replica_up",
-    "1 if the replica responds within a second",
+    "1 if the replica responds within 1.5 s",
     ({ isReachable }) => isReachable,
   ),
   ofReplica(

@@ -12,6 +12,7 @@ import {
   toRecord,
 } from "../group/bootstrap.ts";
 import type { ReplicaGroupClient } from "../group/client.ts";
+import { isEmptyEverywhere } from "./empty-everywhere.ts";
 import { recordGroup, registerAgain, registerExisting, type StoredRecord } from "./registry.ts";
 
 export type GroupCreation =
@@ -47,10 +48,16 @@ export async function createGroup(
   const [located] = await Promise.all([locating, preparing]);
   const record = toRecord(located, reservation);
   const { namespace } = group;
-  const stored = await recordGroup(registry, namespace, record, reservation.isComplete, leftMs());
+  let stored = await recordGroup(registry, namespace, record, false, leftMs());
+  // The group of an earlier release has no record, and may be at any replica that has not responded.
+  if (
+    stored === "listed" &&
+    reservation.isComplete &&
+    (await isEmptyEverywhere(group, null, deadline))
+  )
+    stored = await recordGroup(registry, namespace, record, true, leftMs());
   if (stored === "recorded") return bootstrapGroup(group, record, reservation, deadline);
-  // The group of an earlier release has no record, and may be at the replicas that have not responded.
-  if (stored === "listed") return "unreachable";
+  if (stored === "listed") return group.known.voters.length > 0 ? "exists" : "unreachable";
   const present =
     stored.members.length === members.length
       ? reservation
@@ -68,8 +75,10 @@ async function resumeCreation(
   leftMs: () => number,
 ): Promise<GroupCreation> {
   const registry = group.ofNamespace(systemNamespace);
-  if (intactMembers(stored, present).length === 0) {
-    if (!present.isComplete) return "unreachable";
+  const { length: intactCount } = intactMembers(stored, present);
+  // A member without a recorded id may have joined the group, and lost its storage since.
+  if (!present.isComplete && intactCount <= stored.members.length / 2) return "unreachable";
+  if (intactCount === 0) {
     // A deletion removes the record only together with an entry.
     await registerExisting(registry, group.namespace, leftMs());
     return "lost";

@@ -90,8 +90,8 @@ export function checkId(header: string, id: string): string {
   throw invalidValue("bad_parameter", header, id, accepted);
 }
 
-/** The same object as long as the token is in the cache of the isolate. */
-const digests = new WeakMap<Scope, Promise<string>>();
+/** A scope is the same object as long as its token is cached. A promise would never settle if its request ended. */
+const digests = new WeakMap<Scope, string>();
 
 /**
  * Returns the name under which the store keeps the result of a write that its client has named. Tokens
@@ -101,9 +101,9 @@ const digests = new WeakMap<Scope, Promise<string>>();
  */
 export async function toScopedName(scope: Scope | null, name: string): Promise<string> {
   if (scope === null) return name;
-  const digest = digests.get(scope) ?? digestOf(scope);
+  const digest = digests.get(scope) ?? (await digestOf(scope));
   digests.set(scope, digest);
-  return `${await digest}\t${name}`;
+  return `${digest}\t${name}`;
 }
 
 async function digestOf({ can, ranges }: Scope): Promise<string> {

@@ -12,6 +12,8 @@ const stateNotes = [
   "rest",
   /** The replicas that the slow alarm calls. */
   "absent",
+  /** The time from which a replica that reaches no peer stops campaigning. */
+  "lost_contact",
   /** The members when this replica last led. */
   "seen_members",
   /** Where the parts of the state are stored. */

@@ -15,24 +15,6 @@ export interface SlowTask {
   run(): void;
 }
 
-/** The delays between the runs of a task, in ms. The longest one finishes work within 15 minutes. */
-const minDelayMs = 3000;
-const maxDelayMs = 12 * 60_000;
-
-/**
- * Returns the first run after `afterMs` of work that began at `sinceMs`, both in Unix ms. The delay doubles with each
- * run, up to a limit. The schedule follows from its start, so a run costs no row and a restart postpones none.
- */
-export function nextRunWithBackoff(sinceMs: number, afterMs: number): number {
-  const elapsedMs = afterMs - sinceMs;
-  // A negative time shows that the clock was set back.
-  if (elapsedMs >= maxDelayMs || elapsedMs < 0)
-    return sinceMs + (Math.floor(elapsedMs / maxDelayMs) + 1) * maxDelayMs;
-  let offsetMs = minDelayMs;
-  while (offsetMs <= elapsedMs) offsetMs *= 2;
-  return sinceMs + Math.min(offsetMs, maxDelayMs);
-}
-
 /**
  * Shares the object's only alarm between the deadlines of the driver and slow tasks. A replica with neither has no
  * alarm.
@@ -40,10 +22,13 @@ export function nextRunWithBackoff(sinceMs: number, afterMs: number): number {
 export class SlowAlarm implements Alarm {
   readonly #alarm: DurableAlarm;
   readonly #tasks: readonly SlowTask[];
+  readonly #areTimersSuspended: () => boolean;
 
-  constructor(alarm: DurableAlarm, tasks: readonly SlowTask[]) {
+  /** @param areTimersSuspended true while only the tasks set the alarm. */
+  constructor(alarm: DurableAlarm, tasks: readonly SlowTask[], areTimersSuspended: () => boolean) {
     this.#alarm = alarm;
     this.#tasks = tasks;
+    this.#areTimersSuspended = areTimersSuspended;
   }
 
   schedule(deadlineMs: number | null): void {
@@ -62,9 +47,10 @@ export class SlowAlarm implements Alarm {
   }
 
   #earliestMs(deadlineMs: number | null): number | null {
-    let earliestMs = deadlineMs ?? Infinity;
+    let earliestMs = Infinity;
     for (const task of this.#tasks)
       earliestMs = Math.min(earliestMs, task.nextRunMs(deadlineMs) ?? Infinity);
+    if (!this.#areTimersSuspended()) earliestMs = Math.min(earliestMs, deadlineMs ?? Infinity);
     return earliestMs === Infinity ? null : earliestMs;
   }
 }

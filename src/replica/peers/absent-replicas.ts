@@ -11,32 +11,23 @@
  *
  * The list only causes calls. No rule of the consensus depends on it.
  */
-import { fromBytes, toBytes } from "../../protocol/codec.ts";
-import {
-  clientProtocolVersion,
-  type RetireRequest,
-  type StatusResult,
-} from "../../protocol/management.ts";
+import { toBytes } from "../../protocol/codec.ts";
+import { clientProtocolVersion, type RetireRequest } from "../../protocol/management.ts";
 import type { PeerRequest } from "../../protocol/peer.ts";
-import { type ReplicaCall, replicaPaths } from "../../protocol/replica-call.ts";
+import { replicaPaths } from "../../protocol/replica-call.ts";
 import { isMember, isRemoved, removalNoticeFor } from "../../raft/membership.ts";
 import { hasQuiesceFlag } from "../../raft/messages.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { Configuration, NodeId } from "../../raft/types.ts";
+import { BackoffSchedule } from "../object/backoff-schedule.ts";
 import { deleteNote, readNote, saveNote } from "../object/notes.ts";
-import { nextRunWithBackoff, type SlowTask } from "../object/slow-alarm.ts";
+import type { SlowTask } from "../object/slow-alarm.ts";
 import type { Clock, SqlDatabase } from "../ports.ts";
-import { Deadlines } from "./deadlines.ts";
 import type { RemovedMembers } from "./removed-members.ts";
-
-/** The timeout of a call, in ms. It covers a cold start. The caller is billed for it each time that a replica hangs. */
-const callTimeoutMs = 2000;
+import type { StatusCall } from "./status-call.ts";
 
 /** A removed replica that has not responded for this long counts as gone for good, in ms. */
 const maxRemovalMs = 90 * 86_400_000;
-
-/** An alarm that fires up to this much too early counts as the planned run, in ms. */
-const maxEarlyMs = 1000;
 
 /** The stored list. */
 interface Absence {
@@ -52,9 +43,9 @@ export interface AbsentReplicasPorts {
   readonly clock: Clock;
   readonly raft: () => Raft;
   readonly removedMembers: RemovedMembers;
-  readonly call: (to: NodeId, call: ReplicaCall) => Promise<Response>;
+  readonly call: StatusCall;
   /** False if the leader could do nothing about a member that has lost its storage. */
-  readonly canReplaceMember: () => boolean;
+  readonly canReplaceMember: (id: NodeId) => boolean;
   readonly wakeGroup: () => void;
   /** Called when the list has become shorter outside of a step of the driver. */
   readonly onProgress: () => void;
@@ -62,16 +53,14 @@ export interface AbsentReplicasPorts {
 
 export class AbsentReplicas implements SlowTask {
   readonly #ports: AbsentReplicasPorts;
-  readonly #deadlines: Deadlines;
+  readonly #schedule: BackoffSchedule;
   /** Undefined until it is needed: an instance that only serves reads saves the row. */
   #stored: Absence | null | undefined;
-  /** By the replica's clock; null until this instance has planned a run. */
-  #nextRunMs: number | null = null;
   #isStopped = false;
 
   constructor(ports: AbsentReplicasPorts) {
     this.#ports = ports;
-    this.#deadlines = new Deadlines(() => ports.clock.nowMs());
+    this.#schedule = new BackoffSchedule(ports.clock);
   }
 
   get ids(): readonly NodeId[] {
@@ -96,25 +85,23 @@ export class AbsentReplicas implements SlowTask {
 
   /** To be called after the driver has handled a request of a peer. */
   received({ from, messages, absent = [] }: PeerRequest): void {
-    const { isQuiescent, leader } = this.#ports.raft();
+    const { isQuiescent, leader, log } = this.#ports.raft();
     if (!isQuiescent || leader !== from || !messages.some(hasQuiesceFlag)) return;
+    // The other leader may fail to inform them, and this replica may lead again.
+    if (this.ids.some((id) => !absent.includes(id) && !isMember(log.configuration, id)))
+      this.#ports.removedMembers.forget();
     if (this.#store(absent)) this.#ports.onProgress();
   }
 
   nextRunMs(): number | null {
     this.#update();
     const absence = this.#absence;
-    if (absence === null) return null;
-    return (this.#nextRunMs ??= this.#firstRunAfter(absence, 0));
+    return absence && this.#schedule.nextRunMs(absence.sinceMs);
   }
 
-  /** An instance that has planned no run was probably started for one. */
   takeDueRun(): boolean {
     const absence = this.#absence;
-    const dueMs = (this.#nextRunMs ?? -Infinity) - maxEarlyMs;
-    if (absence === null || this.#ports.clock.nowMs() < dueMs) return false;
-    this.#nextRunMs = this.#firstRunAfter(absence, maxEarlyMs);
-    return true;
+    return absence !== null && this.#schedule.takeDueRun(absence.sinceMs);
   }
 
   run(): void {
@@ -150,7 +137,6 @@ export class AbsentReplicas implements SlowTask {
     const { role, isAsleep, log } = raft();
     const before = this.#absence;
     if (ids.length === 0) {
-      this.#nextRunMs = null;
       if (before !== null) deleteNote(sql, "absent");
       this.#stored = null;
       return before !== null;
@@ -158,7 +144,6 @@ export class AbsentReplicas implements SlowTask {
     const isNew = before === null || ids.some((id) => !before.ids.includes(id));
     const asleepAt = role === "follower" && isAsleep ? log.last.index : null;
     if (!isNew && ids.length === before.ids.length && asleepAt === before.asleepAt) return false;
-    if (isNew) this.#nextRunMs = null;
     this.#stored = { ids, sinceMs: isNew ? clock.wallMs() : before.sinceMs, asleepAt };
     saveNote(sql, "absent", this.#stored);
     return true;
@@ -166,9 +151,9 @@ export class AbsentReplicas implements SlowTask {
 
   /** The poke alone makes a member with a log contact its leader, even if the response is lost. */
   async #pokeMember(id: NodeId): Promise<void> {
-    const status = await this.#call(id, { path: replicaPaths.poke, method: "POST" });
+    const status = await this.#ports.call(id, { path: replicaPaths.poke, method: "POST" });
     if (status === null || this.#isStopped) return;
-    if (status.type !== "left" || this.#ports.canReplaceMember()) this.#ports.wakeGroup();
+    if (status.type !== "left" || this.#ports.canReplaceMember(id)) this.#ports.wakeGroup();
   }
 
   async #informOfRemoval(id: NodeId): Promise<void> {
@@ -179,29 +164,12 @@ export class AbsentReplicas implements SlowTask {
       ...removalNoticeFor(committed, id),
     };
     const body = toBytes(request);
-    const status = await this.#call(id, { path: replicaPaths.retire, method: "POST", body });
+    const status = await this.#ports.call(id, { path: replicaPaths.retire, method: "POST", body });
     if (status !== null && status.type !== "status" && !this.#isStopped) this.#drop(id);
   }
 
   #drop(id: NodeId): void {
     if (this.#store(this.ids.filter((each) => each !== id))) this.#ports.onProgress();
-  }
-
-  /** Returns null if the call fails for any reason: the next run retries it. */
-  #call(id: NodeId, call: ReplicaCall): Promise<StatusResult | null> {
-    return this.#deadlines
-      .withTimeout(callTimeoutMs, async (signal) => {
-        const response = await this.#ports.call(id, { ...call, signal });
-        const body = await response.arrayBuffer();
-        return response.ok ? fromBytes<StatusResult>(body) : null;
-      })
-      .catch(() => null);
-  }
-
-  #firstRunAfter({ sinceMs }: Absence, delayMs: number): number {
-    const { clock } = this.#ports;
-    const wallMs = clock.wallMs();
-    return clock.nowMs() + nextRunWithBackoff(sinceMs, wallMs + delayMs) - wallMs;
   }
 
   get #absence(): Absence | null {

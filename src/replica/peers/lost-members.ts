@@ -1,4 +1,4 @@
-import type { Settings } from "../../protocol/settings.ts";
+import { anyRegion, type Settings } from "../../protocol/settings.ts";
 import { isJoint, isVoter, type MembershipChange, memberRegion } from "../../raft/membership.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { Configuration, NodeId } from "../../raft/types.ts";
@@ -27,9 +27,9 @@ export class LostMembers {
     this.#log = log;
   }
 
-  /** False if REPLICA_URLS has no Worker for the next member. */
-  canAdd({ nextId }: Configuration): boolean {
-    return this.#settings.remoteReplicas?.urls.has(String(nextId)) !== false;
+  /** False if a leader could do nothing about this lost member at present. */
+  canReplace(id: NodeId, configuration: Configuration): boolean {
+    return this.#remedy(configuration, id, anyRegion).change !== null;
   }
 
   /** Does nothing unless this replica leads. */
@@ -50,7 +50,7 @@ export class LostMembers {
       return { change: { type: "remove", id }, text: "it has no vote yet, and is removed" };
     if (learners.length > 0 || isJoint(configuration))
       return { change: null, text: "a new member replaces it after the present change of members" };
-    if (!this.canAdd(configuration)) {
+    if (this.#settings.remoteReplicas?.urls.has(String(nextId)) === false) {
       const text = `add a URL for replica ${nextId} to REPLICA_URLS and deploy all Workers, so that it can be replaced`;
       return { change: null, text };
     }

@@ -1,10 +1,13 @@
-import type { RelayRequest } from "../../protocol/management.ts";
+import { relayBusyStatus, type RelayRequest } from "../../protocol/relay.ts";
 import { type ReplicaCall, replicaPaths } from "../../protocol/replica-call.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { Deadlines } from "./deadlines.ts";
 
 /** An object has six connections. The others remain for its own messages, such as those of an election. */
 const maxCalls = 3;
+
+/** A call that has waited this long for a connection is refused, in ms, while its edge still waits for the response. */
+const maxWaitMs = 500;
 
 /** Limits the memory of the calls that wait for a connection. */
 const maxWaitingBytes = 8 * 1024 * 1024;
@@ -32,9 +35,11 @@ export class Relay {
     const method = path === replicaPaths.status ? "GET" : "POST";
     try {
       return await this.#deadlines.withTimeout(timeoutMs, async (signal) => {
+        const arrivedMs = Date.now();
+        if (this.#waitingBytes > maxWaitingBytes) return refuseAsBusy();
         await this.#acquire(body?.byteLength ?? 0);
         try {
-          signal.throwIfAborted();
+          if (Date.now() - arrivedMs > maxWaitMs) return refuseAsBusy();
           const response = await this.#call(to, { path, method, signal, ...(body && { body }) });
           return new Response(await response.arrayBuffer(), { status: response.status });
         } finally {
@@ -50,7 +55,6 @@ export class Relay {
 
   async #acquire(bytes: number): Promise<void> {
     if (this.#freeCalls > 0) return void this.#freeCalls--;
-    if (this.#waitingBytes > maxWaitingBytes) throw new Error("too many calls are waiting");
     this.#waitingBytes += bytes;
     await new Promise<void>((resolve) => this.#waiting.push(resolve));
     this.#waitingBytes -= bytes;
@@ -62,3 +66,6 @@ export class Relay {
     else next();
   }
 }
+
+const refuseAsBusy = (): Response =>
+  new Response("the relay has too many calls", { status: relayBusyStatus });

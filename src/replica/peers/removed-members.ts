@@ -1,6 +1,11 @@
-import { initialConfiguration, isRemoved, membersOf } from "../../raft/membership.ts";
+import {
+  initialConfiguration,
+  isRemoved,
+  membersOf,
+  rebuildIdIncrement,
+} from "../../raft/membership.ts";
 import type { Configuration, Member, NodeId } from "../../raft/types.ts";
-import { readNote, saveNote } from "../object/notes.ts";
+import { deleteNote, readNote, saveNote } from "../object/notes.ts";
 import type { SqlDatabase } from "../ports.ts";
 
 /** The part of a configuration from which later removals follow. */
@@ -37,9 +42,16 @@ export class RemovedMembers {
     if (isOlder || isSame(present, seen)) return [];
     saveNote(this.#sql, "seen_members", present);
     // A rebuild skips ids that were never assigned.
-    const length = present.epoch === seen.epoch ? present.nextId - seen.nextId : 0;
-    const added = Array.from({ length }, (_, i) => String(seen.nextId + i));
+    const firstId = seen.nextId + rebuildIdIncrement * (present.epoch - seen.epoch);
+    const length = Math.max(present.nextId - firstId, 0);
+    const added = Array.from({ length }, (_, i) => String(firstId + i));
     return [...seen.ids, ...added].filter((id) => isRemoved(committed, id));
+  }
+
+  /** Lets `takeNew` return all removed members again. */
+  forget(): void {
+    deleteNote(this.#sql, "seen_members");
+    this.#lastChecked = null;
   }
 }
 

@@ -33,11 +33,15 @@ export const newStorageId = (): StorageId =>
  */
 export function departureIfLost(request: PeerRequest, own: StorageId | null): Departure | null {
   const known = storageIn(request, request.to);
-  if (known === undefined || known === own) return null;
-  // The next request has the present members.
-  const members = request.members.filter(({ id }) => id !== request.to);
-  return { members, nextId: 0, isLost: true };
+  return known === undefined || known === own ? null : departureFrom(request);
 }
+
+/** The departure of a receiver that cannot be a member of the sender's group. The next request has the present members. */
+export const departureFrom = ({ members, to }: PeerRequest): Departure => ({
+  members: members.filter(({ id }) => id !== to),
+  nextId: 0,
+  isLost: true,
+});
 
 const storageIn = ({ storages }: PeerRequest, replica: NodeId): StorageId | undefined =>
   storages?.find(([id]) => id === replica)?.[1];

@@ -1,0 +1,28 @@
+import type { clientProtocolVersion } from "./management.ts";
+import { type ReplicaPath, replicaPaths } from "./replica-call.ts";
+
+/** The calls that an edge can send to the leader through another replica. */
+export const relayablePaths = [
+  replicaPaths.client,
+  replicaPaths.members,
+  replicaPaths.poke,
+  replicaPaths.status,
+  replicaPaths.transfer,
+] as const;
+
+type RelayablePath = (typeof relayablePaths)[number];
+
+export const isRelayable = (path: ReplicaPath): path is RelayablePath =>
+  relayablePaths.includes(path as RelayablePath);
+
+/** Asks a replica to pass a call on to a member that the edge cannot reach. Release 0.3 responds with 404. */
+export interface RelayRequest {
+  readonly version: typeof clientProtocolVersion;
+  readonly to: string;
+  readonly path: RelayablePath;
+  readonly body?: Uint8Array<ArrayBuffer>;
+  readonly timeoutMs: number;
+}
+
+/** The status with which a relay refuses a call that it has not passed on. */
+export const relayBusyStatus = 429;
