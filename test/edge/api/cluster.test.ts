@@ -108,11 +108,11 @@ test("an unreachable replica is listed with nulls", async () => {
   ]);
 });
 
-test("a replica that does not respond within a second is unreachable", async () => {
+test("a replica that does not respond within 1.5 s is unreachable", async () => {
   const edge = edgeWith({ 1: status("1", "leader", 1, "1"), 2: "hangs" });
   const { value, tookMs } = await inVirtualTime(() => clusterOf(edge));
   expect(value.replicas.map(({ reachable }) => reachable)).toEqual([true, false, false]);
-  expect(tookMs).toBe(1000);
+  expect(tookMs).toBe(1500);
 });
 
 describe("the status of a sleeping namespace", () => {
@@ -254,7 +254,7 @@ describe("the members of a cluster", () => {
 
 test.each([
   ["?timeout=100", 100],
-  ["?timeout=5s", 1000],
+  ["?timeout=5s", 1500],
 ])("a status request with %s waits %d ms for a replica", async (query, ms) => {
   const edge = edgeWith({ 1: status("1", "leader", 1, "1"), 2: "hangs" });
   const { value, tookMs } = await inVirtualTime(() => edge.send("GET", `/cluster${query}`));
