@@ -101,25 +101,16 @@ test("The list is right after simultaneous creations and deletions", async () =>
   expect(await namesWith("both")).toEqual([]);
 });
 
-test("A namespace cannot be created while its founder is dead, and can be afterwards", async () => {
+test("A namespace is created while replica 1 is dead, which joins it afterwards", async () => {
   const api = new HttpApi(cluster.url, "interrupted");
-  // Another replica leads the registry meanwhile.
-  const registry = new HttpApi(cluster.url, "_quorumkv");
-  expect((await registry.send("POST", "/cluster/leader", '{"replica":"2"}')).status).toBe(200);
   await cluster.kill("1");
-  for (const refused of [await api.put("a", "1"), await api.send("PUT", "")]) {
-    expect(refused.json).toMatchObject({ code: "unavailable", outcome: "not_applied" });
-    expect(refused.text).toContain("replica 1 cannot be reached");
-  }
-  const busy = new HttpApi(cluster.url, "busy");
-  await eventually(
-    "another accepts writes",
-    async () => (await busy.put("k0", "2")).status === 200,
-  );
-  expect(await namesWith("interrupted")).toEqual([]);
-  await cluster.restart("1");
   await eventually("the namespace is created", async () => (await api.put("a", "1")).status < 300);
   expect(await namesWith("interrupted")).toEqual(["interrupted"]);
+  await cluster.restart("1");
+  await eventually(
+    "replica 1 has the key",
+    async () => (await api.send("GET", "/replicas/1/keys/a?consistency=any")).text === "1",
+  );
 });
 
 test("The members of the registry can be replaced", async () => {

@@ -61,6 +61,15 @@ export const recoveryMutants: readonly PlatformMutant[] = [
     named: "[B4]",
   },
   {
+    name: "superseded-group-created-again",
+    what: "a deleted group accepts its creation although the record is that of a larger one",
+    in: "recreateNamespace",
+    find: "direct.expectFirstMembers(stored.members.length);",
+    replace: ";",
+    caughtBy: bootstrap,
+    named: "beside such a group",
+  },
+  {
     name: "missing-without-registry",
     what: "an edge takes a majority without a group for a missing namespace",
     in: "Execution.#findLeader",

@@ -297,8 +297,8 @@ test("[B3] A creation is not resumed if an unrecorded member may have lost the d
 describe("[B4] A namespace with one replica that an earlier release has deleted", () => {
   async function deleteAsEarlierRelease(world: GeographySimulation): Promise<void> {
     await world.succeed("enam", "PUT", "", { body: '{"replicas":1}' });
-    await deleteRecord(world);
     await world.succeed("enam", "DELETE", "?confirm=shop");
+    await deleteRecord(world);
     await world.pause(2 * minuteMs);
   }
 
@@ -320,6 +320,21 @@ describe("[B4] A namespace with one replica that an earlier release has deleted"
       ]);
     }),
   );
+
+  test("is not created again beside such a group by an edge that reaches only replica 1", () =>
+    inNewWorld(async (world) => {
+      await deleteAsEarlierRelease(world);
+      world.strike("1", "dead");
+      world.forget();
+      expect(await put(world, "a", "weur")).toBe(201);
+      await world.pause(60 * minuteMs);
+      world.heal();
+      for (const id of ["2", "3"]) world.cut("weur", id);
+      expect((await world.ask("weur", "PUT", "")).status).toBeGreaterThanOrEqual(500);
+      world.mend();
+      await world.pause(15 * minuteMs);
+      expect(await get(world, "a", "enam")).toBe(200);
+    }));
 
   test("keeps its group if it is created again first", () =>
     inNewWorld(async (world) => {
@@ -361,4 +376,38 @@ test("The status of a group that began without replica 1 is no 404 while only th
     world.strikeRegion("enam", null);
     for (const id of ["2", "3"]) world.strike(id, "dead");
     expect((await world.ask("oc", "GET", "/cluster")).status).toBe(200);
+  }));
+
+test("[B2] A namespace that has grown from one replica is not forgotten after that has lost its disk", () =>
+  inNewWorld(
+    async (world) => {
+      await put(world, "a");
+      for (const region of ["wnam", "weur"])
+        await world.succeed("enam", "POST", "/cluster/members", {
+          body: JSON.stringify({ region }),
+        });
+      await world.pause(2 * minuteMs);
+      world.wipe("1");
+      world.forget();
+      expect((await world.ask("oc", "DELETE", "?confirm=shop")).status).toBe(503);
+      await put(world, "b");
+      await world.pause(minuteMs);
+      expect(await get(world, "a")).toBe(200);
+    },
+    { regions: ["enam"] },
+  ));
+
+test("[B4] The deletion of a namespace without a record leaves no room for a second group", () =>
+  inNewWorld(async (world) => {
+    await createRegistry(world);
+    for (const from of ["sam", "shop/1", "shop/3"]) world.links.set(`${from} shop/2`, "error");
+    await put(world, "a");
+    await deleteRecord(world);
+    await world.succeed("sam", "DELETE", "?confirm=shop");
+    await world.pause(minuteMs);
+    world.wipe("1");
+    world.strike("3", "dead");
+    world.mend();
+    world.forget();
+    expect(await put(world, "b")).toBe(503);
   }));

@@ -241,22 +241,26 @@ describe("A replica that was removed during its outage", () => {
       expect(await revisions(world, "3")).toEqual(["left"]);
     }));
 
-  test("[H3] ignores the notice of a group that another rebuild has made", () =>
-    asleep(async (world) => {
-      const confirm = "I accept that acknowledged writes may be lost";
-      for (const survivor of ["1", "3"]) {
-        const lost = ["1", "2", "3"].filter((id) => id !== survivor);
-        for (const id of lost) world.strike(id, "dead");
-        world.strike(survivor, null);
-        world.forget();
-        const body = JSON.stringify({ survivor, lost, confirm });
-        await world.succeed("enam", "POST", "/cluster/rebuild", { body });
-        await world.pause(minuteMs);
-      }
-      world.strike("1", null);
-      await world.pause(15 * minuteMs);
-      expect(await revisions(world, "3")).toEqual([expect.any(Number)]);
-    }));
+  test.each(["1", "104"])(
+    "[H3] ignores the notice of replica %s, which another rebuild has left",
+    (other) =>
+      asleep(async (world) => {
+        const confirm = "I accept that acknowledged writes may be lost";
+        for (const survivor of ["1", "3"]) {
+          const lost = ["1", "2", "3"].filter((id) => id !== survivor);
+          for (const object of world.replicas()) object.strike("dead");
+          world.strike(survivor, null);
+          world.forget();
+          const body = JSON.stringify({ survivor, lost, confirm });
+          await world.succeed("enam", "POST", "/cluster/rebuild", { body });
+          if (survivor === "1" && other !== "1") await change(world, { replaces: "1" });
+          await world.pause(minuteMs);
+        }
+        world.strike(other, null);
+        await world.pause(15 * minuteMs);
+        expect(await revisions(world, "3")).toEqual([expect.any(Number)]);
+      }),
+  );
 
   test("[H3] is given up after 90 days", () =>
     asleep(async (world) => {

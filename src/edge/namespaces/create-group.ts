@@ -50,16 +50,12 @@ export async function createGroup(
   const { namespace } = group;
   let stored = await recordGroup(registry, namespace, record, false, leftMs());
   // The group of an earlier release has no record, and may be at any replica that has not responded.
-  if (
-    stored === "listed" &&
-    reservation.isComplete &&
-    (await isEmptyEverywhere(group, null, deadline))
-  )
+  if (stored === "listed" && reservation.isComplete && (await isEmptyEverywhere(group, deadline)))
     stored = await recordGroup(registry, namespace, record, true, leftMs());
   if (stored === "recorded") return bootstrapGroup(group, record, reservation, deadline);
-  if (stored === "listed") return group.known.voters.length > 0 ? "exists" : "unreachable";
+  if (stored === "listed") return whyNotEmpty(group);
   const present =
-    stored.members.length === members.length
+    stored.members.length === members.length || stored.storages.length === 0
       ? reservation
       : await reserveMembers(group, stored.members, deadline);
   if (typeof present === "string") return present;
@@ -79,6 +75,7 @@ async function resumeCreation(
   // A member without a recorded id may have joined the group, and lost its storage since.
   if (!present.isComplete && intactCount <= stored.members.length / 2) return "unreachable";
   if (intactCount === 0) {
+    if (!(await isEmptyEverywhere(group, AbortSignal.timeout(leftMs())))) return whyNotEmpty(group);
     // A deletion removes the record only together with an entry.
     await registerExisting(registry, group.namespace, leftMs());
     return "lost";
@@ -86,6 +83,10 @@ async function resumeCreation(
   if (!(await registerAgain(registry, group.namespace, stored, leftMs()))) return "unreachable";
   return bootstrapGroup(group, stored, present, AbortSignal.timeout(leftMs()));
 }
+
+/** A replica that knows a group has named its members. */
+const whyNotEmpty = ({ known }: ReplicaGroupClient): BootstrapObstacle =>
+  known.voters.length > 0 ? "exists" : "unreachable";
 
 const hasMembers = ({ members }: BootstrapRecord, wanted: readonly Member[]): boolean =>
   members.length === wanted.length &&

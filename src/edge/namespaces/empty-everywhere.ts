@@ -1,20 +1,17 @@
 import type { ReplicaGroupClient } from "../group/client.ts";
 
-const maxFirstMembers = 7;
+/** The ids of the largest new group. */
+const ids = ["1", "2", "3", "4", "5", "6", "7"];
 
 /**
- * True if all replicas with which the group can have begun respond, and none knows a group. A namespace can have more
- * replicas than the settings name.
- *
- * @param size the number of its first members; null if it has no record that says so.
+ * True if replicas 1 to 7 respond, and none knows a group. A namespace can have more replicas than the settings or
+ * its record name.
  */
 export async function isEmptyEverywhere(
   group: ReplicaGroupClient,
-  size: number | null,
   deadline: AbortSignal,
 ): Promise<boolean> {
   const { remoteReplicas } = group.settings;
-  const ids = Array.from({ length: size ?? maxFirstMembers }, (_, i) => String(i + 1));
   const statuses = await Promise.all(
     ids
       .filter((id) => remoteReplicas?.urls.has(id) !== false)

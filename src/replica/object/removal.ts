@@ -1,6 +1,6 @@
-import { isRemoved } from "../../raft/membership.ts";
+import { isMember, isRemoved } from "../../raft/membership.ts";
 import type { Message } from "../../raft/messages.ts";
-import { asTerm, type RemovalNotice } from "../../raft/types.ts";
+import { asTerm, type Configuration, type Member, type RemovalNotice } from "../../raft/types.ts";
 import type { SqlDatabase } from "../ports.ts";
 import { readNote, saveNote } from "./notes.ts";
 
@@ -15,6 +15,14 @@ export const loadRemovalNotice = (sql: SqlDatabase): Departure | null => readNot
 
 export const saveRemovalNotice = (sql: SqlDatabase, notice: Departure): void =>
   saveNote(sql, "left", notice);
+
+/**
+ * False if members of the same epoch may be those of another group. Two rebuilds from different replicas reach the
+ * same epoch, and have no member in common.
+ */
+export const isSameHistory = (own: Configuration, members: readonly Member[]): boolean =>
+  own.epoch === 1 ||
+  (members.some(({ id }) => isMember(own, id)) && !members.some(({ id }) => isRemoved(own, id)));
 
 /**
  * The responses of a removed replica to its former peers. It informs a pre-candidate of its

@@ -22,7 +22,7 @@ const noResponseStatus = 503;
 export class Relay {
   readonly #call: (to: NodeId, call: ReplicaCall) => Promise<Response>;
   readonly #deadlines = new Deadlines(() => Date.now());
-  readonly #waiting: (() => void)[] = [];
+  readonly #waiting = new Set<(isFree: boolean) => void>();
   #waitingBytes = 0;
   #freeCalls = maxCalls;
 
@@ -35,11 +35,8 @@ export class Relay {
     const method = path === replicaPaths.status ? "GET" : "POST";
     try {
       return await this.#deadlines.withTimeout(timeoutMs, async (signal) => {
-        const arrivedMs = Date.now();
-        if (this.#waitingBytes > maxWaitingBytes) return refuseAsBusy();
-        await this.#acquire(body?.byteLength ?? 0);
+        if (!(await this.#acquire(body?.byteLength ?? 0))) return refuseAsBusy();
         try {
-          if (Date.now() - arrivedMs > maxWaitMs) return refuseAsBusy();
           const response = await this.#call(to, { path, method, signal, ...(body && { body }) });
           return new Response(await response.arrayBuffer(), { status: response.status });
         } finally {
@@ -53,17 +50,28 @@ export class Relay {
     }
   }
 
-  async #acquire(bytes: number): Promise<void> {
-    if (this.#freeCalls > 0) return void this.#freeCalls--;
+  /** Returns false if no connection becomes free in time. */
+  async #acquire(bytes: number): Promise<boolean> {
+    if (this.#freeCalls > 0) {
+      this.#freeCalls--;
+      return true;
+    }
+    if (this.#waitingBytes > maxWaitingBytes) return false;
+    const { promise, resolve } = Promise.withResolvers<boolean>();
+    const timer = setTimeout(() => this.#waiting.delete(resolve) && resolve(false), maxWaitMs);
+    this.#waiting.add(resolve);
     this.#waitingBytes += bytes;
-    await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    const isFree = await promise;
     this.#waitingBytes -= bytes;
+    clearTimeout(timer);
+    return isFree;
   }
 
   #release(): void {
-    const next = this.#waiting.shift();
-    if (next === undefined) this.#freeCalls++;
-    else next();
+    const [next] = this.#waiting;
+    if (next === undefined) return void this.#freeCalls++;
+    this.#waiting.delete(next);
+    next(true);
   }
 }
 
