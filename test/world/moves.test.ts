@@ -1,7 +1,9 @@
 /** Requests after all replicas have moved to other regions, from an edge that knew the group before. */
 import { expect, test } from "vitest";
+import { whileWorking } from "./clients.ts";
+import { followClients, regionsOf } from "./follow-clients.ts";
 import { inWorld, trips } from "./in-world.ts";
-import type { GeographySimulation, TimedResponse } from "./world.ts";
+import { GeographySimulation, type TimedResponse } from "./world.ts";
 
 /** Replaces all replicas. The leader comes last, and is a follower by then. */
 const steps: readonly (readonly [path: string, body: object])[] = [
@@ -56,3 +58,12 @@ test.each([
     expect(await tripsAfterMoves(ask, put)).toEqual(expected);
   },
 );
+
+test("The next step follows at once, although the replaced replica had counted the requests", async () => {
+  const world = new GeographySimulation({ regions: ["wnam", "enam", "weur"] });
+  await world.run(async () => {
+    await whileWorking(world, ["oc"], () => world.pause(60_000));
+    await followClients(world, "oc");
+    expect(await regionsOf(world, "oc")).toContain("oc");
+  });
+});

@@ -1,4 +1,5 @@
 import type { ReplicaGroupClient } from "../group/client.ts";
+import { statusTimeoutMs } from "../group/members.ts";
 import type { Region } from "../group/regions.ts";
 import type { PlacementStep } from "./choose.ts";
 import { findOverlaps } from "./overlap.ts";
@@ -22,7 +23,7 @@ export async function takeNextStep(
   const voters = members.map(({ id }) => ({ id, role: "voter" }) as const);
   const progress = await takeStep(group, next, voters, timeoutMs);
   console.log(`placement of ${group.namespace}: ${describeInLog(summary)}`);
-  if (next.type === "replace") keepCounts(group, summary, next.id);
+  if (next.type === "replace") await keepCounts(group, summary, next.id);
   return progress;
 }
 
@@ -36,17 +37,31 @@ function describeInLog({ next, members }: PlacementWithStep): string {
   return `${change}, ${Math.round(nowMs)} to ${Math.round(thenMs)} ms`;
 }
 
-/** Reports the requests again that the replaced replica has counted, since its counts end with it. */
-function keepCounts(
-  { known }: ReplicaGroupClient,
+/**
+ * Gives the counts of the replaced replica to another one, since they end with it. The next step needs them, and may
+ * follow at once.
+ */
+async function keepCounts(
+  group: ReplicaGroupClient,
   { replicas }: PlacementSummary,
   replaced: string,
-): void {
+): Promise<void> {
   const { metrics } = replicas.find(({ member }) => member.id === replaced)!;
-  for (const [region, [writes, reads, nearReads]] of metrics?.clients ?? []) {
-    const counts = [Math.round(writes), Math.round(reads), Math.round(nearReads)] as const;
-    known.requests.recordClient(region as Region, counts);
+  const clients = (metrics?.clients ?? []).map(
+    ([region, [writes, reads, nearReads]]) =>
+      [region, [Math.round(writes), Math.round(reads), Math.round(nearReads)]] as const,
+  );
+  if (clients.length === 0) return;
+  const heir = replicas.find(({ member }) => member.id !== replaced)?.member.id;
+  const report = { id: crypto.randomUUID(), requests: [], clients };
+  try {
+    if (heir !== undefined)
+      return await group.sendReport(heir, report, AbortSignal.timeout(statusTimeoutMs));
+  } catch {
+    // The usual reports of this isolate carry them instead.
   }
+  for (const [region, counts] of clients)
+    group.known.requests.recordClient(region as Region, counts);
 }
 
 /** Explains why there is no next step. */
