@@ -62,8 +62,8 @@ test.each([
 test("The next step follows at once, although the replaced replica had counted the requests", async () => {
   const world = new GeographySimulation({ regions: ["wnam", "enam", "weur"] });
   await world.run(async () => {
-    await whileWorking(world, ["oc"], () => world.pause(60_000));
-    await followClients(world, "oc");
+    await whileWorking(world, ["oc"], () => world.pause(100_000));
+    await whileWorking(world, ["oc"], () => followClients(world, "oc"));
     expect(await regionsOf(world, "oc")).toContain("oc");
   });
 });
