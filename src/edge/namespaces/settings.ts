@@ -55,9 +55,12 @@ export function parseSettings(
 
 /** The members of a new group with these settings. */
 export function foundingMembers(
-  { members, settings }: ReplicaGroupClient,
-  { regions = members.map(({ region }) => region), replicas = members.length }: NamespaceSettings,
+  { members, initialRegions, settings }: ReplicaGroupClient,
+  { regions: chosen, replicas = members.length }: NamespaceSettings,
 ): readonly Member[] {
+  // The region of a single member would get all replicas.
+  const regions =
+    chosen ?? (members.length > 1 ? members.map(({ region }) => region) : initialRegions);
   const founders = Array.from({ length: replicas }, (_, i) => ({
     id: String(i + 1),
     region: regions[i % regions.length]!,

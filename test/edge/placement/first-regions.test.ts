@@ -93,6 +93,17 @@ test("Five replicas are in the same regions, in turn", async () => {
   expect(regionsOf(members)).toEqual(["apac-ne", "wnam", "apac-se", "apac-ne", "wnam"]);
 });
 
+test.each([
+  ["auto", ["eeur", "wnam", "weur"]],
+  ["oc,apac-ne,wnam", ["oc", "apac-ne", "wnam"]],
+])(
+  "With one replica in the settings and REGIONS=%s, three are in three regions",
+  async (REGIONS, expected) => {
+    const members = await createFrom("weur", { REPLICAS: "1", REGIONS }, "", '{"replicas":3}');
+    expect(regionsOf(members)).toEqual(expected);
+  },
+);
+
 test.each([3, 5, 7])("No region has a majority of %i new replicas", async (replicas) => {
   for (const from of regions) {
     for (const members of [
