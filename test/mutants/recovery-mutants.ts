@@ -22,7 +22,7 @@ export const recoveryMutants: readonly PlatformMutant[] = [
     find: "mayBeListed ? [key] : [key, entryKeyOf(namespace)]",
     replace: "mayBeListed ? [] : [entryKeyOf(namespace)]",
     caughtBy: bootstrap,
-    named: "[B2]",
+    named: "leaves no room",
   },
   {
     name: "bootstrap-with-other-storage",
