@@ -64,6 +64,8 @@ describe.skipIf(browserPath === null)("The dashboard of a store with regions", (
       .getByRole("log")
       .getByText(/Replica 4 in .* was added/)
       .waitFor();
+    // The event that removes the first dialog would also close one that is opened before it.
+    await page.locator("dialog", { hasText: "Replace replica" }).waitFor({ state: "detached" });
     await page.getByRole("button", { name: "Take steps automatically" }).click();
     await confirm.click();
     await page.getByText("The store takes such steps by itself.").waitFor();

@@ -19,6 +19,8 @@ export const inside = <T>(owner: TimerOwner, work: () => T): T => owners.run(own
 
 export const outsideObjects = <T>(work: () => T): T => owners.run(null, work);
 
+const clearRealTimeout = clearTimeout;
+
 /** Returns global timer functions. A timer of an object prevents its eviction, and ends with it. */
 export const timerGlobals = (agenda: Scheduler): Record<string, unknown> => ({
   setTimeout: (callback: () => void, ms = 0): Timer => {
@@ -35,5 +37,7 @@ export const timerGlobals = (agenda: Scheduler): Record<string, unknown> => ({
       },
     };
   },
-  clearTimeout: (timer?: Timer | null): void => timer?.cancel(),
+  // A request of an earlier test can still have a real timer.
+  clearTimeout: (timer?: Timer | NodeJS.Timeout | null): void =>
+    timer && "cancel" in timer ? timer.cancel() : clearRealTimeout(timer ?? undefined),
 });

@@ -41,10 +41,13 @@ export async function createGroup(
   const deadline = AbortSignal.timeout(timeoutMs);
   const registry = registryOf(group);
   // Each of the three can wait for a cold start, or for a replica that is down.
-  const preparing = prepareRegistry(registry, deadline);
-  group.waitUntil(preparing);
+  const unneeded = new AbortController();
+  const preparing = prepareRegistry(registry, AbortSignal.any([deadline, unneeded.signal]));
   const reservation = await reserveMembers(group, members, deadline);
-  if (typeof reservation === "string") return reservation;
+  if (typeof reservation === "string") {
+    unneeded.abort();
+    return reservation;
+  }
   const [located] = await Promise.all([locating, preparing]);
   const record = toRecord(located, reservation);
   const { namespace } = group;
