@@ -95,6 +95,8 @@ test("A diverged replica serves no requests and does not lead, even after a rest
   const [id, other] = group.ids.filter((each) => each !== leader.id) as [string, string];
   await tamper(group, id, "a");
   await group.put("a", "new");
+  // Both followers need the last entry, or the healthy one cannot win the election below.
+  await group.settled();
   // Marked directly, so that nothing repairs the replica before the test has checked it.
   await group.inside(id, (_, { storage }) => {
     const audit = { digests: [], verifiedIndex: 0, divergedIndex: 1_000_000, changes: 1 };
