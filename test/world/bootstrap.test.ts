@@ -82,6 +82,24 @@ describe.each(outages)("While %s is %s, in a %s store,", (region, fate, store) =
       expect(await put(world, "a", "oc")).toBe(201);
     }));
 
+  test("[B5] a missing namespace can be listed and streamed", () =>
+    duringOutage(async (world) => {
+      const read = async (path: string, headers = {}) =>
+        JSON.parse((await world.succeed("sam", "GET", path, { headers })).text);
+      expect(await read("/keys")).toMatchObject({ keys: [], revision: 0 });
+      expect(await read("/keys?count")).toMatchObject({ count: 0 });
+      const streamed = await read("/keys", { Accept: "application/x-ndjson" });
+      expect(streamed).toEqual({ done: true, count: 0, revision: 0 });
+    }));
+
+  test("a watch needs replica 1 until the namespace exists", () =>
+    duringOutage(async (world) => {
+      const poll = async () => (await world.ask("sam", "GET", "/watch?wait=0")).status;
+      expect(await poll()).toBe(region === regions[0] ? 503 : 200);
+      expect(await put(world, "a")).toBe(201);
+      expect(await poll()).toBe(200);
+    }));
+
   test("[B5] a namespace is empty until a conditional write creates it", () =>
     duringOutage(async (world) => {
       expect(await get(world, "a")).toBe(404);
