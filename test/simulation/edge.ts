@@ -140,8 +140,9 @@ export class SimulatedEdge {
     return new Promise((resolve, reject) => {
       const { signal, body } = init;
       const fail = (): void => reject(signal?.reason ?? new Error("the call failed"));
-      // Tests in test/world cover relays.
-      if (signal?.aborted || path === replicaPaths.relay) return fail();
+      // Tests in test/world cover relays and the registry.
+      const isSimulated = path !== replicaPaths.relay && path !== replicaPaths.fence;
+      if (signal?.aborted || !isSimulated) return fail();
       signal?.addEventListener("abort", fail);
       // A dead isolate has no further effects.
       if (attempts.isolate !== this.#isolate) return;
