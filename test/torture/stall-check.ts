@@ -16,7 +16,7 @@ const probesPerWindow = 10;
 /** The wait for a write ends after this time even if the machine was too slow for a verdict. */
 const maxWaitMs = 2 * maxStallMs;
 
-/** What the check needs to know of a cluster. `down` is a process that a fault has taken away. */
+/** The state of a cluster, for the stall check. `down` is a process that a fault has taken away. */
 export interface ClusterHealth {
   /** False if the machine is too slow at present for the timers of the replicas. */
   isResponsive(down: string | null): Promise<boolean>;

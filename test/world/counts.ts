@@ -1,4 +1,4 @@
-/** What objects have done, counted outside of the product's own meter. */
+/** The operations of objects, counted outside of the product's own meter. */
 export interface ObjectCounts {
   /** Calls that have reached the object. */
   requests: number;

@@ -11,7 +11,7 @@ const flushMs = [5, 13] as const;
 /** A journal of this length is replaced by a checkpoint, which limits its memory. */
 const maxJournalLength = 2000;
 
-/** What an object stores. */
+/** The stored data of an object. */
 interface Contents {
   readonly database: MemoryDatabase;
   alarmMs: number | null;

@@ -2,7 +2,7 @@ import { minInMemoryMs } from "../../protocol/cold-starts.ts";
 
 const isRecent = (ms = -Infinity): boolean => Date.now() - ms < minInMemoryMs;
 
-/** What an isolate knows about which replicas of a group are in memory. Any other one may need a cold start. */
+/** The replicas of a group that this isolate knows to be in memory. Any other one may need a cold start. */
 export class LoadedReplicas {
   readonly #respondedMs = new Map<string, number>();
   readonly #preloadedMs = new Map<string, number>();

@@ -13,7 +13,7 @@ export const edges: readonly Region[] = ["enam", "wnam", "weur", "apac", "oc"];
 /** 1 prints the steps of a walk, and 2 also the calls to its replicas. */
 const traceLevel = Number(process.env["TRACE"] ?? 0);
 
-/** What the parts of one walk share: its world, its random choices and its findings. */
+/** The shared state of one walk: its world, its random choices and its findings. */
 export class Scene {
   readonly dice: Dice;
   readonly world: GeographySimulation;

@@ -12,7 +12,7 @@ export interface ColdMeasurement {
   readonly coldMs: number;
   /** The time to reconnect to the Worker before the cold request, which `coldMs` does not include. */
   readonly connectMs: number;
-  /** What each replica did from the start of the idle time until it slept again; null if that is unknown. */
+  /** The usage of each replica from the start of the idle time until it slept again; null if it is unknown. */
   readonly replicas: readonly (ReplicaUsage | null)[];
 }
 

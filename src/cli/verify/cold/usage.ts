@@ -11,7 +11,7 @@ export interface SleepingUsage {
   readonly statusRequests: number;
 }
 
-/** What one replica did between two readings of its counters. */
+/** The usage of one replica between two readings of its counters. */
 export interface ReplicaUsage {
   /** True if it was evicted from memory in between, so that it had a cold start. */
   readonly hasRestarted: boolean;
