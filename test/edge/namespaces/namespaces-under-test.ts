@@ -12,7 +12,7 @@ import { app, lifetime } from "../edge-under-test.ts";
 
 /** Tests share the leader cache of the process, so each has namespaces of its own. */
 let count = 0;
-export const newName = (prefix = "ns-"): string => `${prefix}${count++}`;
+export const newName = (prefix = "ns-"): string => `${prefix}${String(count++).padStart(4, "0")}`;
 
 type HeaderMap = Readonly<Record<string, string>>;
 

@@ -87,7 +87,7 @@ describe("A namespace", () => {
 
   test("whose first write came after another got its name as a title is told apart", async () => {
     const kv = new KvUnderTest();
-    const [first, second] = [newName("x"), newName("x")].toSorted();
+    const [first, second] = [newName("x"), newName("x")];
     await resultIn(await create(kv, first));
     await resultIn(await kv.fetch("PUT", `/${first}`, { body: { title: second } }));
     await resultIn(await kv.fetch("PUT", `/${second}/values/a`, { body: "1" }));
