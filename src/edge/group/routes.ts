@@ -1,5 +1,3 @@
-import type { KnownGroup } from "./known-group.ts";
-
 /** A replica counts as unreachable for this long after its timeout, in ms. That covers the retry of a request. */
 const unreachableMs = 10_000;
 
@@ -53,12 +51,4 @@ export class Routes {
     route.probeAtMs = Date.now() + directProbeMs;
     return true;
   }
-}
-
-const isolateRoutes = new WeakMap<KnownGroup, Routes>();
-
-export function routesOf(known: KnownGroup): Routes {
-  const routes = isolateRoutes.get(known) ?? new Routes();
-  isolateRoutes.set(known, routes);
-  return routes;
 }
