@@ -1,8 +1,7 @@
-import { maxVoters } from "../../raft/membership.ts";
 import type { ReplicaGroupClient } from "../group/client.ts";
 
 /** The ids of the largest new group. */
-const ids = Array.from({ length: maxVoters }, (_, i) => String(i + 1));
+const ids = ["1", "2", "3", "4", "5", "6", "7"];
 
 /**
  * True if replicas 1 to 7 respond, and none knows a group. A namespace can have more replicas than the settings or
