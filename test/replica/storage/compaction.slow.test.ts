@@ -198,6 +198,24 @@ test("A value is erased although it was deleted while the history was off for a 
   expect(replica.hasText("SECRET")).toBe(false);
 });
 
+test("The first checkpoint of an instance keeps a deleted large value for an open view", () => {
+  const replica = new Replica();
+  const part = { type: "stage", upload: "u", part: 0, data: utf8("data") };
+  replica.apply(part, { ...put("large", ""), large: { upload: "u", size: 4 } });
+  replica.state.settle();
+  replica.start();
+  const view = replica.state.openView(replica.state.machine.state.revision);
+  replica.apply({ type: "delete", key: "large" });
+  replica.apply();
+  replica.nowMs += 301_000;
+  replica.apply();
+  replica.state.checkpoint();
+  expect(replica.state.uploads.part("u", 0)).toEqual(utf8("data"));
+  view.close();
+  replica.state.checkpoint();
+  expect(replica.state.uploads.hasParts).toBe(false);
+});
+
 test("A slice deletes a limited number of long values", () => {
   const replica = new Replica();
   replica.fill(3000, job, 3000);
