@@ -71,7 +71,13 @@ export interface Retention {
   readonly since: number;
   /** Rows replaced up to this revision have been deleted. */
   readonly gone: number;
+  /** Set while rows replaced up to `since` are being deleted: an earlier history has left them. */
+  readonly dropsEarlier?: true;
 }
+
+/** True while ticks delete the rows of a history that was turned off. */
+export const isDeletingHistory = (retention: Retention | null): boolean =>
+  retention?.keepMs === null || retention?.dropsEarlier === true;
 
 /** The oldest revision that can be read; null if only the current state can be read. */
 export const oldestReadableRevision = (retention: Retention | null): number | null =>
@@ -139,7 +145,7 @@ export class History {
    */
   nextGarbageMs(retention: Retention | null, nowMs: number): number | null {
     if (retention === null || this.#isStuck) return null;
-    if (retention.keepMs === null) return nowMs;
+    if (retention.keepMs === null || retention.dropsEarlier === true) return nowMs;
     if (this.#oldestMs === undefined)
       this.#oldestMs = this.#table.listAfter(retention.gone, 1)[0]?.untilMs ?? null;
     return this.#oldestMs === null ? null : this.#oldestMs + retention.keepMs;
@@ -192,10 +198,16 @@ export class History {
   compact(retention: Retention, nowMs: number): Retention | null {
     const cutoffMs = nowMs - (retention.keepMs ?? 0);
     const [oldest] = this.#table.listAfter(retention.gone, 1);
+    const { dropsEarlier, ...others } = retention;
+    const isEarlier = ({ untilRevision }: ReplacedRowInfo): boolean =>
+      dropsEarlier === true && untilRevision <= retention.since;
+    if (dropsEarlier === true && (oldest === undefined || !isEarlier(oldest)))
+      return this.compact(others, nowMs);
+    const isKept = (row: ReplacedRowInfo): boolean => row.untilMs > cutoffMs && !isEarlier(row);
     // The usual case: nothing is old enough, found by reading one row.
-    if (oldest !== undefined && oldest.untilMs > cutoffMs) return retention;
+    if (oldest !== undefined && isKept(oldest)) return retention;
     const rows = this.#table.listAfter(retention.gone, maxCompactedRows + 1);
-    const firstKept = rows.findIndex(({ untilMs }) => untilMs > cutoffMs);
+    const firstKept = rows.findIndex(isKept);
     const areAllExpired = firstKept === -1 && rows.length <= maxCompactedRows;
     if (areAllExpired && retention.keepMs === null) {
       this.#delete(rows, nowMs);

@@ -4,7 +4,7 @@
  *
  * The task is idle (only the next erasure is planned), planned (work exists, and the alarm is set for
  * it), running (slices follow each other) or waiting (a reader or a follower holds up all work, and the
- * task retries with a backoff).
+ * task retries with a backoff, and whenever a snapshot export ends).
  *
  * Invariants:
  * - Each slice is a transaction of its own, and the next slice waits until it is durable.
@@ -50,6 +50,8 @@ export class CompactionTask implements SlowTask {
   /** The Unix time since which all work waits for a reader or a follower; null if it does not. */
   #waitingSinceMs: number | null = null;
   #isRunning = false;
+  /** True if a snapshot export was open after the last event. */
+  #wasExporting = false;
 
   constructor(ports: CompactionTaskPorts) {
     this.#ports = ports;
@@ -72,12 +74,15 @@ export class CompactionTask implements SlowTask {
   nextRunMs(deadlineMs: number | null): number | null {
     const { clock } = this.#ports;
     this.erasure.plan();
+    const hasExportEnded = this.#observeExports();
     if (!this.#hasWork) {
       this.#plannedMs = null;
       this.#waitingSinceMs = null;
       const { dueMs } = this.erasure;
       return dueMs === null ? null : dueMs - clock.toWallMs(0);
     }
+    // A leader soon restarts a stalled transfer, so a retry after the backoff would meet the next export.
+    if (hasExportEnded && this.#waitingSinceMs !== null) return (this.#plannedMs = clock.nowMs());
     const plannedMs = (this.#plannedMs ??= clock.nowMs() + startDelayMs);
     const canShare = deadlineMs !== null && deadlineMs <= plannedMs + maxSharedDelayMs;
     return canShare ? Math.max(plannedMs, deadlineMs) : plannedMs;
@@ -137,6 +142,14 @@ export class CompactionTask implements SlowTask {
     const { state } = this.#ports.storage;
     if (this.erasure.runningSinceMs !== null && this.erasure.runSlice()) return true;
     return state.needsCompaction && state.compactSome();
+  }
+
+  /** Returns true if the last open snapshot export has ended since the previous call. */
+  #observeExports(): boolean {
+    const { isExporting } = this.#ports.storage.state.views;
+    const hasEnded = this.#wasExporting && !isExporting;
+    this.#wasExporting = isExporting;
+    return hasEnded;
   }
 
   get #erasureInMs(): number {

@@ -86,6 +86,26 @@ test("Turning the history off deletes it in parts, after which entries need no t
   expect(harness.machine.machine.needsTick).toBe(false);
 });
 
+test.each([
+  ["deletes its old rows at once", { dropsEarlier: true }, 0],
+  ["keeps its old rows if the leader may have older followers", {}, 2500],
+] as const)("A history that is turned on during its deletion %s", (_, fields, left) => {
+  const harness = new HistoryHarness();
+  const keys = Array.from({ length: 500 }, (_unused, i) => `k${i}`);
+  for (let i = 0; i < 9; i++) harness.put(...keys);
+  harness.run({ type: "retain", keepMs: null });
+  harness.run({ type: "retain", keepMs: 1000, ...fields }, { type: "retain", keepMs: 2000 });
+  const { from } = harness;
+  harness.put("k0");
+  const { machine, storage } = harness.machine;
+  for (let i = 0; i < 9 && machine.nextGarbageMs! <= harness.nowMs; i++) harness.pass(0);
+  expect(storage.state.history.listAfter(machine.state.retention!.gone, 9999)).toHaveLength(
+    left + 1,
+  );
+  expect(harness.from).toBe(from);
+  expect(machine.nextGarbageMs).toBe(harness.nowMs + 2000);
+});
+
 /** Uploads a large value and puts it. */
 function putLarge(harness: HistoryHarness, key: string, upload: string): void {
   harness.run({ type: "stage", upload, part: 0, data: utf8("large") });
@@ -162,6 +182,13 @@ test("Large values exist exactly as long as a readable revision has them, in any
           type: "retain",
           keepMs: 1000,
         }),
+      () =>
+        harness.run(
+          { type: "retain", keepMs: null },
+          touch("k0"),
+          { type: "retain", keepMs: 1000, dropsEarlier: true },
+          touch("k0"),
+        ),
       () => harness.pass(random.between(0, 700)),
       () => harness.pass(400_000),
     ];

@@ -78,4 +78,22 @@ export const compactionMutants: readonly PlatformMutant[] = [
     caughtBy: erasure,
     named: "wakes nobody",
   },
+  {
+    name: "earlier-history-stays",
+    what: "a history that is turned on during its deletion keeps the remaining rows",
+    in: "StateMachine.#changeRetention",
+    find: "dropsEarlier && { dropsEarlier }",
+    replace: "{}",
+    caughtBy: erasure,
+    named: "loses its old values",
+  },
+  {
+    name: "erasure-misses-the-end-of-an-export",
+    what: "a waiting erasure retries only after its backoff, when the next export is open",
+    in: "CompactionTask.nextRunMs",
+    find: "hasExportEnded &&",
+    replace: "false &&",
+    caughtBy: erasure,
+    named: "without room for a snapshot",
+  },
 ];

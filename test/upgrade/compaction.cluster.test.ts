@@ -1,5 +1,5 @@
-/** Workers of their own: a requested compaction during an upgrade from a release. */
-import { afterEach, test } from "vitest";
+/** Workers of their own: compactions and changes of the history during an upgrade from a release. */
+import { afterEach, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
 import { eventually } from "../support/eventually.ts";
 import { releases, RollingCluster } from "../support/rolling-cluster.ts";
@@ -37,5 +37,21 @@ test.each(releases)(
     }
     await cluster.restart("3", "present");
     await compactUntil("done done done");
+  },
+);
+
+test.each(releases)(
+  "a replica of release %s receives the entries after a change of the retention time",
+  async (release) => {
+    cluster = await RollingCluster.halfway(release);
+    await cluster.transferLeadership("1", "1");
+    const namespace = `${cluster.url("1")}/v1/ns/default`;
+    for (const keep of ["1h", "2h"])
+      expect((await fetch(`${namespace}/history?keep=${keep}`, { method: "PUT" })).status).toBe(
+        200,
+      );
+    // Only a replica with the whole log can become the leader.
+    await cluster.transferLeadership("3", "1");
+    expect(await (await fetch(`${namespace}/history`)).json()).toMatchObject({ keep: 7200 });
   },
 );

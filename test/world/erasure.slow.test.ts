@@ -1,5 +1,6 @@
 /** Deleted values leave all rows within a day, and a full namespace recovers, without a further request. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { SnapshotRoom } from "../../src/replica/storage/snapshots/room.ts";
 import { replicas } from "./in-world.ts";
 import { findInRows } from "./stored-text.ts";
 import { GeographySimulation, type WorldOptions } from "./world.ts";
@@ -47,6 +48,16 @@ async function putAndDelete(world: GeographySimulation, value = secret): Promise
   await put(world, "secret", value);
   await world.pause(30_000);
   await send(world, "DELETE", "/keys/secret");
+}
+
+/** Deletes the secret at the end of a history that takes many ticks to delete, and turns the history off and on. */
+async function restartLongHistory(world: GeographySimulation): Promise<void> {
+  await send(world, "PUT", "/history?keep=720h");
+  const puts = Array.from({ length: 100 }, (_, i) => ({ op: "put", key: `k${i}`, value: "x" }));
+  for (let i = 0; i < 120; i++) await transact(world, puts);
+  await putAndDelete(world);
+  await send(world, "DELETE", "/history");
+  await send(world, "PUT", "/history?keep=720h");
 }
 
 const terms = (world: GeographySimulation): Promise<unknown[]> =>
@@ -182,6 +193,45 @@ test("A dead follower keeps no other replica from erasing, and erases after its 
     expect(holders(world)).toEqual(["shop/3"]);
     world.strike("3", null);
     await world.pause(24 * hourMs);
+    expect(holders(world)).toEqual([]);
+  }));
+
+test("A history that is turned on during its deletion loses its old values, and keeps the new ones", () =>
+  asleep(async (world) => {
+    await restartLongHistory(world);
+    const { revision } = JSON.parse((await send(world, "GET", "/history")).text);
+    await put(world, "k0", "new");
+    await world.pause(24 * hourMs);
+    expect(holders(world)).toEqual([]);
+    expect((await send(world, "GET", `/keys/k0?revision=${revision}`)).text).toBe("x");
+  }));
+
+test("A compaction covers a history that was turned on during its deletion", () =>
+  asleep(async (world) => {
+    await restartLongHistory(world);
+    let progress = JSON.parse((await send(world, "POST", "/compact")).text);
+    for (let polls = 0; polls < 60 && !progress.done; polls++) {
+      await world.pause(1000);
+      progress = JSON.parse((await send(world, "POST", `/compact?index=${progress.index}`)).text);
+    }
+    expect(progress.done).toBe(true);
+    expect(holders(world)).toEqual([]);
+  }));
+
+test("A follower without room for a snapshot does not keep its leader from erasing", () =>
+  asleep(async (world) => {
+    world.strike("3", "dead");
+    await put(world, "kept", "2");
+    await world.pause(24 * hourMs);
+    await putAndDelete(world);
+    await world.pause(17.9 * hourMs);
+    vi.spyOn(SnapshotRoom.prototype, "accepts").mockImplementation(
+      ({ type }) => type !== "installSnapshotRequest",
+    );
+    world.strike("3", null);
+    await put(world, "kept", "3");
+    // The erasure begins after 18 hours, and keeps the log for the follower for two more.
+    await world.pause(2.5 * hourMs);
     expect(holders(world)).toEqual([]);
   }));
 

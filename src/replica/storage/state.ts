@@ -23,6 +23,7 @@
  *   transaction. Otherwise a restart would leave a row that nothing refers to.
  */
 
+import { isDeletingHistory } from "../../kv/history.ts";
 import { isDeleted, type MachineState } from "../../kv/state-machine.ts";
 import type { SnapshotExport } from "../../raft/io.ts";
 import type { RowsView, SqlDatabase, StateStorage } from "../ports.ts";
@@ -424,7 +425,7 @@ export class StoredState implements StateStorage {
   }
 
   get #isDeletingHistory(): boolean {
-    return this.machine.state.retention?.keepMs === null;
+    return isDeletingHistory(this.machine.state.retention);
   }
 
   get #usedBytes(): number {
