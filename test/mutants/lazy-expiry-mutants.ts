@@ -89,7 +89,7 @@ export const lazyExpiryPlatformMutants: readonly PlatformMutant[] = [
   {
     name: "unknown-member-asks-for-itself",
     what: "a leader is lazy although a member may run an older release",
-    in: "Timekeeper.#mustBePunctual",
+    in: "allMembersSpeak",
     find: "peers.versionOf(id) ?? 0",
     replace: "peers.versionOf(id) ?? 7",
     caughtBy: lazyExpiry,

@@ -2,6 +2,7 @@
 import { afterEach, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
 import { eventually } from "../support/eventually.ts";
+import { quiescent } from "../support/cluster-status.ts";
 import { releases, RollingCluster } from "../support/rolling-cluster.ts";
 
 let cluster: RollingCluster;
@@ -40,18 +41,31 @@ test.each(releases)(
   },
 );
 
-test.each(releases)(
-  "a replica of release %s receives the entries after a change of the retention time",
-  async (release) => {
-    cluster = await RollingCluster.halfway(release);
+test.each(["awake", "evicted"])(
+  "a replica of release 0.3 keeps up when an %s leader changes the retention time",
+  async (state) => {
+    cluster = await RollingCluster.halfway("0.3", { SLEEP_AFTER_MS: "300" });
     await cluster.transferLeadership("1", "1");
-    const namespace = `${cluster.url("1")}/v1/ns/default`;
-    for (const keep of ["1h", "2h"])
-      expect((await fetch(`${namespace}/history?keep=${keep}`, { method: "PUT" })).status).toBe(
-        200,
-      );
+    const url = `${cluster.url("1")}/v1/ns/default/history`;
+    const keep = (time: string): Promise<unknown> =>
+      eventually(`the history is kept for ${time}`, async () => {
+        return (await fetch(`${url}?keep=${time}`, { method: "PUT" })).ok;
+      });
+    await keep("1h");
+    if (state === "evicted") {
+      const untilAsleep = (): Promise<unknown> =>
+        quiescent(async () =>
+          (await cluster.status("1")).replicas.map(({ counts }) => counts?.peerRequests),
+        );
+      await untilAsleep();
+      // After a write to a sleeping group, the next instance of the leader continues its term.
+      await new QuorumKV(cluster.url("1")).put("a", "1");
+      await untilAsleep();
+      await cluster.restart("1", "present");
+    }
+    await keep("2h");
     // Only a replica with the whole log can become the leader.
     await cluster.transferLeadership("3", "1");
-    expect(await (await fetch(`${namespace}/history`)).json()).toMatchObject({ keep: 7200 });
+    expect(await (await fetch(url)).json()).toMatchObject({ keep: 7200 });
   },
 );

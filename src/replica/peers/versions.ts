@@ -147,3 +147,14 @@ export function groupSpeaks(
     isQuorum(configuration, (id) => versionOf(id) !== null)
   );
 }
+
+/** True if every member is known to speak a peer version, including those that are out of reach. */
+export function allMembersSpeak(
+  version: PeerVersion,
+  { log: { configuration }, config }: Pick<Raft, "log" | "config">,
+  peers: Pick<PeerTransport, "versionOf">,
+): boolean {
+  return membersOf(configuration).every(
+    ({ id }) => id === config.id || (peers.versionOf(id) ?? 0) >= version,
+  );
+}

@@ -16,8 +16,7 @@ import type { StateMachine } from "../../kv/state-machine.ts";
 import { peerVersions } from "../../protocol/peer.ts";
 import { membersOf } from "../../raft/membership.ts";
 import type { Raft } from "../../raft/raft.ts";
-import type { Member } from "../../raft/types.ts";
-import { groupSpeaks } from "../peers/versions.ts";
+import { allMembersSpeak, groupSpeaks } from "../peers/versions.ts";
 import type { RequestCompletion } from "../pending.ts";
 import type { Clock, PeerTransport, Storage } from "../ports.ts";
 import { GroupClock } from "../time/clock.ts";
@@ -140,9 +139,7 @@ export class Timekeeper {
   get #mustBePunctual(): boolean {
     const { raft, peers, storage, maxStorageBytes, isWatched } = this.#ports;
     // Members before version 7 leave the expiries of their watches to the leader.
-    const mayBeOlder = ({ id }: Member): boolean =>
-      id !== raft.config.id && (peers.versionOf(id) ?? 0) < 7;
-    if (isWatched() || membersOf(raft.log.configuration).some(mayBeOlder)) return true;
+    if (isWatched() || !allMembersSpeak(7, raft, peers)) return true;
     return raft.isQuiescent && storage.usedBytes >= scarceShare * maxStorageBytes;
   }
 
