@@ -175,6 +175,17 @@ export class Host {
   }
 
   /**
+   * Runs the step for a failed call, which may be long after the call. The replica may have learned the
+   * clocks of its peers since its last step, and then moves its alarm for a cleanup. That does not count.
+   */
+  afterFailedCall(step: () => void): void {
+    const lastMs = this.#lastFarAlarmMs;
+    this.#lastFarAlarmMs = null;
+    step();
+    this.#lastFarAlarmMs ??= lastMs;
+  }
+
+  /**
    * Stops the machine for a while; it processes everything that arrived meanwhile when it resumes.
    */
   pause(ms: number): void {
