@@ -1,4 +1,5 @@
 import { votersOf } from "../../src/raft/membership.ts";
+import { maxSkewMs } from "../../src/replica/time/clock.ts";
 import { check } from "../invariants/check.ts";
 import { agreeAll } from "./agreement.ts";
 import type { SimulatedClient } from "./client.ts";
@@ -198,8 +199,11 @@ async function checkWakeUp(
     // It may campaign as well, and then replaces the leader.
     lateMs = electionsMs;
   }
+  // If the other clocks contradict each other, the new leader waits for the time of the old one (X6).
+  const skews = others.map(({ skewMs }) => skewMs);
+  const clocksMs = Math.max(...skews) - Math.min(...skews) > maxSkewMs ? timing.callMs : 0;
   // The edge first waits in vain for the old leader.
-  const replacedMs = Math.max(2 * electionMaxMs, 500) + electionsMs;
+  const replacedMs = Math.max(2 * electionMaxMs, 500) + electionsMs + clocksMs;
   // An edge that knows only the founders cannot find the group if all of them are lost.
   const isFindable = others.some(({ id }) => world.initialMembers.includes(id));
   if (what === "death" && isQuorum && isFindable) {
