@@ -24,6 +24,9 @@ export async function checkQuiescence(
   healthy: readonly Host[],
   client: SimulatedClient,
 ): Promise<void> {
+  // An attempt that the edge has given up may still wait for the time of a lost replica (X6), and is proposed then.
+  const voters = votersOf(world.configuration).length;
+  if (healthy.length < voters && doClocksDiffer(healthy)) await world.runFor(world.timing.callMs);
   await awaitQuiescence(world, healthy);
   // A last message may have arrived without its response.
   await world.runFor(marginMs);
@@ -55,6 +58,11 @@ export async function awaitQuiescence(world: World, hosts: readonly Host[]): Pro
 /** Quiescent without a message in flight, or alone and so without a timer. */
 const isAsleep = ({ current, hasUrgentAlarm }: Host): boolean =>
   current?.isBooted() === true && !current.hasTimer && !hasUrgentAlarm && !current.awaitsResponses;
+
+function doClocksDiffer(hosts: readonly Host[]): boolean {
+  const skews = hosts.map(({ skewMs }) => skewMs);
+  return Math.max(...skews) - Math.min(...skews) > maxSkewMs;
+}
 
 const alarmsOf = (hosts: readonly Host[]): number =>
   hosts.reduce((sum, { alarmsSet }) => sum + alarmsSet, 0);
@@ -200,8 +208,7 @@ async function checkWakeUp(
     lateMs = electionsMs;
   }
   // If the other clocks contradict each other, the new leader waits for the time of the old one (X6).
-  const skews = others.map(({ skewMs }) => skewMs);
-  const clocksMs = Math.max(...skews) - Math.min(...skews) > maxSkewMs ? timing.callMs : 0;
+  const clocksMs = doClocksDiffer(others) ? timing.callMs : 0;
   // The edge first waits in vain for the old leader.
   const replacedMs = Math.max(2 * electionMaxMs, 500) + electionsMs + clocksMs;
   // An edge that knows only the founders cannot find the group if all of them are lost.
