@@ -29,8 +29,7 @@ test.each([
         retryable: false,
         message: expect.stringContaining(message),
       });
-      // A watch tries to begin before its loop does.
-      expect(fetch, name).toHaveBeenCalledTimes(name === "watch" ? 2 : 1);
+      expect(fetch, name).toHaveBeenCalledTimes(1);
     }
   },
 );

@@ -274,3 +274,22 @@ test("A list and a watch from its revision leave no gap", async () => {
   expect(keys.map(({ name }) => name)).toEqual(["jobs/1"]);
   expect(await take(kv.watch({ prefix: "jobs/", from: revision }), 1)).toEqual(["jobs/2@2"]);
 });
+
+test.each([undefined, 1])("A watch from %s waits for a long Retry-After", async (from) => {
+  vi.useFakeTimers();
+  const problem = { code: "unavailable", detail: "full", outcome: "not_applied", retryable: true };
+  const headers = { "Content-Type": "application/problem+json", "Retry-After": "30" };
+  const fetch = vi.fn(async () => new Response(JSON.stringify(problem), { status: 503, headers }));
+  const end = new AbortController();
+  const kv = new QuorumKV({ url: "http://store.test", fetch });
+  const next = kv
+    .watch({ from, signal: end.signal })
+    .next()
+    .catch(() => {});
+  await vi.advanceTimersByTimeAsync(29_000);
+  expect(fetch).toHaveBeenCalledTimes(1);
+  await vi.advanceTimersByTimeAsync(7000);
+  expect(fetch).toHaveBeenCalledTimes(2);
+  end.abort();
+  await next;
+});

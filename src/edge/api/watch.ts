@@ -2,7 +2,8 @@ import type { Context } from "hono";
 import { type KeyRange, nextKey, prefixRange } from "../../kv/key-range.ts";
 import { type WatchRequest, watchVersion } from "../../protocol/watch/messages.ts";
 import { respondToWatch } from "../../protocol/watch/response.ts";
-import { checkToken, isTokenProtocol } from "../access/authenticate.ts";
+import { isTokenProtocol } from "../access/authenticate.ts";
+import { checkToken } from "../access/check-token.ts";
 import { openGroup } from "../access/group-access.ts";
 import { endWithToken } from "../access/token-end.ts";
 import type { EdgeEnv } from "../env.ts";
@@ -57,8 +58,13 @@ export const watchOperation: ApiOperation = namespaceOperation({
     }
     const { response, servedBy } = await openWatch(group, {
       ...options,
-      respond: async (socket, leftMs) =>
-        respondToWatch(leftMs === null ? await endWithToken(c, socket) : socket, leftMs, client),
+      respond: async (socket, leftMs, delayMs) =>
+        respondToWatch(
+          leftMs === null ? await endWithToken(c, socket) : socket,
+          leftMs,
+          client,
+          delayMs,
+        ),
     });
     // The token may have ended during a long poll.
     if (waitMs !== null) await checkToken(c);

@@ -1,20 +1,29 @@
 /**
  * Chooses the replica for a watch, and opens the watch there.
  *
- * Any replica can serve a watch. The nearest one is preferred, but a watch that begins now goes to the
- * leader, which alone has the newest revision for certain. Replicas that are cut off from the leader come
- * last.
+ * Any replica can serve a watch. Followers come first, the nearest before the others, because each event
+ * costs CPU time that the leader needs for writes. Replicas that are cut off from the leader come last. A watch
+ * that begins now starts after the leader's revision, also at a follower that has not reached it yet.
  *
  * One replica cannot decide that a watch is impossible. A new replica may lack changes that others still
  * have, so the result is `compacted` only if no reachable replica accepts the watch. A replica may lag
  * behind, so only a linearizable read shows that a revision is in the future.
  */
 import type { ServedBy } from "../../protocol/client.ts";
-import { defaultTimeoutMs } from "../../protocol/limits.ts";
+import { defaultTimeoutMs, maxWatchers } from "../../protocol/limits.ts";
 import type { ReplicaStatus } from "../../protocol/management.ts";
+import { isOverloaded } from "../../protocol/platform-errors.ts";
+import {
+  fullPeersHeader,
+  isFull,
+  tooManyWatches,
+  type WatchCounts,
+} from "../../protocol/watch/capacity.ts";
 import type { WatchRequest } from "../../protocol/watch/messages.ts";
+import type { Member } from "../../raft/types.ts";
 import { Deadline } from "../deadline.ts";
 import { Problem } from "../problem.ts";
+import { readCacheOf } from "./cache/read-cache.ts";
 import { execute } from "./execute.ts";
 import { type Region, sortByLatency } from "./regions.ts";
 import type { ReplicaGroupClient } from "./client.ts";
@@ -28,6 +37,18 @@ import {
 /** The time in which a replica must accept a watch, in ms. */
 const responseTimeoutMs = 2000;
 
+/** A follower that is more revisions behind its leader counts as cut off. */
+const maxLagRevisions = 1000;
+
+/**
+ * All watches of a replica lose it in the same moment, as in a deployment. Each of them lengthens the time over which
+ * their reconnects are spread by this much, in ms.
+ */
+const reconnectSpacingMs = 5;
+
+/** A client of a full namespace waits between this time and twice as long, in seconds. */
+const minFullRetrySeconds = 30;
+
 export interface WatchResponse {
   readonly response: Response;
   readonly servedBy: ServedBy;
@@ -39,9 +60,14 @@ export interface WatchOptions {
    * Turns the socket of a replica into the response to the client, which fails if the replica is lost before.
    *
    * @param waitMs the time that is left for a long poll; null for other watches.
+   * @param reconnectDelayMs see `respondToWatch`.
    */
-  readonly respond: (socket: WebSocket, waitMs: number | null) => Promise<Response> | Response;
-  /** The region of the client; null if it is unknown or the leader is preferred. */
+  readonly respond: (
+    socket: WebSocket,
+    waitMs: number | null,
+    reconnectDelayMs: number,
+  ) => Promise<Response> | Response;
+  /** The region of the client; null if it is unknown. */
   readonly from: Region | null;
   /** Aborts when the client disconnects. */
   readonly client: AbortSignal;
@@ -52,8 +78,9 @@ export interface WatchOptions {
 /** A replica that may serve a watch. */
 export interface Candidate {
   readonly servedBy: ServedBy;
-  /** The newest revision that the replica had when it last responded. */
+  /** The newest revision that the replica or its leader had when they last responded. */
   readonly revision: number;
+  readonly watches?: WatchCounts | undefined;
 }
 
 /**
@@ -70,7 +97,8 @@ export async function openWatch(
   let beganMs: number | null = null;
   let compactRevision: number | null = null;
   let refusal = "none could be reached in time";
-  for await (const { servedBy, revision } of findReplicas(group, options)) {
+  let isAnyFull = false;
+  for await (const { servedBy, revision, watches } of findReplicas(group, options)) {
     if (!isReached && after! > revision) await checkIsReached(group, after!);
     isReached = true;
     // The time to find the first replica is no part of the wait.
@@ -80,9 +108,11 @@ export async function openWatch(
     const request = { ...reduceWait(options.request, Date.now() - beganMs), after };
     const opened = await group
       .watch(servedBy.replica, request, new Deadline(responseTimeoutMs))
-      .catch(() => null);
+      .catch(nullUnlessOverloaded);
     const socket = opened?.webSocket;
-    const response = socket ? await options.respond(socket, request.waitMs) : opened;
+    const response = socket
+      ? await options.respond(socket, request.waitMs, reconnectDelayMs(watches))
+      : opened;
     // The error ends the search for a replica. The client has gone and does not receive it.
     if (options.client.aborted) throw new Problem("unavailable", "the client has disconnected");
     if (response === null) continue;
@@ -91,9 +121,29 @@ export async function openWatch(
     if (response.status === 410) {
       compactRevision = Math.min(compactRevision ?? Infinity, compactRevisionIn(body));
     } else refusal = body;
+    isAnyFull ||= body === tooManyWatches;
   }
   if (compactRevision !== null) throw compactedProblem(compactRevision);
+  if (isAnyFull) throw fullProblem();
   throw new Problem("unavailable", `no replica accepts the watch (${refusal}); try again`);
+}
+
+function reconnectDelayMs(watches: WatchCounts | undefined): number {
+  if (watches === undefined) return 0;
+  const spreadMs = reconnectSpacingMs * (watches.stream + watches.poll + watches.socket);
+  return Math.round((spreadMs * (1 + Math.random())) / 2);
+}
+
+/** Ends the search at an overloaded replica, since the calls to all members would add to its load. */
+function nullUnlessOverloaded(error: unknown): null {
+  if (!isOverloaded(error)) return null;
+  throw new Problem("overloaded", "a replica gets more calls than it can handle; try again");
+}
+
+function fullProblem(): Problem {
+  const seconds = Math.floor(minFullRetrySeconds * (1 + Math.random()));
+  const detail = `no replica accepts the watch (${tooManyWatches}: each serves ${maxWatchers}); try again in ${seconds} s, or spread the watches over more namespaces`;
+  return new Problem("unavailable", detail, { headers: { "Retry-After": String(seconds) } });
 }
 
 function compactedProblem(revision: number): Problem {
@@ -116,9 +166,9 @@ async function checkIsReached(group: ReplicaGroupClient, after: number): Promise
 }
 
 /**
- * Yields the replicas to ask, in order. Mostly the first one accepts, and then one status request
- * is the only call besides the watch. Only if it does not accept, all members are asked for their
- * status.
+ * Yields the replicas to ask, in order. Mostly the first one accepts, and then the only other calls
+ * are for its status and perhaps the leader's. Only if it does not accept, all members are asked
+ * for their status.
  */
 async function* findReplicas(
   group: ReplicaGroupClient,
@@ -134,58 +184,125 @@ async function* findReplicas(
   if (isMissing && options.leader === undefined) {
     return yield* findReplicas(group, { ...options, leader: await readNewestRevision(group) });
   }
-  const leader = newestLeader(members);
-  for (const each of orderReplicas(members, leader?.id ?? null, options)) {
+  for (const each of orderReplicas(members, options)) {
     if (each.servedBy.replica !== expected?.servedBy.replica) yield each;
   }
 }
 
 /**
- * Finds the replica for a watch in what the isolate knows of the namespace: the nearest one, or for
- * a watch that begins now the leader. Returns null if the replica is unreachable or follows another
- * leader than the isolate knows: it may be cut off from the group, and have no changes to send.
+ * Finds the replica for a watch with at most two status calls. Returns null if the replica is full
+ * or unreachable, or may be cut off from the group and have no changes to send.
+ *
+ * @throws Problem if the first status and one more call show that all replicas are full.
  */
 async function findExpectedReplica(
   group: ReplicaGroupClient,
-  { request, from }: WatchOptions,
+  options: WatchOptions,
 ): Promise<Candidate | null> {
-  const { voters } = group.known;
-  const { id: leader, term: leaderTerm } = group.known.leader;
-  if (leader === null) return null;
-  const expected = request.after === null ? leader : sortByLatency(voters, from, leader)[0];
-  const member = voters.find(({ id }) => id === expected);
-  if (member === undefined) return null;
-  const status = await group.status(member.id, new Deadline(statusTimeoutMs)).catch(() => null);
-  if (status?.type !== "status" || status.leader !== leader) return null;
+  const { id: knownLeader, term: knownTerm } = group.known.leader;
+  const beginsNow = options.request.after === null;
+  const preferred = (leader: string | null): string =>
+    sortByPreference(group.voters, leader, options)[0]!;
+  const fetchStatus = async (id: string): Promise<ReplicaStatus | null> => {
+    const deadline = new Deadline(statusTimeoutMs);
+    const status = await group.status(id, deadline).catch(nullUnlessOverloaded);
+    return status?.type === "status" ? status : null;
+  };
+  const first = await fetchStatus(
+    beginsNow && knownLeader !== null ? knownLeader : preferred(knownLeader),
+  );
+  if (first === null) return null;
+  if (isFull(first.watches) && (await areAllFull(group, first, options))) throw fullProblem();
+  if (first.leader === null) return null;
+  // An isolate that knew no leader has no term to compare with, so the leader must confirm it.
+  const needsLeader = beginsNow || first.leader !== knownLeader;
+  const statusOf = async (id: string): Promise<ReplicaStatus | null> =>
+    id === first.id ? first : fetchStatus(id);
+  const [status, leader] = await Promise.all([
+    statusOf(preferred(first.leader)),
+    needsLeader ? statusOf(first.leader) : null,
+  ]);
+  if (status?.leader !== first.leader || isFull(status.watches)) return null;
   // The same leader may have been elected again while the replica was quiescent and cut off.
-  if (status.term < leaderTerm) return null;
-  return toCandidate({ member, status });
+  if (status.term < knownTerm) return null;
+  if (needsLeader && (leader?.role !== "leader" || leader.diverged || !follows(status, leader)))
+    return null;
+  if (!lacksOwnWrite(group, options.request, status)) return toCandidate(status, leader);
+  const current = leader ?? (await statusOf(first.leader));
+  return current && toCandidate(current, null);
 }
 
-/**
- * Orders the reachable members: the nearest first, but for a watch that begins now the leader,
- * since only it has the newest revision for certain. Members that are cut off from the leader come
- * last: they have no new changes to send until they reach it again.
- */
-function orderReplicas(
-  members: readonly MemberWithStatus[],
+/** True if a poll would return without a change that this isolate has written. The leader can respond to it at once. */
+function lacksOwnWrite(
+  { known }: ReplicaGroupClient,
+  { range, after, waitMs }: WatchRequest,
+  { revision }: ReplicaStatus,
+): boolean {
+  if (waitMs === null || after === null) return false;
+  const written = readCacheOf(known).ownRevisionFor({ type: "count", range }) ?? 0;
+  return written > Math.max(after, revision);
+}
+
+/** Asks a full replica whether its peers are full too. It tells that when it refuses a watch. */
+async function areAllFull(
+  group: ReplicaGroupClient,
+  { id, members }: ReplicaStatus,
+  { request }: WatchOptions,
+): Promise<boolean> {
+  const poll = { ...request, after: null, waitMs: 0 };
+  const response = await group
+    .watch(id, poll, new Deadline(responseTimeoutMs))
+    .catch(nullUnlessOverloaded);
+  if (response?.webSocket) {
+    response.webSocket.accept();
+    response.webSocket.close(1000);
+    return false;
+  }
+  if ((await response?.text()) !== tooManyWatches) return false;
+  const full = new Set([id, ...(response!.headers.get(fullPeersHeader)?.split(",") ?? [])]);
+  return members.every((member) => member.role === "learner" || full.has(member.id));
+}
+
+/** Sorts members by their distance, with the leader last. A poll that does not wait is no burden for the leader. */
+function sortByPreference(
+  members: readonly Member[],
   leader: string | null,
   { request, from }: WatchOptions,
-): Candidate[] {
+): string[] {
+  const ids = sortByLatency(members, from, leader);
+  if (request.waitMs === 0) return ids;
+  return ids.sort((a, b) => Number(a === leader) - Number(b === leader));
+}
+
+/** True if a replica keeps up with a leader, or is that leader. */
+const follows = (status: ReplicaStatus, leader: ReplicaStatus): boolean =>
+  status.term === leader.term &&
+  leader.revision - status.revision <= maxLagRevisions &&
+  leader.absent?.includes(status.id) !== true;
+
+/**
+ * Orders the reachable members by preference. Members that are cut off from the leader come last:
+ * they have no new changes to send until they reach it again. Only full members follow them.
+ */
+function orderReplicas(members: readonly MemberWithStatus[], options: WatchOptions): Candidate[] {
   const reachable = members.filter(isReachable);
-  const order = sortByLatency(
+  const leader = newestLeader(members);
+  // After a deployment, the replica that campaigns is usually the next leader.
+  const nextLeader = leader ?? reachable.find(({ status }) => status.role !== "follower")?.status;
+  const order = sortByPreference(
     reachable.map(({ member }) => member),
-    request.after === null ? null : from,
-    leader,
+    nextLeader?.id ?? null,
+    options,
   );
-  const sorted = order.map((id) => reachable.find(({ member }) => member.id === id)!);
+  const sorted = order.map((id) => reachable.find(({ member }) => member.id === id)!.status);
   /** The term of the leader that a member follows; 0 without one. */
-  const leaderTerm = ({ status }: ReachableMember): number =>
-    status.leader === null ? 0 : status.term;
-  const newestTerm = Math.max(1, ...reachable.map(leaderTerm));
-  const isConnected = (each: ReachableMember): boolean => leaderTerm(each) === newestTerm;
-  const isCutOff = (each: ReachableMember): boolean => !isConnected(each);
-  return [...sorted.filter(isConnected), ...sorted.filter(isCutOff)].map(toCandidate);
+  const leaderTerm = (status: ReplicaStatus): number => (status.leader === null ? 0 : status.term);
+  const newestTerm = Math.max(1, ...sorted.map(leaderTerm));
+  const isConnected = (status: ReplicaStatus): boolean =>
+    leaderTerm(status) === newestTerm && (leader === null || follows(status, leader));
+  const rank = (status: ReplicaStatus): number =>
+    isFull(status.watches) ? 2 : Number(!isConnected(status));
+  return sorted.sort((a, b) => rank(a) - rank(b)).map((status) => toCandidate(status, leader));
 }
 
 type ReachableMember = MemberWithStatus & { readonly status: ReplicaStatus };
@@ -193,15 +310,13 @@ type ReachableMember = MemberWithStatus & { readonly status: ReplicaStatus };
 const isReachable = (each: MemberWithStatus): each is ReachableMember =>
   each.status?.type === "status";
 
-const toCandidate = ({ member, status }: ReachableMember): Candidate => ({
-  servedBy: {
-    replica: member.id,
-    region: member.region,
-    role: status.role,
-    term: status.term,
-    epoch: status.epoch,
-  },
-  revision: status.revision,
+const toCandidate = (
+  { id, region, role, term, epoch, revision, watches }: ReplicaStatus,
+  leader: ReplicaStatus | null,
+): Candidate => ({
+  servedBy: { replica: id, region, role, term, epoch },
+  revision: Math.max(revision, leader?.revision ?? 0),
+  watches,
 });
 
 /**

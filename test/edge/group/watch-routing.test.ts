@@ -111,12 +111,22 @@ describe.each([false, true])(
     test.each<[string, Readonly<Record<string, Replica>>, number | null, Region | null, string]>([
       ["the nearest replica for a client in Europe", {}, 7, "weur", "2"],
       ["the nearest replica for a client in Asia", {}, 7, "apac-ne", "3"],
-      ["the leader if the region is unknown", {}, 7, null, "1"],
-      ["the leader if the watch begins now", {}, null, "weur", "1"],
-      ["the next replica if one is unreachable", { 2: "is unreachable" }, 7, "weur", "1"],
-      ["the next replica if one has too many watches", { 2: "is full" }, 7, "weur", "2 1"],
-      ["the next replica if one knows no leader", { 2: { leader: null } }, 7, "weur", "1"],
-      ["the next replica if one missed an election", { 2: { term: 1 } }, 7, "weur", "1"],
+      ["a follower if the region is unknown", {}, 7, null, "2"],
+      ["a follower for a client beside the leader", {}, 7, "wnam", "3"],
+      ["the nearest follower if the watch begins now", {}, null, "weur", "2"],
+      [
+        "a follower that keeps up",
+        { 1: { revision: 2000 }, 3: { revision: 1999 } },
+        null,
+        "weur",
+        "3",
+      ],
+      ["a follower that the leader reaches", { 1: { absent: ["2"] } }, null, "weur", "3"],
+      ["the leader if the followers are full", { 2: "is full", 3: "is full" }, 7, "weur", "2 3 1"],
+      ["the next replica if one is unreachable", { 2: "is unreachable" }, 7, "weur", "3"],
+      ["the next replica if one has too many watches", { 2: "is full" }, 7, "weur", "2 3"],
+      ["the next replica if one knows no leader", { 2: { leader: null } }, 7, "weur", "3"],
+      ["the next replica if one missed an election", { 2: { term: 1 } }, 7, "weur", "3"],
       [
         "a replica without a leader if no other accepts",
         { 1: "is full", 2: { leader: null }, 3: "is unreachable" },
@@ -126,10 +136,10 @@ describe.each([false, true])(
       ],
       [
         "a replica that still has the changes",
-        { 1: "has changes after 8", 2: "has changes after 9" },
+        { 3: "has changes after 8", 2: "has changes after 9" },
         7,
         "weur",
-        "2 1 3",
+        "2 3 1",
       ],
     ])("%s", async (_, replicas, after, from, watched) => {
       const group = new WatchedGroup();
@@ -154,12 +164,6 @@ describe.each([false, true])(
         { 1: "is unreachable", 2: "is unreachable", 3: "is unreachable" },
         7,
         { code: "unavailable", detail: expect.stringContaining("none could be reached in time") },
-      ],
-      [
-        "all have too many watches",
-        { 1: "is full", 2: "is full", 3: "is unreachable" },
-        7,
-        { code: "unavailable", detail: expect.stringContaining("too many watches") },
       ],
       ["the group has not reached its revision", {}, 8, { code: "future_revision", revision: 7 }],
       [
@@ -192,17 +196,17 @@ const statuses = ["status 1", "status 2", "status 3"];
 
 test.each<[string, boolean, Readonly<Record<string, Replica>>, readonly string[]]>([
   [
-    "a status request to each member if the isolate knows nothing",
+    "a status request also to the leader if the isolate knows nothing",
     false,
     {},
-    [...statuses, "watch 2"],
+    ["status 2", "status 1", "watch 2"],
   ],
   ["one status request afterwards", true, {}, ["status 2", "watch 2"]],
   [
     "one to each if a replica refuses",
     true,
     { 2: "is full" },
-    ["status 2", "watch 2", ...statuses, "watch 1"],
+    ["status 2", "watch 2", ...statuses, "watch 3"],
   ],
   [
     "a confirmed read if a replica lags",
@@ -223,6 +227,16 @@ test("A watch that begins now does not miss what is written while it is being op
   group.change({ 1: { revision: 9 } });
   await group.watch(null);
   expect(group.starts).toEqual([9]);
+});
+
+test("Full replicas of an earlier release also cause a long Retry-After", async () => {
+  const group = new WatchedGroup({ 1: "is full", 2: "is full", 3: "is unreachable" });
+  const { value } = await inVirtualTime(() => group.watch(7));
+  expect(Number(value.headers.get("Retry-After"))).toBeGreaterThanOrEqual(30);
+  expect(await value.json()).toMatchObject({
+    code: "unavailable",
+    detail: expect.stringContaining("too many watches"),
+  });
 });
 
 test("No other replica is asked after the client has disconnected", async () => {

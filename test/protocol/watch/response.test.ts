@@ -215,15 +215,43 @@ describe("A stream", () => {
   test("sends progress events while only other keys change, so that a client that reconnects is not compacted", async () => {
     const reader = await Reader.open({ range: prefixRange("quiet") });
     await reader.take();
-    const lines: string[] = [];
-    for (let second = 0; second < 35; second++) {
-      await write("busy");
-      lines.push(...(await reader.poll()));
-      await vi.advanceTimersByTimeAsync(1000);
+    await store.driver.writes.write(Array.from({ length: 1000 }, (_, i) => put(`busy ${i}`)));
+    expect(await reader.poll()).toEqual(["nothing"]);
+    await vi.advanceTimersByTimeAsync(watchProgressIntervalMs);
+    expect(await reader.poll()).toEqual(["progress 1000 id 1000"]);
+  });
+
+  test("learns the revision while failed writes displace the stored changes", async () => {
+    const reader = await Reader.open({ range: prefixRange("quiet") });
+    await reader.take();
+    await write("busy");
+    const condition = { type: "exists" } as const;
+    await store.driver.writes.write(
+      Array.from({ length: 1000 }, (_, i) => ({ ...put(`refused ${i}`), condition })),
+    );
+    expect(await reader.poll()).toEqual(["nothing"]);
+    await vi.advanceTimersByTimeAsync(watchProgressIntervalMs);
+    expect(await reader.poll()).toEqual(["progress 1 id 1"]);
+  });
+
+  test("costs nothing for a write of another key, and shares the events of its range", async () => {
+    const ranges = ["a", "ab", "b", "c"].map(prefixRange);
+    for (let i = 0; i < 40; i++) await Reader.open({ range: ranges[i % 4]! });
+    const socket = Object.getPrototypeOf(new WebSocketPair()[0]) as WebSocket;
+    const spies = [
+      vi.spyOn(socket, "send"),
+      vi.spyOn(socket, "serializeAttachment"),
+      vi.spyOn(feed(), "eventsAfter"),
+    ];
+    const counts = () => spies.map(({ mock }) => mock.calls.length);
+    for (let i = 0; i < 3; i++) {
+      await write("other");
+      await vi.advanceTimersByTimeAsync(2000);
     }
-    const progress = lines.filter((line) => line !== "nothing");
-    expect(progress).toHaveLength(3);
-    expect(progress[2]).toMatch(/^progress (29|30|31) /);
+    expect(counts()).toEqual([0, 0, 0]);
+    await write("abc");
+    expect(counts()).toEqual([20, 20, 2]);
+    for (const spy of spies) spy.mockRestore();
   });
 
   test("sends nothing for writes that change nothing", async () => {

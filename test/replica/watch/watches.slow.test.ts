@@ -108,8 +108,10 @@ test("Changes outside the range of a stream do not pile up while its client read
   const reader = new WatchReader(socket as WebSocket, client);
   await vi.advanceTimersByTimeAsync(0);
   await reader.take(0);
-  for (let second = 0; second < 50; second++) {
-    await store.driver.writes.write([put(`${second}`, "other")]);
+  for (let round = 0; round < 3; round++) {
+    await store.driver.writes.write(
+      Array.from({ length: 1000 }, (_, i) => put(`${round} ${i}`, "other")),
+    );
     await vi.advanceTimersByTimeAsync(1000);
   }
   expect(await reader.take(0)).toHaveLength(1);
