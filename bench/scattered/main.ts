@@ -9,10 +9,11 @@ import { drawLoadCharts } from "./charts.ts";
 import { Pool } from "./pool.ts";
 import { measurePrices } from "./prices.ts";
 import { printPhases, printSeries } from "./print.ts";
-import { measureRows } from "./report.ts";
-import { rows } from "./rows.ts";
+import { defaultIsolates, measureRows } from "./report.ts";
+import { type Row, rows } from "./rows.ts";
 import type { Run, Scenario } from "./scenario.ts";
 import { simulate } from "./simulate.ts";
+import { registryRows, tokenPriceRows } from "./token-rows.ts";
 
 const { values } = parseArgs({
   options: {
@@ -21,11 +22,16 @@ const { values } = parseArgs({
     // The table of goals.
     only: { type: "string", multiple: true },
     seeds: { type: "string", default: "1" },
+    seconds: { type: "string" },
     jobs: { type: "string", default: "1" },
     // One scenario.
     load: { type: "string", default: "mixed" },
     phases: { type: "string" },
     event: { type: "string" },
+    namespaces: { type: "string", default: "1" },
+    tokens: { type: "string" },
+    revoked: { type: "string" },
+    "revoke-at": { type: "string", multiple: true },
     lifetime: { type: "string", default: "600" },
     queue: { type: "string", default: "1000" },
     seed: { type: "string", default: "1" },
@@ -50,8 +56,22 @@ function positive(option: string, given: string | undefined, unit?: number): num
   throw new Error(`--${option}: ${given} is not a positive ${expected}`);
 }
 
-const isolates = positive("isolates", values.isolates ?? "1000", 1);
+const givenIsolates =
+  values.isolates === undefined ? null : positive("isolates", values.isolates, 1);
+const isolates = givenIsolates ?? defaultIsolates;
 const slowdown = values.slowdown === undefined ? null : positive("slowdown", values.slowdown);
+
+function parseAccess(): Scenario["access"] {
+  const { tokens, revoked, "revoke-at": times } = values;
+  if ((tokens ?? revoked ?? times) === undefined) return undefined;
+  if (values.plain) throw new Error("--plain has no tokens");
+  return {
+    tokens: tokens === "root" ? 0 : positive("tokens", tokens ?? "1", 1),
+    revoked: revoked === undefined ? 0 : positive("revoked", revoked, 1),
+    revocationSeconds:
+      times?.map((seconds) => Math.max(3, positive("revoke-at", seconds, 1))) ?? [],
+  };
+}
 
 function parseScenario(phases: string): Scenario {
   if (values.plain && values.load === "limits") throw new Error("--plain has no rate limits");
@@ -68,6 +88,8 @@ function parseScenario(phases: string): Scenario {
       };
     }),
     isolates,
+    namespaces: positive("namespaces", values.namespaces, 1),
+    access: parseAccess(),
     lifetimeSeconds: positive("lifetime", values.lifetime),
     slowdown: slowdown ?? 1,
     maxQueueMs: positive("queue", values.queue),
@@ -89,12 +111,14 @@ async function runScenario(scenario: Scenario): Promise<void> {
 
 async function runRows(): Promise<void> {
   const { only } = values;
-  const chosen = rows.filter(
+  const all = [...rows, ...registryRows, ...tokenPriceRows];
+  const chosen = all.filter(
     ({ id }) => only?.some((name) => `${id}-`.startsWith(`${name}-`)) ?? true,
   );
   if (chosen.length === 0)
-    throw new Error(`--only must name one of ${rows.map(({ id }) => id).join(", ")}`);
+    throw new Error(`--only must name one of ${all.map(({ id }) => id).join(", ")}`);
   const seeds = positive("seeds", values.seeds, 1);
+  const seconds = values.seconds === undefined ? undefined : positive("seconds", values.seconds, 1);
   const pool = new Pool(positive("jobs", values.jobs, 1));
   const run: Run = async (scenario) => {
     const result = await pool.run(scenario);
@@ -102,8 +126,13 @@ async function runRows(): Promise<void> {
     throw new Error(`${result.violations[0]}, in ${JSON.stringify(scenario)}`);
   };
   try {
-    const measured = await measureRows(chosen, run, { slowdown, isolates, seeds });
-    if (only !== undefined || slowdown !== null || values.isolates !== undefined) return;
+    const measure = (some: readonly Row[]): Promise<string> =>
+      measureRows(some, run, { slowdown, isolates: givenIsolates, seconds, seeds });
+    if ((only ?? slowdown ?? givenIsolates ?? seconds) !== undefined) {
+      await measure(chosen);
+      return;
+    }
+    const measured = await measure(rows);
     writeFileSync(
       join(docs, "reference/load.svg"),
       await drawLoadCharts(run, { isolates, seed: 1 }),
@@ -111,7 +140,9 @@ async function runRows(): Promise<void> {
     const image = "![Goodput and latency by offered load, and goodput around a failure](load.svg)";
     const conditions = `${new Date().toISOString().slice(0, 10)}, simulated with ${isolates.toLocaleString("en-US")} isolates; ${seeds === 1 ? "one seed" : `the worst of ${seeds} seeds`}.`;
     writeMeasured("reference/load.md", `${image}\n\n${conditions}\n\n${measured}`);
+    writeMeasured("reference/load.md", await measure(registryRows), "registry");
     writeMeasured("reference/cost.md", await measurePrices(run), "scattered");
+    writeMeasured("reference/cost.md", await measure(tokenPriceRows), "tokens");
   } finally {
     await pool.close();
   }

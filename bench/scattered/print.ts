@@ -35,9 +35,14 @@ export function printPhases({ phases }: Traffic, result: TrafficResult): void {
           `replica ${id}: ${describeObject(load)} (${list(load.callsPerSecondByPath)})`,
       ),
       ...describeBatchers(phase),
+      ...Object.entries(phase.registry).map(
+        ([id, load]) => `registry ${id}: ${describeObject(load)}`,
+      ),
     ];
     console.log(lines.join("\n  "));
   }
+  for (const { accepted, acceptedUntilMs } of result.revocations)
+    console.log(`a revoked token: ${accepted} successes, the last after ${acceptedUntilMs} ms`);
   for (const name of ["violations", "errors"] as const) {
     const found = result[name];
     console.log([`${name}: ${found.length}`, ...[...new Set(found)].slice(0, 3)].join("\n  "));

@@ -3,19 +3,26 @@ import { table } from "../markdown.ts";
 import type { Figure, Row } from "./rows.ts";
 import type { Run } from "./scenario.ts";
 
+export const defaultIsolates = 1000;
+
 export interface ReportOptions {
   /** Null for the slowdown of each row. */
   readonly slowdown: number | null;
-  readonly isolates: number;
+  /** Null for the isolates of each row. */
+  readonly isolates: number | null;
+  readonly seconds: number | undefined;
   readonly seeds: number;
 }
 
-const isMet = ({ value, goal: [kind, bound] }: Figure): boolean =>
-  ({ "at least": value >= bound, "at most": value <= bound, below: value < bound })[kind];
+function isMet({ value, goal }: Figure): boolean {
+  if (goal === null) return true;
+  const [kind, bound] = goal;
+  return { "at least": value >= bound, "at most": value <= bound, below: value < bound }[kind];
+}
 
 function worstOf(figures: readonly Figure[]): Figure {
   const first = figures[0]!;
-  const worst = first.goal[0] === "at least" ? Math.min : Math.max;
+  const worst = first.goal?.[0] === "at least" ? Math.min : Math.max;
   return { ...first, value: worst(...figures.map(({ value }) => value)) };
 }
 
@@ -26,9 +33,10 @@ const show = (value: number, unit: Figure["unit"]): string =>
 
 async function measureRow(row: Row, run: Run, options: ReportOptions): Promise<string[]> {
   const slowdown = options.slowdown ?? row.slowdown;
+  const isolates = options.isolates ?? row.isolates ?? defaultIsolates;
   const bySeed = await Promise.all(
     Array.from({ length: options.seeds }, (_, i) =>
-      row.measure(run, { slowdown, isolates: options.isolates, seed: i + 1 }),
+      row.measure(run, { slowdown, isolates, seed: i + 1 }, options.seconds),
     ),
   );
   const figures = bySeed[0]!.map((_, i) => worstOf(bySeed.map((each) => each[i]!)));
@@ -36,7 +44,9 @@ async function measureRow(row: Row, run: Run, options: ReportOptions): Promise<s
     row.title,
     String(slowdown),
     figures.map(({ name, value, unit }) => `${name}: ${show(value, unit)}`).join("; "),
-    figures.map(({ goal: [kind, bound], unit }) => `${kind} ${show(bound, unit)}`).join("; "),
+    figures
+      .flatMap(({ goal, unit }) => (goal === null ? [] : `${goal[0]} ${show(goal[1], unit)}`))
+      .join("; "),
     figures.every(isMet) ? "yes" : "**no**",
   ];
   console.log(`${row.id}: ${cells.slice(2).join(" | ")}`);

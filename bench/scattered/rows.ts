@@ -10,8 +10,11 @@ export interface Figure {
   readonly name: string;
   readonly value: number;
   readonly unit: "%" | "ms" | "$" | "";
-  readonly goal: readonly ["at least" | "at most" | "below", number];
+  /** Null for a figure that only informs. Its highest value counts as the worst. */
+  readonly goal: Goal | null;
 }
+
+type Goal = readonly ["at least" | "at most" | "below", number];
 
 export interface Row {
   /** The name for `--only`. */
@@ -19,15 +22,22 @@ export interface Row {
   readonly title: string;
   /** The slowdown unless `--slowdown` sets one. */
   readonly slowdown: number;
-  readonly measure: (run: Run, conditions: Conditions) => Promise<readonly Figure[]>;
+  /** The isolates unless `--isolates` sets a number. The default is 1,000. */
+  readonly isolates?: number;
+  /** @param seconds the length of the measurement, if `--seconds` sets one. */
+  readonly measure: (
+    run: Run,
+    conditions: Conditions,
+    seconds?: number,
+  ) => Promise<readonly Figure[]>;
 }
 
-const figure = (
+export const figure = (
   name: string,
   value: number,
   unit: Figure["unit"],
-  ...goal: Figure["goal"]
-): Figure => ({ name, value, unit, goal });
+  ...goal: Goal | []
+): Figure => ({ name, value, unit, goal: goal.length === 0 ? null : goal });
 
 const count = (value: number): string => value.toLocaleString("en-US");
 

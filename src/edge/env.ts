@@ -31,8 +31,10 @@ export interface EdgeEnv {
     startMs: number;
     /** The path of the Worker below which the app is; empty if it has the whole Worker. */
     basePath: string;
-    /** Null if the request has no token, and its path needs none. */
-    principal: Principal | null;
+    /** Undefined if the request has no valid token. */
+    principal: Principal | undefined;
+    /** True while a read runs beside the first check of its token. */
+    isReadingAhead: boolean | undefined;
     /** The namespace of the request, once it was found to have the rights for it. */
     namespace: string | undefined;
     /** The operation of the request in its namespace, set after its rights were checked. */

@@ -1,4 +1,5 @@
 import type { ReplicaLoad } from "./load.ts";
+import type { WatchCounts } from "./watch/capacity.ts";
 import type { MembershipChange, MembershipChangeError } from "../raft/membership.ts";
 import type { Member } from "../raft/types.ts";
 import type { ReplicaStorage, StorageId } from "./peer.ts";
@@ -86,6 +87,8 @@ export interface ReplicaStatus {
   readonly demand?: number;
   /** Left out in the response to a leader check, and by release 0.4. */
   readonly load?: ReplicaLoad;
+  /** The open watches. Left out if there are none, and wherever `load` is. */
+  readonly watches?: WatchCounts;
 }
 
 /**

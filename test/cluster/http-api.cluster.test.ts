@@ -965,6 +965,7 @@ const elsewhere: Readonly<Record<string, string>> = {
   "endpoints: /v1/ns/{namespace}": "endpoints: /v1/ns",
   "endpoints: /v1/tokens": "test/edge/access/tokens.slow.test.ts",
   "endpoints: /v1/tokens/{id}": "test/edge/access/tokens.slow.test.ts",
+  "parameters of /v1/tokens/{id}: tokenExpires": "test/world/revocations.slow.test.ts",
   "endpoints: …/backups/{id}": "endpoints: …/backups",
   "endpoints: …/backups/{id}/{file}": "endpoints: …/backups",
   "endpoints: …/import": "endpoints: …/export",

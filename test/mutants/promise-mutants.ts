@@ -1,6 +1,7 @@
 import type { PlatformMutant } from "./platform-mutants.ts";
 
 const revocations = "test/world/revocations.slow.test.ts";
+const walks = "test/world/walk/revocations.slow.test.ts";
 const restoredData = "test/kv/restored-data.slow.test.ts";
 const restoredRetries = "test/world/restored-retries.slow.test.ts";
 
@@ -8,37 +9,53 @@ const restoredRetries = "test/world/restored-retries.slow.test.ts";
 export const revocationMutants: readonly PlatformMutant[] = [
   {
     name: "revocations-probed-anywhere",
-    what: "an isolate takes the revision of the registry from its nearest replica",
-    in: "Revocations.#read",
-    find: "deadline: new Deadline(defaultTimeoutMs)",
-    replace: `deadline: new Deadline(defaultTimeoutMs), consistency: { type: "any" }, clientRegion: "weur"`,
-    caughtBy: revocations,
-    named: "the nearest replica of the registry has missed",
+    what: "an isolate takes any state of the nearest replica of the registry",
+    in: "readTokenState",
+    find: `{ type: "bounded", maxStalenessMs: boundMs }`,
+    replace: `{ type: "any" }`,
+    caughtBy: walks,
   },
   {
     name: "revocations-listed-anywhere",
     what: "an isolate lists the revoked tokens at its nearest replica",
     in: "readRevokedIds",
-    find: "new Deadline(timeoutMs)",
-    replace: `new Deadline(timeoutMs), consistency: { type: "any" }, clientRegion: "weur"`,
+    find: "new Deadline(defaultTimeoutMs)",
+    replace: `new Deadline(defaultTimeoutMs), consistency: { type: "any" }, clientRegion: "weur"`,
     caughtBy: revocations,
     named: "the nearest replica of the registry has missed",
   },
   {
     name: "token-accepted-without-proof",
-    what: "an isolate that cannot read the revoked tokens uses its old list",
-    in: "Revocations.isRevoked",
-    find: "catch(refuseScopedTokens)",
-    replace: "catch(() => {})",
+    what: "an isolate that cannot read the revoked tokens accepts the token",
+    in: "readTokenState",
+    find: "refuseAccessTokens(error);",
+    replace: "return { isRevoked: false, ageMs: 0 };",
     caughtBy: revocations,
     named: "the followers of the registry have not applied",
   },
   {
+    name: "read-shown-despite-check",
+    what: "a read that has run beside a failed check gets its response",
+    in: "readAhead",
+    find: `checked.status === "rejected"`,
+    replace: "false",
+    caughtBy: walks,
+  },
+  {
+    name: "slow-proof-accepted",
+    what: "a write proceeds with a proof that has become too old on its way",
+    in: "readTokenState",
+    find: "isRevoked || ageMs <= maxProofAgeMs",
+    replace: "true",
+    caughtBy: "test/edge/access/revocations.test.ts",
+    named: "too old on its way",
+  },
+  {
     name: "stream-waits-for-registry",
     what: "a stream stays open while its check waits for the registry",
-    in: "isInTime",
-    find: "[check.then(() => true), timeout]",
-    replace: "[check.then(() => true)]",
+    in: "resultWithin",
+    find: "[check, timeout]",
+    replace: "[check]",
     caughtBy: revocations,
     named: "loses its open watch",
   },

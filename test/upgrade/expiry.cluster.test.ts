@@ -54,11 +54,12 @@ describe.each([
   { role: "follows", leader: present },
   { role: "leads", leader: older },
 ])("while the older replica $role", ({ leader }) => {
-  // Watches open at the leader, and stay there when another replica takes over. Only one is open at a time, since it
-  // could cause the expiry for the others.
+  // The older edge opens watches at the leader, and the present edge at the first follower. They stay there when the
+  // leader changes. Only one is open at a time, since it could cause the expiry for the others.
   test.each(replicas)("a poll and a stream at the $name replica get expiries", async ({ id }) => {
+    const firstLeader = id === older ? older : "2";
     for (let openMs = 300, isAtReplica = false; !isAtReplica; openMs *= 2) {
-      await cluster.transferLeadership(id, present);
+      await cluster.transferLeadership(firstLeader, present);
       const { key, revision } = await putBrief(id, openMs + 2000);
       const polling = answered(() =>
         edge(id).send("GET", `/watch?key=${key}&from=${revision}&wait=40s`),
@@ -73,7 +74,7 @@ describe.each([
     const source = new EventSource(`${cluster.url(id)}/v1/ns/default/watch`).start();
     try {
       await eventually(`the stream is at replica ${id}`, async () => {
-        await cluster.transferLeadership(id, present);
+        await cluster.transferLeadership(firstLeader, present);
         const visits = source.visits.length;
         source.drop();
         await eventually("the stream is open", () => source.visits.length > visits);

@@ -2,8 +2,11 @@
 import { objectPrices, workerDollars } from "../../src/protocol/prices.ts";
 import { Random } from "../../src/raft/random.ts";
 import { peers } from "../replica/prices.ts";
-import { difference, type ObjectCounts } from "./counts.ts";
-import { GeographySimulation } from "./world.ts";
+import { bearer, rootToken } from "./access-control.ts";
+import { difference, type ObjectCounts, sumOf } from "./counts.ts";
+import { Isolates } from "./isolates.ts";
+import { createScopedToken } from "./traffic-tokens.ts";
+import { GeographySimulation, type TimedResponse } from "./world.ts";
 
 type Call = readonly [method: string, path: string, init?: RequestInit];
 
@@ -13,6 +16,8 @@ export interface Load {
   readonly workersKv: number;
   /** The time until as many values expire as are written, in seconds. */
   readonly warmUpSeconds: number;
+  /** The number of isolates in six regions that send the requests with a scoped token. By default, one sends them without. */
+  readonly scopedIsolates?: number;
   /** Returns the request with this number. `draw` returns a random number from 0 to below 1. */
   readonly request: (n: number, perSecond: number, draw: () => number) => Call;
 }
@@ -35,7 +40,7 @@ const sessions = (title: string, putQuery: string, getQuery = ""): Load => ({
   },
 });
 
-export const loads = {
+const loadsOfOneIsolate = {
   put: {
     title: "put",
     workersKv: kvPut,
@@ -95,13 +100,30 @@ export const loads = {
   "mixed-lasting": sessions("one put without `ttl`, ten gets", ""),
 } satisfies Record<string, Load>;
 
+const withToken = (load: Load): Load => ({
+  ...load,
+  title: `${load.title}, with a scoped token from 300 isolates`,
+  scopedIsolates: 300,
+});
+
+export const loads = {
+  ...loadsOfOneIsolate,
+  "put-token": withToken(loadsOfOneIsolate.put),
+  "get-token": withToken(loadsOfOneIsolate.get),
+  "bounded-token": withToken(loadsOfOneIsolate.bounded),
+} satisfies Record<string, Load>;
+
 export interface Bill {
   /** The price of a million requests. */
   readonly dollars: number;
-  /** The operations of all replicas and batchers, for each request. */
+  /** The operations of all replicas and batchers, including those of the registry, for each request. */
   readonly counts: ObjectCounts;
   readonly medianMs: number;
 }
+
+/** The billed operations of all objects so far. */
+export const countsOfAll = (world: GeographySimulation): ObjectCounts =>
+  sumOf([...world.objects.values()].map((object) => object.countsSoFar()));
 
 /** The billed memory of an object, in GB. */
 const gigabytes = 0.128;
@@ -115,19 +137,34 @@ export const dollarsOf = (counts: ObjectCounts): number =>
   (objectPrices.gigabyteSecond * gigabytes * counts.busyMs) / 1000;
 
 /**
- * Sends a load from one isolate beside the leader, with Poisson arrivals, and bills `count` requests after the
- * warm-up. Replicas are evicted after 10 s, and their cold starts take 200 ms. Throws if a request fails.
+ * Sends a load with Poisson arrivals, by default from one isolate beside the leader, and bills `count` requests after
+ * the warm-up. Replicas are evicted after 10 s, and their cold starts take 200 ms. Throws if a request fails.
  */
 export function billOf(load: Load, perSecond: number, count: number): Promise<Bill> {
+  const { scopedIsolates } = load;
+  const hasTokens = scopedIsolates !== undefined;
   const world = new GeographySimulation({
     regions: ["enam", "wnam", "weur"],
-    vars: { SLEEP_AFTER_MS: "1000" },
+    vars: { SLEEP_AFTER_MS: "1000", ...(hasTokens && { KV_ROOT_TOKEN: rootToken }) },
   });
   const random = new Random(12_345);
   const draw = (): number => random.between(0, 999_999) / 1e6;
+  const isolates = new Isolates(world, {
+    count: scopedIsolates ?? 1,
+    lifetimeMs: 600_000,
+    hasRetries: false,
+    draw,
+    onResponse: () => {},
+  });
+  let token = "";
+  const ask = (...[method, path, init]: Call): Promise<TimedResponse> => {
+    if (!hasTokens) return world.ask("enam", method, path, init);
+    const { region, number } = isolates.any();
+    return world.ask(region, method, path, { ...init, ...bearer(token), isolate: number });
+  };
   const send = async (n: number): Promise<number> => {
     const [method, path, init] = load.request(n, perSecond, draw);
-    const { status, text, ms } = await world.ask("enam", method, path, init);
+    const { status, text, ms } = await ask(method, path, init);
     if (status >= 300 && status !== 404) throw new Error(`${method} ${path}: ${status} ${text}`);
     return ms;
   };
@@ -140,14 +177,17 @@ export function billOf(load: Load, perSecond: number, count: number): Promise<Bi
     return sent;
   };
   return world.run(async () => {
-    for (let n = 0; n < 10; n++) await world.succeed("enam", "PUT", `/keys/hot${n}`, { body });
+    const init = { body, ...(hasTokens && bearer(rootToken)) };
+    for (let n = 0; n < 10; n++) await world.succeed("enam", "PUT", `/keys/hot${n}`, init);
+    if (hasTokens) ({ token } = await createScopedToken(world));
     await world.pause(30_000);
-    const warmUp = Math.ceil(load.warmUpSeconds * perSecond);
+    // Most isolates should have had their first request.
+    const warmUp = Math.ceil(load.warmUpSeconds * perSecond) + 2 * (scopedIsolates ?? 0);
     const early = await run(0, warmUp);
-    const before = world.countsSoFar();
+    const before = countsOfAll(world);
     const times = await Promise.all(await run(warmUp, warmUp + count));
     await Promise.all(early);
-    const counts = difference(world.countsSoFar(), before);
+    const counts = difference(countsOfAll(world), before);
     for (const name of Object.keys(counts) as (keyof ObjectCounts)[]) counts[name] /= count;
     const medianMs = times.toSorted((a, b) => a - b)[Math.floor(count / 2)]!;
     return { dollars: dollarsOf(counts), counts, medianMs };

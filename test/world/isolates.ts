@@ -22,6 +22,10 @@ export interface IsolateOptions {
   /** The mean of the lifetimes, which are exponentially distributed, in ms. */
   readonly lifetimeMs: number;
   readonly hasRetries: boolean;
+  /** Each isolate uses one of them. The default is `shop` alone. */
+  readonly namespaces?: readonly string[];
+  /** Returns the access token of an HTTP request, or null for none. */
+  readonly token?: () => string | null;
   /** Returns a random number between 0 and 1. */
   readonly draw: () => number;
   /** Receives the code of each HTTP response, or "ok". */
@@ -29,8 +33,12 @@ export interface IsolateOptions {
 }
 
 export interface Isolate {
+  readonly number: number;
   readonly region: Region;
+  readonly namespace: string;
   readonly kv: QuorumKV;
+  /** Sends an HTTP request with a token, as `kv` does. */
+  readonly fetch: (url: string, init?: RequestInit) => Promise<Response>;
   readonly endMs: number;
 }
 
@@ -43,6 +51,10 @@ export class Isolates {
   constructor(world: GeographySimulation, options: IsolateOptions) {
     this.#world = world;
     this.#options = options;
+  }
+
+  get count(): number {
+    return this.#options.count;
   }
 
   /** Returns the isolate with a number from 0 to below `count`. */
@@ -65,13 +77,21 @@ export class Isolates {
 
   #start(isolate: number): Isolate {
     const { count, lifetimeMs, hasRetries, draw, onResponse } = this.#options;
+    const { namespaces = ["shop"], token: nextToken } = this.#options;
     const world = this.#world;
+    const namespace = namespaces[isolate % namespaces.length]!;
     const region = regionOfPercent[Math.floor((100 * isolate) / count)]!;
     world.forget(region, isolate);
     // Only locks use the signal of a request, and Node needs long to pass one on.
     const fetch = async (url: string, init?: RequestInit): Promise<Response> => {
       const path = url.slice(url.indexOf("/v1/"));
-      const response = await world.fetch(region, "", path, { ...init, signal: null, isolate });
+      const request = { ...init, signal: null, isolate };
+      const token = nextToken?.() ?? null;
+      if (token !== null) {
+        request.headers = new Headers(init?.headers);
+        request.headers.set("Authorization", `Bearer ${token}`);
+      }
+      const response = await world.fetch(region, "", path, request);
       if (response.status < 400) {
         onResponse("ok");
         return response;
@@ -80,8 +100,15 @@ export class Isolates {
       onResponse(/"code": ?"(\w+)"/.exec(text)?.[1] ?? String(response.status));
       return new Response(text, response);
     };
-    const options = { namespace: "shop", warn: () => {}, retryMs: hasRetries ? undefined : 0 };
+    const options = { namespace, warn: () => {}, retryMs: hasRetries ? undefined : 0 };
     const endMs = world.agenda.nowMs - Math.log(draw()) * lifetimeMs;
-    return { region, kv: new QuorumKV({ fetch }, options), endMs };
+    return {
+      number: isolate,
+      region,
+      namespace,
+      kv: new QuorumKV({ fetch }, options),
+      fetch,
+      endMs,
+    };
   }
 }

@@ -246,8 +246,10 @@ describe("[X3] A read at a weaker level", () => {
 describe("[X4] Without another request", () => {
   /** Opens a watch at a replica. Returns its events, with the times of their arrival. */
   async function watchAt(world: GeographySimulation, id: string) {
-    // Only an active group takes a watch at the nearest replica.
-    await world.succeed("enam", "POST", "/cluster/leader", { body: '{"replica":"1"}' });
+    const lead = (replica: string) =>
+      world.succeed("enam", "POST", "/cluster/leader", { body: JSON.stringify({ replica }) });
+    // A watch opens at the nearest follower of an active group, and stays there if that replica takes over.
+    await lead(id === "1" ? "2" : "1");
     await Promise.all(
       [...Array(12).keys()].map((i) =>
         world.pause(80 * i).then(() => world.succeed("enam", "PUT", "/keys/a", { body: "1" })),
@@ -265,6 +267,7 @@ describe("[X4] Without another request", () => {
       events.push({ type: "end", key: "", atMs: Date.now() });
     };
     void read();
+    if (id === "1") await lead("1");
     await world.pause(30_000);
     expect(world.replica(id).sockets.open).toHaveLength(1);
     return events;

@@ -107,7 +107,8 @@ export class Network {
     }
     if (outcome instanceof Error) throw outcome;
     const { response, body } = outcome;
-    return socket === null ? new Response(body, { status: response.status }) : response;
+    const { status, headers } = response;
+    return socket === null ? new Response(body, { status, headers }) : response;
   }
 
   async #deliver(

@@ -10,7 +10,9 @@ import {
   rootToken,
   withAccessControl,
 } from "./access-control.ts";
+import { controlEdgeClocks } from "./cache-faults.ts";
 import { socketOf } from "./socket.ts";
+import { currentRequest } from "./worker-request.ts";
 import type { GeographySimulation as World } from "./world.ts";
 
 const sleeping = { vars: { SLEEP_AFTER_MS: "1000" } };
@@ -21,6 +23,11 @@ const revoke = (world: World, id: string) =>
 
 const put = async (world: World, token: string, isolate = 0): Promise<number> =>
   (await world.ask("weur", "PUT", "/keys/b", { body: "x", isolate, ...bearer(token) })).status;
+
+async function listRevoked(world: World, from: Region = "enam"): Promise<string[]> {
+  const { text } = await world.succeed(from, "GET", "/v1/tokens", bearer(rootToken));
+  return (JSON.parse(text) as { revoked: { id: string }[] }).revoked.map(({ id }) => id);
+}
 
 /** Revokes so many tokens that the registry is awake: its followers apply a commit only after the next message. */
 async function revokeAwake(world: World, id: string): Promise<void> {
@@ -68,6 +75,64 @@ describe("A revoked token", () => {
       await revoke(world, id);
       await world.pause(10_000);
       expect([await put(world, token), await put(world, token, 1)]).toEqual([401, 401]);
+      expect(await listRevoked(world, "weur")).toContain(id);
+    }, sleeping));
+
+  test.each([
+    ["GET", "/keys/secret", undefined],
+    ["HEAD", "/keys/secret", undefined],
+    ["GET", "/keys?values=true", undefined],
+    ["POST", "/get", '{"keys":["secret"]}'],
+  ])("learns nothing from %s %s, which runs beside its check", (method, path, body) =>
+    withAccessControl(async (world) => {
+      const { token, id } = await createToken(world, all);
+      const ask = async (isolate: number) => {
+        const more = { Origin: "https://shop.example", "KV-Request-Id": "request-1" };
+        const sent = {
+          headers: { ...bearer(token).headers, ...more },
+          isolate,
+          ...(body && { body }),
+        };
+        const { status, headers, text } = await world.ask("weur", method, path, sent);
+        return { status, text, headers: [...headers.keys()] };
+      };
+      await world.succeed("enam", "PUT", "/keys/secret", { body: "hidden", ...bearer(rootToken) });
+      expect((await ask(0)).status).toBe(200);
+      await revoke(world, id);
+      await world.pause(10_000);
+      // The second request is refused from memory.
+      const [beside, atOnce] = [await ask(1), await ask(1)];
+      expect(beside).toEqual(atOnce);
+      expect(beside.status).toBe(401);
+      expect(beside.headers).toContain("access-control-allow-origin");
+      for (const replica of world.replicas(systemNamespace)) replica.strike("dead");
+      const unchecked = await ask(2);
+      expect(unchecked.status).toBe(503);
+      expect(JSON.stringify(unchecked)).not.toMatch(/hidden|etag|kv-revision|kv-sequence/);
+    }, sleeping),
+  );
+
+  test("loses its open watch although the clock was set back during a check", () =>
+    withAccessControl(async (world) => {
+      const stepMs = 60_000;
+      const clocks = controlEdgeClocks();
+      const { token, id } = await createToken(world, all);
+      await revoke(world, "earlier");
+      const closing = watchUntilClosed(world, "weur", token);
+      await world.pause(2000);
+      const checking = Promise.withResolvers<void>();
+      world.observeCalls(({ from, to }) => {
+        if (!from.includes("/") && to.startsWith(systemNamespace)) checking.resolve();
+      });
+      await checking.promise;
+      clocks.lagMs += stepMs;
+      await world.pause(1000);
+      // The isolate that revokes the token has the right time.
+      const { now } = Date;
+      Date.now = () => now() + (currentRequest() === null ? 0 : stepMs);
+      await world.begin("enam", "DELETE", `/v1/tokens/${id}`, bearer(rootToken)).response;
+      const revokedMs = world.agenda.nowMs;
+      expect((await closing) - revokedMs).toBeLessThanOrEqual(10_000);
     }, sleeping));
 
   // The phase is the time between a check of the stream and the end of what its isolate knows.
@@ -159,5 +224,78 @@ describe("A valid token", () => {
       void watchUntilClosed(world, "apac-ne", token).then(() => (isOpen = false));
       const counts = await world.count(() => world.pause(120_000), systemNamespace);
       expect({ isOpen, rows: counts.rows }).toEqual({ isOpen: true, rows: 0 });
+    }, sleeping));
+});
+
+describe("Concurrent requests of an isolate", () => {
+  /** Returns the statuses of 50 gets, and the number of requests that the registry got for them. */
+  async function getAtOnce(world: World, token: string) {
+    let checks = 0;
+    world.observeCalls(({ from, to, request }) => {
+      if (!from.includes("/") && to.startsWith(systemNamespace))
+        checks += (request as { requests?: unknown[] } | null)?.requests?.length ?? 0;
+    });
+    const get = () => world.ask("weur", "GET", "/keys/a", bearer(token));
+    const responses = await Promise.all(Array.from({ length: 50 }, get));
+    return { statuses: new Set(responses.map(({ status }) => status)), checks };
+  }
+
+  test("share one check", () =>
+    withAccessControl(async (world) => {
+      const { token } = await createToken(world, all);
+      await put(world, token);
+      await world.pause(30_000);
+      const { statuses, checks } = await getAtOnce(world, token);
+      expect(statuses).toEqual(new Set([200]));
+      // A linearizable read asks each of the three replicas.
+      expect(checks).toBeLessThanOrEqual(3);
+    }, sleeping));
+
+  test("go on if the request with the check is cancelled", () =>
+    withAccessControl(async (world) => {
+      const { token } = await createToken(world, all);
+      await put(world, token);
+      await world.pause(30_000);
+      const first = world.begin("weur", "PUT", "/keys/b", { body: "x", ...bearer(token) });
+      await world.pause(5);
+      first.cancel();
+      const startMs = world.agenda.nowMs;
+      const { statuses, checks } = await getAtOnce(world, token);
+      expect(statuses).toEqual(new Set([200]));
+      expect(checks).toBeLessThanOrEqual(6);
+      expect(world.agenda.nowMs - startMs).toBeLessThan(2000);
+    }, sleeping));
+});
+
+describe("A revocation", () => {
+  const hourMs = 3_600_000;
+  const inHours = (hours: number): string =>
+    `?tokenExpires=${Math.round(Date.now() / 1000) + hours * 3600}`;
+
+  test("is forgotten an hour after its token has expired, if that time is known", () =>
+    withAccessControl(async (world) => {
+      const { id } = await createToken(world, { ttl: "1h" });
+      await revoke(world, id);
+      await revoke(world, `signed${inHours(1)}`);
+      await revoke(world, "unknown");
+      await world.pause(1.9 * hourMs);
+      expect(await listRevoked(world)).toEqual([id, "signed", "unknown"]);
+      await world.pause(0.2 * hourMs);
+      expect(await listRevoked(world)).toEqual(["unknown"]);
+    }, sleeping));
+
+  test("is extended by a second one, but never shortened", () =>
+    withAccessControl(async (world) => {
+      for (const path of [
+        `a${inHours(1)}`,
+        `a${inHours(5)}`,
+        `b${inHours(5)}`,
+        `b${inHours(1)}`,
+        "c",
+        `c${inHours(1)}`,
+      ])
+        await revoke(world, path);
+      await world.pause(4 * hourMs);
+      expect(await listRevoked(world)).toEqual(["a", "b", "c"]);
     }, sleeping));
 });

@@ -46,6 +46,7 @@ export const trafficLoads = {
   limits: (_, draw) => limit(`r${anyKey(draw)}`),
   cached: (n, draw, perSecond) =>
     n % Math.ceil(perSecond) === 0 ? put(`k${zipfKey(draw())}`) : get(zipfKey(draw()), "1s"),
+  "cached-gets": (_, draw) => get(zipfKey(draw()), "1s"),
 } satisfies Record<string, (n: number, draw: () => number, perSecond: number) => Operation>;
 
 export type TrafficLoad = keyof typeof trafficLoads;
@@ -55,9 +56,14 @@ interface ListPage {
   readonly cursor: string | null;
 }
 
-/** Counts the writes of each key by their outcome. The version of a key shows how many the store has applied. */
+/** Counts the writes of each key of a namespace by their outcome. The version of a key shows how many the store has applied. */
 export class WriteLedger {
   readonly #writes = new Map<string, { certain: number; possible: number }>();
+  readonly #namespace: string;
+
+  constructor(namespace = "shop") {
+    this.#namespace = namespace;
+  }
 
   /** Creates the keys that the loads read. */
   async fill(kv: QuorumKV): Promise<void> {
@@ -80,11 +86,12 @@ export class WriteLedger {
   }
 
   /** Describes each key with a lost write, a write that was applied twice, or a stored `not_applied` one. */
-  async findViolations(world: GeographySimulation): Promise<string[]> {
+  async findViolations(world: GeographySimulation, init?: RequestInit): Promise<string[]> {
     const versions = new Map<string, number>();
     // The lists of the client have no versions.
     for (let query: string | null = ""; query !== null;) {
-      const { text } = await world.succeed("enam", "GET", `/keys?limit=1000${query}`);
+      const path = `/v1/ns/${this.#namespace}/keys?limit=1000${query}`;
+      const { text } = await world.succeed("enam", "GET", path, init);
       const page = JSON.parse(text) as ListPage;
       for (const { name, version } of page.keys) versions.set(name, version);
       query = page.cursor === null ? null : `&cursor=${encodeURIComponent(page.cursor)}`;

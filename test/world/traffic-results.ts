@@ -1,5 +1,6 @@
 /** Turns the records of a run of traffic.ts into figures. */
 import type { Region } from "../../src/edge/group/regions.ts";
+import { workerDollars } from "../../src/protocol/prices.ts";
 import { dollarsOf } from "./bill.ts";
 import type { ThreadCounts } from "./capacity.ts";
 import { difference, type ObjectCounts } from "./counts.ts";
@@ -17,9 +18,12 @@ export interface ClientCall {
 /** The totals at one moment. */
 export interface Sample {
   readonly atMs: number;
-  /** By the id of the object. */
+  /** The objects of the first namespace, by their id. */
   readonly replicas: ReadonlyMap<string, ThreadCounts>;
   readonly batchers: ReadonlyMap<string, ThreadCounts>;
+  /** The replicas and batchers of the registry. */
+  readonly registry: ReadonlyMap<string, ThreadCounts>;
+  /** The operations of all objects. */
   readonly billed: ObjectCounts;
   /** The HTTP responses by their code. */
   readonly responses: Readonly<Record<string, number>>;
@@ -56,9 +60,15 @@ export interface IntervalResult {
   readonly replicas: Readonly<Record<string, ObjectLoad>>;
   /** The batchers that were called in the interval. */
   readonly batchers: Readonly<Record<string, ObjectLoad>>;
-  /** The price of a million calls, with the Worker, the replicas and the batchers. */
+  /** The replicas and batchers of the registry that were called in the interval. */
+  readonly registry: Readonly<Record<string, ObjectLoad>>;
+  /** The price of a million calls, with the Worker and all objects. */
   readonly dollars: number;
+  /** The price of all objects for 30 days like the interval. */
+  readonly objectDollarsAMonth: number;
 }
+
+const monthMs = 30 * 86_400_000;
 
 export const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
 
@@ -105,7 +115,9 @@ export function resultBetween(
     gapMsByRegion: Object.fromEntries(regions.map((region) => [region, gapMs(region)])),
     replicas: loadsBetween(from.replicas, to.replicas, ms),
     batchers: loadsBetween(from.batchers, to.batchers, ms),
+    registry: loadsBetween(from.registry, to.registry, ms),
     dollars: dollarsOf(billed),
+    objectDollarsAMonth: ((dollarsOf(billed) - workerDollars) * divisor * monthMs) / ms / 1e6,
   };
 }
 

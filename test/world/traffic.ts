@@ -1,10 +1,13 @@
 /**
- * Offers scattered traffic to a namespace whose objects have a limited speed. Calls arrive at random times, whether or
+ * Offers scattered traffic to namespaces whose objects have a limited speed. Calls arrive at random times, whether or
  * not earlier ones have ended, and go through the real client in many isolates.
  */
 import { QuorumKV, QuorumKVError } from "../../src/client/index.ts";
+import { systemNamespace } from "../../src/protocol/limits.ts";
 import { busyDemand } from "../../src/protocol/load.ts";
 import { Random } from "../../src/raft/random.ts";
+import { bearer, rootToken } from "./access-control.ts";
+import { countsOfAll } from "./bill.ts";
 import type { Capacity } from "./capacity.ts";
 import { Isolates } from "./isolates.ts";
 import type { FailureMode, SimulatedObject } from "./object.ts";
@@ -15,12 +18,22 @@ import {
   resultBetween,
   type Sample,
 } from "./traffic-results.ts";
+import {
+  createScopedToken,
+  fillRevoked,
+  probeRevocation,
+  type RevocationResult,
+  type TrafficAccess,
+  useBeforeRevocationMs,
+} from "./traffic-tokens.ts";
 import { GeographySimulation, type WorldOptions } from "./world.ts";
 
 /** The failures last until the end of the traffic. Batchers fail in enam, which has the most isolates. */
 export const trafficEvents = [
   "dead-leader",
   "hanging-leader",
+  "dead-registry-leader",
+  "hanging-registry-leader",
   "dead-batchers",
   "hanging-batchers",
   "deployment",
@@ -41,6 +54,12 @@ export interface Traffic extends Capacity {
   readonly phases: readonly Phase[];
   /** The default is 1,000. */
   readonly isolates?: number;
+  /** Each isolate uses one of so many namespaces. The default is 1. Events and terms concern the first one. */
+  readonly namespaces?: number;
+  /** By default, the store has no access control. */
+  readonly access?: TrafficAccess | undefined;
+  /** The number of event streams that are open during all phases, spread over the isolates. Their key never changes. */
+  readonly watchers?: number;
   /** The mean lifetime of an isolate. The default is 600. */
   readonly lifetimeSeconds?: number;
   /** False turns the retries of the client off. */
@@ -66,6 +85,10 @@ export interface PhaseResult extends IntervalResult {
 export interface TrafficResult {
   readonly phases: readonly PhaseResult[];
   readonly series: readonly IntervalResult[];
+  /** One for each of `access.revocationSeconds`. */
+  readonly revocations: readonly RevocationResult[];
+  /** The number of `watchers` that were refused, or whose stream has ended. */
+  readonly lostWatchers: number;
   /** The keys whose stored writes contradict the results of the client. */
   readonly violations: readonly string[];
   /** The errors that the Worker has logged, and the exceptions of objects. */
@@ -73,6 +96,11 @@ export interface TrafficResult {
 }
 
 const sampleMs = 250;
+
+function drawsOf(seed: number): () => number {
+  const random = new Random(seed);
+  return () => random.between(1, 999_999) / 1e6;
+}
 
 /** The replicas are in enam, wnam and weur, and the first of them leads at the start. */
 export const runTraffic = (traffic: Traffic): Promise<TrafficResult> =>
@@ -82,21 +110,31 @@ class TrafficRun {
   readonly #traffic: Traffic;
   readonly #world: GeographySimulation;
   readonly #isolates: Isolates;
-  readonly #isolateCount: number;
   readonly #draw: () => number;
-  readonly #ledger = new WriteLedger();
+  /** The random numbers of all that concerns tokens. */
+  readonly #drawForTokens: () => number;
+  readonly #scopedTokens: string[] = [];
+  /** By namespace. */
+  readonly #ledgers: ReadonlyMap<string, WriteLedger>;
   readonly #calls: ClientCall[] = [];
   readonly #responses: Record<string, number> = {};
   readonly #samples: Sample[] = [];
   /** The exceptions of operations that are not errors of the client. */
   readonly #wrongResults: string[] = [];
   #startMs = 0;
+  #lostWatchers = 0;
 
   constructor(traffic: Traffic) {
     const { isolates = 1000, lifetimeSeconds = 600, hasRetries = true, seed = 1 } = traffic;
-    const vars = { SLEEP_AFTER_MS: "1000", ...traffic.vars };
+    const secrets = traffic.access && { KV_ROOT_TOKEN: rootToken };
+    const vars = { SLEEP_AFTER_MS: "1000", ...secrets, ...traffic.vars };
+    const namespaces = Array.from({ length: traffic.namespaces ?? 1 }, (_, i) =>
+      i === 0 ? "shop" : `shop-${i}`,
+    );
     // The arrivals have their own random numbers, so that they are the same whatever the store does.
-    const random = new Random(seed + 1_000_000);
+    this.#draw = drawsOf(seed + 1_000_000);
+    this.#drawForTokens = drawsOf(seed + 2_000_000);
+    this.#ledgers = new Map(namespaces.map((name) => [name, new WriteLedger(name)]));
     this.#traffic = traffic;
     this.#world = new GeographySimulation({
       regions: ["enam", "wnam", "weur"],
@@ -105,12 +143,12 @@ class TrafficRun {
       worker: traffic.worker,
       hasLightBodies: true,
     });
-    this.#draw = () => random.between(1, 999_999) / 1e6;
-    this.#isolateCount = isolates;
     this.#isolates = new Isolates(this.#world, {
       count: isolates,
       lifetimeMs: 1000 * lifetimeSeconds,
       hasRetries,
+      namespaces,
+      token: () => this.#anyToken(),
       draw: this.#draw,
       onResponse: (code) => (this.#responses[code] = (this.#responses[code] ?? 0) + 1),
     });
@@ -118,23 +156,29 @@ class TrafficRun {
 
   async run(): Promise<TrafficResult> {
     const world = this.#world;
-    const fetch = (url: string, init?: RequestInit): Promise<Response> =>
-      world.fetch("enam", "", url.slice(url.indexOf("/v1/")), { ...init, isolate: -1 });
-    const operator = new QuorumKV({ fetch }, { namespace: "shop", warn: () => {} });
     return world.run(async () => {
-      await this.#ledger.fill(operator);
+      await this.#fill();
       await world.pause(2000);
       if (this.#traffic.isWarm !== false) await this.#warmUp();
+      await this.#openWatches();
       world.setCapacity(this.#traffic);
       this.#startMs = world.agenda.nowMs;
-      const [terms] = await Promise.all([this.#causeEvents(), this.#offer(), this.#takeSamples()]);
+      const [terms, revocations] = await Promise.all([
+        this.#causeEvents(),
+        this.#revokeTokens(),
+        this.#offer(),
+        this.#takeSamples(),
+      ]);
       world.heal();
       world.setCapacity(null);
       // Writes with an unknown outcome can still be on their way.
       await world.pause(5000);
       const violations = [...this.#wrongResults];
-      if (this.#isStore) violations.push(...(await this.#ledger.findViolations(world)));
-      return { ...this.#summarize(terms), violations, errors: world.errors };
+      const init = this.#traffic.access && bearer(rootToken);
+      for (const ledger of this.#isStore ? this.#ledgers.values() : [])
+        violations.push(...(await ledger.findViolations(world, init)));
+      const [lostWatchers, errors] = [this.#lostWatchers, world.errors];
+      return { ...this.#summarize(terms), revocations, lostWatchers, violations, errors };
     });
   }
 
@@ -152,13 +196,62 @@ class TrafficRun {
     return [0, ...this.#traffic.phases.map(({ seconds }) => (atMs += 1000 * seconds))];
   }
 
+  /** Creates the namespaces, their keys and the tokens. */
+  async #fill(): Promise<void> {
+    const world = this.#world;
+    const { access } = this.#traffic;
+    const fetch = (url: string, init?: RequestInit): Promise<Response> =>
+      world.fetch("enam", "", url.slice(url.indexOf("/v1/")), { ...init, isolate: -1 });
+    const token = access && rootToken;
+    for (const [namespace, ledger] of this.#ledgers)
+      await ledger.fill(new QuorumKV({ fetch }, { namespace, token, warn: () => {} }));
+    for (let n = 0; n < (access?.tokens ?? 0); n++)
+      this.#scopedTokens.push((await createScopedToken(world)).token);
+    await fillRevoked(world, access?.revoked ?? 0, this.#drawForTokens);
+  }
+
+  #anyToken(): string | null {
+    if (this.#traffic.access === undefined) return null;
+    const tokens = this.#scopedTokens;
+    return tokens[Math.floor(this.#drawForTokens() * tokens.length)] ?? rootToken;
+  }
+
+  #revokeTokens(): Promise<RevocationResult[]> {
+    const probes = this.#traffic.access?.revocationSeconds?.map(async (seconds) => {
+      await this.#world.pause(1000 * seconds - useBeforeRevocationMs);
+      return probeRevocation(this.#world, this.#isolates, this.#drawForTokens);
+    });
+    return Promise.all(probes ?? []);
+  }
+
+  /** Opens the watches within 10 s, and waits until their namespace can be asleep again. */
+  async #openWatches(): Promise<void> {
+    const { watchers = 0 } = this.#traffic;
+    if (watchers === 0) return;
+    const watch = async (number: number): Promise<void> => {
+      const { fetch, namespace } = this.#isolates.at(number % this.#isolates.count);
+      const headers = { Accept: "text/event-stream" };
+      const response = await fetch(`/v1/ns/${namespace}/watch?key=idle`, {
+        method: "GET",
+        headers,
+      });
+      await response.text();
+    };
+    for (let number = 0; number < watchers; number++) {
+      const lose = (): number => this.#lostWatchers++;
+      void watch(number).then(lose, lose);
+      await this.#world.pause(Math.ceil(10_000 / watchers));
+    }
+    await this.#world.pause(15_000);
+  }
+
   async #warmUp(): Promise<void> {
     const gets: Promise<unknown>[] = [];
     const perSecond = Math.min(this.#traffic.phases[0]!.perSecond, 1000);
     // The isolates of the first seconds get another response, since the replicas were not busy yet.
-    const count = this.#isolateCount + (perSecond > busyDemand ? 500 : 0);
+    const count = this.#isolates.count + (perSecond > busyDemand ? 500 : 0);
     for (let number = 0; number < count; number++) {
-      gets.push(this.#isolates.at(number % this.#isolateCount).kv.get("k0"));
+      gets.push(this.#isolates.at(number % this.#isolates.count).kv.get("k0"));
       await this.#world.pause(1000 / perSecond);
     }
     await Promise.all(gets);
@@ -180,7 +273,7 @@ class TrafficRun {
   }
 
   async #send({ written, isLinearizable, send }: Operation): Promise<void> {
-    const { region, kv } = this.#isolates.any();
+    const { region, namespace, kv } = this.#isolates.any();
     const startMs = this.#nowMs;
     let failure: QuorumKVError | null = null;
     try {
@@ -189,7 +282,7 @@ class TrafficRun {
       if (!(error instanceof QuorumKVError)) return void this.#wrongResults.push(String(error));
       failure = error;
     }
-    if (written !== null) this.#ledger.note(written, failure);
+    if (written !== null) this.#ledgers.get(namespace)!.note(written, failure);
     const code = failure?.code ?? "ok";
     this.#calls.push({ region, isLinearizable, startMs, endMs: this.#nowMs, code });
   }
@@ -202,15 +295,17 @@ class TrafficRun {
       const { term, leader } = await this.#findLeader();
       terms.push(term);
       const event = this.#traffic.phases[i]?.event;
-      if (event !== undefined) this.#cause(event, leader);
+      if (event !== undefined) await this.#cause(event, leader);
     }
     return terms;
   }
 
   /** Asks the replicas directly, past their queues. */
-  async #findLeader(): Promise<{ readonly term: number; readonly leader: string | null }> {
+  async #findLeader(
+    namespace?: string,
+  ): Promise<{ readonly term: number; readonly leader: string | null }> {
     const world = this.#world;
-    const working = world.replicas().filter(({ fate }) => this.#isStore && fate === null);
+    const working = world.replicas(namespace).filter(({ fate }) => this.#isStore && fate === null);
     const statuses = await Promise.all(working.map((each) => world.describe(each)));
     const members = statuses.filter((status) => status.type === "status");
     const term = Math.max(0, ...members.map((status) => status.term));
@@ -218,7 +313,7 @@ class TrafficRun {
     return { term, leader: leader ?? null };
   }
 
-  #cause(event: NonNullable<Phase["event"]>, leader: string | null): void {
+  async #cause(event: NonNullable<Phase["event"]>, leader: string | null): Promise<void> {
     const world = this.#world;
     if (typeof event === "function") return event(world);
     if (event === "deployment") {
@@ -227,6 +322,10 @@ class TrafficRun {
     }
     const fate: FailureMode = event.startsWith("dead") ? "dead" : "silent";
     if (event.endsWith("batchers")) return world.strikeBatchers("enam", fate);
+    if (event.endsWith("registry-leader")) {
+      const registry = await this.#findLeader(systemNamespace);
+      return world.replica(registry.leader ?? "1", systemNamespace).strike(fate);
+    }
     // Overload can have left the group without a leader, and another design has none.
     world.strike(leader ?? "1", fate);
   }
@@ -243,7 +342,11 @@ class TrafficRun {
         atMs,
         replicas: countsOf(world.replicas()),
         batchers: countsOf(world.batchers()),
-        billed: world.countsSoFar(),
+        registry: countsOf([
+          ...world.replicas(systemNamespace),
+          ...world.batchers(systemNamespace),
+        ]),
+        billed: countsOfAll(world),
         responses: { ...this.#responses },
       });
     }

@@ -3,10 +3,10 @@ import type { EdgeBindings, EdgeEnv } from "../env.ts";
 import { Problem } from "../problem.ts";
 import { isWatchPath, isWorkersKvPath } from "../request/target.ts";
 import { principalOf, readProps } from "./binding.ts";
-import { InvalidToken, tokenExpired } from "./invalid-token.ts";
+import { admitToken, unauthorized } from "./check-token.ts";
+import { InvalidToken } from "./invalid-token.ts";
 import { type AccessKeys, readAccessKeys } from "./keys.ts";
 import type { Principal } from "./principal.ts";
-import { revocationsOf } from "./revocations.ts";
 import { TokenVerifier } from "./verifier.ts";
 
 export interface Access {
@@ -78,13 +78,11 @@ async function authenticateWithToken(
   next: Next,
   ifMissing: string,
 ): Promise<void> {
-  if (isForData(c)) {
-    const access = (await accessOf(c.env))!;
-    const credential = readCredential(c);
-    if (credential === null) throw unauthorized(ifMissing);
-    c.set("principal", await verify(c, access, credential));
-  }
-  return next();
+  if (!isForData(c)) return next();
+  const access = (await accessOf(c.env))!;
+  const credential = readCredential(c);
+  if (credential === null) throw unauthorized(ifMissing);
+  return admitToken(c, await verify(access, credential), next);
 }
 
 /** Only a health check that names a namespace reads data. Others must not depend on the token of a monitor. */
@@ -129,11 +127,7 @@ function readCredential({ req }: Context<EdgeEnv>): Credential | null {
 /** True if a subprotocol that a client offers is the carrier of its token. */
 export const isTokenProtocol = (name: string): boolean => /^bearer\./i.test(name);
 
-async function verify(
-  c: Context<EdgeEnv>,
-  { verifier }: Access,
-  { token, isInUrl }: Credential,
-): Promise<Principal> {
+async function verify({ verifier }: Access, { token, isInUrl }: Credential): Promise<Principal> {
   let principal: Principal;
   try {
     principal = await verifier.verify(token);
@@ -147,36 +141,5 @@ async function verify(
     const detail = "the parameter token accepts only tokens whose only permission is watch";
     throw unauthorized(detail, "invalid_token");
   }
-  await checkToken(c, principal);
   return principal;
-}
-
-/** True if the token of a request can end, so that its streams and waits must end with it. */
-export const canTokenEnd = (c: Context<EdgeEnv>): boolean =>
-  (c.get("principal")?.expiresMs ?? null) !== null;
-
-/**
- * Checks that the token of a request is still valid. Operations that take long call it repeatedly.
- *
- * @param timerDueMs for a check that follows a timer: see `ElapsedTime.nowMs`.
- * @throws Problem if it has expired or was revoked.
- */
-export async function checkToken(
-  c: Context<EdgeEnv>,
-  principal: Principal | null = c.get("principal"),
-  timerDueMs?: number,
-): Promise<void> {
-  if (principal === null || principal.expiresMs === null) return;
-  if (principal.expiresMs <= Date.now()) throw unauthorized(tokenExpired, "invalid_token");
-  if (await revocationsOf(c.env).isRevoked(principal.id, c.executionCtx, timerDueMs)) {
-    throw unauthorized("the token was revoked", "invalid_token");
-  }
-}
-
-/** @param error a code of RFC 6750, if the request had a token. */
-export function unauthorized(detail: string, error?: string): Problem {
-  const reason = error === undefined ? "" : `, error="${error}"`;
-  return new Problem("unauthorized", detail, {
-    headers: { "WWW-Authenticate": `Bearer realm="quorumkv"${reason}` },
-  });
 }

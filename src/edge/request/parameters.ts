@@ -143,6 +143,11 @@ export const parameters = {
     ...textParameter("fencing token of the lock"),
     exceptions: { watch: "access token that has only the watch permission" },
   },
+  tokenExpires: limitedParameter(
+    seconds,
+    "claim exp of a token that you have signed yourself; the store then forgets the revocation after this time",
+    "a time within 366 days from now, as Unix time in seconds",
+  ),
   ttl: limitedParameter(duration, "time to live (TTL)", ttlValues),
   values: flagParameter("include the values"),
   verbose: textParameter("list the result of each check"),

@@ -38,6 +38,12 @@ export function parseKeyPath(path: string): KeyPath {
 /** Recognises paths of the REST API of Workers KV. */
 export const isWorkersKvPath = (path: string): boolean => path.startsWith("/client/v4/");
 
+/** True for a get, a multi-get and a list, which change nothing and keep nothing open. */
+export const isPlainRead = (method: string, path: string): boolean =>
+  method === "POST"
+    ? /^\/v1\/ns\/[^/]+\/get$/.test(path)
+    : (method === "GET" || method === "HEAD") && /^\/v1\/ns\/[^/]+\/keys(?:\/|$)/.test(path);
+
 export const isWatchPath = (path: string): boolean => /^\/v1\/ns\/[^/]+\/watch$/.test(path);
 
 /** Returns the name if it is valid. */

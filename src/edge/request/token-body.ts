@@ -3,12 +3,6 @@ import { namespacePattern } from "../../protocol/limits.ts";
 import { rights } from "../access/principal.ts";
 
 /**
- * The longest life of a scoped token, in ms. A revocation is stored for this long, since a backend
- * can sign tokens that this store has never seen.
- */
-export const maxTokenMs = 366 * 24 * 3_600_000;
-
-/**
  * The longest token that is created. Servers and proxies commonly accept 8 KiB for a header, and
  * Cloudflare 16 KB for a URL.
  */
@@ -36,8 +30,6 @@ export const scopeFields = {
   prefixes: listOf(keyPrefix),
   can: listOf(z.enum(rights)),
 };
-
-export const tokenIdPattern = /^[\w.~-]{1,64}$/;
 
 /** The body of a request for a token. */
 export const tokenSchema = z.strictObject({

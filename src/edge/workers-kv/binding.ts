@@ -1,5 +1,6 @@
 import { type Context, Hono, type Next } from "hono";
-import { authenticateBinding, isOpen, unauthorized } from "../access/authenticate.ts";
+import { authenticateBinding, isOpen } from "../access/authenticate.ts";
+import { unauthorized } from "../access/check-token.ts";
 import { hasProps } from "../access/binding.ts";
 import { limitRate } from "../access/rate-limit.ts";
 import { explainOutage } from "../group/calls/account-limit.ts";

@@ -132,7 +132,7 @@ async function send(store: GuardedStore, request: SampleRequest, authorization: 
 }
 
 /** Sends a request with a token of this kind, and returns what has become of it. */
-async function resultOf(store: GuardedStore, request: SampleRequest, { authorize }: Kind) {
+async function resultOf(store: GuardedStore, request: SampleRequest, { authorize, name }: Kind) {
   const authorization = await authorize(store);
   store.calls.length = 0;
   const response = await send(store, request, authorization);
@@ -144,8 +144,11 @@ async function resultOf(store: GuardedStore, request: SampleRequest, { authorize
   }
   const code = status === 401 ? "unauthorized" : "forbidden";
   expect(await problemIn(response)).toMatchObject({ code, outcome: "not_applied" });
-  const hasReachedReplica = store.calls.some((name) => name.startsWith(store.namespace));
-  return hasReachedReplica ? `${status}, but a replica was called` : status;
+  // These reads run beside the check of a token. test/world/revocations.slow.test.ts checks that they show nothing.
+  const mayReadAhead =
+    name === "a revoked token" && ["getKey", "getMany", "listKeys"].includes(request.id);
+  const hasReachedReplica = store.calls.some((each) => each.startsWith(store.namespace));
+  return hasReachedReplica && !mayReadAhead ? `${status}, but a replica was called` : status;
 }
 
 test.each(operations.map((each) => [each.id, each] as const))(

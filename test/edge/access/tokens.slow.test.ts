@@ -231,6 +231,16 @@ describe("A revoked token", () => {
     });
   });
 
+  test.each(["3600", "1h", "-1", "", "1789734190000"])(
+    "cannot have tokenExpires=%s",
+    async (text) => {
+      const store = new GuardedStore();
+      const response = await store.fetch("DELETE", `/v1/tokens/a?tokenExpires=${text}`);
+      expect((await problemIn(response)).code).toBe("bad_parameter");
+      expect(await (await store.fetch("GET", "/v1/tokens")).json()).toEqual({ revoked: [] });
+    },
+  );
+
   test("needs a valid id", async () => {
     const response = await new GuardedStore().fetch("DELETE", "/v1/tokens/a%20b");
     expect((await problemIn(response)).code).toBe("bad_parameter");

@@ -135,7 +135,8 @@ describe("The error for", () => {
 });
 
 test("All parameters and headers are tested", () => {
-  expect([...Object.keys(parameterRows), ...anyText].toSorted()).toEqual(
+  // This one needs a root token: see test/edge/access/tokens.slow.test.ts.
+  expect([...Object.keys(parameterRows), ...anyText, "tokenExpires"].toSorted()).toEqual(
     Object.keys(parameters).toSorted(),
   );
   const headers = ["Content-Type", ...Object.keys(requestHeaders)].toSorted();

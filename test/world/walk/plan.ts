@@ -20,6 +20,8 @@ export interface Plan {
    */
   readonly isSparse: boolean;
   readonly hasTokens: boolean;
+  /** The weight of revocations among the actions. That of reads is 80. */
+  readonly revocationWeight: number;
   /** The regions of the first members. */
   readonly regions: readonly Region[];
   readonly coldStartMs: number;
@@ -63,6 +65,7 @@ export function drawPlan(dice: Dice, batchers: BatcherMode): Plan {
   return {
     isSparse,
     hasTokens: dice.chance(isSparse ? 15 : 45),
+    revocationWeight: 6,
     regions,
     coldStartMs: dice.pick([0, 200, 200, 200, isSparse ? 1000 : 200, 700]),
     vars: {

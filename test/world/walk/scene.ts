@@ -40,9 +40,9 @@ export class Scene {
   #ids = 0;
   #moments = 0;
 
-  constructor(seed: number, tracer: Tracer | null, batchers: BatcherMode) {
+  constructor(seed: number, tracer: Tracer | null, batchers: BatcherMode, fixed: Partial<Plan>) {
     this.dice = new Dice(seed);
-    this.plan = drawPlan(this.dice, batchers);
+    this.plan = { ...drawPlan(this.dice, batchers), ...fixed };
     this.#tracer = tracer;
     const { regions, coldStartMs, vars, lost, hasTokens } = this.plan;
     this.world = new GeographySimulation({

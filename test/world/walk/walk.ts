@@ -18,7 +18,7 @@ import { linearizable } from "./clients/reads.ts";
 import { Faults } from "./faults.ts";
 import { isDefinite } from "./history.ts";
 import { checkHistory } from "./oracle/oracle.ts";
-import { batcherModeOf } from "./plan.ts";
+import { batcherModeOf, type Plan } from "./plan.ts";
 import { Scene, type Tracer } from "./scene.ts";
 import { day, healingMs, hour, minute, second, startMs } from "./time.ts";
 
@@ -56,9 +56,15 @@ export class Walk {
   readonly #disks: DiskScans;
   readonly #clients: Clients;
 
-  constructor(seed: number, tracer: Tracer | null = null, batchers = batcherModeOf(seed)) {
+  /** @param fixed replaces parts of the random plan. */
+  constructor(
+    seed: number,
+    tracer: Tracer | null = null,
+    batchers = batcherModeOf(seed),
+    fixed: Partial<Plan> = {},
+  ) {
     this.#seed = seed;
-    this.#scene = new Scene(seed, tracer, batchers);
+    this.#scene = new Scene(seed, tracer, batchers, fixed);
     this.#faults = new Faults(this.#scene);
     this.#disks = new DiskScans(this.#scene);
     this.#clients = new Clients(this.#scene, this.#faults, this.#disks);

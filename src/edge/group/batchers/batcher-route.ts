@@ -5,7 +5,7 @@
  * another region. If a second one fails too, or a batcher declines the request, the edge calls the replicas itself.
  */
 import type { AcceptedState, ConsistencyLevel } from "../../../protocol/client.ts";
-import { jurisdictionOf, systemNamespace } from "../../../protocol/limits.ts";
+import { jurisdictionOf } from "../../../protocol/limits.ts";
 import { jurisdictionHints } from "../../../protocol/replica-call.ts";
 import { homeRegions } from "../../placement/choose.ts";
 import { type Attempt, ifCompleted } from "../attempt.ts";
@@ -47,7 +47,7 @@ export function usesBatchers(
   const { settings, known } = group;
   const isNeeded = known.load.needsBatchers || (isNew && known.load.isStalled);
   const isOn = settings.batchers === "auto" ? isNeeded : settings.batchers === "on";
-  if (!isOn || !group.hasOwnObjects || group.namespace === systemNamespace) return false;
+  if (!isOn || !group.hasOwnObjects) return false;
   // A batcher sends each write with `mustExist`, which only a client with a creator expects.
   if (known.leader.presence === "missing" || (isWrite(draft) && group.creator === null))
     return false;

@@ -41,6 +41,11 @@ import { OwnWrites } from "./own-writes.ts";
  */
 export type SendRead = (read: StateRead, deadline?: Deadline) => Promise<Executed>;
 
+interface AgedResult {
+  readonly result: DefiniteResult;
+  readonly stalenessMs: number;
+}
+
 /** After this time without a response, in ms, a renewal no longer keeps the next one from starting. */
 const maxRenewalMs = 1000;
 
@@ -89,12 +94,29 @@ class ReadCache {
     this.#lastWriteWallMs = Math.max(this.#lastWriteWallMs, Date.now());
   }
 
+  /** Returns the revision of the isolate's last write that changes the result of a read; null if the cache includes it. */
+  ownRevisionFor(read: StateRead): number | null {
+    return this.#ownWrites.revisionFor(read);
+  }
+
   /**
    * To be called before a request that does not use the cache is sent, since only a reading of the clock shows a step
    * back. After its response, the clock of the request may lag.
    */
   observeClock(): void {
     this.#time.nowMs();
+  }
+
+  /**
+   * Returns a result from memory, however old it is; null if there is none. This does not count as a read, so it causes
+   * no renewal.
+   *
+   * @param timerDueMs see `ElapsedTime.nowMs`.
+   */
+  peek(read: StateRead, timerDueMs?: number): AgedResult | null {
+    const stalenessMs = this.#stalenessAt(this.#time.nowMs(timerDueMs));
+    const found = this.#ownWrites.revisionFor(read) === null ? this.#state.find(read) : null;
+    return found && { result: found.result, stalenessMs };
   }
 
   async read(
@@ -105,8 +127,7 @@ class ReadCache {
   ): Promise<Executed> {
     const nowMs = this.#time.nowMs();
     this.#rate.note(nowMs);
-    // Clocks show whole ms, so a difference of 0 may be almost 1.
-    const stalenessMs = nowMs - this.#currentAtMs + 1;
+    const stalenessMs = this.#stalenessAt(nowMs);
     const isFresh = stalenessMs <= maxStalenessMs && hasRevision(read);
     const written = this.#ownWrites.revisionFor(read);
     if (isFresh) {
@@ -128,6 +149,11 @@ class ReadCache {
     if (shown?.level !== "bounded") return { ...executed, cache: "miss" };
     const knownMs = Math.min(shown.stalenessMs ?? Infinity, isFresh ? stalenessMs : Infinity);
     return withStaleness(executed, knownMs, "miss");
+  }
+
+  /** Clocks show whole ms, so a difference of 0 may be almost 1. */
+  #stalenessAt(nowMs: number): number {
+    return nowMs - this.#currentAtMs + 1;
   }
 
   /** A renewal starts early enough that a read arrives to start it, and that it ends within the bound. */

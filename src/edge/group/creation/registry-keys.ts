@@ -7,3 +7,6 @@ export const entryKeyOf = (namespace: string): string => `${entryPrefix}${namesp
 
 /** The bootstrap record of the group of a namespace. It stays after a deletion, as the group does. */
 export const recordKeyOf = (namespace: string): string => `group/${namespace}`;
+
+/** The name of the namespace with which the next scheduled backups begin. */
+export const backupPositionKey = "backups/position";

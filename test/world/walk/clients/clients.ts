@@ -65,7 +65,7 @@ export class Clients {
       [unlessSparse(1), (at) => restores.save(at)],
       [unlessSparse(3), (at) => restores.restore(at)],
       [plan.hasTokens ? 4 : 0, (at) => tokens.create(at)],
-      [plan.hasTokens ? 6 : 0, (at) => tokens.revoke(at)],
+      [plan.hasTokens ? plan.revocationWeight : 0, (at) => tokens.revoke(at)],
       [unlessSparse(4), (at) => operator.setHistory(at)],
       [unlessSparse(2), (at) => operator.compact(at)],
       [unlessSparse(1), (at) => operator.deleteNamespace(at)],

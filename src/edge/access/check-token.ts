@@ -1,0 +1,136 @@
+/**
+ * Checks that a verified token has neither expired nor been revoked.
+ *
+ * Invariant: nothing is written for an access token, and no response to it shows anything, without a proof of the registry
+ * that is at most `maxProofAgeMs` old.
+ */
+import type { Context, Next } from "hono";
+import { systemNamespace } from "../../protocol/limits.ts";
+import type { EdgeEnv } from "../env.ts";
+import { ReplicaGroupClient } from "../group/client.ts";
+import { clientRegionOf } from "../group/regions.ts";
+import { Problem } from "../problem.ts";
+import { isPlainRead } from "../request/target.ts";
+import { tokenExpired } from "./invalid-token.ts";
+import type { Principal } from "./principal.ts";
+import { maxProofAgeMs, revocationsOf, type TokenState } from "./revocations.ts";
+
+/** The oldest proof that a request accepts from the cache or a replica, in ms. The rest of `maxProofAgeMs` is for its way. */
+const maxAgeMs = maxProofAgeMs - 500;
+
+/** The oldest proof that a stream accepts from a replica, in ms. An older one would soon need the next call. */
+const maxStreamReadAgeMs = 5000;
+
+/** True if the token of a request can end, so that its streams and waits must end with it. */
+export const canTokenEnd = (c: Context<EdgeEnv>): boolean =>
+  (c.get("principal")?.expiresMs ?? null) !== null;
+
+/**
+ * Makes the first check of a token, and handles its request. A read does not wait for the registry, but its response does.
+ *
+ * @throws Problem if the token has ended, or cannot be checked.
+ */
+export async function admitToken(
+  c: Context<EdgeEnv>,
+  principal: Principal,
+  next: Next,
+): Promise<void> {
+  if (principal.expiresMs !== null) {
+    const known = peekToken(c, principal);
+    const check = readToken(c, principal, maxAgeMs, known);
+    if ((known?.ageMs ?? Infinity) > maxAgeMs && isPlainRead(c.req.method, c.req.path))
+      return readAhead(c, principal, check, next);
+    await check;
+  }
+  c.set("principal", principal);
+  return next();
+}
+
+async function readAhead(
+  c: Context<EdgeEnv>,
+  principal: Principal,
+  check: Promise<unknown>,
+  next: Next,
+): Promise<void> {
+  c.set("principal", principal);
+  c.set("isReadingAhead", true);
+  // The handler sets the response of the context, so it must have ended before a refusal replaces that.
+  const [checked, handled] = await Promise.allSettled([
+    check.finally(() => c.set("isReadingAhead", false)),
+    next(),
+  ]);
+  if (checked.status === "rejected") {
+    if (c.finalized) await c.res.body?.cancel().catch(() => null);
+    // Hono copies the headers of the present response to the next one. The refusal needs only those of CORS.
+    const headers = [...c.res.headers].filter(([name]) => name.startsWith("access-control-"));
+    c.res = undefined;
+    c.res = new Response(null, { headers });
+    c.set("principal", undefined);
+    throw checked.reason;
+  }
+  if (handled.status === "rejected") throw handled.reason;
+}
+
+/**
+ * Checks that the token of a request is still valid. Operations that take long call it repeatedly.
+ *
+ * @throws Problem if the token has ended, or cannot be checked.
+ */
+export async function checkToken(c: Context<EdgeEnv>): Promise<void> {
+  if (!canTokenEnd(c)) return;
+  const principal = c.get("principal")!;
+  const known = peekToken(c, principal);
+  if ((known?.ageMs ?? Infinity) > maxProofAgeMs) await readToken(c, principal, maxAgeMs, known);
+}
+
+/**
+ * Does the same for an open stream, and returns the age of the proof in ms.
+ *
+ * @param timerDueMs for a check that follows a timer: see `ElapsedTime.nowMs`.
+ */
+export async function checkStreamToken(c: Context<EdgeEnv>, timerDueMs?: number): Promise<number> {
+  const principal = c.get("principal")!;
+  const known = peekToken(c, principal, timerDueMs);
+  if (known !== null && known.ageMs <= revocationsOf(c.env).streamAgeMs) return known.ageMs;
+  return (await readToken(c, principal, maxStreamReadAgeMs, known)).ageMs;
+}
+
+/** @throws Problem if the token has expired, or the isolate knows of its revocation. */
+function peekToken(
+  c: Context<EdgeEnv>,
+  principal: Principal,
+  timerDueMs?: number,
+): TokenState | null {
+  checkExpiry(principal);
+  const known = revocationsOf(c.env).peek(principal.id, timerDueMs);
+  return known && unlessRevoked(known);
+}
+
+async function readToken(
+  c: Context<EdgeEnv>,
+  principal: Principal,
+  boundMs: number,
+  known: TokenState | null,
+): Promise<TokenState> {
+  const options = { context: c.executionCtx, clientRegion: () => clientRegionOf(c.req.raw) };
+  const registry = new ReplicaGroupClient(c.env, systemNamespace, options);
+  const reading = revocationsOf(c.env).read(registry, principal.id, boundMs, known);
+  return unlessRevoked(await reading.finally(() => checkExpiry(principal)));
+}
+
+function checkExpiry({ expiresMs }: Principal): void {
+  if (expiresMs! <= Date.now()) throw unauthorized(tokenExpired, "invalid_token");
+}
+
+function unlessRevoked(state: TokenState): TokenState {
+  if (state.isRevoked) throw unauthorized("the token was revoked", "invalid_token");
+  return state;
+}
+
+/** @param error a code of RFC 6750, if the request had a token. */
+export function unauthorized(detail: string, error?: string): Problem {
+  const reason = error === undefined ? "" : `, error="${error}"`;
+  return new Problem("unauthorized", detail, {
+    headers: { "WWW-Authenticate": `Bearer realm="quorumkv"${reason}` },
+  });
+}
