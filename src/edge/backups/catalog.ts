@@ -33,6 +33,8 @@ export interface Backup {
   readonly life: string | null;
   /** True if a person has made it, and not the schedule. */
   readonly isManual: boolean;
+  /** True for a copy of keys that a restore was about to replace. It is also manual. */
+  readonly isSafety: boolean;
 }
 
 /** Distinguishes a namespace from a deleted or lost one of the same name. */
@@ -145,12 +147,13 @@ function sortLives(backups: readonly Backup[]): readonly Backup[] {
 /** The metadata of the object of a manifest, so that a list need not read it. */
 export const toMetadata = (
   { count, bytes }: Manifest,
-  { life, isManual }: Pick<Backup, "isManual"> & { readonly life: string },
+  { life, isManual, isSafety }: Pick<Backup, "isManual" | "isSafety"> & { readonly life: string },
 ): Record<string, string> => ({
   count: String(count),
   bytes: String(bytes),
   life,
   ...(isManual ? { manual: "true" } : {}),
+  ...(isSafety ? { safety: "true" } : {}),
 });
 
 const readMetadata = ({
@@ -158,11 +161,13 @@ const readMetadata = ({
   bytes,
   life,
   manual,
+  safety,
 }: Readonly<Partial<Record<string, string>>>): Omit<Backup, keyof ParsedId> => ({
   count: count === undefined ? null : Number(count),
   bytes: bytes === undefined ? null : Number(bytes),
   life: life ?? null,
   isManual: manual === "true",
+  isSafety: safety === "true",
 });
 
 /** Lists the namespaces that have objects in a bucket. */

@@ -21,13 +21,18 @@ const periodAt: Readonly<Record<KeepRule["unit"], (ms: number) => number>> = {
  */
 const protectedMs = 90 * dayMs;
 
-type ListedBackup = Pick<Backup, "createdMs" | "count" | "bytes" | "life" | "isManual">;
+type ListedBackup = Pick<
+  Backup,
+  "createdMs" | "count" | "bytes" | "life" | "isManual" | "isSafety"
+>;
 
 /**
  * Returns the backups that may be deleted. The newest one is always kept.
  *
  * Only periods with a backup count, since a namespace without changes gets none. So the state at the end
  * of each of the last periods is kept, and a wrong clock deletes nothing that it should not.
+ *
+ * A safety backup has a state that somebody has rejected, so it never takes the place of another backup.
  *
  * @param backups from the oldest to the newest.
  */
@@ -36,13 +41,14 @@ export function findObsolete<Listed extends ListedBackup>(
   rules: readonly KeepRule[],
   nowMs: number,
 ): Listed[] {
-  const newestFirst = backups.toReversed();
+  const newestFirst = backups.filter(({ isSafety }) => !isSafety).toReversed();
   const isProtected = (fromMs: number): boolean => fromMs > nowMs - protectedMs;
   const recent = newestFirst.filter(({ createdMs }) => isProtected(createdMs));
   const kept = new Set([
     ...rules.flatMap((rule) => findKept(newestFirst, rule)),
     ...findLastStates(recent),
-    ...recent.filter(({ isManual }) => isManual),
+    ...backups.filter(({ isManual, createdMs }) => isManual && isProtected(createdMs)),
+    ...backups.slice(-1),
     ...findLastOfLives(newestFirst, isProtected),
   ]);
   return backups.filter((backup) => !kept.has(backup));

@@ -132,6 +132,9 @@ export const parameters = {
     "on a retry of a write: the KV-Sequence of a response that came before the first attempt",
   ),
   revision: revisionParameter("read the state at this revision, if the namespace keeps history"),
+  safety: flagParameter(
+    "mark the backup as a safety backup: a copy of keys that a restore is about to replace",
+  ),
   start: textParameter("start of the range of keys, inclusive"),
   timeout: limitedParameter(
     duration,

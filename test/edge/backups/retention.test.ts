@@ -9,6 +9,7 @@ interface Described {
   readonly bytes?: number;
   readonly life?: string;
   readonly isManual?: boolean;
+  readonly isSafety?: boolean;
 }
 
 type Row = readonly [time: string, described?: Described];
@@ -23,6 +24,7 @@ function keptOf(keep: string, rows: readonly Row[], now = rows.at(-1)?.[0] ?? "2
     bytes: 300,
     life: "1",
     isManual: false,
+    isSafety: false,
     ...described,
   }));
   const obsolete = findObsolete(backups, rules, Date.parse(`${now}Z`));
@@ -206,4 +208,20 @@ test("BACKUP_KEEP accepts spaces, and none keeps all backups", () => {
     { periods: 12, unit: "month" },
   ]);
   expect(parseSettings({}).keepRules).toBeNull();
+});
+
+describe("A safety backup", () => {
+  const [source, safety, next] = ["2027-01-01T03:00", "2027-01-01T14:00", "2027-01-02T03:00"];
+  const rows: readonly Row[] = [[source], [safety, { isManual: true, isSafety: true }], [next]];
+
+  test("does not take the place of the backup that was restored", () => {
+    expect(keptOf("7d", rows)).toEqual([source, safety, next]);
+    expect(keptOf("1d", rows.slice(0, 2))).toEqual([source, safety]);
+  });
+
+  test("is deleted after 90 days, unless it is the newest backup", () => {
+    expect(keptOf("7d", rows, "2027-04-01T13:00")).toEqual([source, safety, next]);
+    expect(keptOf("7d", rows, "2027-04-01T15:00")).toEqual([source, next]);
+    expect(keptOf("7d", rows.slice(1, 2), "2028-01-01T00:00")).toEqual([safety]);
+  });
 });

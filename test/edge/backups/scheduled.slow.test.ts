@@ -46,6 +46,23 @@ test("Each changed namespace gets a backup, and an unchanged one only costs two 
   expect(log.at(-1)).toBe("backed up 1 of 2 namespaces; 0 failed");
 });
 
+test("A state that only a safety backup has gets a scheduled backup, once", async () => {
+  const store = new Scheduled();
+  await store.create("a");
+  await store.store.fetch("POST", `/v1/ns/${store.nameOf("a")}/backups?safety`);
+  for (const days of [1, 2]) {
+    vi.setSystemTime(startMs + days * dayMs);
+    await store.run();
+  }
+  const listed = await store.store.fetch("GET", `/v1/ns/${store.nameOf("a")}/backups`);
+  expect(await listed.json()).toMatchObject({
+    backups: [
+      { manual: true, safety: true },
+      { manual: false, safety: false },
+    ],
+  });
+});
+
 test("A namespace that was created again has a new backup, whatever its revision is", async () => {
   const first = new Scheduled();
   await first.create("a");
