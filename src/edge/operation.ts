@@ -30,12 +30,11 @@ interface Description<Name extends ParameterName> {
   readonly headers?: readonly RequestHeader[];
   /** True for a `POST` that only reads. */
   readonly isRead?: boolean;
-  /** A schema or an example of JSON, uninterpreted bytes, or the lines of an export. */
-  readonly body?:
-    | z.ZodMiniType
-    | { readonly example: unknown; readonly isOptional?: boolean }
-    | "bytes"
-    | "ndjson";
+  /**
+   * The schema of JSON, uninterpreted bytes, or the lines of an export. `example` sends JSON and bytes with `-d '…'`.
+   * openapi/body-fields.ts describes the fields.
+   */
+  readonly body?: z.ZodMiniType | "bytes" | "ndjson";
   /** Responses other than errors, by status. */
   readonly responses: Readonly<Record<number, OperationResponse>>;
   /** True if the length of the response is not known in advance, so that there is no `HEAD`. */

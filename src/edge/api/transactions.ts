@@ -26,7 +26,7 @@ export const transactionOperations: readonly ApiOperation[] = [
     id: "transact",
     summary: "Execute operations atomically, depending on conditions",
     needs: ["read", "write"],
-    example: `curl -X POST {ns}/txn -d '{"then":[{"op":"increment","key":"sold"},{"op":"get","key":"cart/42"}]}'`,
+    example: `curl -X POST {ns}/txn -d '{"if":[{"key":"order/7","exists":false}],"then":[{"op":"put","key":"order/7","value":"paid"},{"op":"increment","key":"sold"}],"else":[{"op":"get","key":"order/7"}]}'`,
     query: ["retry_floor"],
     headers: [...retryHeaders, ...readHeaders],
     body: transactionSchema,

@@ -5,6 +5,7 @@ import {
   type ZodOpenApiPathsObject,
 } from "zod-openapi";
 import { problemKinds } from "../problem.ts";
+import { bodyExampleOf } from "./body-example.ts";
 import { responseHeaders, requestHeaders } from "./headers.ts";
 import type { ApiOperation } from "../operation.ts";
 import {
@@ -136,17 +137,17 @@ const anything = z.any();
 const describeContent = (types: readonly string[]) =>
   Object.fromEntries(types.map((type) => [type, { schema: anything }]));
 
-function describeRequestBody({
-  body,
-}: ApiOperation): Pick<ZodOpenApiOperationObject, "requestBody"> {
+function describeRequestBody(
+  operation: ApiOperation,
+): Pick<ZodOpenApiOperationObject, "requestBody"> {
+  const { body } = operation;
   if (body === undefined) return {};
   if (body === "bytes") return { requestBody: { content: { "*/*": { schema: anything } } } };
   if (body === "ndjson") {
     return { requestBody: { content: { "application/x-ndjson": { schema: anything } } } };
   }
-  const content =
-    "example" in body ? { schema: anything, example: body.example } : { schema: body };
-  const required = !("isOptional" in body && body.isOptional);
+  const content = { schema: body, example: JSON.parse(bodyExampleOf(operation)) as unknown };
+  const required = !z.safeParse(body, undefined).success;
   return { requestBody: { required, content: { "application/json": content } } };
 }
 

@@ -81,4 +81,4 @@ export const renderCommands = (heading: Html, commands: string) =>
   </section>`;
 
 /** The argument of curl that sends an access token. */
-export const tokenArgument = ' -H "Authorization: Bearer $TOKEN"';
+export const tokenArgument = ' -H "Authorization: Bearer $QUORUMKV_TOKEN"';

@@ -10,7 +10,8 @@ export const style = `
 .api :is(.api-stack,.api-body,section){display:grid;grid-template-columns:minmax(0,1fr);gap:.6rem;align-content:start}
 .api .api-stack{gap:1.25rem}
 .api [id]{scroll-margin-top:1rem}
-.api h4{margin:0;font-size:.95rem}
+.api :is(h4,h5){margin:0;font-size:.95rem}
+.api h5{color:var(--muted)}
 .api pre{max-height:none}
 .api pre code{font-size:inherit}
 .api nav{flex-wrap:wrap;gap:.1rem}
@@ -32,6 +33,10 @@ export const style = `
 .api dt{white-space:nowrap;font-weight:600;color:inherit}
 .api .api-statuses>div{grid-template-columns:2.2rem minmax(0,1fr)}
 .api-statuses a{display:inline-block;margin-right:.6rem}
+.api dt small{font-weight:400;color:var(--muted)}
+.api .api-type{display:block;color:var(--accent)}
+.api .api-nested{grid-column:1/-1;margin:.4rem 0;padding-left:.8rem;border-left:2px solid var(--line)}
+.api-nested dl>:first-child{border:0!important}
 .api .api-success{color:var(--good)}
 .api .api-error{color:var(--bad)}
 @media (min-width:50rem){
@@ -40,6 +45,7 @@ export const style = `
 .api nav{display:grid}
 .api summary>span{padding-left:4.6rem}
 .api dl>div{grid-template-columns:13rem minmax(0,1fr)}
+.api .api-nested dl>div{grid-template-columns:calc(12.2rem - 2px) minmax(0,1fr)}
 }
 `;
 

@@ -2,6 +2,8 @@ import { html } from "hono/html";
 import type { ApiOperation } from "../operation.ts";
 import { type ProblemCode, problemKinds, problemPath } from "../problem.ts";
 import { describeParameter } from "../request/parameters.ts";
+import { renderBody } from "./body-section.ts";
+import { type RequestBody, readRequestBodies } from "./document-text.ts";
 import { errorsOf } from "./errors.ts";
 import { groupOperations, type OperationGroup } from "./groups.ts";
 import { requestHeaders } from "./headers.ts";
@@ -19,6 +21,7 @@ interface Store {
 /** Renders the API's description. The filter searches the `data-words` of each operation and error. */
 export function renderApiPage(operations: readonly ApiOperation[], store: Store): Page {
   const groups = groupOperations(operations);
+  const bodies = readRequestBodies();
   const content = html`${renderIntroduction(store)}
     <aside class="api-stack">
       <search class="field" data-script hidden>
@@ -32,7 +35,7 @@ export function renderApiPage(operations: readonly ApiOperation[], store: Store)
       </nav>
     </aside>
     <div class="api-stack">
-      ${groups.map((group) => renderGroup(group, store))} ${renderErrors(store.basePath)}
+      ${groups.map((group) => renderGroup(group, store, bodies))} ${renderErrors(store.basePath)}
     </div>`;
   return { title: "API reference · quorumkv", content, isReference: true };
 }
@@ -50,22 +53,31 @@ const renderIntroduction = ({ url, basePath, isOpen }: Store) =>
         isOpen
           ? "This store has no access control, so requests need no token."
           : html`This store has access control. To run the examples, set the environment variable
-              <code>TOKEN</code> to an access token.`
+              <code>QUORUMKV_TOKEN</code> to an access token.`
       }
     </p>
   </section>`;
 
-const renderGroup = (group: OperationGroup, store: Store) =>
+const renderGroup = (
+  group: OperationGroup,
+  store: Store,
+  bodies: ReadonlyMap<string, RequestBody | undefined>,
+) =>
   html`<section data-group>
     <h2 id="${group.id}">${group.title}</h2>
     <div class="panel api-rows">
-      ${group.operations.map((operation) => renderOperation(operation, group.title, store))}
+      ${group.operations.map((operation) => renderOperation(operation, group.title, store, bodies.get(operation.id)))}
     </div>
   </section>`;
 
 /** The anchor is inside the `details`, so that browsers open them for a link, also without script. */
-function renderOperation(operation: ApiOperation, groupTitle: string, store: Store) {
-  const { id, method, path, summary, body } = operation;
+function renderOperation(
+  operation: ApiOperation,
+  groupTitle: string,
+  store: Store,
+  body: RequestBody | undefined,
+) {
+  const { id, method, path, summary } = operation;
   const { query, headers } = acceptedInput(operation);
   const words = [groupTitle, id, method, path, summary, ...query].join(" ").toLowerCase();
   const parameterRows = [
@@ -82,7 +94,7 @@ function renderOperation(operation: ApiOperation, groupTitle: string, store: Sto
       ${renderCommands(html`<h4>Request</h4>`, commandOf(operation, store))}
       ${parameterRows.length === 0 ? "" : renderPart("Parameters", html`<dl>${parameterRows}</dl>`)}
       ${headerRows.length === 0 ? "" : renderPart("Headers", html`<dl>${headerRows}</dl>`)}
-      ${body === undefined ? "" : renderPart("Body", renderBody(body, store.basePath))}
+      ${body === undefined ? "" : renderPart("Body", renderBody(operation, body))}
       ${renderPart("Permissions", html`<p>${renderNeeds(operation)}</p>`)}
       ${renderPart("Statuses", renderStatuses(operation, store.basePath))}
       <p class="hint"><a href="#${id}">Link to this operation</a></p>
@@ -126,9 +138,11 @@ const pathParametersOf = (path: string): (readonly [name: string, meaning: strin
 
 /**
  * The parameters and headers with which an operation can succeed. Writes know the consistency
- * parameters too, but only to reject all consistency levels except the default.
+ * parameters too, but only to reject all consistency levels except the default. `retry_floor` is last, since only
+ * those who write their own retries need it.
  */
-function acceptedInput({ query = [], headers = [] }: ApiOperation) {
+function acceptedInput({ query: names = [], headers = [] }: ApiOperation) {
+  const query = names.toSorted((a, b) => Number(a === "retry_floor") - Number(b === "retry_floor"));
   if (headers.includes("KV-Bookmark")) return { query, headers };
   return {
     query: query.filter((name) => name !== "consistency" && name !== "max_staleness"),
@@ -148,17 +162,6 @@ function renderNeeds({ needs, orNeeds, isPublicWithout }: ApiOperation): string 
 
 const renderNeed = (need: string) =>
   html`<code>${need.replace(":all", "")}</code>${need.endsWith(":all") ? " for all keys" : ""}`;
-
-function renderBody(body: NonNullable<ApiOperation["body"]>, basePath: string): Html {
-  if (body === "bytes") return html`<p>The value, byte for byte.</p>`;
-  if (body === "ndjson") return html`<p>An export, or a file in another import format.</p>`;
-  if (!("example" in body))
-    return html`<p>JSON. Its schema is in <a href="${basePath}/openapi.json">openapi.json</a>.</p>`;
-  return html`<p>
-    ${body.isOptional === true ? "Optional JSON" : "JSON"}, for example
-    <code>${JSON.stringify(body.example)}</code>
-  </p>`;
-}
 
 function renderStatuses(operation: ApiOperation, basePath: string): Html {
   const { responses } = operation;

@@ -101,7 +101,7 @@ test("GET / shows commands that work: with access control, they send a token", a
   const plain = await commands({});
   expect(plain).toHaveLength(5);
   expect(plain.join("")).not.toContain("TOKEN");
-  const header = ' -H "Authorization: Bearer $TOKEN"';
+  const header = ' -H "Authorization: Bearer $QUORUMKV_TOKEN"';
   const guarded = await commands({ KV_ROOT_TOKEN: "r".repeat(32) });
   expect(guarded).toEqual(plain.map((command) => `${command}${header}`));
 });

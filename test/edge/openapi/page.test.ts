@@ -148,7 +148,7 @@ test("Requests have the store's address and base path, and a token only if they 
   const getKey = "curl -i https://shop.example/kv/v1/ns/default/keys/cart%2F42";
   expect(commandIn(await load({}), "getKey")).toBe(getKey);
   const page = await load({ KV_ROOT_TOKEN: "t".repeat(32) });
-  expect(commandIn(page, "getKey")).toBe(`${getKey} -H "Authorization: Bearer $TOKEN"`);
+  expect(commandIn(page, "getKey")).toBe(`${getKey} -H "Authorization: Bearer $QUORUMKV_TOKEN"`);
   expect(commandIn(page, "isLive")).toBe("curl https://shop.example/kv/livez");
   for (const { id } of operations) expect(commandIn(page, id)).toContain("//shop.example/kv/");
 });
@@ -183,4 +183,12 @@ test.each(pages)("The policy of %s allows only its own script and style", async 
     "base-uri 'none'",
     "require-trusted-types-for 'script'",
   ]);
+});
+
+test("/docs lists retry_floor after all other parameters", () => {
+  const ids = operations.filter(({ query }) => query?.includes("retry_floor")).map(({ id }) => id);
+  expect(ids).toContain("transact");
+  for (const id of ids) {
+    expect(capture(operationIn(docs, id), /<dt><code>\?(\w+)/g).at(-1), id).toBe("retry_floor");
+  }
 });
