@@ -49,4 +49,30 @@ describe.each(["0.2", "0.3", "0.4"])("Beside release %s", async (release) => {
       { worker },
     );
   });
+
+  test("an old edge refuses a prefix of namespaces", () => {
+    const worker: OtherWorker = {
+      async fetch(request, env) {
+        const edge = request.headers.get("X-Edge") === "new" ? present : old.default;
+        const props = JSON.parse(request.headers.get("X-Props") ?? "{}") as object;
+        return edge.fetch(request as never, env, { ...context, props } as ExecutionContext);
+      },
+      objectClass: Replica,
+    };
+    return withAccessControl(
+      async (world) => {
+        const scope = JSON.stringify({ namespaces: ["sh*"], can: ["read"], ttl: "1h" });
+        expect((await ask(world, "old", rootToken, "POST", "/v1/tokens", scope)).status).toBe(400);
+        const created = await ask(world, "new", rootToken, "POST", "/v1/tokens", scope);
+        const { token } = JSON.parse(created.text) as { token: string };
+        expect(await statusesOf(world, token)).toEqual([401, 200]);
+        const askWithProps = async (edge: Edge): Promise<number> => {
+          const headers = { "X-Edge": edge, "X-Props": '{"namespaces":["sh*"]}' };
+          return (await world.ask("weur", "GET", "/keys/a", { headers })).status;
+        };
+        expect([await askWithProps("old"), await askWithProps("new")]).toEqual([500, 200]);
+      },
+      { worker },
+    );
+  });
 });

@@ -1,5 +1,5 @@
 import { containsRange, type KeyRange, prefixRange } from "../../kv/key-range.ts";
-import { systemNamespace } from "../../protocol/limits.ts";
+import { NamespaceSet } from "../../protocol/namespace-set.ts";
 
 /** None of them implies another. */
 export const rights = ["read", "write", "watch", "admin", "monitor"] as const;
@@ -25,8 +25,7 @@ export interface Principal {
 
 /** The rights of a scoped token, or of a service binding with props. */
 export interface Scope {
-  /** Names, or `*` for all except the one of the store itself. */
-  readonly namespaces: ReadonlySet<string>;
+  readonly namespaces: NamespaceSet;
   readonly ranges: readonly KeyRange[];
   readonly can: ReadonlySet<Right>;
 }
@@ -38,7 +37,7 @@ export interface ScopeFields {
 }
 
 export const toScope = ({ namespaces, prefixes, can }: ScopeFields): Scope => ({
-  namespaces: new Set(namespaces),
+  namespaces: new NamespaceSet(namespaces),
   ranges: prefixes.map(prefixRange),
   can: new Set(can),
 });
@@ -51,9 +50,6 @@ export interface Need {
   /** The keys that it concerns; null if the right for any keys of the namespace is enough. */
   readonly range: KeyRange | null;
 }
-
-export const hasNamespace = ({ namespaces }: Scope, namespace: string): boolean =>
-  namespaces.has(namespace) || (namespaces.has("*") && namespace !== systemNamespace);
 
 export const isMet = (scope: Scope, need: Need): boolean =>
   hasRight(scope, need) &&

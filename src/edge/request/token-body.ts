@@ -1,5 +1,5 @@
 import * as z from "zod/mini";
-import { namespacePattern } from "../../protocol/limits.ts";
+import { isValidPattern } from "../../protocol/namespace-set.ts";
 import { rights } from "../access/principal.ts";
 
 /**
@@ -15,8 +15,8 @@ const namespaceName = z
   .string()
   .check(
     z.refine(
-      (name) => name === "*" || namespacePattern.test(name),
-      "must be a valid namespace, or * for all",
+      isValidPattern,
+      "must be a valid namespace, a prefix with * at its end like tenant-*, or * for all",
     ),
   );
 export const keyPrefix = z

@@ -157,7 +157,11 @@ test("Props also restrict callers of an open store", async () => {
 });
 
 test.each([
-  [{ namespaces: "shop" }, "props: unknown field namespaces"],
+  [{ prefixes: "shop" }, "props: unknown field prefixes"],
+  [{ namespaces: "shop" }, 'namespaces: must be of type array, not "shop"'],
+  [{ namespaces: [] }, "namespaces: must have at least 1 item"],
+  [{ namespace: "a", namespaces: ["a*"] }, "namespace and namespaces exclude each other"],
+  [{ namespace: "tenant-*" }, 'for a prefix, use namespaces: ["tenant-*"]'],
   [{ namespace: "*" }, 'namespace: must be a valid namespace, not "*"'],
   [{ can: "read" }, 'can: must be of type array, not "read"'],
   [{ can: [] }, "can: must have at least 1 item"],

@@ -43,8 +43,13 @@ test("Every operation has a sample, and every route is an operation", () => {
 interface Scope {
   readonly can: readonly Right[];
   readonly prefixes?: readonly string[];
+  /** `NS` stands for the namespace of the request. */
   readonly namespaces?: readonly string[];
 }
+
+/** Neither includes the namespace of the request. */
+const elsewhere = ["elsewhere"];
+const otherPrefixes = ["NS-*", "NS0*", "uarded-*", "eu.guarded-*"];
 
 interface Kind {
   readonly name: string;
@@ -55,7 +60,11 @@ interface Kind {
 }
 
 const createWith = async (store: GuardedStore, scope: Scope, ttl = "10m") =>
-  store.createToken({ namespaces: [store.namespace], ttl, ...scope });
+  store.createToken({
+    ttl,
+    ...scope,
+    namespaces: (scope.namespaces ?? ["NS"]).map((each) => each.replace("NS", store.namespace)),
+  });
 
 const scoped = (name: string, scope: Scope): Kind => ({
   name,
@@ -63,7 +72,7 @@ const scoped = (name: string, scope: Scope): Kind => ({
   scope,
 });
 
-const kinds: readonly Kind[] = [
+const kindsByName: readonly Kind[] = [
   { name: "no token", authorize: async () => null },
   { name: "a password", authorize: async () => `Basic ${btoa(`root:${rootToken}`)}` },
   { name: "a malformed token", authorize: async () => "Bearer a.b.c" },
@@ -91,7 +100,7 @@ const kinds: readonly Kind[] = [
       return `Bearer ${token}`;
     },
   },
-  scoped("all rights elsewhere", { can: rights, namespaces: ["elsewhere"] }),
+  scoped("all rights elsewhere", { can: rights, namespaces: elsewhere }),
   scoped("all rights everywhere", { can: rights, namespaces: ["*"] }),
   scoped("all rights for the keys", { can: rights, prefixes: [samplePrefix] }),
   scoped("all rights for other keys", { can: rights, prefixes: ["other/"] }),
@@ -105,6 +114,17 @@ const kinds: readonly Kind[] = [
   { name: "a root token", authorize: async () => `Bearer ${rootToken}`, scope: "root" },
 ];
 
+/** Each scope for the one namespace, also with a prefix that includes it, and with prefixes that do not. */
+const kinds: readonly Kind[] = kindsByName.flatMap((kind) => {
+  const { name, scope } = kind;
+  if (typeof scope !== "object" || scope.namespaces !== undefined) return [kind];
+  return [
+    kind,
+    scoped(`${name}, inside a prefix`, { ...scope, namespaces: ["guarded-*"] }),
+    scoped(`${name}, outside a prefix`, { ...scope, namespaces: otherPrefixes }),
+  ];
+});
+
 /** Derives from the documented rights whether a request is allowed. */
 function expectedFor(request: SampleRequest, { scope }: Kind): "allowed" | 401 | 403 {
   const { needs, alternatives = [], hasNoKeys = false, isForAnyNamespace = false } = request;
@@ -112,7 +132,7 @@ function expectedFor(request: SampleRequest, { scope }: Kind): "allowed" | 401 |
   if (scope === undefined) return 401;
   if (scope === "root") return "allowed";
   const { can, prefixes = [""], namespaces = [] } = scope;
-  if (namespaces.includes("elsewhere") && !isForAnyNamespace) return 403;
+  if ((namespaces === elsewhere || namespaces === otherPrefixes) && !isForAnyNamespace) return 403;
   const isMet = (need: string): boolean => {
     const [right, extent] = need.split(":");
     const hasKeys =
@@ -193,19 +213,24 @@ test.each(Object.entries(workersKvSamples))(
         ...(body === undefined ? {} : { body: body.replace("NS", store.namespace) }),
       });
     expect(await errorIn(await sendWith(null))).toMatchObject({ status: 401, code: 10_000 });
-    const elsewhere = await store.createToken({ namespaces: ["elsewhere"], can: rights });
-    const tokens = [
-      // A list of namespaces has only those of the token.
-      ...(route === "GET " ? [] : [elsewhere.token]),
-      ...(await Promise.all(
-        needed.map((right) => store.tokenFor(rights.filter((each) => each !== right))),
-      )),
-    ];
+    const tokenFor = async (can: readonly Right[], namespaces: readonly string[]) =>
+      (await createWith(store, { can, namespaces })).token;
+    // A list of namespaces has only those of the token.
+    const outside = route === "GET " ? [] : [elsewhere, otherPrefixes];
+    const inside = [["NS"], ["guarded-*"]];
+    const tokens = await Promise.all([
+      ...outside.map((namespaces) => tokenFor(rights, namespaces)),
+      ...needed.flatMap((right) => {
+        const others = rights.filter((each) => each !== right);
+        return inside.map((namespaces) => tokenFor(others, namespaces));
+      }),
+    ]);
     store.calls.length = 0;
     for (const token of tokens) {
       expect(await errorIn(await sendWith(token))).toMatchObject({ status: 403, code: 10_037 });
     }
     expect(store.calls.filter((name) => name.startsWith(store.namespace))).toEqual([]);
-    expect([401, 403]).not.toContain((await sendWith(await store.tokenFor(needed))).status);
+    for (const namespaces of inside)
+      expect([401, 403]).not.toContain((await sendWith(await tokenFor(needed, namespaces))).status);
   },
 );
