@@ -16,6 +16,7 @@ const pages = [
 const paths = {
   quorumkv: [join(root, "src/client/index.ts")],
   "quorumkv/worker": [join(root, "src/package/worker.ts")],
+  "quorumkv/faults": [join(root, "src/cluster/worker-faults.ts")],
   "quorumkv/testing": [join(root, "src/cluster/start.ts")],
   "quorumkv/*": [join(root, "src/adapters/*.ts")],
 };

@@ -3,6 +3,7 @@ import type { UsageCounts } from "../protocol/management.ts";
 import type { SettingsVars } from "../protocol/settings.ts";
 import type { ClusterCounts } from "./worker/counts.ts";
 import { killReason } from "./worker/faults.ts";
+import { FaultClient, type FaultMethods } from "./fault-client.ts";
 import { checkNodeVersion } from "./node-version.ts";
 import { loadLocalWorker } from "./program.ts";
 import { type ProxyProcess, startProxy } from "./proxy-process.ts";
@@ -69,23 +70,11 @@ export interface ClusterStatus {
   }[];
 }
 
-/**
- * A running local cluster. The ids of replicas are "1", "2", "3" …; a fault applies to the replica
- * of that id in every namespace. `kill`, `restart`, `pause` and `resume` also take "batchers", for all batchers.
- */
-export interface Cluster {
+/** A running local cluster. */
+export interface Cluster extends FaultMethods {
   /** Without a slash at the end. */
   readonly url: string;
   readonly replicas: number;
-  /** Discards the replica's memory but not its storage. It is unreachable until restarted. */
-  kill(id: string): Promise<void>;
-  restart(id: string): Promise<void>;
-  /** Suspends the replica with its memory, as SIGSTOP does to a process, until resumed. */
-  pause(id: string): Promise<void>;
-  resume(id: string): Promise<void>;
-  /** Lets replicas reach each other only within their group. Clients still reach all replicas. */
-  partition(groups: readonly (readonly string[])[]): Promise<void>;
-  heal(): Promise<void>;
   status(namespace?: string): Promise<ClusterStatus>;
   /** The billed operations of all replicas. This call adds none. */
   counts(): Promise<ClusterCounts>;
@@ -146,6 +135,7 @@ function checkNotInWorker(): void {
   throw new Error(
     "startCluster needs Node.js, and this code runs in workerd, as tests with @cloudflare/vitest-plugin do: " +
       'use the store of the Worker there, new QuorumKV(exports.Store({ props: { namespace: "default" } })), ' +
+      'with faultsOf(exports.Store) of "quorumkv/faults", ' +
       "or run this test without the plugin (docs/guides/add-to-a-worker.md#tests)",
   );
 }
@@ -162,7 +152,7 @@ const diskFull = (folder: string, cause: unknown): Error =>
     },
   );
 
-class MiniflareCluster implements Cluster {
+class MiniflareCluster extends FaultClient implements Cluster {
   readonly url: string;
   readonly replicas: number;
   readonly stop: () => Promise<void>;
@@ -170,34 +160,11 @@ class MiniflareCluster implements Cluster {
   readonly #token: string | null;
 
   constructor(url: string, replicas: number, token: string | null, stop: () => Promise<void>) {
+    super((path, body) => sendFault(url, path, body));
     this.url = url;
     this.replicas = replicas;
     this.#token = token;
     this.stop = stop;
-  }
-
-  kill(id: string): Promise<void> {
-    return this.#control(`replicas/${id}/kill`);
-  }
-
-  restart(id: string): Promise<void> {
-    return this.#control(`replicas/${id}/restart`);
-  }
-
-  pause(id: string): Promise<void> {
-    return this.#control(`replicas/${id}/pause`);
-  }
-
-  resume(id: string): Promise<void> {
-    return this.#control(`replicas/${id}/resume`);
-  }
-
-  partition(groups: readonly (readonly string[])[]): Promise<void> {
-    return this.#control("partition", { groups });
-  }
-
-  heal(): Promise<void> {
-    return this.#control("heal");
   }
 
   async status(namespace = "default"): Promise<ClusterStatus> {
@@ -213,15 +180,15 @@ class MiniflareCluster implements Cluster {
     if (!response.ok) throw new Error(`counts: ${response.status} ${await response.text()}`);
     return (await response.json()) as ClusterCounts;
   }
+}
 
-  async #control(path: string, body?: unknown): Promise<void> {
-    const response = await fetch(`${this.url}/_local/${path}`, {
-      method: "POST",
-      ...(body === undefined ? {} : { body: JSON.stringify(body) }),
-    });
-    const text = await response.text();
-    if (!response.ok) throw new Error(`${path}: ${response.status} ${text}`);
-  }
+async function sendFault(url: string, path: string, body?: object): Promise<void> {
+  const response = await fetch(`${url}/_local/${path}`, {
+    method: "POST",
+    ...(body === undefined ? {} : { body: JSON.stringify(body) }),
+  });
+  const text = await response.text();
+  if (!response.ok) throw new Error(`${path}: ${response.status} ${text}`);
 }
 
 /** One bucket for all bindings: nothing leaves this machine. */

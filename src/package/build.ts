@@ -28,6 +28,7 @@ const clientPrograms = {
   "rate-limit": "src/adapters/rate-limit.ts",
   mcp: "src/adapters/mcp.ts",
   redis: "src/adapters/redis.ts",
+  faults: "src/cluster/worker-faults.ts",
 };
 
 /** Run in Node. */

@@ -27,13 +27,16 @@ function toLocal(env: Env): Env {
   return local;
 }
 
+const control = createEdge().route("/_local", controlRoutes);
+
+const isControlPath = ({ pathname }: URL, basePath: string): boolean =>
+  `${pathname}/`.startsWith(`${basePath}/_local/`);
+
 function withFaults(app: deployed.StoreApp, basePath: string): deployed.StoreApp {
-  const control = createEdge().route("/_local", controlRoutes);
   return {
     fetch: (request, env, context) => {
       const url = new URL(request.url);
-      if (!`${url.pathname}/`.startsWith(`${basePath}/_local/`))
-        return app.fetch(request, toLocal(env), context);
+      if (!isControlPath(url, basePath)) return app.fetch(request, toLocal(env), context);
       url.pathname = url.pathname.slice(basePath.length);
       return control.fetch(new Request(url, request), toLocal(env), context);
     },
@@ -51,6 +54,12 @@ export default {
 export class Store extends deployed.Store {
   constructor(context: ExecutionContext, env: Env) {
     super(context, toLocal(env));
+  }
+
+  /** `quorumkv/faults` sends its requests here, since a Worker need not serve the HTTP API. */
+  override fetch(request: Request): Response | Promise<Response> {
+    if (!isControlPath(new URL(request.url), "")) return super.fetch(request);
+    return control.fetch(request, this.env, this.ctx);
   }
 }
 

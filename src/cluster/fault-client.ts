@@ -1,0 +1,55 @@
+/**
+ * Injects faults into a local store. The ids of replicas are "1", "2", "3" …; a fault applies to the replica
+ * of that id in every namespace. `kill`, `restart`, `pause` and `resume` also take "batchers", for all batchers.
+ */
+export interface FaultMethods {
+  /** Discards the replica's memory but not its storage. It is unreachable until restarted. */
+  kill(id: string): Promise<void>;
+  restart(id: string): Promise<void>;
+  /** Suspends the replica with its memory, as SIGSTOP does to a process, until resumed. */
+  pause(id: string): Promise<void>;
+  resume(id: string): Promise<void>;
+  /** Lets replicas reach each other only within their group. Clients still reach all replicas. */
+  partition(groups: readonly (readonly string[])[]): Promise<void>;
+  heal(): Promise<void>;
+}
+
+/** Sends a request to a path below `/_local`. Rejects unless the store has carried it out. */
+type SendFault = (path: string, body?: object) => Promise<unknown>;
+
+/** The client of the routes in worker/control.ts. */
+export class FaultClient implements FaultMethods {
+  readonly #send: SendFault;
+
+  constructor(send: SendFault) {
+    this.#send = send;
+  }
+
+  kill(id: string): Promise<void> {
+    return this.#act(id, "kill");
+  }
+
+  restart(id: string): Promise<void> {
+    return this.#act(id, "restart");
+  }
+
+  pause(id: string): Promise<void> {
+    return this.#act(id, "pause");
+  }
+
+  resume(id: string): Promise<void> {
+    return this.#act(id, "resume");
+  }
+
+  async partition(groups: readonly (readonly string[])[]): Promise<void> {
+    await this.#send("partition", { groups });
+  }
+
+  async heal(): Promise<void> {
+    await this.#send("heal");
+  }
+
+  async #act(id: string, action: string): Promise<void> {
+    await this.#send(`replicas/${encodeURIComponent(id)}/${action}`);
+  }
+}
