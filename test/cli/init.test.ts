@@ -68,7 +68,17 @@ test.each([
 const files = projectFiles({ name: "app", packedFile: "quorumkv.tgz", devToken: "token" });
 
 test("the Worker of a new project tells the store where its client is", () => {
-  expect(files["src/index.ts"]).toMatch(/new QuorumKV\(.*\{ cf: request\.cf \}\)/);
+  expect(files["src/index.ts"]).toMatch(/new QuorumKV\(.*\{ cf: request\.cf,/);
+});
+
+test("the client of a new project has a timeout, which its tests raise", () => {
+  expect(files["src/index.ts"]).toMatch(/new QuorumKV\(.*timeout: env\.CLIENT_TIMEOUT/);
+  expect(files["wrangler.toml"]).toMatch(/^\[vars\]\n[^[]*^CLIENT_TIMEOUT = "5s"$/m);
+  expect(files["vitest.config.ts"]).toContain('CLIENT_TIMEOUT: "50s"');
+});
+
+test("a new project makes backups as soon as it has a cron trigger", () => {
+  expect(files["src/index.ts"]).toContain("scheduled: worker.scheduled");
 });
 
 test("a new project is minified, and uploads its source maps", () => {

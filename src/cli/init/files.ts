@@ -61,6 +61,11 @@ function describePackage({ name, packedFile }: Project): object {
   };
 }
 
+const guides = "node_modules/quorumkv/docs/guides";
+
+/** Each store needs its own bucket, whose name has at most 63 characters. */
+const bucketOf = (name: string): string => `${name.slice(0, 55)}-backups`;
+
 const wranglerToml = (name: string): string => `name = "${name}"
 main = "src/index.ts"
 compatibility_date = "${compatibilityDate}"
@@ -93,6 +98,12 @@ required = ["KV_ROOT_TOKEN"]
 REGIONS = "auto"
 # Other web pages may not use the store. "https://shop.example" allows those of one site, and "*" all.
 CORS_ORIGINS = ""
+# The timeout of the client in src/index.ts: longer than a failover, and than the first write, which creates the store.
+CLIENT_TIMEOUT = "5s"
+# New namespaces keep a history for this time, so that \`quorumkv restore\` can undo a mistake.
+# DEFAULT_HISTORY = "24h"
+# The backups to keep: the newest backup of each of the last 7 days, 4 weeks and 12 months.
+# BACKUP_KEEP = "7d,4w,12m"
 
 [observability]
 enabled = true
@@ -103,6 +114,32 @@ redact_query_string = true
 enabled = true
 # Otherwise Cloudflare logs, and bills, a line for each request and alarm of each replica.
 invocation_logs = false
+
+# Records a trace of one in 100 requests: see ${guides}/monitoring.md.
+# [observability.traces]
+# enabled = true
+# head_sampling_rate = 0.01
+
+# Limits the requests of each access token to 1000 a minute in each Cloudflare location. The namespace_id is any
+# number that no other rate limit of your account has.
+# [[ratelimits]]
+# name = "RATE_LIMIT"
+# namespace_id = "1001"
+# simple = { limit = 1000, period = 60 }
+
+# Backs up all namespaces that have changed, every day at 03:00 UTC: see ${guides}/backups.md.
+# First create the bucket with \`npx wrangler r2 bucket create ${bucketOf(name)}\`.
+# [[r2_buckets]]
+# binding = "BACKUPS"
+# bucket_name = "${bucketOf(name)}"
+
+# To stop the backups, set crons = []: without this section, the trigger stays.
+# [triggers]
+# crons = ["0 3 * * *"]
+
+# Backups of more than about 500 changed namespaces need more than the default of 10,000 subrequests.
+# [limits]
+# subrequests = 100000
 `;
 
 const tsconfig = `{
@@ -140,7 +177,7 @@ const gitignore = `node_modules/
 `;
 
 const worker = `import { QuorumKV } from "quorumkv";
-import { createApp } from "quorumkv/worker";
+import worker, { createApp } from "quorumkv/worker";
 
 // wrangler.toml names Replica, and ctx.exports below contains Store.
 export { Replica, Store } from "quorumkv/worker";
@@ -156,12 +193,14 @@ export default {
     // This Worker needs no token: the props grant it all permissions in one namespace.
     const binding = ctx.exports.Store({ props: { namespace: "default" } });
     // cf has the location of the client, near which the store creates and reads its replicas.
-    const kv = new QuorumKV(binding, { cf: request.cf });
+    const kv = new QuorumKV(binding, { cf: request.cf, timeout: env.CLIENT_TIMEOUT });
     // No visit is lost or counted twice, even if a replica fails.
     const visits = await kv.increment("visits");
     const page = \`<h1>Visit \${visits}</h1><a href="/kv/ui">Dashboard</a>\\n\`;
     return new Response(page, { headers: { "Content-Type": "text/html; charset=utf-8" } });
   },
+  // Makes the backups, once wrangler.toml has their bucket and cron trigger.
+  scheduled: worker.scheduled,
 } satisfies ExportedHandler<Env>;
 `;
 
@@ -186,18 +225,28 @@ export default defineConfig({
   plugins: [
     cloudflareTest({
       wrangler: { configPath: "./wrangler.toml" },
-      // The tests have access control, as production does.
-      miniflare: { bindings: { KV_ROOT_TOKEN: "a-root-token-only-for-these-tests" } },
+      miniflare: {
+        bindings: {
+          // The tests have access control, as production does.
+          KV_ROOT_TOKEN: "a-root-token-only-for-these-tests",
+          // No test should fail because its machine is busy.
+          CLIENT_TIMEOUT: "50s",
+        },
+      },
     }),
   ],
   // The same store, whose replicas a test can pause or kill.
   resolve: { alias: { "quorumkv/worker": "quorumkv/dev-worker" } },
-  test: { testTimeout: 60_000 },
+  test: { testTimeout: 60_000, hookTimeout: 60_000 },
 });
 `;
 
 const workerTest = `import { env, exports } from "cloudflare:workers";
-import { expect, test } from "vitest";
+import { faultsOf } from "quorumkv/faults";
+import { afterEach, expect, test } from "vitest";
+
+const faults = faultsOf(exports.Store);
+afterEach(() => faults.reset());
 
 const send = (path: string, init?: RequestInit) => exports.default.fetch(\`http://localhost\${path}\`, init);
 const headers = { Authorization: \`Bearer \${env.KV_ROOT_TOKEN}\` };
@@ -217,12 +266,11 @@ test("each of ten simultaneous visits gets its own number", async () => {
   expect(new Set(visits).size).toBe(10);
 });
 
-test("no visit is lost when the leader stops responding", async () => {
+test("no visit is lost when the leader crashes", async () => {
   const before = await visit();
-  const status = await send("/kv/v1/ns/default/cluster", { headers });
-  const { leader } = await status.json<{ leader: string }>();
-  expect((await send(\`/kv/_local/replicas/\${leader}/pause\`, { method: "POST" })).ok).toBe(true);
+  const leader = await faults.leader();
+  await faults.kill(leader);
   expect(await visit()).toBe(before + 1);
-  await send(\`/kv/_local/replicas/\${leader}/resume\`, { method: "POST" });
+  expect(await faults.leader()).not.toBe(leader);
 });
 `;

@@ -29,6 +29,12 @@ curl http://localhost:8787
 curl -X POST http://localhost:8787/kv/_local/replicas/1/restart
 \`\`\`
 
+Tests inject the same faults with \`faultsOf\`, as in \`test/index.test.ts\`.
+
+## Before production
+
+\`wrangler.toml\` has commented settings for history, backups, traces and a rate limit. Uncomment those that you need.
+
 ## Documentation
 
 The manual is installed with the package:
