@@ -5,6 +5,7 @@ import { advice } from "../src/edge/openapi/advice.ts";
 import { createOpenApiDocument } from "../src/edge/openapi/document.ts";
 import { requestHeaders, responseHeaders } from "../src/edge/openapi/headers.ts";
 import { metrics } from "../src/edge/metrics/catalog.ts";
+import { storeMetrics } from "../src/edge/overview/metrics.ts";
 import { type ApiOperation, commonParameters } from "../src/edge/operation.ts";
 import { operations } from "../src/edge/openapi/operations.ts";
 import { type ProblemCode, type ProblemKind, problemKinds } from "../src/edge/problem.ts";
@@ -35,6 +36,11 @@ const parts: Readonly<Record<string, () => string>> = {
     formatTable(
       ["Metric", "Meaning"],
       metrics.map(({ name, help }) => [`\`${name}\``, escapeText(help)]),
+    ),
+  "store metrics": () =>
+    formatTable(
+      ["Metric", "Meaning"],
+      storeMetrics.map(({ name, help }) => [`\`${name}\``, escapeText(help)]),
     ),
 };
 
@@ -67,6 +73,7 @@ const sections: Readonly<Record<string, string>> = {
   tokens: "administration.md#access-control",
   livez: "administration.md#health",
   readyz: "administration.md#health",
+  status: "administration.md#status-of-all-namespaces",
   metrics: "administration.md#metrics",
 };
 

@@ -129,6 +129,7 @@ export const routes: readonly Route[] = [
     ["/livez", "/readyz"],
     async () => (await import("./api/meta.ts")).healthOperations,
   ),
+  operationRoutes(["/v1/status"], async () => [(await import("./api/status.ts")).getStoreStatus]),
   operationRoutes(["/metrics"], async () => [(await import("./api/metrics.ts")).getMetrics]),
   operationRoutes(
     ["/openapi.json", "/docs", "/problems/:name"],

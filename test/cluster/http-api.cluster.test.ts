@@ -525,7 +525,7 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     const { text } = await api.ask("GET", "/metrics?ns=default&ns=nowhere");
     expect(text).toContain('quorumkv_exists{namespace="default"} 1\n');
     expect(text).toContain('quorumkv_exists{namespace="nowhere"} 0\n');
-    await api.fails("bad_parameter", "GET", "/metrics");
+    expect((await api.ask("GET", "/metrics")).text).toContain("\nquorumkv_store_namespaces ");
     await api.fails("bad_namespace", "GET", "/metrics?ns=default&ns=-");
   },
   "parameters of /readyz: ns": async () => {

@@ -1,11 +1,14 @@
-import { openGroup } from "../access/group-access.ts";
-import type { EdgeBindings } from "../env.ts";
+import type { Context } from "hono";
+import { openGroup, openRegistry } from "../access/group-access.ts";
+import type { EdgeBindings, EdgeEnv } from "../env.ts";
 import { readMetrics } from "../metrics/catalog.ts";
 import { fetchNamespaceState } from "../metrics/fetch-state.ts";
 import { fetchLastBackup, ofPresentLife } from "../metrics/last-backup.ts";
 import type { NamespaceState } from "../metrics/state.ts";
-import { formatMetrics, metricsType } from "../metrics/text-format.ts";
+import { formatMetrics, type MetricFamily, metricsType } from "../metrics/text-format.ts";
 import { type ApiOperation, operation } from "../operation.ts";
+import { readStoreMetrics } from "../overview/metrics.ts";
+import { advanceSummary } from "../overview/summary.ts";
 import { Problem } from "../problem.ts";
 import type { ReplicaGroupClient } from "../group/client.ts";
 import { statusTimeoutMs } from "../group/discovery/members.ts";
@@ -27,7 +30,7 @@ export const getMetrics: ApiOperation = operation({
   method: "GET",
   path: "/metrics",
   id: "getMetrics",
-  summary: "Get the metrics of namespaces for Prometheus",
+  summary: "Get the metrics of some namespaces, or a summary of all, for Prometheus",
   needs: ["admin:all"],
   orNeeds: "monitor:all",
   example: 'curl "{url}/metrics?ns=default"',
@@ -36,26 +39,30 @@ export const getMetrics: ApiOperation = operation({
   read: (c, names) => readQuery(c.req.url, names, ["ns"]),
   async handle(c, { timeout }) {
     const timeoutMs = parseTimeout(timeout);
-    const groups = readNamespaces(c.req.url).map((namespace) =>
-      openGroup(c, namespace, { type: "monitor" }, null),
-    );
-    const states = await fetchStates(c.env, groups, timeoutMs);
-    return c.body(formatMetrics(readMetrics(states)), 200, {
+    const families = await fetchMetrics(c, readNamespaces(c.req.url), timeoutMs);
+    return c.body(formatMetrics(families), 200, {
       ...commonHeaders(c),
       "Content-Type": metricsType,
     });
   },
 });
 
+async function fetchMetrics(
+  c: Context<EdgeEnv>,
+  namespaces: readonly string[],
+  timeoutMs: number,
+): Promise<MetricFamily[]> {
+  const monitor = { type: "monitor" } as const;
+  if (namespaces.length === 0)
+    return readStoreMetrics(await advanceSummary(c.env, openRegistry(c, monitor), timeoutMs));
+  const groups = namespaces.map((namespace) => openGroup(c, namespace, monitor, null));
+  return readMetrics(await fetchStates(c.env, groups, timeoutMs));
+}
+
 function readNamespaces(url: string): string[] {
   const names = new Set(readRepeated(url, "ns"));
-  if (names.size === 0) {
-    const detail =
-      "name the namespaces, as in /metrics?ns=shop&ns=orders; all of them are never read together, since each costs requests to its replicas";
-    throw new Problem("bad_parameter", detail);
-  }
   if (names.size > maxNamespaces) {
-    const detail = `one request returns the metrics of at most ${maxNamespaces} namespaces, not ${names.size}; send several requests`;
+    const detail = `one request returns the metrics of at most ${maxNamespaces} namespaces, not ${names.size}; send several requests, or name none for a summary of all`;
     throw new Problem("bad_parameter", detail);
   }
   return [...names].map((name) => (name === systemNamespace ? name : checkNamespace(name)));

@@ -21,7 +21,7 @@ const resourcesByTitle: Readonly<Record<string, readonly string[]>> = {
   Backups: ["backups"],
   Cluster: ["cluster"],
   "Keys at one replica": ["replicas"],
-  "Health and metrics": ["livez", "readyz", "metrics"],
+  "Health and metrics": ["livez", "readyz", "status", "metrics"],
   Documentation: ["openapi.json", "docs", "problems"],
 };
 

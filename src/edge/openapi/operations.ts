@@ -9,6 +9,7 @@ import { listOperations } from "../api/list.ts";
 import { lockOperations } from "../api/locks.ts";
 import { healthOperations } from "../api/meta.ts";
 import { getMetrics } from "../api/metrics.ts";
+import { getStoreStatus } from "../api/status.ts";
 import { namespaceOperations } from "../api/namespaces.ts";
 import { tokenOperations } from "../api/tokens.ts";
 import { transactionOperations } from "../api/transactions.ts";
@@ -82,6 +83,7 @@ export const operations: readonly ApiOperation[] = [
   ...clusterOperations,
   ...tokenOperations,
   ...healthOperations,
+  getStoreStatus,
   getMetrics,
   ...descriptionOperations,
 ];

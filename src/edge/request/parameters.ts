@@ -67,7 +67,10 @@ export const parameters = {
     "take the piece from a backup instead of the body: namespace and id, like shop/2027-01-31T03-00-00Z-11",
   ),
   confirm: textParameter("the name of the namespace again, since all its data is deleted"),
-  count: flagParameter("return the number of keys instead of the keys"),
+  count: {
+    ...flagParameter("return the number of keys instead of the keys"),
+    exceptions: { getStoreStatus: "count the keys of each namespace" },
+  },
   cursor: textParameter("cursor of the previous page; all other parameters must stay the same"),
   delimiter: textParameter(
     "group keys that contain this text after the prefix, and return only their common prefix",
@@ -115,7 +118,9 @@ export const parameters = {
   ),
   ns: {
     ...textParameter("namespace to test with a linearizable read"),
-    exceptions: { getMetrics: "namespace to describe; can be repeated" },
+    exceptions: {
+      getMetrics: "namespace to describe; can be repeated; without it, a summary of all",
+    },
   },
   prefix: textParameter("only keys or namespaces with this prefix"),
   piece: limitedParameter(/^[1-9]\d{0,5}$/, "number of this piece, with `restore`", "from 1"),

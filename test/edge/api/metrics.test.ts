@@ -8,7 +8,6 @@ import { onRealStores, StoreUnderTest } from "../store-under-test.ts";
 onRealStores();
 
 test.each([
-  ["", "name the namespaces"],
   [`?${Array.from({ length: 21 }, (_, i) => `ns=n${i}`).join("&")}`, "at most 20 namespaces"],
   ["?ns=a&timeout=1s&timeout=2s", "timeout is given more than once"],
 ])("/metrics%s is refused", async (query, reason) => {

@@ -10,3 +10,9 @@ export const recordKeyOf = (namespace: string): string => `group/${namespace}`;
 
 /** The name of the namespace with which the next scheduled backups begin. */
 export const backupPositionKey = "backups/position";
+
+/** The namespaces that the last scheduled backups have covered. */
+export const backupCoverageKey = "backups/coverage";
+
+/** The summary that scrapes of `/metrics` keep for a set of namespaces. */
+export const summaryKeyOf = (scope: string): string => `summary/${scope}`;

@@ -1,0 +1,91 @@
+/** Decides from the state of its replicas whether a namespace needs attention. */
+import type { MemberStatus, ReplicaStatus } from "../../protocol/management.ts";
+import type { Attention, AttentionReason } from "../../protocol/store-status.ts";
+import { warnAboutLoad } from "../cluster/load.ts";
+import type { NamespaceState } from "../metrics/state.ts";
+
+export type ReplicasState = Omit<NamespaceState, "lastBackup">;
+
+/** The share of STORAGE_BYTES above which a replica is nearly full, as in docs/monitoring/alerts.yml. */
+const fullShare = 0.8;
+
+export const statusesIn = ({ replicas }: ReplicasState): readonly ReplicaStatus[] =>
+  replicas.flatMap(({ status }) => status ?? []);
+
+/** Returns the status with the newest configuration; undefined if no member has responded with one. */
+export const newestStatusIn = (state: ReplicasState): ReplicaStatus | undefined =>
+  statusesIn(state).toSorted((a, b) => b.epoch - a.epoch || b.membersIndex - a.membersIndex)[0];
+
+/** Returns the reasons in any order. */
+export function findAttention(state: ReplicasState): readonly Attention[] {
+  if (state.exists === false) {
+    return because(
+      "not_found",
+      "the registry lists the namespace, but no replica has it: its creation or deletion is unfinished, or its storage was lost",
+    );
+  }
+  const newest = newestStatusIn(state);
+  if (newest === undefined)
+    return because("no_majority", "no replica that has the data responds, so all requests fail");
+  const statuses = statusesIn(state);
+  return [
+    ...checkMajority(state, newest),
+    ...checkCopies(state),
+    ...statuses
+      .filter(({ diverged }) => diverged)
+      .slice(0, 1)
+      .flatMap(({ id }) => because("diverged", `the state of replica ${id} differs`)),
+    ...checkStorage(statuses),
+    ...warnAboutLoad(statuses)
+      .slice(0, 1)
+      .flatMap(({ detail }) => because("high_load", detail)),
+  ];
+}
+
+const because = (reason: AttentionReason, detail: string): readonly Attention[] => [
+  { reason, detail },
+];
+
+function checkMajority(
+  state: ReplicasState,
+  { members, outgoing = [] }: ReplicaStatus,
+): readonly Attention[] {
+  const working = new Set(statusesIn(state).flatMap(({ id, diverged }) => (diverged ? [] : [id])));
+  const voters = members.filter(({ role }: MemberStatus) => role === "voter").map(({ id }) => id);
+  // During a change of the members, the previous voters need a majority too.
+  const [weakest] = (outgoing.length > 0 ? [voters, outgoing] : [voters])
+    .map((ids) => {
+      const up = ids.filter((id) => working.has(id)).length;
+      return { up, all: ids.length, spare: up - Math.floor(ids.length / 2) - 1 };
+    })
+    .toSorted((a, b) => a.spare - b.spare);
+  const { up, all, spare } = weakest!;
+  const share = all === 1 ? "the namespace has one voter" : `${up} of ${all} voters work`;
+  if (spare < 0) return because("no_majority", `${share}, so writes fail`);
+  return [
+    ...(state.isAsleep || state.leader !== null
+      ? []
+      : because("no_leader", "writes wait for an election")),
+    ...(spare === 0 ? because("no_tolerance", share) : []),
+  ];
+}
+
+function checkCopies({ replicas, unfinishedCopies }: ReplicasState): readonly Attention[] {
+  const missing = replicas
+    .filter(({ member }) => unfinishedCopies?.missing.includes(member.id))
+    .map(
+      ({ member: { id, region }, isReachable }) =>
+        `replica ${id} in ${region} ${isReachable ? "has no current copy" : "does not respond"}`,
+    );
+  return missing.length === 0 ? [] : because("missing_copy", missing.join(", "));
+}
+
+function checkStorage(statuses: readonly ReplicaStatus[]): readonly Attention[] {
+  const share = Math.max(
+    ...statuses.map(
+      ({ storageBytes = 0, maxStorageBytes = Infinity }) => storageBytes / maxStorageBytes,
+    ),
+  );
+  if (share <= fullShare) return [];
+  return because("nearly_full", `a replica uses ${Math.floor(100 * share)} % of STORAGE_BYTES`);
+}

@@ -1,0 +1,98 @@
+/** Examines one namespace for the status of the store, without waking it. */
+import { logError, messageOf } from "../../protocol/error-log.ts";
+import { isVerification, maxCountedKeys } from "../../protocol/limits.ts";
+import {
+  type Attention,
+  type NamespaceStatus,
+  reasonsWorstFirst,
+} from "../../protocol/store-status.ts";
+import type { CoveredRange } from "../backups/coverage.ts";
+import { Deadline } from "../deadline.ts";
+import type { EdgeBindings } from "../env.ts";
+import type { ReplicaGroupClient } from "../group/client.ts";
+import { statusTimeoutMs } from "../group/discovery/members.ts";
+import { fetchNamespaceState } from "../metrics/fetch-state.ts";
+import type { RegistryEntry } from "../namespaces/registry.ts";
+import { Problem } from "../problem.ts";
+import { toSeconds } from "../request/expiry.ts";
+import { findAttention, newestStatusIn, type ReplicasState, statusesIn } from "./attention.ts";
+import { checkBackupAge } from "./backup-age.ts";
+
+type Listed = Pick<RegistryEntry, "namespace" | "createdMs">;
+
+export interface Examination {
+  readonly env: EdgeBindings;
+  readonly registry: ReplicaGroupClient;
+  readonly countsKeys: boolean;
+  readonly covered: readonly CoveredRange[];
+}
+
+/** The time for the replicas that the settings name, and for those that they name in turn. */
+const replicasTimeoutMs = 2 * statusTimeoutMs;
+
+/** An error becomes the reason `unknown`, so that one namespace cannot hide the others. */
+export async function examineNamespace(
+  entry: Listed,
+  { env, registry, countsKeys, covered }: Examination,
+): Promise<NamespaceStatus> {
+  try {
+    const group = registry.ofNamespace(entry.namespace);
+    const state = await fetchNamespaceState(group, new Deadline(replicasTimeoutMs));
+    const [keys, ofBackups] = await Promise.all([
+      countsKeys ? countKeys(group, state) : null,
+      checkBackupAge(env, entry, state, covered),
+    ]);
+    // The temporary copy of `backup verify` has one replica on purpose.
+    const ofReplicas = findAttention(state).filter(
+      ({ reason }) => reason !== "no_tolerance" || !isVerification(entry.namespace),
+    );
+    return describe(entry, state, keys, [...ofReplicas, ...ofBackups]);
+  } catch (error) {
+    if (!(error instanceof Problem)) logError("the status of a namespace", error);
+    return describe(entry, null, null, [{ reason: "unknown", detail: messageOf(error) }]);
+  }
+}
+
+/** Asks the replica with the newest state. Returns null if it does not respond, or runs release 0.4 or an earlier one. */
+async function countKeys(group: ReplicaGroupClient, state: ReplicasState): Promise<number | null> {
+  const [newest] = statusesIn(state)
+    .filter(({ diverged }) => !diverged)
+    .toSorted((a, b) => b.revision - a.revision);
+  if (newest === undefined) return null;
+  const options = { describe: true, countKeys: true };
+  const batch = await group
+    .send(newest.id, [], new Deadline(statusTimeoutMs), options)
+    .catch(() => null);
+  return batch?.description?.keys ?? null;
+}
+
+function describe(
+  { namespace, createdMs }: Listed,
+  state: ReplicasState | null,
+  keys: number | null,
+  attention: readonly Attention[],
+): NamespaceStatus {
+  const statuses = state === null ? [] : statusesIn(state);
+  const members = (state && newestStatusIn(state))?.members ?? [];
+  const rank = ({ reason }: Attention): number => reasonsWorstFirst.indexOf(reason);
+  return {
+    name: namespace,
+    created: createdMs === null ? null : toSeconds(createdMs),
+    keys,
+    keys_complete: keys !== null && keys < maxCountedKeys,
+    bytes: highest(statuses.map(({ storageBytes }) => storageBytes)),
+    max_bytes: highest(statuses.map(({ maxStorageBytes }) => maxStorageBytes)),
+    requests_per_second: highest(statuses.map(({ load }) => load?.requestsPerSecond)),
+    asleep: state?.isAsleep ?? false,
+    replicas: members.map((member) => ({
+      ...member,
+      reachable: state!.replicas.some((each) => each.member.id === member.id && each.isReachable),
+    })),
+    attention: attention.toSorted((a, b) => rank(a) - rank(b)),
+  };
+}
+
+function highest(values: readonly (number | undefined)[]): number | null {
+  const known = values.filter((value) => value !== undefined);
+  return known.length === 0 ? null : Math.max(...known);
+}

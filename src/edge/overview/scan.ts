@@ -1,0 +1,124 @@
+/** Examines the namespaces of the store page by page. A page stays within the subrequests and the time of one request. */
+import { type KeyRange, nextKey } from "../../kv/key-range.ts";
+import { systemNamespace } from "../../protocol/limits.ts";
+import type { NamespaceStatus } from "../../protocol/store-status.ts";
+import type { RegistryAccess } from "../access/group-access.ts";
+import { bucketsOf } from "../backups/bucket.ts";
+import type { CoveredRange } from "../backups/coverage.ts";
+import { Deadline } from "../deadline.ts";
+import type { EdgeBindings } from "../env.ts";
+import { backupCoverageKey, entryKeyOf } from "../group/creation/registry-keys.ts";
+import { listEntries, readNote, type StoredNote } from "../namespaces/registry.ts";
+import { Problem } from "../problem.ts";
+import { type Consistency, linearizable } from "../request/consistency.ts";
+import { type Examination, examineNamespace } from "./examine.ts";
+
+/** With seven replicas, a count and a list of the bucket, a page stays below the 1,000 subrequests of the Free plan. */
+export const maxPageNamespaces = 100;
+
+/**
+ * Namespaces that are examined at the same time. With separate Workers, only six calls run at once, and the others wait
+ * while their timeout passes.
+ */
+const concurrency = { ownObjects: 20, separateWorkers: 5 } as const;
+
+export interface PageOptions {
+  readonly range: KeyRange;
+  readonly limit: number;
+  readonly countsKeys: boolean;
+  readonly includesRegistry: boolean;
+}
+
+export interface ScannedPage {
+  readonly namespaces: readonly NamespaceStatus[];
+  /** Null unless it was asked for, the client may see it, and it exists. */
+  readonly registry: NamespaceStatus | null;
+  /** The registry keys of the remaining namespaces; null after the last one. */
+  readonly rest: KeyRange | null;
+}
+
+/** The part of a scan that one request does. */
+export class StoreScan {
+  readonly #env: EdgeBindings;
+  readonly #access: RegistryAccess;
+  readonly #timeoutMs: number;
+  /** No examination begins after this. One that has begun gets its full time, or a slow replica would count as down. */
+  readonly #lastStart: Deadline;
+  /** False once a read of the registry had to do without its leader. */
+  isListConfirmed = true;
+
+  constructor(env: EdgeBindings, access: RegistryAccess, timeoutMs: number) {
+    this.#env = env;
+    this.#access = access;
+    this.#timeoutMs = timeoutMs;
+    this.#lastStart = new Deadline(timeoutMs / 2);
+  }
+
+  /** Returns fewer than `limit` namespaces if replicas are slow or hang, but always at least one of those that remain. */
+  async page({ range, limit, countsKeys, includesRegistry }: PageOptions): Promise<ScannedPage> {
+    const { registry, visible, isRegistryVisible } = this.#access;
+    const [{ entries, rest }, coverage] = await Promise.all([
+      this.#read((deadline, consistency) =>
+        listEntries(
+          registry,
+          visible,
+          range,
+          Math.min(limit, maxPageNamespaces),
+          deadline,
+          consistency,
+        ),
+      ),
+      bucketsOf(this.#env).length === 0 ? null : this.readNote<CoveredRange[]>(backupCoverageKey),
+    ]);
+    const examination = { env: this.#env, registry, countsKeys, covered: coverage?.value ?? [] };
+    const namespaces: NamespaceStatus[] = [];
+    const waiting = entries.entries();
+    const examineNext = async (): Promise<void> => {
+      for (const [i, entry] of waiting) {
+        namespaces[i] = await examineNamespace(entry, examination);
+        if (this.#lastStart.isOver) return;
+      }
+    };
+    const length =
+      concurrency[registry.settings.remoteReplicas === null ? "ownObjects" : "separateWorkers"];
+    const [ofRegistry] = await Promise.all([
+      includesRegistry && isRegistryVisible ? examineRegistry(examination) : null,
+      ...Array.from({ length }, examineNext),
+    ]);
+    const isCut = namespaces.length < entries.length;
+    return {
+      namespaces,
+      registry: ofRegistry,
+      rest: isCut ? { ...range, from: nextKey(entryKeyOf(namespaces.at(-1)!.name)) } : rest,
+    };
+  }
+
+  readNote<Value>(key: string): Promise<StoredNote<Value> | null> {
+    return this.#read((deadline, consistency) =>
+      readNote<Value>(this.#access.registry, key, deadline, consistency),
+    );
+  }
+
+  /** Reads the registry. The status matters most in an outage, so any replica will do if there is no leader. */
+  async #read<Result>(
+    read: (deadline: Deadline, consistency: Consistency) => Promise<Result>,
+  ): Promise<Result> {
+    const timeoutMs = this.#timeoutMs / 2;
+    if (this.isListConfirmed) {
+      try {
+        return await read(new Deadline(timeoutMs), linearizable);
+      } catch (error) {
+        if (!(error instanceof Problem) || error.code !== "unavailable") throw error;
+        this.isListConfirmed = false;
+      }
+    }
+    return read(new Deadline(timeoutMs), { type: "any" });
+  }
+}
+
+async function examineRegistry(examination: Examination): Promise<NamespaceStatus | null> {
+  const entry = { namespace: systemNamespace, createdMs: null };
+  const status = await examineNamespace(entry, { ...examination, countsKeys: false });
+  // The first namespace creates the registry.
+  return status.attention[0]?.reason === "not_found" ? null : status;
+}

@@ -1,0 +1,57 @@
+/** The response of `GET /v1/status`, which the Worker, the CLI and the dashboard share. */
+import type { MemberStatus } from "./management.ts";
+
+/** The reasons why a namespace needs attention, with a label for each. The worst reason is first. */
+export const attentionReasons = {
+  no_majority: "no majority",
+  no_leader: "no leader",
+  diverged: "a replica has diverged",
+  not_found: "listed without data",
+  unknown: "could not be checked",
+  no_tolerance: "survives no further failure",
+  missing_copy: "a copy is missing",
+  nearly_full: "nearly full",
+  high_load: "near its load limit",
+  old_backup: "old backup",
+} as const;
+
+export type AttentionReason = keyof typeof attentionReasons;
+
+export const reasonsWorstFirst = Object.keys(attentionReasons) as readonly AttentionReason[];
+
+export interface Attention {
+  readonly reason: AttentionReason;
+  readonly detail: string;
+}
+
+/** A number is null if it is unknown. */
+export interface NamespaceStatus {
+  readonly name: string;
+  /** Unix time in seconds. */
+  readonly created: number | null;
+  /** Counted only with `count=true`. Includes expired keys that are not removed yet. */
+  readonly keys: number | null;
+  /** False if `keys` is null, or if the count has stopped at its limit. */
+  readonly keys_complete: boolean;
+  /** The storage of the largest replica. */
+  readonly bytes: number | null;
+  readonly max_bytes: number | null;
+  /** The rate at the busiest replica. */
+  readonly requests_per_second: number | null;
+  readonly asleep: boolean;
+  /** Empty if no replica has named the members. */
+  readonly replicas: readonly (MemberStatus & { readonly reachable: boolean })[];
+  /** Empty if the namespace is healthy. The worst reason is first. */
+  readonly attention: readonly Attention[];
+}
+
+export interface StatusPage {
+  /** In the order of their names. */
+  readonly namespaces: readonly NamespaceStatus[];
+  /** The registry of namespaces. Only the first page has it, and only for a client that may monitor it. */
+  readonly registry: NamespaceStatus | null;
+  /** False if the registry had no leader, so that the newest namespaces may be missing from the page. */
+  readonly list_confirmed: boolean;
+  readonly list_complete: boolean;
+  readonly cursor: string | null;
+}
