@@ -6,6 +6,7 @@ import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
+import { minifySync } from "rolldown/utils";
 
 const root = join(import.meta.dirname, "../..");
 
@@ -48,6 +49,16 @@ const diffInternals = [
   "useLongestToken",
 ];
 
+/** The minifier of rolldown chooses names that compress better than those of esbuild, which saves 2 kB. */
+function minifyAgain(script: string): string {
+  const { code, errors } = minifySync("app.js", script, {
+    module: true,
+    compress: { target: "es2024" },
+  });
+  if (errors.length > 0) throw new Error(`cannot minify the dashboard: ${errors[0]!.message}`);
+  return code;
+}
+
 export interface UiAssets {
   /** The text of the module. The same source always gives the same text. */
   readonly module: string;
@@ -76,7 +87,11 @@ export async function buildAssets(): Promise<UiAssets> {
   const textOf = (extension: string): string =>
     outputFiles.find(({ path }) => path.endsWith(extension))!.text;
   const page = readFileSync(join(import.meta.dirname, "index.html"), "utf8");
-  const assets = { page, script: textOf(".js"), style: textOf(".css") };
+  const assets = {
+    page: page.replaceAll(/\n */g, " ").replaceAll("> <", "><"),
+    script: minifyAgain(textOf(".js")),
+    style: textOf(".css"),
+  };
   const lines = Object.entries(assets).map(([name, text]) => {
     const etag = `"${createHash("sha256").update(text).digest("base64url").slice(0, 16)}"`;
     return `// oxfmt-ignore\nexport const ${name} = ${JSON.stringify({ etag, text })};\n`;
