@@ -4,6 +4,7 @@ import { namespacePattern, systemNamespace } from "../protocol/limits.ts";
 import { usageError } from "./failure.ts";
 import { escapeControls, escapeLines, formatJson, type Io, type Output } from "./io.ts";
 import { locateStore } from "./local-store.ts";
+import { NamespacePresence } from "./namespace-presence.ts";
 import { reachStore } from "./reach.ts";
 
 /** The options of all commands that use a store. */
@@ -21,11 +22,18 @@ export class Context {
   readonly args: readonly string[];
   /** The exit code if the command ends without an error. */
   exitCode = 0;
+  readonly presence: NamespacePresence;
   readonly #options: () => StoreOptions;
   #foundStore: ConnectionOptions | null = null;
 
   /** @param options returns the options, once they are parsed. */
-  constructor(io: Io, args: readonly string[], options: () => StoreOptions) {
+  constructor(
+    io: Io,
+    args: readonly string[],
+    options: () => StoreOptions,
+    presence = new NamespacePresence(),
+  ) {
+    this.presence = presence;
     this.io = io;
     this.args = args;
     this.#options = options;
@@ -63,9 +71,14 @@ export class Context {
     return new Connection({ ...this.#store, retryMs }, namespace);
   }
 
+  /** Returns a connection to the whole store that sends another token. */
+  connectAs(token: string, retryMs?: number): Connection {
+    return new Connection({ ...this.#store, token, retryMs }, null);
+  }
+
   /** Returns a context whose results go to another output. */
   withOutput(stdout: Output): Context {
-    return new Context({ ...this.io, stdout }, this.args, this.#options);
+    return new Context({ ...this.io, stdout }, this.args, this.#options, this.presence);
   }
 
   /** Rejects options without an effect, for a command that uses no store. */
@@ -106,7 +119,7 @@ export class Context {
     const { url, token: devToken, advice } = locateStore(process.cwd(), given);
     const token = options.token ?? (env["QUORUMKV_TOKEN"] || devToken);
     const warn = (message: string): void => void this.tell(message);
-    return { url, token, fetch: reachStore(fetch, url, advice), warn };
+    return { url, token, fetch: reachStore(this.presence.observe(fetch), url, advice), warn };
   }
 }
 

@@ -1,6 +1,6 @@
 import { CommanderError } from "commander";
 import { QuorumKVError } from "../client/error.ts";
-import { withWaitOption } from "./store-messages.ts";
+import { inTermsOfCli } from "./store-messages.ts";
 
 /** The exit codes, as docs/reference/cli.md describes them. */
 export const exitCodes = {
@@ -9,6 +9,8 @@ export const exitCodes = {
   notFound: 3,
   conflict: 4,
   unknownOutcome: 5,
+  /** Only with `--check`: writes work, but the namespace or the store needs attention. */
+  degraded: 6,
 } as const;
 
 /** An error with its exit code, found by the command line itself. */
@@ -38,12 +40,13 @@ export interface Report {
   readonly problem: Readonly<Record<string, unknown>>;
 }
 
-export function describeError(error: unknown): Report {
+/** @param options those that the command has passed on to the store, like `--ttl`. */
+export function describeError(error: unknown, options: readonly string[] = []): Report {
   if (error instanceof QuorumKVError) {
     const { code, outcome, status, retryable, details } = error;
     // The client has changed the advice in the message of a held lock to its own syntax.
-    const message =
-      code === "lock_held" ? withWaitOption(String(details["detail"])) : error.message;
+    const original = code === "lock_held" ? String(details["detail"]) : error.message;
+    const message = inTermsOfCli(original, { namespace: namespaceOf(error) ?? "NAME", options });
     const problem = { ...details, code, outcome, status, retryable, detail: message };
     const advice = code === "unauthorized" ? "; set QUORUMKV_TOKEN" : "";
     return { exitCode: exitCodeOf(error), message: message + advice, problem };
@@ -55,7 +58,16 @@ export function describeError(error: unknown): Report {
   }
   const { code, exitCode } =
     error instanceof Failure ? error : { code: "failed", exitCode: exitCodes.failed };
-  return { exitCode, message, problem: { code, detail: message } };
+  // The message of a failure can quote the error of the store that has caused it.
+  const cause = error instanceof Error ? error.cause : undefined;
+  const detail = inTermsOfCli(message, { namespace: namespaceOf(cause) ?? "NAME", options: [] });
+  return { exitCode, message: detail, problem: { code, detail } };
+}
+
+/** Returns the namespace in the path of the failed request, if the error names it. */
+export function namespaceOf(error: unknown): string | undefined {
+  const path = error instanceof QuorumKVError ? error.details["instance"] : undefined;
+  return /\/v1\/ns\/([\w.-]+)/.exec(typeof path === "string" ? path : "")?.[1];
 }
 
 /** Errors about a name or parameter that the command line has passed on. */

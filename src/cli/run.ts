@@ -22,8 +22,10 @@ import { addWatchCommand } from "./commands/watch.ts";
 import { completionScript, type Shell, shells } from "./completion.ts";
 import { Context, type StoreOptions } from "./context.ts";
 import { describeError, exitCodes } from "./failure.ts";
+import { addHelpCommand } from "./help.ts";
 import { formatJson, type Io } from "./io.ts";
 import { refuseKeptOptions } from "./kept-options.ts";
+import { blameMissingNamespace } from "./missing-namespace.ts";
 import { withProxy } from "./proxy.ts";
 
 /** Runs the command line, and returns its exit code. */
@@ -33,12 +35,13 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
     program.opts<StoreOptions>(),
   );
   let help = "";
+  let options: readonly string[] = [];
   const write = (text: string): void => void (help += text);
   program
     .description("Reads and changes a quorumkv store.")
     .version(packageJson.version, "--version", "print the version")
     .helpOption("-h, --help", "print this text")
-    .helpCommand("help [command]", "explain a command")
+    .helpCommand("help [command...]", "explain a command")
     .option("--url <url>", "URL of the store; default: QUORUMKV_URL, or a local cluster")
     .option("--token <token>", "access token; default: QUORUMKV_TOKEN")
     .option("-n, --namespace <name>", "namespace; default: QUORUMKV_NAMESPACE, or default")
@@ -46,7 +49,10 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
     .configureHelp({ showGlobalOptions: true })
     // Errors are reported below.
     .configureOutput({ writeOut: write, writeErr: write, outputError: () => {} })
-    .hook("preAction", (_, command) => refuseKeptOptions(command, context))
+    .hook("preAction", (_, command) => {
+      options = givenOptions(command);
+      refuseKeptOptions(command, context);
+    })
     .exitOverride();
   for (const add of [
     addInitCommand,
@@ -68,6 +74,7 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
     addClusterCommands,
     addDeployCommand,
     addVerifyCommand,
+    addHelpCommand,
   ]) {
     add(program, context);
   }
@@ -81,7 +88,7 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
     await program.parseAsync(args, { from: "user" });
     return context.exitCode;
   } catch (error) {
-    if (help === "") return report(error, context);
+    if (help === "") return report(error, context, options);
     // Without a command, the help is an error.
     const { exitCode } = error as CommanderError;
     await (exitCode === 0 ? io.stdout : io.stderr).write(help);
@@ -89,8 +96,19 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
   }
 }
 
-async function report(error: unknown, context: Context): Promise<number> {
-  const { exitCode, message, problem } = describeError(error);
+/** The options of a command that have a value, like `--ttl`. */
+const givenOptions = (command: Command): readonly string[] =>
+  command.options
+    .filter((option) => command.getOptionValue(option.attributeName()) !== undefined)
+    .map((option) => `--${option.name()}`);
+
+async function report(
+  error: unknown,
+  context: Context,
+  options: readonly string[],
+): Promise<number> {
+  const explained = await blameMissingNamespace(context, error);
+  const { exitCode, message, problem } = describeError(explained, options);
   const { stderr } = context.io;
   if (context.json) await stderr.write(`${formatJson(stderr, problem)}\n`);
   else await context.tell(message);

@@ -32,10 +32,66 @@ test("prints the calls a second and the batchers, and no number for an unknown l
     { ...replica, id: "3", load: null },
   ];
   const { stdout, stderr } = await showStatus({ replicas, batchers: { enam: 2, weur: 1 } });
-  expect(stdout.match(/\S+(?= *$)/gm)).toEqual(["calls/s", "420", "0", "-"]);
+  expect(stdout.match(/\S+(?= *$)/gm)!.slice(1)).toEqual(["calls/s", "420", "0", "-"]);
   expect(stderr).toBe("quorumkv: batchers in use: 2 in enam, 1 in weur\n");
 });
 
 test("accepts the status of an older store, which has no warnings", async () => {
   expect(await showStatus({})).toMatchObject({ code: 0, stderr: "" });
+});
+
+const member = (id: number, role: string | null, more: object = {}): object => ({
+  id: String(id),
+  region: "weur",
+  role,
+  storageBytes: 5,
+  ...more,
+});
+const leader = member(1, "leader");
+
+test.each([
+  ["Survives no further failure: the namespace has only 1 replica,", 6, [leader]],
+  [
+    "Survives no further failure: 2 of 3 replicas are up to date,",
+    6,
+    [leader, member(2, "follower"), member(3, "preCandidate")],
+  ],
+  [
+    "Survives no further failure: 2 of 3 replicas are up to date,",
+    6,
+    [leader, member(2, "follower"), member(3, "follower", { diverged: true })],
+  ],
+  [
+    "Writes fail until a majority is back: 1 of 3 replicas have joined.",
+    1,
+    [leader, member(2, "none"), member(3, null)],
+  ],
+  [
+    "Writes that add data fail: the storage is full.",
+    1,
+    [member(1, "leader", { maxStorageBytes: 5 })],
+  ],
+  [
+    "Writes work: 4 of 5 replicas respond, and the namespace survives the loss of 1.",
+    0,
+    [leader, ...[2, 3, 4].map((id) => member(id, "follower")), member(5, null)],
+  ],
+])("%s %i", async (sentence, exitCode, replicas) => {
+  const fetch = async () => jsonResult({ leader: "1", replicas });
+  const { code, stdout } = await new CliUnderTest().run(["cluster", "status", "--check"], {
+    fetch,
+  });
+  expect([stdout.slice(0, sentence.length), code]).toEqual([sentence, exitCode]);
+});
+
+test("does not repeat the claim of an older store that an unreachable replica has no copy", async () => {
+  const warnings = ["2", "3"].map((id) => ({
+    code: "missing_copy",
+    replicas: [id],
+    detail: `${id} has no copy`,
+  }));
+  const replicas = [leader, member(2, null), member(3, "follower")];
+  expect((await showStatus({ replicas, warnings })).stderr).toBe(
+    "quorumkv: warning: replica 2 does not respond; it catches up by itself when it is back\nquorumkv: warning: 3 has no copy\n",
+  );
 });

@@ -90,3 +90,21 @@ test("an empty prefix of a token can be a variable that is not set, and is menti
   const { stderr } = await cli.run(["token", "create", "--can", "read", "--prefix", ""]);
   expect(stderr).toContain("warning: --prefix is empty, so the token is valid for all keys\n");
 });
+
+test.each([
+  ["help ns create", 0, "Usage: quorumkv ns create [options] <name>", ""],
+  ["-n shop help cluster status", 0, "Usage: quorumkv cluster status [options]", ""],
+  ["help ns", 0, "Usage: quorumkv ns [options] [command]", ""],
+  ["help", 0, "Usage: quorumkv [options] [command]", ""],
+  ["help get a --at", 0, "Usage: quorumkv get [options] <key>", ""],
+  [
+    "help ns craete",
+    0,
+    "Usage: quorumkv ns [options] [command]",
+    "quorumkv: unknown command 'craete'",
+  ],
+  ["help gte", 2, "", "quorumkv: unknown command 'gte'"],
+])("quorumkv %s", async (line, ...expected) => {
+  const { code, stdout, stderr } = await cli.run(line.split(" "));
+  expect([code, stdout.split("\n")[0], stderr.split("\n")[0]]).toEqual(expected);
+});

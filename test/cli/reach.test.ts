@@ -53,6 +53,7 @@ test("a store that has responded before is tried again", async () => {
 test("a store that no longer responds is named while it is tried again", async () => {
   const cli = new CliUnderTest();
   await cli.output(["put", "a", "1"]);
+  await cli.output(["put", "b", "1"]);
   // Otherwise the fifth pause has a random length, and may end before the message is due.
   const random = vi.spyOn(Math, "random").mockReturnValue(0.5);
   onTestFinished(() => random.mockRestore());

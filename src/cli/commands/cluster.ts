@@ -1,40 +1,17 @@
 import type { Command } from "commander";
 import type { JsonPlacementStep } from "../../client/placement.ts";
 import type { StoreRequest } from "../../client/request.ts";
+import { countSpareReplicas } from "../../protocol/tolerance.ts";
+import { readStatus, showStatus } from "../cluster-status.ts";
 import type { Context } from "../context.ts";
-import { usageError } from "../failure.ts";
+import { describeError, usageError } from "../failure.ts";
 import { formatTable } from "../format.ts";
-import { escapeControls } from "../io.ts";
 import { parseList } from "../parse.ts";
 import { formatStep } from "../placement.ts";
 
-interface JsonReplica {
-  readonly id: string;
-  readonly region: string;
-  readonly role: string | null;
-  readonly commitIndex: number | null;
-  readonly lastApplied: number | null;
-  readonly revision: number | null;
-  readonly storageBytes: number | null;
-  readonly diverged: boolean | null;
-  /** Null or left out if the replica or the Worker runs release 0.4 or an earlier one. */
-  readonly load?: { readonly callsPerSecond: number } | null;
-  /** Present if a call to the replica has failed in the last minute. */
-  readonly lastError?: { readonly message: string };
-}
-
-interface JsonCluster {
-  readonly leader: string | null;
-  /** Left out by release 0.2. */
-  readonly asleep?: boolean;
-  readonly replicas: readonly JsonReplica[];
-  /** The number of batchers in use, by region. Left out by release 0.4. */
-  readonly batchers?: Readonly<Record<string, number>> | null;
-  /** Left out by older releases. */
-  readonly warnings?: readonly { readonly detail: string }[];
-}
-
 interface JsonMembers {
+  /** The member that a change adds or removes. */
+  readonly id?: string;
   /** False if a change has begun but not completed. */
   readonly done?: boolean;
   readonly members: readonly {
@@ -64,24 +41,11 @@ export function addClusterCommands(program: Command, context: Context): void {
 
   cluster
     .command("status")
-    .description("Prints the state and load of each replica. With --json: all details.")
-    .action(async () => {
-      const status = await request<JsonCluster>(context, "GET", "", "replicas");
-      if (context.json) return context.printJson(status);
-      await context.print(formatReplicas(status.replicas));
-      for (const { id, lastError } of status.replicas) {
-        if (lastError === undefined) continue;
-        await context.tell(`replica ${id}, last error: ${escapeControls(lastError.message)}`);
-      }
-      if (status.asleep === true) {
-        await context.tell(`the namespace is asleep; replica ${status.leader} leads when it wakes`);
-      }
-      const batchers = Object.entries(status.batchers ?? {}).map(
-        ([region, n]) => `${n} in ${region}`,
-      );
-      if (batchers.length > 0) await context.tell(`batchers in use: ${batchers.join(", ")}`);
-      for (const { detail } of status.warnings ?? []) await context.tell(`warning: ${detail}`);
-    });
+    .description(
+      "Says whether the namespace is healthy, survives no further failure, or cannot be written. Then prints the state and load of each replica. With --json: all details.",
+    )
+    .option("--check", "exit with 1 if writes fail, and with 6 if another failure would stop them")
+    .action(({ check = false }: { readonly check?: boolean }) => showStatus(context, check));
 
   cluster
     .command("members")
@@ -99,18 +63,24 @@ export function addClusterCommands(program: Command, context: Context): void {
       if (target.region === undefined && target.replaces === undefined) {
         throw usageError("name a --region, or the member that the new one --replaces");
       }
-      await showMembers(
-        context,
-        await request<JsonMembers>(context, "POST", "/members", "members", target),
-      );
+      const result = await request<JsonMembers>(context, "POST", "/members", "members", target);
+      await showMembers(context, result);
+      if (result.done === false)
+        await context.tell(describeUnfinishedAddition(context.namespace, result));
+      else await warnAboutTolerance(context, result);
     });
 
   cluster
     .command("remove <id>")
-    .description("Removes a member.")
+    .description("Removes a member. Warns if the namespace then survives no further failure.")
     .action(async (id: string) => {
       const path = `/members/${encodeURIComponent(id)}`;
-      await showMembers(context, await request<JsonMembers>(context, "DELETE", path, "members"));
+      const result = await request<JsonMembers>(context, "DELETE", path, "members");
+      await showMembers(context, result);
+      if (result.done === false) await context.tell(changeContinues);
+      await warnAboutTolerance(context, {
+        members: result.members.filter((each) => each.id !== id),
+      });
     });
 
   cluster
@@ -150,12 +120,11 @@ export function addClusterCommands(program: Command, context: Context): void {
     .requiredOption("--survivor <id>", "the replica that remains")
     .requiredOption("--lost <ids>", "all other members, like 1,3", parseList)
     .requiredOption("--confirm <text>", '"I accept that acknowledged writes may be lost"')
-    .action(async (options: RebuildOptions) =>
-      showMembers(
-        context,
-        await request<JsonMembers>(context, "POST", "/rebuild", "members", options),
-      ),
-    );
+    .action(async (options: RebuildOptions) => {
+      const result = await request<JsonMembers>(context, "POST", "/rebuild", "members", options);
+      await showMembers(context, result);
+      await warnAboutTolerance(context, result);
+    });
 }
 
 /** A step towards faster regions, or the reason why there is none. */
@@ -201,21 +170,6 @@ async function request<Result>(
   );
 }
 
-const formatReplicas = (replicas: readonly JsonReplica[]): string =>
-  formatTable([
-    ["id", "region", "role", "applied", "revision", "storage", "calls/s", ""],
-    ...replicas.map(({ id, region, role, lastApplied, revision, storageBytes, load, diverged }) => [
-      id,
-      region,
-      role ?? "unreachable",
-      String(lastApplied ?? "-"),
-      String(revision ?? "-"),
-      storageBytes === null ? "-" : `${(storageBytes / 1e6).toFixed(1)} MB`,
-      String(load?.callsPerSecond ?? "-"),
-      diverged === true ? "diverged" : "",
-    ]),
-  ]);
-
 async function showMembers(context: Context, result: JsonMembers): Promise<void> {
   if (context.json) return context.printJson(result);
   await context.print(
@@ -224,5 +178,41 @@ async function showMembers(context: Context, result: JsonMembers): Promise<void>
       ...result.members.map(({ id, region, role, replaces }) => [id, region, role, replaces ?? ""]),
     ]),
   );
-  if (result.done === false) await context.tell("the change has begun, and continues");
+}
+
+const changeContinues = "the change has begun, and continues";
+
+function describeUnfinishedAddition(namespace: string, { id, members }: JsonMembers): string {
+  const command = `\`quorumkv cluster members -n ${namespace}\``;
+  return members.some((member) => member.id === id)
+    ? `${changeContinues}; it is complete when ${command} shows replica ${id} as a voter`
+    : `warning: replica ${id} is not a member, so the change may have been cancelled: check ${command}`;
+}
+
+/** Warns if the members after a change survive no further failure. */
+async function warnAboutTolerance(context: Context, { members }: JsonMembers): Promise<void> {
+  const voters = members.filter(({ role }) => role === "voter").map(({ id }) => id);
+  const hasFew = countSpareReplicas(voters.length) <= 0;
+  const silent = hasFew ? [] : await findSilent(context, voters);
+  if (countSpareReplicas(voters.length, voters.length - silent.length) > 0) return;
+  const add = `quorumkv cluster add -n ${context.namespace}`;
+  const reason = hasFew
+    ? `it has only ${voters.length === 1 ? "1 replica" : "2 replicas"}, and needs 3 to survive one. Add a replica with \`${add} --region REGION\``
+    : `only ${voters.length - silent.length} of its ${voters.length} replicas respond. If replica ${silent[0]} is lost, replace it with \`${add} --replaces ${silent[0]}\``;
+  await context.tell(
+    `warning: the namespace ${context.namespace} now survives no further failure: ${reason}`,
+  );
+}
+
+/** Returns the replicas that do not respond. The change has succeeded, so a failed request is only a warning. */
+async function findSilent(context: Context, ids: readonly string[]): Promise<readonly string[]> {
+  try {
+    const { replicas } = await readStatus(context, 0);
+    return ids.filter((id) => replicas.some((each) => each.id === id && each.role === null));
+  } catch (error) {
+    await context.tell(
+      `warning: cannot check whether all replicas respond: ${describeError(error).message}`,
+    );
+    return [];
+  }
 }

@@ -45,7 +45,14 @@ export function findUnfinishedCopies(
   };
 }
 
-export function warnAboutCopies({ missing, removed }: UnfinishedCopies): ClusterWarning[] {
+/** @param members shows which members do not respond. Their data is most likely intact. */
+export function warnAboutCopies(
+  { missing, removed }: UnfinishedCopies,
+  members: readonly MemberWithStatus[] = [],
+): ClusterWarning[] {
+  const silent = new Set(
+    members.filter(({ status }) => status === null).map(({ member }) => member.id),
+  );
   const warn = (code: ClusterWarning["code"], id: string, text: string): ClusterWarning => ({
     code,
     replicas: [id],
@@ -53,7 +60,13 @@ export function warnAboutCopies({ missing, removed }: UnfinishedCopies): Cluster
   });
   return [
     ...missing.map((id) =>
-      warn("missing_copy", id, "has no current copy of the data; it gets one"),
+      warn(
+        "missing_copy",
+        id,
+        silent.has(id)
+          ? "does not respond; it catches up"
+          : "has no current copy of the data; it gets one",
+      ),
     ),
     ...removed.map((id) =>
       warn("removal_pending", id, "was removed and may still have its copy; it deletes the data"),

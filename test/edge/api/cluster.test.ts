@@ -78,7 +78,7 @@ test("the status of a cluster contains the status of each replica", async () => 
   const body = await clusterOf(edge);
   expect(body).toMatchObject({ namespace: edge.group.namespace, leader: "2", term: 4 });
   expect(body.replicas.map(({ id }) => id)).toEqual(["1", "2", "3"]);
-  expect(body.replicas[1]).toEqual({ ...second, reachable: true, load: null });
+  expect(body.replicas[1]).toEqual({ ...second, reachable: true, membership: "voter", load: null });
   expect(edge.group.calls).toEqual([]);
 });
 
@@ -86,6 +86,7 @@ test("an unreachable replica is listed with nulls", async () => {
   const edge = edgeWith({ 1: status("1", "leader", 1, "1"), 2: "uninitialised" });
   const nothing = {
     region: "local",
+    membership: "voter",
     role: null,
     term: null,
     leader: null,

@@ -1,0 +1,55 @@
+/**
+ * Names a namespace that does not exist. The store reads such a namespace as an empty one, so a mistyped name would look
+ * like a missing key.
+ */
+import { hasCode, QuorumKVError } from "../client/error.ts";
+import type { Context } from "./context.ts";
+import { Failure, namespaceOf } from "./failure.ts";
+
+const describeMissing = (namespace: string): string =>
+  `the namespace ${namespace} does not exist; \`quorumkv ns list\` lists the namespaces`;
+
+/** Warns if the responses so far have shown that the namespace does not exist. Returns true in that case. */
+export async function warnIfNamespaceMissing(context: Context): Promise<boolean> {
+  const { namespace, presence } = context;
+  if (presence.exists(namespace) !== false) return false;
+  await context.tell(`warning: ${describeMissing(namespace)}`);
+  return true;
+}
+
+/** The errors that a missing namespace causes. */
+const symptoms: ReadonlySet<string> = new Set([
+  "key_not_found",
+  "lease_not_found",
+  "precondition_failed",
+  "compacted",
+  "future_revision",
+]);
+
+/** Returns an error that names the namespace, if its absence is the cause. The code and the exit code stay the same. */
+export async function blameMissingNamespace(context: Context, error: unknown): Promise<unknown> {
+  const isKnown = error instanceof Failure || error instanceof QuorumKVError;
+  if (!isKnown || !symptoms.has(error.code)) return error;
+  const namespace = namespaceOf(error) ?? context.namespace;
+  if (!(await isMissing(context, namespace, error))) return error;
+  const message = describeMissing(namespace);
+  return error instanceof Failure
+    ? new Failure(error.code, error.exitCode, message)
+    : new QuorumKVError(message, error, error.details);
+}
+
+async function isMissing(context: Context, namespace: string, error: Error): Promise<boolean> {
+  const exists = context.presence.exists(namespace);
+  // Errors about a revision do not name the replica that has responded.
+  if (exists !== undefined || !hasCode(error, "compacted", "future_revision")) {
+    return exists === false;
+  }
+  const request = { method: "GET", path: "", isWrite: false } as const;
+  return context
+    .connect(namespace, 0)
+    .send(request)
+    .then(
+      () => false,
+      (refusal: unknown) => hasCode(refusal, "namespace_not_found"),
+    );
+}
