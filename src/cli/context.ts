@@ -6,6 +6,7 @@ import { escapeControls, escapeLines, formatJson, type Io, type Output } from ".
 import { locateStore } from "./local-store.ts";
 import { NamespacePresence } from "./namespace-presence.ts";
 import { reachStore } from "./reach.ts";
+import { inTermsOfCli } from "./store-messages.ts";
 
 /** The options of all commands that use a store. */
 export interface StoreOptions {
@@ -118,7 +119,8 @@ export class Context {
     const given = options.url ?? (env["QUORUMKV_URL"] || undefined);
     const { url, token: devToken, advice } = locateStore(process.cwd(), given);
     const token = options.token ?? (env["QUORUMKV_TOKEN"] || devToken);
-    const warn = (message: string): void => void this.tell(message);
+    const warn = (message: string): void =>
+      void this.tell(inTermsOfCli(message, { namespace: "NAME", options: [] }));
     return { url, token, fetch: reachStore(this.presence.observe(fetch), url, advice), warn };
   }
 }

@@ -17,6 +17,13 @@ export async function warnIfNamespaceMissing(context: Context): Promise<boolean>
   return true;
 }
 
+/** Call it after a write. A write to a mistyped name creates that namespace, and succeeds. */
+export async function noteIfFirstWrite(context: Context): Promise<void> {
+  const { namespace, presence } = context;
+  if (presence.lastRevision !== "1" || namespace === "default") return;
+  await context.tell(`this was the first write to the namespace ${namespace}`);
+}
+
 /** The errors that a missing namespace causes. */
 const symptoms: ReadonlySet<string> = new Set([
   "key_not_found",

@@ -3,6 +3,8 @@ import type { Io } from "./io.ts";
 /** Learns from the responses of a command whether their namespace exists, without a request of its own. */
 export class NamespacePresence {
   readonly #exists = new Map<string, boolean>();
+  /** The revision in the last response; null if it had none. */
+  lastRevision: string | null = null;
   /** Called after each response that shows whether its namespace exists. */
   onResponse: () => void = () => {};
 
@@ -19,6 +21,7 @@ export class NamespacePresence {
       const role = response.headers.get("KV-Served-By")?.split("/")[1];
       if (namespace !== undefined && role !== undefined) {
         this.#exists.set(namespace, role !== "none");
+        this.lastRevision = response.headers.get("KV-Revision");
         this.onResponse();
       }
       return response;

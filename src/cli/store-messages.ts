@@ -70,7 +70,6 @@ const adviceFor = (namespace: string): readonly (readonly [http: RegExp, cli: st
   [/use ttl instead of expires/, "use --ttl instead of --expires"],
   [/leave out prefixes/, "leave out --prefix"],
   [/send ("\w+") as the region, or only replaces/, "give --region $1, or only --replaces"],
-  [/^history must be (?=from )/, "history must be none, or "],
 ];
 
 /** Removes the claim that nothing was changed. It is about one request, and would mislead after earlier ones. */

@@ -338,6 +338,7 @@ describe("A namespace that does not exist", () => {
 test("commands warn about input that probably misses the aim", () =>
   withAccessControl(async (world) => {
     for (const [command, message] of [
+      ["increment a -n shpo", "this was the first write to the namespace shpo"],
       ["put a", "warning: standard input was empty, so the key now has an empty value"],
       [
         "ls --reverse --start z --end a",
@@ -353,6 +354,17 @@ test("commands warn about input that probably misses the aim", () =>
         code: 0,
         stderr: expect.stringContaining(message),
       });
+  }));
+
+test("the message before a retry names a command too", () =>
+  withAccessControl(async (world) => {
+    for (const id of "123") world.replica(id, "_quorumkv").strike("dead");
+    const { code, stderr } = await run(world, "ns list");
+    expect([code, stderr]).toEqual([
+      1,
+      expect.stringContaining("`quorumkv cluster status -n _quorumkv`; trying again"),
+    ]);
+    expect(stderr).not.toContain("/v1/");
   }));
 
 test("errors of the store name commands and options", () =>

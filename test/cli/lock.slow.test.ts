@@ -19,13 +19,22 @@ const node = (script: string, ...args: readonly string[]) => [
   ...args,
 ];
 
+/** Writes and deletes a key, so that a lock is not the first write to the namespace. */
+async function useNamespace(cli: CliUnderTest): Promise<void> {
+  await cli.output(["put", "earlier", "1"]);
+  await cli.output(["del", "earlier"]);
+}
+
 test("runs a command with the token, returns its exit code, and releases the lock", async () => {
   const cli = new CliUnderTest();
   const file = join(folder, "token");
   const script =
     "fs.writeFileSync(process.argv[1], process.env.QUORUMKV_LOCK_TOKEN); process.exit(7)";
   const command = node(script, file, "--json", "-n");
-  expect(await cli.run(["lock", "job", "--", ...command])).toMatchObject({ code: 7, stderr: "" });
+  expect(await cli.run(["lock", "job", "--", ...command])).toMatchObject({
+    code: 7,
+    stderr: `quorumkv: this was the first write to the namespace ${cli.store.namespace}\n`,
+  });
   expect(readFileSync(file, "utf8")).toBe("1");
   expect((await cli.run(["get", "job"])).code).toBe(3);
 });
@@ -47,6 +56,7 @@ test("fails at once with 4 if the key has a value that does not expire", async (
 
 test("reports a command that cannot be started", async () => {
   const cli = new CliUnderTest();
+  await useNamespace(cli);
   expect(await cli.run(["lock", "job", "--", join(folder, "none")])).toMatchObject({
     code: 127,
     stderr: expect.stringMatching(/^quorumkv: cannot run .*ENOENT/),
@@ -57,6 +67,7 @@ test("reports a command that cannot be started", async () => {
 
 test("does not start the command if the lock has ended before", async () => {
   const cli = new CliUnderTest();
+  await useNamespace(cli);
   // The response to the first renewal takes longer than the lock lasts.
   const fetch = async (url: string, init?: RequestInit) => {
     const response = await cli.fetch(url, init);
@@ -72,6 +83,7 @@ test("does not start the command if the lock has ended before", async () => {
 
 test("ends the command and its children when the lock is lost, before others get it", async () => {
   const cli = new CliUnderTest();
+  await useNamespace(cli);
   const steps = join(folder, "steps");
   const countSteps = (): number => (existsSync(steps) ? readFileSync(steps).byteLength : 0);
   const child = `process.on("SIGTERM", () => {}); setInterval(() => fs.appendFileSync(${JSON.stringify(steps)}, "."), 5)`;

@@ -6,6 +6,7 @@ import { maxTimerMs } from "../../client/timeouts.ts";
 import { ChildCommand } from "../child/command.ts";
 import type { Context } from "../context.ts";
 import { exitCodes, Failure, usageError } from "../failure.ts";
+import { noteIfFirstWrite } from "../missing-namespace.ts";
 import { parseDuration } from "../parse.ts";
 
 interface LockOptions {
@@ -35,6 +36,7 @@ export function addLockCommand(program: Command, context: Context): void {
       }
       const lock = await context.kv.lock(key, options);
       try {
+        await noteIfFirstWrite(context);
         context.exitCode = await runWithLock(lock, toMs(options.ttl), command);
       } finally {
         await release(context, lock);
