@@ -275,3 +275,43 @@ test("a token for a prefix restores its keys, and errors say what a token lacks"
   expect((await restore(["read", "write"], "--prefix", "a/")).code).toBe(0);
   expect(await (await store.send("GET", "/keys/a%2F1")).text()).toBe("1");
 });
+
+describe("a key that was written again with a TTL", () => {
+  /** Each key first has the value 1 for ten minutes. After the restore, those ten minutes are over. */
+  async function renew() {
+    const cli = await RestoreUnderTest.open();
+    for (const key of ["changed", "permanent", "renewed", "shortened", "touched"]) {
+      await cli.send("PUT", `/keys/${key}?ttl=10m`, "1");
+    }
+    const revision = await cli.revision();
+    await cli.send("PUT", "/keys/changed?ttl=1h", "2");
+    await cli.send("PUT", "/keys/permanent", "1");
+    await cli.send("PUT", "/keys/renewed?ttl=1h", "1");
+    await cli.send("PUT", "/keys/shortened?ttl=5m", "1");
+    await cli.output(["touch", "touched", "--ttl", "1h"]);
+    return { cli, revision };
+  }
+
+  test.each([0, 11])(
+    "stays if only its expiration was extended, after %i minutes",
+    async (minutes) => {
+      const { cli, revision } = await renew();
+      vi.setSystemTime(startMs + minutes * 60_000);
+      const { code, stdout, stderr } = await cli.restore(revision);
+      expect(code).toBe(0);
+      expect(stdout).toContain("skip\trenewed\tonly its expiration was extended\n");
+      expect(stdout.includes("change\tshortened\n")).toBe(minutes === 0);
+      expect(stderr).toContain("skipping 2 keys whose expiration was only extended; --include-ext");
+      vi.setSystemTime(startMs + 12 * 60_000);
+      expect(await cli.values()).toEqual({ renewed: "1", touched: "1" });
+    },
+  );
+
+  test("gets its earlier expiration with --include-extended", async () => {
+    const { cli, revision } = await renew();
+    const restored = await cli.restore(revision, ["--include-extended"]);
+    expect(commandAfter("to undo this", restored)).toContain("--include-extended");
+    vi.setSystemTime(startMs + 12 * 60_000);
+    expect(await cli.values()).toEqual({});
+  });
+});

@@ -14,10 +14,12 @@ import { Plan } from "../restore/plan.ts";
 import { printStep, reasons, showPlan } from "../restore/preview.ts";
 import { Report } from "../restore/report.ts";
 import { withInterruption } from "../temporary/interruption.ts";
+import { urlOptions } from "../url-option.ts";
 
 interface RestoreOptions extends HistoryOptions, ConfirmOptions, StoreOptions {
   readonly prefix?: string;
   readonly includeLeased?: boolean;
+  readonly includeExtended?: boolean;
   readonly dryRun?: boolean;
 }
 
@@ -34,6 +36,10 @@ export function addRestoreCommand(program: Command, context: Context): void {
   addHistoryOptions(command, "restore the state")
     .option("--prefix <text>", "only keys with this prefix; default: all keys")
     .option("--include-leased", "also restore keys with a lease; holders of locks can lose them")
+    .option(
+      "--include-extended",
+      "also restore keys whose expiration was only extended; users can be signed out",
+    )
     .option("--dry-run", "only list what would change")
     .addHelpText("after", '\nExample:\n  quorumkv restore -n shop --at "10m ago" --prefix cart/')
     .action(() => restore(context, command.optsWithGlobals<RestoreOptions>()));
@@ -49,9 +55,7 @@ async function restore(context: Context, options: RestoreOptions): Promise<void>
   if (prefix === "") throw usageError("--prefix is empty: leave it out to restore all keys");
   const connection = context.connect(context.namespace, retryMs);
   const { plan, planned } = await preview(context, connection, options);
-  // A variable may be set for this command only, and the undo would then change another store.
-  const url = options.url ?? (context.io.env["QUORUMKV_URL"] || undefined);
-  const report = new Report(context, plan, url);
+  const report = new Report(context, plan, urlOptions(context, options));
   await report.planned(planned);
   if (dryRun || countWrites(planned) === 0) return report.previewed(planned, dryRun);
   if (!yes) {
@@ -79,9 +83,15 @@ function preview(
   connection: Connection,
   options: RestoreOptions,
 ): Promise<{ readonly plan: Plan; readonly planned: Counts }> {
-  const { prefix, includeLeased = false, dryRun = false } = options;
+  const { prefix, includeLeased = false, includeExtended = false, dryRun = false } = options;
   return readAtRevision(context, options, async (revision) => {
-    const scope = { namespace: context.namespace, revision: revision!, prefix, includeLeased };
+    const scope = {
+      namespace: context.namespace,
+      revision: revision!,
+      prefix,
+      includeLeased,
+      includeExtended,
+    };
     try {
       const plan = await Plan.create(connection, scope);
       return { plan, planned: await showPlan(context, plan, dryRun) };

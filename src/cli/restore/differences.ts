@@ -1,6 +1,11 @@
 import { inBatches, type KeyPair } from "./batches.ts";
 import type { ListedKey, Snapshot } from "./snapshot.ts";
 
+export interface Difference extends KeyPair {
+  /** True if the only difference is that the current value expires later. */
+  readonly isExtended: boolean;
+}
+
 /**
  * Yields the keys whose value or attributes differ between two snapshots, in their order. A key that was
  * written again with the same content does not differ, so a second restore skips what the first has done.
@@ -9,15 +14,18 @@ export async function* findDifferences(
   earlier: Snapshot,
   current: Snapshot,
   signal?: AbortSignal,
-): AsyncGenerator<KeyPair, undefined> {
+): AsyncGenerator<Difference, undefined> {
   for await (const batch of inBatches(findWritten(earlier.keys(signal), current.keys(signal)))) {
-    const names = batch.filter(hasEqualAttributes).map(({ name }) => name);
+    const names = batch.filter(mayBeEqualOrExtended).map(({ name }) => name);
     const [before, after] = await Promise.all([
       earlier.values(names, signal),
       current.values(names, signal),
     ]);
     const equal = new Set(names.filter((_, i) => before[i]!.equals(after[i]!)));
-    yield* batch.filter(({ name }) => !equal.has(name));
+    for (const pair of batch) {
+      const isEqual = equal.has(pair.name);
+      if (!isEqual || expiresLater(pair)) yield { ...pair, isExtended: isEqual };
+    }
   }
 }
 
@@ -47,8 +55,16 @@ function compare(left: ListedKey | undefined, right: ListedKey | undefined): num
   return left.name === right.name ? 0 : Buffer.from(left.name).compare(Buffer.from(right.name));
 }
 
-const hasEqualAttributes = ({ earlier, current }: KeyPair): boolean =>
-  earlier !== null && current !== null && attributesOf(earlier) === attributesOf(current);
+function mayBeEqualOrExtended(pair: KeyPair): boolean {
+  const { earlier, current } = pair;
+  if (earlier === null || current === null) return false;
+  if (attributesOf(earlier) !== attributesOf(current)) return false;
+  return earlier.expires === current.expires || expiresLater(pair);
+}
+
+/** False if the expiration was removed: no renewal does that, and the value would stay forever. */
+const expiresLater = ({ earlier, current }: KeyPair): boolean =>
+  (current?.expires ?? 0) > (earlier?.expires ?? Number.POSITIVE_INFINITY);
 
 const attributesOf = (key: ListedKey): string =>
-  JSON.stringify([key.size, key.content_type, key.metadata, key.expires, key.lease]);
+  JSON.stringify([key.size, key.content_type, key.metadata, key.lease]);

@@ -3,13 +3,13 @@ import { QuorumKVError } from "../../client/error.ts";
 import { describeMissingHistory } from "../history.ts";
 import { exitCodes, Failure } from "../failure.ts";
 import type { KeyPair } from "./batches.ts";
-import { findDifferences } from "./differences.ts";
+import { type Difference, findDifferences } from "./differences.ts";
 import { type ListedKey, Snapshot } from "./snapshot.ts";
 
 export type Action = "create" | "change" | "delete" | "skip";
 
 /** Explains why a key does not get its earlier value back. */
-export type Reason = "expired" | "lease_ended" | "leased";
+export type Reason = "expired" | "lease_ended" | "leased" | "extended";
 
 /** What a restore does with one key. `earlier` is null unless the step writes that value. */
 export interface Step extends KeyPair {
@@ -26,6 +26,8 @@ export interface Scope {
   readonly prefix: string | undefined;
   /** Whether keys with a lease are restored too. */
   readonly includeLeased: boolean;
+  /** Whether a key is restored too if only its expiration was extended, as that of a login session in use. */
+  readonly includeExtended: boolean;
 }
 
 /** A plan with more steps is not kept in memory, but computed again from the history. */
@@ -83,12 +85,15 @@ export class Plan {
     if (first.length <= maxKeptSteps) this.#kept = first;
   }
 
-  async #decide(pair: KeyPair): Promise<Step> {
+  async #decide({ isExtended, ...pair }: Difference): Promise<Step> {
     const { earlier, current } = pair;
     // Any key with a lease can be a lock, which its holder would lose by a write.
     const isLeased = (earlier?.lease ?? current?.lease ?? null) !== null;
     if (isLeased && !this.scope.includeLeased) {
       return { ...pair, earlier: null, action: "skip", reason: "leased" };
+    }
+    if (isExtended && !this.scope.includeExtended) {
+      return { ...pair, earlier: null, action: "skip", reason: "extended" };
     }
     if (earlier === null) return { ...pair, action: "delete" };
     const reason = await this.#findEnd(earlier);

@@ -11,6 +11,7 @@ export const reasons: Readonly<Record<Reason, string>> = {
   expired: "the earlier value has expired",
   lease_ended: "the lease of the earlier value has expired or was revoked",
   leased: "has or had a lease",
+  extended: "only its expiration was extended",
 };
 
 /** Prints the steps of a plan, and returns their numbers. */
@@ -19,9 +20,11 @@ export async function showPlan(context: Context, plan: Plan, isDryRun: boolean):
   const counts = noCounts();
   let hidden = 0;
   let leased = 0;
+  let extended = 0;
   for await (const step of plan.steps()) {
     counts[step.action]++;
     if (step.reason === "leased") leased++;
+    if (step.reason === "extended") extended++;
     if (isShortened && counts[step.action] > maxShownKeys) hidden++;
     else await printStep(context, step.action, step);
   }
@@ -30,6 +33,11 @@ export async function showPlan(context: Context, plan: Plan, isDryRun: boolean):
   if (leased > 0) {
     await context.tell(
       `skipping ${formatKeys(leased)} with a lease, which can be locks; --include-leased restores them too`,
+    );
+  }
+  if (extended > 0) {
+    await context.tell(
+      `skipping ${formatKeys(extended)} whose expiration was only extended; --include-extended restores them too`,
     );
   }
   return counts;

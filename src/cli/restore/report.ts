@@ -17,13 +17,13 @@ const retriesWarning =
 export class Report {
   readonly #context: Context;
   readonly #plan: Plan;
-  readonly #url: string | undefined;
+  readonly #urlOptions: readonly string[];
 
-  /** @param url the URL that the user has named, which the printed commands need too. */
-  constructor(context: Context, plan: Plan, url: string | undefined) {
+  /** @param urlOptions lead the printed commands to the same store. */
+  constructor(context: Context, plan: Plan, urlOptions: readonly string[]) {
     this.#context = context;
     this.#plan = plan;
-    this.#url = url;
+    this.#urlOptions = urlOptions;
   }
 
   /** Names both revisions, so that the user can undo even a restore whose process was killed. */
@@ -123,14 +123,15 @@ export class Report {
 
   /** Leaves out the access token, which must not get into logs, and `--yes`, so that the command asks again. */
   #commandFor(revision: number): string {
-    const { namespace, prefix, includeLeased } = this.#plan.scope;
+    const { namespace, prefix, includeLeased, includeExtended } = this.#plan.scope;
     return [
       "quorumkv restore",
-      ...(this.#url === undefined ? [] : [quoteOption("--url", this.#url)]),
+      ...this.#urlOptions,
       quoteOption("-n", namespace),
       `--revision ${revision}`,
       ...(prefix === undefined ? [] : [quoteOption("--prefix", prefix)]),
       ...(includeLeased ? ["--include-leased"] : []),
+      ...(includeExtended ? ["--include-extended"] : []),
     ].join(" ");
   }
 }
