@@ -4,6 +4,7 @@ import { pause } from "../client/time.ts";
 import type { Context } from "./context.ts";
 import { exitCodes, Failure } from "./failure.ts";
 import { formatTable } from "./format.ts";
+import { formatBackups, formatRetention, readBackups, readHistory, tryToRead } from "./loss.ts";
 import { megabytes, Progress } from "./progress.ts";
 
 interface JsonReplica {
@@ -68,9 +69,43 @@ export async function compact(context: Context, namespace: string, waitMs: numbe
   } finally {
     await progress.end();
   }
-  await printResult(context, compaction, sizesBefore);
-  for (const { detail } of compaction.warnings) await context.tell(`warning: ${detail}`);
+  const remaining = await findRemaining(context, namespace);
+  await printResult(context, compaction, sizesBefore, remaining);
+  const warnings = compaction.warnings.map(({ detail }) => detail);
+  for (const warning of [...warnings, ...describeRemaining(namespace, remaining)]) {
+    await context.tell(`warning: ${warning}`);
+  }
   if (!compaction.done) throw incomplete(namespace, compaction);
+}
+
+/** The places that keep deleted values in spite of a compaction. */
+interface Remaining {
+  /** The retention time in seconds; null without a history. */
+  readonly history: number | null | "unknown";
+  /** The number of backups. */
+  readonly backups: number | "unknown";
+}
+
+async function findRemaining(context: Context, namespace: string): Promise<Remaining> {
+  const [history, backups] = await Promise.all([
+    tryToRead(context, namespace, readHistory),
+    tryToRead(context, namespace, readBackups),
+  ]);
+  return { history, backups: backups === "unknown" ? backups : (backups?.length ?? 0) };
+}
+
+function* describeRemaining(namespace: string, { history, backups }: Remaining): Generator<string> {
+  if (history === "unknown") {
+    yield `a history would still have deleted and replaced values; \`quorumkv ns show ${namespace}\` shows whether there is one`;
+  } else if (history !== null) {
+    yield `the history keeps deleted and replaced values readable for ${formatRetention(history)}. To erase them now, for all keys, run \`quorumkv ns create ${namespace} --history none\` and compact again`;
+  }
+  const list = `\`quorumkv backup list -n ${namespace}\``;
+  if (backups === "unknown") {
+    yield `backups may still contain deleted and replaced values; ${list} lists them, with a token that has the read permission`;
+  } else if (backups > 0) {
+    yield `${formatBackups(backups)} may still contain deleted and replaced values; see ${list} and \`quorumkv backup delete\``;
+  }
 }
 
 /** @param index null to start a compaction. */
@@ -93,12 +128,13 @@ function printResult(
   context: Context,
   compaction: JsonCompaction,
   sizesBefore: ReadonlyMap<string, number | null>,
+  remaining: Remaining,
 ): Promise<void> {
   const replicas = compaction.replicas.map((replica) => ({
     ...replica,
     storageBytesBefore: sizesBefore.get(replica.id) ?? null,
   }));
-  if (context.json) return context.printJson({ ...compaction, replicas });
+  if (context.json) return context.printJson({ ...compaction, replicas, remaining });
   const formatSize = (bytes: number | null): string => (bytes === null ? "-" : megabytes(bytes));
   return context.print(
     formatTable([

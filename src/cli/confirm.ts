@@ -52,18 +52,24 @@ export async function confirmKeys(
 const noKeys = formatKeys(0);
 
 /** Returns a text like "3 keys". The token may have no right to count them. */
-export async function describeKeys(connection: Connection, prefix?: string): Promise<string> {
+async function describeKeys(connection: Connection, prefix?: string): Promise<string> {
   try {
-    return formatKeys(await countKeys(connection, prefix));
+    return formatKeys((await countKeys(connection, prefix)).count);
   } catch (error) {
     if (error instanceof QuorumKVError && error.code === "forbidden") return "all keys";
     throw error;
   }
 }
 
-export async function countKeys(connection: Connection, prefix?: string): Promise<number> {
+/** The number of keys at one revision. */
+export interface KeyCount {
+  readonly count: number;
+  readonly revision: number;
+}
+
+/** A namespace that does not exist has no keys. */
+export function countKeys(connection: Connection, prefix?: string): Promise<KeyCount> {
   const query = { count: true, prefix };
   const request = { method: "GET", path: "/keys", query, isWrite: false } as const;
-  const { count } = await connection.json<{ readonly count: number }>(request, "count");
-  return count;
+  return connection.json<KeyCount>(request, "count");
 }

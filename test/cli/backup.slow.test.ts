@@ -41,7 +41,7 @@ test("A backup is created, listed, printed and restored", async () => {
   expect(await cli.output(["get", "a"])).toBe("2");
   const restored = await cli.run(["backup", "restore", "--confirm", namespace]);
   expect(restored).toMatchObject({ code: 0, stdout: "" });
-  expect(restored.stderr).toBe(`quorumkv: imported 1 key from the backup ${id.trim()}\n`);
+  expect(restored.stderr).toContain(`quorumkv: imported 1 key from the backup ${id.trim()}\n`);
   expect(await cli.output(["get", "a"])).toBe("1");
   await cli.output(["del", "a"]);
   const { imported } = JSON.parse(await cli.output(["backup", "restore", "--json"])) as {
@@ -77,7 +77,7 @@ test("On a terminal, restore and delete ask first", async () => {
   });
   expect(await cli.output(["backup", "list"])).toContain(id);
   expect((await answer("y", "delete", id)).code).toBe(0);
-  expect(await cli.output(["backup", "list"])).toBe("");
+  expect(await cli.output(["backup", "list"])).not.toContain(id);
 });
 
 describe("A large backup is created in parts", () => {
@@ -157,11 +157,12 @@ test("The newest backup is restored, and an earlier one with far more keys is na
   const earlier = (await cli.output(["backup", "create"])).trim();
   await cli.output(["del", "a", "b"]);
   const newest = (await cli.output(["backup", "create"])).trim();
-  const { stderr } = await cli.run(["backup", "restore", "--confirm", cli.store.namespace]);
-  expect(stderr).toBe(
-    `quorumkv: the newest backup has 1 key, and an earlier one 3 keys: ${earlier}\n` +
-      `quorumkv: imported 1 key from the backup ${newest}\n`,
-  );
+  const { stderr } = await cli.run(["backup", "restore", "--yes", "--no-safety-backup"]);
+  const lines = stderr.trimEnd().split("\n");
+  expect([lines[0], lines.at(-1)]).toEqual([
+    `quorumkv: the newest backup has 1 key, and an earlier one 3 keys: ${earlier}`,
+    `quorumkv: imported 1 key from the backup ${newest}`,
+  ]);
 });
 
 test("A printed backup has the settings of the namespace, which an import restores", async () => {

@@ -21,11 +21,15 @@ function responseWith(stages: string, warnings: readonly object[] = []): Respons
   return Response.json(body, { status: done ? 200 : 202, headers: storeHeaders });
 }
 
-/** @param respond gets the number of earlier requests, and the time since the start. */
+/**
+ * @param respond gets the number of earlier requests to compact, and the time since the start.
+ * @param held the response to the reads of the history and of the backups; null for a refusal.
+ */
 async function compact(
   respond: (count: number, ms: number) => Response,
   args: readonly string[] = [],
   surroundings: Surroundings = {},
+  held: object | null = { keep: null, backups: [] },
 ): Promise<Completed & { readonly requests: readonly string[]; readonly ms: number }> {
   const requests: string[] = [];
   const startMs = Date.now();
@@ -35,6 +39,14 @@ async function compact(
     .run(["ns", "compact", "shop", ...args], {
       ...surroundings,
       async fetch(url, init) {
+        if (init?.method === "GET") {
+          return held === null
+            ? Response.json(
+                { code: "forbidden", outcome: "not_applied", detail: "no" },
+                { status: 403 },
+              )
+            : Response.json(held, { headers: storeHeaders });
+        }
         ms = Date.now() - startMs;
         requests.push(`${init?.method} ${url.replace("http://store.test", "")}`);
         return respond(requests.length - 1, ms);
@@ -99,6 +111,24 @@ test("--wait begins when the last working replica has finished", async () => {
   expect((await compact(respond, ["--wait", "1m"])).code).toBe(0);
   const { code, stderr } = await compact(respond, ["--wait", "10s", "--json"]);
   expect([code, JSON.parse(stderr).code]).toEqual([1, "compaction_incomplete"]);
+});
+
+test("names the history and the backups that still have deleted values", async () => {
+  const held = { keep: 86_400, backups: [{}] };
+  expect(await compact(inSteps, [], {}, held)).toMatchObject({
+    code: 0,
+    stderr:
+      "quorumkv: warning: the history keeps deleted and replaced values readable for 24 h. To erase them now, for all keys, run `quorumkv ns create shop --history none` and compact again\n" +
+      "quorumkv: warning: 1 backup may still contain deleted and replaced values; see `quorumkv backup list -n shop` and `quorumkv backup delete`\n",
+  });
+  const { stdout } = await compact(inSteps, ["--json"], {}, held);
+  expect(JSON.parse(stdout).remaining).toEqual({ history: 86_400, backups: 1 });
+});
+
+test("warns of both if the token cannot read them", async () => {
+  const { code, stderr } = await compact(inSteps, [], {}, null);
+  expect(code).toBe(0);
+  expect(stderr).toMatch(/a history would still have .*\n.*backups may still contain/);
 });
 
 test("prints the warnings of the store", async () => {

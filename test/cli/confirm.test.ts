@@ -47,7 +47,7 @@ describe("On a terminal", () => {
         const { code, stderr } = await cli.run(args, { terminals, stdin });
         expect(code, args.join(" ")).toBe(1);
         expect(stderr).toMatch(
-          /^quorumkv: (?:delete|replace) .*\? \[y\/N\] \n?quorumkv: nothing was/,
+          /^quorumkv: (?:delete|replace) .*\? \[y\/N\] \n?quorumkv: nothing was/m,
         );
       }
       expect(await left()).toEqual(keys);
@@ -58,7 +58,7 @@ describe("On a terminal", () => {
     const { cli, namespace } = await open();
     await cli.output(["put", "\u001b[2J", "1"]);
     const questionOf = async (...args: readonly string[]) =>
-      (await cli.run(args, { terminals })).stderr.split(" [y/N]")[0];
+      (await cli.run(args, { terminals })).stderr.split(" [y/N]")[0]!.split("\n").at(-1);
     expect(await questionOf("del", "--prefix", "\u001b[2J")).toBe(
       String.raw`quorumkv: delete 1 key of the namespace ${namespace} with the prefix "\u001b[2J"?`,
     );
@@ -159,7 +159,12 @@ describe("Without a terminal", () => {
     const { cli, namespace, left } = await open();
     expect(await cli.run(["ns", "delete", namespace])).toMatchObject({
       code: 2,
-      stderr: `quorumkv: this deletes all data of the namespace ${namespace}: add --confirm ${namespace}\n`,
+      stderr: `quorumkv: warning: deleting the namespace ${namespace} deletes:
+  - its 3 keys
+  - its leases and locks
+  Backups are not set up, so this cannot be undone.
+quorumkv: this deletes all data of the namespace ${namespace}: add --confirm ${namespace}
+`,
     });
     expect((await cli.run(["ns", "delete", namespace, "--confirm", "other"])).code).toBe(2);
     expect(await left()).toEqual(keys);

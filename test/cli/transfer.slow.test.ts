@@ -337,7 +337,7 @@ describe("import --replace", () => {
     expect((await cli.run(["import", "--replace"], { stdin: [text.slice(0, -2)] })).code).toBe(1);
     expect(await cli.output(["ls"])).toBe("old\n");
     const { stderr } = await cli.run(["import", "--replace"], { stdin: [text] });
-    expect(stderr).toBe("quorumkv: imported 13 keys\n");
+    expect(stderr).toMatch(/^quorumkv: warning: replacing [^]*\nquorumkv: imported 13 keys\n$/);
     expect(await cli.output(["ls"])).toBe(`${keys.toSorted().join("\n")}\n`);
     const pieces = cli.requests
       .slice(-3, -1)

@@ -1,4 +1,5 @@
 import { QuorumKVError } from "../../client/error.ts";
+import type { Query, StoreRequest } from "../../client/request.ts";
 import type { Context } from "../context.ts";
 import { formatKeys } from "../format.ts";
 import { Progress } from "../progress.ts";
@@ -15,11 +16,19 @@ interface Part {
   readonly count: number;
 }
 
-/** Backs up the namespace, with a request for each part. */
-export async function createBackup(context: Context): Promise<Manifest> {
+/**
+ * Backs up a namespace, with a request for each part.
+ *
+ * @param query the parameters of the first request.
+ */
+export async function createBackup(
+  context: Context,
+  namespace: string,
+  query: Query = {},
+): Promise<Manifest> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await writeParts(context);
+      return await writeParts(context, namespace, query);
     } catch (error) {
       const isLost = error instanceof QuorumKVError && error.code === "backup_not_found";
       if (!isLost || attempt === maxAttempts) throw error;
@@ -27,14 +36,17 @@ export async function createBackup(context: Context): Promise<Manifest> {
   }
 }
 
-async function writeParts(context: Context): Promise<Manifest> {
-  const connection = context.connect(context.namespace, retryMs);
-  const post = (path: string, headers = {}): Promise<Part | Manifest> =>
+async function writeParts(context: Context, namespace: string, query: Query): Promise<Manifest> {
+  const connection = context.connect(namespace, retryMs);
+  const post = (
+    path: string,
+    fields: Pick<StoreRequest, "headers" | "query"> = {},
+  ): Promise<Part | Manifest> =>
     connection.json<Part | Manifest>(
       {
         method: "POST",
         path,
-        headers,
+        ...fields,
         isWrite: true,
         // A part is written once. If the response to the first one is lost, another backup begins.
         isIdempotent: true,
@@ -44,7 +56,7 @@ async function writeParts(context: Context): Promise<Manifest> {
     );
   const progress = new Progress(context.io.stderr, null, formatKeys);
   try {
-    let result = await post("/backups", { Prefer: "respond-async" });
+    let result = await post("/backups", { headers: { Prefer: "respond-async" }, query });
     for (let written = 0; !("files" in result);) {
       const { id, count } = result;
       await progress.add(count - written);

@@ -19,12 +19,14 @@ export const maxWaitMs = 5 * 60_000;
  * pass through this machine.
  *
  * @param signal ends the restore after the present file.
+ * @param beforeLastPiece awaited before the request that replaces the keys.
  */
 export async function restoreBackup(
   target: Connection,
   { namespace, id, files }: Manifest,
   progress: Progress,
   signal?: AbortSignal,
+  beforeLastPiece?: () => Promise<void>,
 ): Promise<ImportResult> {
   const restore = crypto.randomUUID();
   for (const [i, { bytes }] of files.entries()) {
@@ -39,6 +41,7 @@ export async function restoreBackup(
       waitMs: maxWaitMs,
     };
     const isLast = i === files.length - 1;
+    if (isLast) await beforeLastPiece?.();
     const result = await target
       .json<PieceResult>(request, isLast ? "imported" : "received")
       .catch((error: unknown) => {

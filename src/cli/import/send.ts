@@ -90,14 +90,20 @@ async function sendBatches(
   return sum;
 }
 
-/** Replaces all keys by those of an export, once the store has all of them. */
+/**
+ * Replaces all keys by those of an export, once the store has all of them.
+ *
+ * @param beforeLastPiece awaited before the request that replaces the keys.
+ */
 export async function replaceKeys(
   connection: Connection,
   lines: AsyncIterable<ImportLine>,
+  beforeLastPiece: () => Promise<void>,
 ): Promise<ImportResult> {
   const restore = crypto.randomUUID();
   let piece = 0;
   for await (const { lines: batch, isLast } of batchesOf(lines)) {
+    if (isLast) await beforeLastPiece();
     piece++;
     const query = { replace: true, restore, piece };
     const member = isLast ? "imported" : "received";

@@ -1,0 +1,162 @@
+import type { Command } from "commander";
+import { hasCode, QuorumKVError } from "../client/error.ts";
+import { maxKeptState } from "../kv/history.ts";
+import { retryMs } from "./backup/restore.ts";
+import { createSafetyBackup, findObstacle } from "./backup/safety.ts";
+import { confirm, countKeys, type KeyCount } from "./confirm.ts";
+import type { Context, StoreOptions } from "./context.ts";
+import { formatKeys } from "./format.ts";
+import { escapeControls } from "./io.ts";
+import { describeOwnKeys, formatLoss, readHistory, tryToRead } from "./loss.ts";
+import type { Progress } from "./progress.ts";
+import { urlOptions } from "./url-option.ts";
+
+export interface SafetyOptions extends StoreOptions {
+  readonly safetyBackup: boolean;
+}
+
+export const addSafetyOption = (command: Command): Command =>
+  command.option("--no-safety-backup", "do not back up the existing keys before replacing them");
+
+/** The source of the new keys. */
+export interface Source {
+  readonly kind: "backup" | "file";
+  /** Like "the backup ID". */
+  readonly name: string;
+}
+
+/** Guards the replacement of all keys of a namespace: says what is lost, makes a safety backup, and prints the undo command. */
+export class Replacement {
+  /** "unknown" if the token cannot count them. */
+  readonly #keys: KeyCount | "unknown";
+  readonly #context: Context;
+  readonly #namespace: string;
+  readonly #source: Source;
+  readonly #options: SafetyOptions;
+  #needsBackup = false;
+  #backupId: string | null = null;
+
+  private constructor(
+    context: Context,
+    namespace: string,
+    source: Source,
+    options: SafetyOptions,
+    keys: KeyCount | "unknown",
+  ) {
+    this.#keys = keys;
+    this.#context = context;
+    this.#namespace = namespace;
+    this.#source = source;
+    this.#options = options;
+  }
+
+  /** Warns of the losses, unless the namespace is missing or empty. Changes nothing. */
+  static async announce(
+    context: Context,
+    namespace: string,
+    source: Source,
+    options: SafetyOptions,
+  ): Promise<Replacement> {
+    const keys = await countKeys(context.connect(namespace, retryMs)).catch((error: unknown) => {
+      if (hasCode(error, "forbidden")) return "unknown" as const;
+      throw error;
+    });
+    const replacement = new Replacement(context, namespace, source, options, keys);
+    if (replacement.#isEmpty) return replacement;
+    const obstacle = options.safetyBackup
+      ? await findObstacle(context, namespace)
+      : "the command has --no-safety-backup";
+    replacement.#needsBackup = obstacle === null;
+    await replacement.#warn(obstacle);
+    return replacement;
+  }
+
+  get #isEmpty(): boolean {
+    return this.#keys !== "unknown" && this.#keys.count === 0;
+  }
+
+  /** The fields that `--json` adds to the result. */
+  get json(): object {
+    return this.#backupId === null
+      ? {}
+      : { safety_backup: this.#backupId, undo: this.#undoCommand };
+  }
+
+  /** Asks on a terminal. */
+  async confirm(): Promise<void> {
+    if (this.#isEmpty) return;
+    const keys = this.#keys === "unknown" ? "all keys" : formatKeys(this.#keys.count);
+    const question = `replace ${keys} of the namespace ${this.#namespace} with ${this.#source.name}?`;
+    await confirm(this.#context, question);
+  }
+
+  /**
+   * Replaces the keys. Only the last piece of a replacement changes keys, so the safety backup is made right before it.
+   * The backup then lacks few writes, and a pipe with the input need not wait for it.
+   *
+   * @param send sends the pieces, and awaits its argument before the last one.
+   */
+  async run<Result>(
+    progress: Progress,
+    send: (beforeLastPiece: () => Promise<void>) => Promise<Result>,
+  ): Promise<Result> {
+    try {
+      return await send(() => this.#backUp(progress));
+    } catch (error) {
+      if (error instanceof QuorumKVError && error.outcome === "unknown") {
+        await progress.end();
+        await this.tellUndo("the keys may have been replaced; to undo that");
+      }
+      throw error;
+    }
+  }
+
+  async tellUndo(purpose = "to undo this"): Promise<void> {
+    if (this.#backupId !== null) await this.#context.tell(`${purpose}, run: ${this.#undoCommand}`);
+  }
+
+  async #backUp(progress: Progress): Promise<void> {
+    if (!this.#needsBackup) return;
+    await progress.end();
+    const manifest = await createSafetyBackup(this.#context, this.#namespace);
+    if (manifest === null) return;
+    this.#backupId = manifest.id;
+    // Now, so that the user can undo even a replacement whose process is killed.
+    await this.#context.tell(
+      `made the safety backup ${manifest.id} of ${formatKeys(manifest.count)}`,
+    );
+  }
+
+  /** Has `--confirm`, so that it also works in a script. The undo makes a safety backup too. */
+  get #undoCommand(): string {
+    const args = ["-n", this.#namespace, this.#backupId!, "--confirm", this.#namespace];
+    return ["quorumkv backup restore", ...urlOptions(this.#context, this.#options), ...args].join(
+      " ",
+    );
+  }
+
+  async #warn(obstacle: string | null): Promise<void> {
+    const { kind, name } = this.#source;
+    const history = await tryToRead(this.#context, this.#namespace, readHistory);
+    const losses = [
+      `${describeOwnKeys(this.#keys)}, with every write that the ${kind} lacks`,
+      `its leases and locks, except those in the ${kind}`,
+      ...(history === null
+        ? []
+        : [describeHistoryLoss(history === "unknown" ? history : this.#keys)]),
+    ];
+    const remedy =
+      obstacle === null
+        ? "A safety backup keeps the keys. It has no history, and lacks writes that arrive after it: stop the writers first."
+        : `No safety backup is made, because ${obstacle}.`;
+    const action = `replacing the keys of the namespace ${this.#namespace} with ${escapeControls(name)}`;
+    await this.#context.tell(formatLoss(action, losses, remedy));
+  }
+}
+
+function describeHistoryLoss(keys: KeyCount | "unknown"): string {
+  const limit = `more than ${maxKeptState.keys} keys`;
+  return keys !== "unknown" && keys.count > maxKeptState.keys
+    ? `its history, because the namespace has ${limit}`
+    : `its history, if the namespace has ${limit} or ${maxKeptState.bytes / 1024 ** 2} MiB of values`;
+}
