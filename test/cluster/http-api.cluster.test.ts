@@ -228,6 +228,10 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
       expect((await api.ask("HEAD", path)).status).toBe(200);
     }
   },
+  "endpoints: /v1/status": async () => {
+    const { json } = await api.ask("GET", "/v1/status?prefix=default&count=true");
+    expect(json.namespaces).toMatchObject([{ name: "default", keys_complete: true }]);
+  },
   "endpoints: /metrics": async () => {
     const response = await fetch(`${cluster.url}/metrics?ns=default`);
     expect(response.headers.get("Content-Type")).toBe("text/plain; version=0.0.4; charset=utf-8");

@@ -1,6 +1,7 @@
 /** Decides from the state of its replicas whether a namespace needs attention. */
-import type { MemberStatus, ReplicaStatus } from "../../protocol/management.ts";
+import type { ReplicaStatus } from "../../protocol/management.ts";
 import type { Attention, AttentionReason } from "../../protocol/store-status.ts";
+import { countSpareReplicas } from "../../protocol/tolerance.ts";
 import { warnAboutLoad } from "../cluster/load.ts";
 import type { NamespaceState } from "../metrics/state.ts";
 
@@ -50,23 +51,30 @@ function checkMajority(
   state: ReplicasState,
   { members, outgoing = [] }: ReplicaStatus,
 ): readonly Attention[] {
-  const working = new Set(statusesIn(state).flatMap(({ id, diverged }) => (diverged ? [] : [id])));
-  const voters = members.filter(({ role }: MemberStatus) => role === "voter").map(({ id }) => id);
+  const voters = members.filter(({ role }) => role === "voter").map(({ id }) => id);
   // During a change of the members, the previous voters need a majority too.
-  const [weakest] = (outgoing.length > 0 ? [voters, outgoing] : [voters])
-    .map((ids) => {
-      const up = ids.filter((id) => working.has(id)).length;
-      return { up, all: ids.length, spare: up - Math.floor(ids.length / 2) - 1 };
-    })
-    .toSorted((a, b) => a.spare - b.spare);
-  const { up, all, spare } = weakest!;
-  const share = all === 1 ? "the namespace has one voter" : `${up} of ${all} voters work`;
-  if (spare < 0) return because("no_majority", `${share}, so writes fail`);
+  const quorums = outgoing.length > 0 ? [voters, outgoing] : [voters];
+  const countAmong = (good: readonly string[]) =>
+    quorums
+      .map((ids) => {
+        const count = ids.filter((id) => good.includes(id)).length;
+        const share = `${count} of ${ids.length} ${ids.length === 1 ? "replica" : "replicas"}`;
+        return { share, spare: countSpareReplicas(ids.length, count) };
+      })
+      .toSorted((a, b) => a.spare - b.spare)[0]!;
+  const statuses = statusesIn(state);
+  const responding = countAmong(statuses.map(({ id }) => id));
+  if (responding.spare < 0) return because("no_majority", `writes fail with ${responding.share}`);
+  const current = countAmong(
+    statuses
+      .filter(({ id, diverged }) => !diverged && !state.unfinishedCopies?.missing.includes(id))
+      .map(({ id }) => id),
+  );
   return [
     ...(state.isAsleep || state.leader !== null
       ? []
       : because("no_leader", "writes wait for an election")),
-    ...(spare === 0 ? because("no_tolerance", share) : []),
+    ...(current.spare > 0 ? [] : because("no_tolerance", `the namespace runs on ${current.share}`)),
   ];
 }
 

@@ -1,0 +1,57 @@
+/** Derives from the members of a namespace what remains to be done to leave a region. So a second run continues the first. */
+import type { MemberStatus } from "../../protocol/management.ts";
+
+export interface RegionMove {
+  readonly from: string;
+  /** The regions for new replicas, the preferred one first. */
+  readonly to: readonly string[];
+}
+
+export type Step =
+  | { readonly type: "replace"; readonly id: string; readonly region: string }
+  /** A new member in the region would never get its vote. */
+  | { readonly type: "cancel"; readonly id: string }
+  /** A change that has begun removes this member. */
+  | { readonly type: "wait"; readonly id: string };
+
+export interface Plan {
+  readonly steps: readonly Step[];
+  /** A region whose loss would stop the writes afterwards; null if there is none. */
+  readonly weakRegion: string | null;
+}
+
+export function planMove(members: readonly MemberStatus[], { from, to }: RegionMove): Plan {
+  const staying = members.filter(({ region, role }) => region !== from && role !== "leaving");
+  const isReplaced = (id: string): boolean => staying.some(({ replaces }) => replaces === id);
+  const regions = staying.filter(({ id }) => !isReplaced(id)).map(({ region }) => region);
+  const countIn = (region: string): number => regions.filter((each) => each === region).length;
+  const steps = members
+    .filter(({ region }) => region === from)
+    .map(({ id, role }): Step => {
+      if (role === "learner") return { type: "cancel", id };
+      if (role === "leaving" || isReplaced(id)) return { type: "wait", id };
+      const region = to.toSorted((a, b) => countIn(a) - countIn(b))[0]!;
+      regions.push(region);
+      return { type: "replace", id, region };
+    });
+  const isWeak = (region: string): boolean =>
+    regions.length > 2 && 2 * countIn(region) >= regions.length;
+  return {
+    steps: steps.toSorted((a, b) => stepOrder.indexOf(a.type) - stepOrder.indexOf(b.type)),
+    weakRegion: regions.find(isWeak) ?? null,
+  };
+}
+
+/** A member to cancel may block the replacement of another one. */
+const stepOrder: readonly Step["type"][] = ["cancel", "wait", "replace"];
+
+export function describeStep(step: Step): string {
+  switch (step.type) {
+    case "replace":
+      return `replace replica ${step.id} by one in ${step.region}`;
+    case "cancel":
+      return `cancel the new replica ${step.id}`;
+    case "wait":
+      return `wait until replica ${step.id} has left`;
+  }
+}

@@ -1,0 +1,198 @@
+/** `cluster replace-region`: replaces the replicas of one region in all namespaces. */
+import { type Command, InvalidArgumentError } from "commander";
+import { hasCode, QuorumKVError } from "../../client/error.ts";
+import { isVerification, jurisdictionOf } from "../../protocol/limits.ts";
+import { locationHints } from "../../protocol/settings.ts";
+import type { NamespaceStatus } from "../../protocol/store-status.ts";
+import { confirm, type ConfirmOptions } from "../confirm.ts";
+import type { Context } from "../context.ts";
+import { describeError, exitCodes, Failure, usageError } from "../failure.ts";
+import { escapeControls } from "../io.ts";
+import { parseList } from "../parse.ts";
+import { leaveRegion } from "./leave-region.ts";
+import {
+  formatNamespaces,
+  noNamespaces,
+  readStoreStatus,
+  type StoreStatus,
+} from "./read-status.ts";
+import { describeStep, type Plan, planMove, type RegionMove } from "./region-plan.ts";
+import { WorkList } from "./work-list.ts";
+
+interface Options extends ConfirmOptions {
+  readonly to: readonly string[];
+  readonly prefix?: string;
+  readonly dryRun?: boolean;
+}
+
+interface Task extends Plan {
+  readonly namespace: string;
+  /** The reason why the members cannot be changed; null if they can. */
+  readonly obstacle: string | null;
+}
+
+type Result = "planned" | "done" | "continues" | "failed";
+
+/** Namespaces that are changed at the same time. */
+const parallel = 8;
+
+export function addReplaceRegionCommand(cluster: Command, context: Context): void {
+  cluster
+    .command("replace-region")
+    .summary("replace the replicas of a region in all namespaces")
+    .description(
+      "Replaces each replica in a region, dead or alive, in all namespaces and in the registry. On a terminal, asks first. To continue after an interruption or a failure, run the command again.",
+    )
+    .argument("<region>", "the region to leave, like weur", parseRegion)
+    .requiredOption(
+      "--to <regions>",
+      "regions for the new replicas, like eeur,enam; a namespace takes the first that it uses least",
+      (text) => parseList(text).map(parseRegion),
+    )
+    .option("--prefix <prefix>", "only namespaces with this prefix, and not the registry")
+    .option("--dry-run", "print the changes without making them")
+    .option("-y, --yes", "do not ask")
+    .action((from: string, options: Options, command: Command) => {
+      if ("namespace" in command.optsWithGlobals())
+        throw usageError("replace-region changes all namespaces: use --prefix, not --namespace");
+      return replaceRegion(context, from, options);
+    });
+}
+
+function parseRegion(text: string): string {
+  if ((locationHints as readonly string[]).includes(text)) return text;
+  throw new InvalidArgumentError(`The regions are ${locationHints.join(", ")}.`);
+}
+
+async function replaceRegion(
+  context: Context,
+  from: string,
+  { to, prefix, dryRun = false, yes = false }: Options,
+): Promise<void> {
+  if (to.includes(from)) throw usageError(`--to must name other regions than ${from}`);
+  const move = { from, to };
+  const status = await readStoreStatus(context, { prefix });
+  if (status.namespaces.length === 0 && prefix !== undefined) throw noNamespaces(prefix);
+  const { registry } = status;
+  // The registry is first, because access tokens depend on it.
+  const examined = [...(registry && prefix === undefined ? [registry] : []), ...status.namespaces];
+  const tasks = examined
+    .filter(({ name }) => !isVerification(name))
+    .flatMap((each) => toTask(each, move) ?? []);
+  await warnAboutWeakRegions(context, tasks);
+  const changes = tasks.filter(({ obstacle }) => obstacle === null).length;
+  if (!dryRun && !yes && changes > 0)
+    await confirm(context, `replace the replicas in ${from} of ${formatNamespaces(changes)}?`);
+
+  const counts: Record<Result, number> = { planned: 0, done: 0, continues: 0, failed: 0 };
+  // Changes that an earlier run has left unfinished may be stuck, and must not hold up the others.
+  const isWaiting = ({ steps }: Task): number => Number(steps[0]?.type === "wait");
+  const list = new WorkList(
+    context,
+    tasks.toSorted((a, b) => isWaiting(a) - isWaiting(b)),
+  );
+  await list.run(dryRun ? 1 : parallel, async () => {
+    for (let task; (task = list.take()) !== undefined;) {
+      const { result, detail, isOutage } = await runTask(context, task, move, dryRun);
+      const { namespace, steps } = task;
+      counts[result]++;
+      await list.finish(
+        context.json
+          ? { namespace, result, detail, steps }
+          : escapeControls(`${namespace}: ${detail}`),
+        isOutage,
+      );
+    }
+  });
+
+  for (const note of describeRest(status, from, prefix)) await context.tell(note);
+  const good = dryRun
+    ? `would change ${formatNamespaces(counts.planned)}; nothing was changed, since this is a dry run`
+    : `${formatNamespaces(counts.done)} ${counts.done === 1 ? "has" : "have"} left ${from}`;
+  const bad = [
+    counts.failed > 0 && `${formatNamespaces(counts.failed)} cannot be changed now`,
+    counts.continues > 0 && `the change continues in ${formatNamespaces(counts.continues)}`,
+    list.left > 0 && `${formatNamespaces(list.left)} were left out, since the changes keep failing`,
+    !status.isListConfirmed && "namespaces may be missing, since the registry had no leader",
+  ].filter((each) => each !== false);
+  if (bad.length > 0) {
+    const message = `${bad.join(", and ")}; ${good}${dryRun ? "" : ". Run the command again to continue"}`;
+    throw new Failure("region_not_replaced", exitCodes.failed, message);
+  }
+  await context.tell(tasks.length > 0 ? good : describeNoTasks(examined, from));
+}
+
+/** Returns null if the namespace has no replica in the region. */
+function toTask({ name, replicas, attention }: NamespaceStatus, move: RegionMove): Task | null {
+  const task = { namespace: name, ...planMove(replicas, move), obstacle: null };
+  const [worst] = attention;
+  if (worst?.reason === "not_found") return null;
+  if (replicas.length === 0)
+    return { ...task, obstacle: `its members are unknown: ${worst?.detail}` };
+  if (task.steps.length === 0) return null;
+  if (worst?.reason !== "no_majority") return task;
+  const obstacle = `${worst.detail}; a change needs a majority. If the replicas are lost for good, see \`quorumkv help cluster rebuild\``;
+  return { ...task, obstacle };
+}
+
+async function runTask(
+  context: Context,
+  { namespace, steps, obstacle }: Task,
+  move: RegionMove,
+  isDryRun: boolean,
+): Promise<{ readonly result: Result; readonly detail: string; readonly isOutage?: boolean }> {
+  if (obstacle !== null) return { result: "failed", detail: obstacle };
+  if (isDryRun) return { result: "planned", detail: steps.map(describeStep).join(", ") };
+  try {
+    if (await leaveRegion(context.connect(namespace), move))
+      return { result: "done", detail: `has left ${move.from}` };
+    const detail = `the new replica has not caught up yet; \`quorumkv cluster members -n ${namespace}\` shows it`;
+    return { result: "continues", detail, isOutage: true };
+  } catch (error) {
+    // All other namespaces would fail in the same way.
+    if (hasCode(error, "unauthorized", "forbidden")) throw error;
+    if (hasCode(error, "namespace_not_found")) return { result: "done", detail: "was deleted" };
+    const isOutage = error instanceof QuorumKVError && error.retryable;
+    return { result: "failed", detail: describeError(error).message, isOutage };
+  }
+}
+
+async function warnAboutWeakRegions(context: Context, tasks: readonly Task[]): Promise<void> {
+  const possible = tasks.filter(({ obstacle }) => obstacle === null);
+  for (const [region, weak] of Map.groupBy(possible, ({ weakRegion }) => weakRegion)) {
+    if (region === null) continue;
+    await context.tell(
+      `warning: ${formatNamespaces(weak.length)}, such as ${weak[0]!.namespace}, would not survive the loss of ${region} afterwards; name more regions with --to`,
+    );
+  }
+}
+
+/** Describes what the command does not change. */
+function describeRest(
+  { namespaces, registry }: StoreStatus,
+  from: string,
+  prefix: string | undefined,
+): readonly string[] {
+  const confined = namespaces.filter(
+    ({ name, replicas }) =>
+      jurisdictionOf(name) !== null && replicas.some((each) => !each.reachable),
+  );
+  const isRegistryLeftOut =
+    registry === null
+      ? namespaces.length > 0
+      : prefix !== undefined && registry.replicas.some(({ region }) => region === from);
+  return [
+    confined.length > 0 &&
+      `warning: a replica does not respond in ${formatNamespaces(confined.length)} of a jurisdiction, where regions are unknown; replace it with \`quorumkv cluster add -n ${confined[0]!.name} --replaces ID\``,
+    isRegistryLeftOut &&
+      "the replicas of the registry are not included; that needs the root token, and no --prefix",
+    `new namespaces can still get a replica in ${from}, unless REGIONS in wrangler.toml lists only other regions`,
+  ].filter((each) => each !== false);
+}
+
+function describeNoTasks(examined: readonly NamespaceStatus[], from: string): string {
+  const regions = new Set(examined.flatMap(({ replicas }) => replicas.map(({ region }) => region)));
+  const inUse =
+    regions.size === 0 ? "" : `; the regions in use are ${[...regions].toSorted().join(", ")}`;
+  return `nothing to do: no namespace has a replica in ${from}${inUse}`;
+}

@@ -1,0 +1,145 @@
+/** `cluster status --all`: one sentence about the store, its totals, and the namespaces that need attention. */
+import {
+  type AttentionReason,
+  attentionReasons,
+  type NamespaceStatus,
+  reasonsWorstFirst,
+} from "../../protocol/store-status.ts";
+import type { Context } from "../context.ts";
+import { exitCodes } from "../failure.ts";
+import { formatKeys, formatTable } from "../format.ts";
+import { escapeControls } from "../io.ts";
+import { megabytes } from "../progress.ts";
+import {
+  formatNamespaces,
+  noNamespaces,
+  readStoreStatus,
+  type StoreStatus,
+} from "./read-status.ts";
+
+interface Options {
+  readonly check?: boolean;
+  readonly prefix?: string;
+}
+
+/** After the loss of a region, every namespace needs attention, and the summary would scroll away. */
+const maxRows = 50;
+
+export async function showStoreStatus(
+  context: Context,
+  { check = false, prefix }: Options,
+): Promise<void> {
+  const status = await readStoreStatus(context, { prefix, count: true });
+  const { namespaces, registry, isListConfirmed } = status;
+  if (namespaces.length === 0 && isListConfirmed && (check || prefix !== undefined))
+    throw noNamespaces(prefix);
+  const unhealthy = [...(registry === null ? [] : [registry]), ...namespaces]
+    .filter(({ attention }) => attention.length > 0)
+    .toSorted((a, b) => rankOf(a) - rankOf(b));
+  const { state, summary } = judge(status);
+  const totals = sumUp(namespaces);
+  if (check) context.exitCode = exitCodeByState[state];
+  if (context.json) {
+    const result = { state, summary, list_confirmed: isListConfirmed, totals, unhealthy };
+    return context.printJson(result);
+  }
+  await context.print(summary);
+  if (namespaces.length > 0) await context.print(...formatTotals(totals));
+  if (unhealthy.length > 0) await context.print("", formatUnhealthy(unhealthy.slice(0, maxRows)));
+  if (unhealthy.length > maxRows)
+    await context.print(`… and ${unhealthy.length - maxRows} more; --json prints all`);
+}
+
+const exitCodeByState = {
+  healthy: 0,
+  needs_attention: exitCodes.degraded,
+  writes_fail: exitCodes.failed,
+} as const;
+
+const rankOf = ({ attention }: NamespaceStatus): number =>
+  reasonsWorstFirst.indexOf(attention[0]!.reason);
+
+const has = ({ attention }: NamespaceStatus, reason: AttentionReason): boolean =>
+  attention.some((each) => each.reason === reason);
+
+const doWritesFail = (status: NamespaceStatus): boolean =>
+  has(status, "no_majority") ||
+  has(status, "no_leader") ||
+  (status.bytes ?? 0) >= (status.max_bytes ?? Infinity);
+
+function judge({ namespaces, registry, isListConfirmed }: StoreStatus): {
+  readonly state: keyof typeof exitCodeByState;
+  readonly summary: string;
+} {
+  const all = formatNamespaces(namespaces.length);
+  const failing = namespaces.filter(doWritesFail).length;
+  const unhealthy = namespaces.filter(({ attention }) => attention.length > 0).length;
+  const doesRegistryFail = registry !== null && doWritesFail(registry);
+  const findings = [
+    failing > 0 && `Writes fail in ${failing} of ${all}.`,
+    doesRegistryFail &&
+      "Writes fail in the registry, so access tokens and the creation of namespaces fail too.",
+    unhealthy > failing &&
+      `${unhealthy} of ${all} ${unhealthy === 1 ? "needs" : "need"} attention.`,
+    !doesRegistryFail && (registry?.attention.length ?? 0) > 0 && "The registry needs attention.",
+    !isListConfirmed && "The newest namespaces may be missing, since the registry had no leader.",
+  ].filter((each) => each !== false);
+  if (findings.length > 0) {
+    const state = failing > 0 || doesRegistryFail ? "writes_fail" : "needs_attention";
+    return { state, summary: findings.join(" ") };
+  }
+  const summary =
+    namespaces.length === 0
+      ? "The store has no namespace that the token may see."
+      : `Healthy: ${namespaces.length === 1 ? "the namespace needs no" : `none of ${all} needs`} attention.`;
+  return { state: "healthy", summary };
+}
+
+interface Totals {
+  readonly namespaces: number;
+  readonly keys: number;
+  /** False if `keys` is a lower bound. */
+  readonly keys_complete: boolean;
+  readonly bytes: number;
+  readonly bytes_complete: boolean;
+  readonly asleep: number;
+  /** The number of namespaces by reason, without reasons that no namespace has. */
+  readonly attention: Readonly<Partial<Record<AttentionReason, number>>>;
+}
+
+const sumUp = (namespaces: readonly NamespaceStatus[]): Totals => ({
+  namespaces: namespaces.length,
+  keys: namespaces.reduce((sum, { keys }) => sum + (keys ?? 0), 0),
+  keys_complete: namespaces.every((each) => each.keys_complete),
+  bytes: namespaces.reduce((sum, { bytes }) => sum + (bytes ?? 0), 0),
+  bytes_complete: namespaces.every(({ bytes }) => bytes !== null),
+  asleep: namespaces.filter(({ asleep }) => asleep).length,
+  attention: Object.fromEntries(
+    reasonsWorstFirst
+      .map((reason) => [reason, namespaces.filter((each) => has(each, reason)).length] as const)
+      .filter(([, count]) => count > 0),
+  ),
+});
+
+function formatTotals(totals: Totals): readonly string[] {
+  const bound = (isComplete: boolean): string => (isComplete ? "" : "at least ");
+  const keys = bound(totals.keys_complete) + formatKeys(totals.keys);
+  const bytes = bound(totals.bytes_complete) + megabytes(totals.bytes);
+  return [
+    `${formatNamespaces(totals.namespaces)} (${totals.asleep} asleep), ${keys}, ${bytes} in one copy`,
+    ...Object.entries(totals.attention).map(
+      ([reason, count]) => `  ${attentionReasons[reason as AttentionReason]}: ${count}`,
+    ),
+  ];
+}
+
+const formatUnhealthy = (statuses: readonly NamespaceStatus[]): string =>
+  formatTable([
+    ["namespace", "problem", ""],
+    ...statuses.flatMap(({ name, attention }) =>
+      attention.map(({ reason, detail }, i) =>
+        // A newer store may know more reasons.
+        [i === 0 ? name : "", attentionReasons[reason] ?? reason, detail].map(escapeControls),
+      ),
+    ),
+  ]);

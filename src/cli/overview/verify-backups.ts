@@ -1,0 +1,175 @@
+/** `backup verify --all`: verifies the newest backup of each namespace. */
+import { QuorumKVError } from "../../client/error.ts";
+import { isVerification, jurisdictionOf, maxListKeys } from "../../protocol/limits.ts";
+import { retryMs } from "../backup/restore.ts";
+import { listBackups, type Manifest, pathOf } from "../backup/source.ts";
+import { restoreAndCompare, type StoredBackup, withRestoreTarget } from "../backup/verify.ts";
+import type { Context } from "../context.ts";
+import { describeError, exitCodes, Failure, usageError } from "../failure.ts";
+import { formatKeys } from "../format.ts";
+import { escapeControls, type Output } from "../io.ts";
+import { formatNamespaces, noNamespaces } from "./read-status.ts";
+import { WorkList } from "./work-list.ts";
+
+interface Options {
+  readonly all?: boolean;
+  readonly prefix?: string;
+}
+
+/** Backups that are verified at the same time, each in a temporary namespace of its own. */
+const parallel = 4;
+
+export async function verifyAllBackups(
+  context: Context,
+  id: string | undefined,
+  { all = false, prefix }: Options,
+): Promise<void> {
+  if (!all) throw usageError("--prefix needs --all");
+  if (id !== undefined) throw usageError("--all verifies the newest backups, and takes no id");
+  // Fails at once if the store has no bucket.
+  await context.connect(null).send({ method: "GET", path: "/backups", isWrite: false });
+  const names = (await listNames(context, prefix)).filter((name) => !isVerification(name));
+  if (names.length === 0) throw noNamespaces(prefix);
+  // A temporary namespace serves one jurisdiction.
+  const run = new Verification(context, [...Map.groupBy(names, jurisdictionOf).values()].flat());
+  await run.list.run(parallel, () => run.work());
+  const { intact, missing, failed, keys } = run.counts;
+  const good = `${intact} of ${formatNamespaces(names.length)} ${intact === 1 ? "has" : "have"} an intact backup: compared ${formatKeys(keys)}`;
+  if (intact === names.length) return context.tell(good);
+  const bad = [
+    failed > 0 && `the verification failed for ${formatNamespaces(failed)}`,
+    missing > 0 && `${formatNamespaces(missing)} ${missing === 1 ? "has" : "have"} no backup`,
+    run.list.left > 0 &&
+      `${formatNamespaces(run.list.left)} were left out, since the store keeps failing`,
+  ].filter((each) => each !== false);
+  throw new Failure("backups_not_verified", exitCodes.failed, `${bad.join(", and ")}; ${good}`);
+}
+
+async function listNames(context: Context, prefix: string | undefined): Promise<string[]> {
+  const names: string[] = [];
+  let cursor: string | null = null;
+  do {
+    const query: Record<string, string | number | null | undefined> = {
+      prefix,
+      limit: maxListKeys,
+      cursor,
+    };
+    const page = await context
+      .connect(null)
+      .json<{ namespaces: readonly { name: string }[]; cursor: string | null }>(
+        { method: "GET", path: "/ns", query, isWrite: false },
+        "namespaces",
+      );
+    names.push(...page.namespaces.map(({ name }) => name));
+    ({ cursor } = page);
+  } while (cursor !== null);
+  return names;
+}
+
+interface Found extends StoredBackup {
+  readonly namespace: string;
+}
+
+/** The progress shows namespaces, and not the bytes of each backup. */
+const noProgress: Output = { isTerminal: false, write: async () => {} };
+
+class Verification {
+  readonly #context: Context;
+  readonly list: WorkList<string>;
+  readonly counts = { intact: 0, missing: 0, failed: 0, keys: 0 };
+
+  constructor(context: Context, names: readonly string[]) {
+    this.#context = context;
+    this.list = new WorkList(context, names);
+  }
+
+  /**
+   * Verifies backups until none is left. Each temporary namespace leaves a key in the registry for good, so one serves many
+   * backups: a restore replaces all its keys. It is replaced after a failure, which may have left it in any state.
+   */
+  async work(): Promise<void> {
+    let next = await this.#findNext();
+    while (next !== null) {
+      const first = next;
+      const { namespace: like } = first;
+      next = await withRestoreTarget(this.#context, like, "backups", async (target, signal) => {
+        let found: Found | null = first;
+        let isUsable = true;
+        while (isUsable && found && jurisdictionOf(found.namespace) === jurisdictionOf(like)) {
+          isUsable = await this.#verify(found, target, signal);
+          found = await this.#findNext(signal);
+        }
+        return found;
+      });
+    }
+  }
+
+  /** Returns the next backup, and reports the namespaces before it that have none. */
+  async #findNext(signal?: AbortSignal): Promise<Found | null> {
+    for (let name; (name = this.list.take()) !== undefined;) {
+      signal?.throwIfAborted();
+      const source = this.#context.connect(name, retryMs);
+      try {
+        const newest = (await listBackups(source)).findLast(({ safety }) => safety !== true);
+        if (newest === undefined) {
+          await this.#report({
+            namespace: name,
+            result: "missing",
+            backup: null,
+            detail: "no backup",
+          });
+          continue;
+        }
+        const request = { method: "GET", path: pathOf(newest.id), isWrite: false } as const;
+        return { namespace: name, source, manifest: await source.json<Manifest>(request, "files") };
+      } catch (error) {
+        await this.#reportFailure(name, null, error);
+      }
+    }
+    return null;
+  }
+
+  async #verify(found: Found, target: string, signal: AbortSignal): Promise<boolean> {
+    const { namespace, manifest } = found;
+    const verified = await restoreAndCompare(
+      this.#context,
+      found,
+      target,
+      signal,
+      noProgress,
+    ).catch((error: unknown) => {
+      signal.throwIfAborted();
+      return this.#reportFailure(namespace, manifest.id, error);
+    });
+    if (verified === undefined) return false;
+    this.counts.intact++;
+    this.counts.keys += verified.equal;
+    const result = { namespace, result: "intact", backup: manifest.id, ...verified };
+    await this.list.finish(this.#context.json ? result : null);
+    return true;
+  }
+
+  async #reportFailure(
+    namespace: string,
+    backup: string | null,
+    error: unknown,
+  ): Promise<undefined> {
+    const isOutage = error instanceof QuorumKVError && error.retryable;
+    const detail = describeError(error).message;
+    await this.#report({ namespace, result: "failed", backup, detail }, isOutage);
+  }
+
+  async #report(bad: BadResult, isOutage = false): Promise<void> {
+    const { namespace, result, backup, detail } = bad;
+    this.counts[result]++;
+    const text = `${namespace}: ${backup === null ? "" : `backup ${backup}: `}${detail}`;
+    await this.list.finish(this.#context.json ? bad : escapeControls(text), isOutage);
+  }
+}
+
+interface BadResult {
+  readonly namespace: string;
+  readonly result: "missing" | "failed";
+  readonly backup: string | null;
+  readonly detail: string;
+}
