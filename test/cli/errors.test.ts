@@ -35,6 +35,7 @@ describe("Mistakes in the command line", () => {
       "option '--wait <time>' argument 'soon' is invalid. It must be a time like 30, 500ms, 90s or 5m.",
     ],
     [["dev", "--port", "x"], "--port must be a number from 0 to 65535, not x"],
+    [["cluster", "status", "--prefix", "a"], "--prefix needs --all"],
     [["dev", "-n", "a"], "dev has no option --namespace"],
     [["deploy", "--url", "http://a"], "deploy has no option --url"],
     [["lock", "a", "ls"], "write the command after --, as in: quorumkv lock KEY -- COMMAND"],

@@ -46,6 +46,8 @@ const readingJson = [
   "token create --can read",
   "token list",
   "cluster status",
+  "cluster status --all",
+  "cluster replace-region weur --to eeur --yes",
   "cluster members",
   "cluster add --region weur",
   "cluster remove 1",
@@ -99,7 +101,7 @@ const page = (status: number): Response =>
 test("the table has every command that uses a store", async () => {
   const namesIn = async (...group: readonly string[]): Promise<readonly string[]> => {
     const help = (await new CliUnderTest().output([...group, "--help"])).split("\nCommands:\n")[1];
-    const names = (help?.match(/(?<=^  )\w+/gm) ?? []).filter((name) => name !== "help");
+    const names = (help?.match(/(?<=^  )\w[\w-]*/gm) ?? []).filter((name) => name !== "help");
     if (names.length === 0) return [group.join(" ")];
     return (await Promise.all(names.map((name) => namesIn(...group, name)))).flat();
   };

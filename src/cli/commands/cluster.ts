@@ -6,6 +6,8 @@ import { readStatus, showStatus } from "../cluster-status.ts";
 import type { Context } from "../context.ts";
 import { describeError, usageError } from "../failure.ts";
 import { formatTable } from "../format.ts";
+import { addReplaceRegionCommand } from "../overview/replace-region.ts";
+import { showStoreStatus } from "../overview/status.ts";
 import { parseList } from "../parse.ts";
 import { formatStep } from "../placement.ts";
 
@@ -20,6 +22,12 @@ interface JsonMembers {
     readonly role: string;
     readonly replaces: string | null;
   }[];
+}
+
+interface StatusOptions {
+  readonly check?: boolean;
+  readonly all?: boolean;
+  readonly prefix?: string;
 }
 
 interface Target {
@@ -44,8 +52,17 @@ export function addClusterCommands(program: Command, context: Context): void {
     .description(
       "Says whether the namespace is healthy, survives no further failure, or cannot be written. Then prints the state and load of each replica. With --json: all details.",
     )
-    .option("--check", "exit with 1 if writes fail, and with 6 if another failure would stop them")
-    .action(({ check = false }: { readonly check?: boolean }) => showStatus(context, check));
+    .option(
+      "--check",
+      "exit with 1 if writes fail, and with 6 if another failure would stop them or, with --all, a namespace needs attention",
+    )
+    .option("--all", "check all namespaces, and print totals and those that need attention")
+    .option("--prefix <text>", "with --all: only namespaces with this prefix")
+    .action((options: StatusOptions) => {
+      if (options.all === true) return showStoreStatus(context, options);
+      if (options.prefix !== undefined) throw usageError("--prefix needs --all");
+      return showStatus(context, options.check === true);
+    });
 
   cluster
     .command("members")
@@ -82,6 +99,8 @@ export function addClusterCommands(program: Command, context: Context): void {
         members: result.members.filter((each) => each.id !== id),
       });
     });
+
+  addReplaceRegionCommand(cluster, context);
 
   cluster
     .command("transfer <target>")
