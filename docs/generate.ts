@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { advice } from "../src/edge/openapi/advice.ts";
 import { createOpenApiDocument } from "../src/edge/openapi/document.ts";
 import { requestHeaders, responseHeaders } from "../src/edge/openapi/headers.ts";
+import { packDocument } from "../src/edge/openapi/shared-headers.ts";
 import { metrics } from "../src/edge/metrics/catalog.ts";
 import { storeMetrics } from "../src/edge/overview/metrics.ts";
 import { type ApiOperation, commonParameters } from "../src/edge/operation.ts";
@@ -166,7 +167,7 @@ export const formatOpenApiModule = (): string => `\
 // Written by \`npm run docs\` from the operations in src/edge/api.
 
 // oxfmt-ignore
-export const documentJson: string = ${JSON.stringify(JSON.stringify(createOpenApiDocument(operations)))};
+export const documentJson: string = ${JSON.stringify(packDocument(JSON.stringify(createOpenApiDocument(operations))))};
 `;
 
 if (import.meta.main) {

@@ -1,4 +1,5 @@
 import { documentJson } from "./document.generated.ts";
+import { unpackDocument } from "./shared-headers.ts";
 
 /** The keywords of JSON Schema that /docs shows. */
 export interface JsonSchema {
@@ -49,7 +50,7 @@ const texts = new Map<string, string>();
 export function documentTextAt(basePath: string): string {
   const known = texts.get(basePath);
   if (known !== undefined) return known;
-  const { openapi, info, ...rest } = JSON.parse(documentJson) as OpenApiDocument;
+  const { openapi, info, ...rest } = JSON.parse(unpackDocument(documentJson)) as OpenApiDocument;
   const servers = basePath === "" ? {} : { servers: [{ url: basePath }] };
   const text = `${JSON.stringify({ openapi, info, ...servers, ...rest }, null, 2)}\n`;
   texts.set(basePath, text);

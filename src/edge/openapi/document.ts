@@ -7,6 +7,7 @@ import {
 import { problemKinds } from "../problem.ts";
 import { bodyExampleOf } from "./body-example.ts";
 import { responseHeaders, requestHeaders } from "./headers.ts";
+import { headerRefs } from "./shared-headers.ts";
 import type { ApiOperation } from "../operation.ts";
 import {
   describeParameter,
@@ -54,15 +55,11 @@ const securitySchemes = {
   },
 } as const;
 
-/** All responses refer to the same list: the headers present depend on the result. */
 const headers = Object.fromEntries(
   Object.entries(responseHeaders).map(([name, description]) => [
     name,
     { description, schema: { type: "string" as const } },
   ]),
-);
-const headerRefs = Object.fromEntries(
-  Object.keys(responseHeaders).map((name) => [name, { $ref: `#/components/headers/${name}` }]),
 );
 
 const problem = z.object({
