@@ -29,6 +29,9 @@ const overloaded = series("rejected_requests_total", ',reason="overloaded"');
 const [retry, watch, idempotency] = ["retry", "watch", "idempotency"].map((name) =>
   series("window_seconds", `,window="${name}"`),
 ) as [string, string, string];
+const noMajority = series("store_attention", ',reason="no_majority"');
+const oldBackups = series("store_attention", ',reason="old_backup"');
+const scanAge = series("store_scan_age_seconds");
 const applied = series("replica_applied_index");
 
 /**
@@ -96,6 +99,10 @@ const histories: readonly (readonly [
   ["retries are forgotten early", "QuorumKVWindowTooShort", { [retry]: "9x30" }],
   ["changes are forgotten early", "QuorumKVWindowTooShort", { [watch]: "29x30" }],
   ["idempotency keys are forgotten early", "QuorumKVWindowTooShort", { [idempotency]: "86399x30" }],
+  ["no namespace needs attention", null, { [noMajority]: "0x30", [scanAge]: "12000x30" }],
+  ["namespaces lose their majority", "QuorumKVNamespacesWithoutMajority", { [noMajority]: "7x30" }],
+  ["backups are old", "QuorumKVNamespacesNeedAttention", { [oldBackups]: "1x30" }],
+  ["the summary makes no progress", "QuorumKVSummaryOutdated", { [scanAge]: "14000+60x30" }],
 ];
 
 test.skipIf(promtool === null)("Alerts fire only in unusual situations", () => {
