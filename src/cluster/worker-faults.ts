@@ -64,10 +64,22 @@ class WorkerFaults extends FaultClient implements Faults {
   }
 
   async leader(namespace = "default", options?: CallOptions): Promise<string> {
-    // A linearizable read starts an election if the leader is gone, and needs a leader that has a majority.
-    await new QuorumKV(this.#store, { namespace, timeout: "20s" }).get("leader", options);
-    const path = `/v1/ns/${namespace}/cluster/members`;
-    return (await request<{ readonly leader: string }>(this.#store, path)).leader;
+    const kv = new QuorumKV(this.#store, { namespace, timeout: "20s" });
+    const path = `/v1/ns/${encodeURIComponent(namespace)}/cluster`;
+    // The write below could create a missing namespace.
+    const status = await this.#store.fetch(`${origin}${path}`);
+    const text = await status.text();
+    if (status.status === 404) throw toError(status, text);
+    // Only a leader with a majority can commit this write, which changes nothing. A read would also succeed while a
+    // partition isolates the leader.
+    const key = "leader";
+    await kv
+      .txn(options)
+      .check({ key, exists: true })
+      .check({ key, exists: false })
+      .delete(key)
+      .commit();
+    return (await request<{ readonly leader: string }>(this.#store, `${path}/members`)).leader;
   }
 
   async reset(): Promise<void> {

@@ -22,12 +22,19 @@ test.for([
   expect(await kv.get(name)).toBe("1");
 });
 
+test("finding the leader changes no data", async () => {
+  const { revision } = await kv.put("leader", "mine");
+  await faults.leader("shop", patient);
+  expect(await kv.get("leader")).toBe("mine");
+  expect((await kv.list()).revision).toBe(revision);
+});
+
 test("reset ends all faults, and keeps the data", async () => {
   await kv.put("kept", "1");
   await faults.kill("1");
   await faults.pause("2");
   await faults.partition([]);
-  await expect(faults.leader("shop", { timeout: "500ms" })).rejects.toThrow("shop");
+  await expect(faults.leader("shop", { timeout: "500ms" })).rejects.toThrow("within 500 ms");
   await faults.reset();
   const active = await exports.default.fetch("http://localhost/kv/_local");
   expect(await active.json()).toEqual({ killed: [], paused: [], groups: null });
@@ -43,7 +50,7 @@ test("a method that cannot do its job throws", async () => {
   );
   await expect(faults.restart(null)).rejects.toThrow('there is no replica "null"');
   await expect(faults.partition([["1"], ["1"]])).rejects.toThrow("only one group");
-  await expect(faults.leader("shpo", patient)).rejects.toThrow("shpo does not exist");
+  await expect(faults.leader("shpo", patient)).rejects.toThrow('"shpo" does not exist');
   await faults.kill("2");
   await expect(faults.resume("2")).rejects.toThrow("cannot resume replica 2, which is killed");
   await expect(faults.pause("2")).rejects.toThrow("cannot pause replica 2, which is killed");
