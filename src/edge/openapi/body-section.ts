@@ -21,8 +21,9 @@ export function renderBody(operation: ApiOperation, { required, content }: Reque
       ${renderExample(example)}`;
   }
   return html`<p>${required === true ? "A JSON object." : "An optional JSON object."}</p>
-    ${renderForms(schema, bodyFields[operation.id] ?? {})}
-    ${renderExample(formatJson(JSON.parse(example) as object))}`;
+    ${renderExample(formatJson(JSON.parse(example) as object))}
+    <h5>Fields</h5>
+    ${renderForms(schema, bodyFields[operation.id] ?? {})}`;
 }
 
 /** Writes each field in a line, and each object of an array too. */
@@ -44,7 +45,7 @@ const formsOf = (schema: JsonSchema): readonly JsonSchema[] =>
 function renderForms(schema: JsonSchema, meanings: Meanings): Html {
   const lists = formsOf(schema).map(
     (form, i) =>
-      html`${i === 0 ? "" : html`<p class="hint">or</p>`}
+      html`${i === 0 ? "" : html`<p class="api-or">or</p>`}
         <dl class="api-fields">${renderFields(form, meanings)}</dl>`,
   );
   return html`${lists}`;

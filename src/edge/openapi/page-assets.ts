@@ -36,6 +36,7 @@ export const style = `
 .api dt small{font-weight:400;color:var(--muted)}
 .api .api-type{display:block;color:var(--accent)}
 .api .api-nested{grid-column:1/-1;margin:.4rem 0;padding-left:.8rem;border-left:2px solid var(--line)}
+.api .api-or{margin:.3rem 0;padding:0 .5rem;border-radius:.3rem;font-weight:600;color:var(--muted);background:var(--tint)}
 .api-nested dl>:first-child{border:0!important}
 .api .api-success{color:var(--good)}
 .api .api-error{color:var(--bad)}
