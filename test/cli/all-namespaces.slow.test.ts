@@ -6,7 +6,7 @@ import { Tenants } from "../world/tenants.ts";
 
 test("backup verify --all goes on after a failure, and reports namespaces without a backup", () => {
   const bucket = new MemoryBucket();
-  const names = [..."abcdefghij"];
+  const names = "abcdefghij".split("");
   return new Tenants({ backups: bucket.binding }).run(names, async (store) => {
     await store.backUp();
     const good = await store.cli("backup verify --all");

@@ -84,9 +84,12 @@ function describe(
     max_bytes: highest(statuses.map(({ maxStorageBytes }) => maxStorageBytes)),
     requests_per_second: highest(statuses.map(({ load }) => load?.requestsPerSecond)),
     asleep: state?.isAsleep ?? false,
-    replicas: members.map((member) => ({
-      ...member,
-      reachable: state!.replicas.some((each) => each.member.id === member.id && each.isReachable),
+    replicas: members.map(({ id, region, role, replaces }) => ({
+      id,
+      region,
+      role,
+      replaces,
+      reachable: state!.replicas.some((each) => each.member.id === id && each.isReachable),
     })),
     attention: attention.toSorted((a, b) => rank(a) - rank(b)),
   };
