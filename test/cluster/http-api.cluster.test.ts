@@ -525,6 +525,24 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     const { json } = await api.send("POST", "/locks/q5?ttl=60s&wait=30s");
     expect(json).toMatchObject({ lock: "q5", ttl: 60 });
   },
+  "parameters of /v1/status: prefix": async () => {
+    expect((await api.ask("GET", "/v1/status?prefix=nowhere")).json.namespaces).toEqual([]);
+  },
+  "parameters of /v1/status: limit": async () => {
+    await new HttpApi(cluster.url, "status-limit").put("a", "1");
+    expect((await api.ask("GET", "/v1/status?limit=1")).json.namespaces).toHaveLength(1);
+  },
+  "parameters of /v1/status: cursor": async () => {
+    for (const name of ["paged-a", "paged-b"]) await new HttpApi(cluster.url, name).put("a", "1");
+    const { cursor } = (await api.ask("GET", "/v1/status?prefix=paged-&limit=1")).json;
+    const { json } = await api.ask("GET", `/v1/status?prefix=paged-&cursor=${cursor}`);
+    expect(json).toMatchObject({ namespaces: [{ name: "paged-b" }], cursor: null });
+  },
+  "parameters of /v1/status: count": async () => {
+    await new HttpApi(cluster.url, "status-count").put("a", "1");
+    const { json } = await api.ask("GET", "/v1/status?prefix=status-count&count=true");
+    expect(json.namespaces).toMatchObject([{ keys: 1 }]);
+  },
   "parameters of /metrics: ns": async () => {
     const { text } = await api.ask("GET", "/metrics?ns=default&ns=nowhere");
     expect(text).toContain('quorumkv_exists{namespace="default"} 1\n');
