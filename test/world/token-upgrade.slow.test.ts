@@ -55,7 +55,7 @@ describe.each(["0.2", "0.3", "0.4"])("Beside release %s", async (release) => {
       async fetch(request, env) {
         const edge = request.headers.get("X-Edge") === "new" ? present : old.default;
         const props = JSON.parse(request.headers.get("X-Props") ?? "{}") as object;
-        return edge.fetch(request as never, env, { ...context, props } as ExecutionContext);
+        return edge.fetch(request as never, env, { ...context, props });
       },
       objectClass: Replica,
     };

@@ -162,7 +162,8 @@ test.each(credentials)("A %s sees only the backups and metrics of its prefix", a
   for (const name of [own, other]) {
     await store.fetch("PUT", `/v1/ns/${name}/keys/a`, { body: "1" });
     const created = await store.fetch("POST", `/v1/ns/${name}/backups`);
-    ids.push(((await created.json()) as { id: string }).id);
+    const { id } = JSON.parse(await created.text()) as { id: string };
+    ids.push(id);
   }
   const send = await grant(store, [`${store.namespace}-*`]);
   expect(await (await send("GET", "/v1/backups")).json()).toEqual({ namespaces: [{ name: own }] });
