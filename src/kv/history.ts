@@ -119,6 +119,24 @@ export function revisionAt(
 }
 
 /**
+ * Returns the oldest time for which `revisionAt` finds a revision, as Unix time in ms; null without a history. It bisects,
+ * because the table can still have any number of records of revisions that are gone.
+ */
+export function oldestReadableMs(
+  table: Parameters<typeof revisionAt>[1],
+  state: Parameters<typeof revisionAt>[2],
+): number | null {
+  if (oldestReadableRevision(state.retention) === null) return null;
+  let [tooOldMs, readableMs] = [0, state.nowMs];
+  while (readableMs - tooOldMs > 1) {
+    const ms = Math.floor((tooOldMs + readableMs) / 2);
+    if (revisionAt(ms, table, state) === null) tooOldMs = ms;
+    else readableMs = ms;
+  }
+  return readableMs;
+}
+
+/**
  * Limits the rows deleted with one entry, so that none takes long to apply. Must exceed the rows
  * that one revision can replace: `maxDeleteRangeKeys` of ranges, and a transaction's other
  * operations.

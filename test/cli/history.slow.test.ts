@@ -45,3 +45,14 @@ test.each([["get", "a"], ["ls"], ["export"], ["restore", "--yes"]])(
     await cli.output([...args, "--revision", "2"]);
   },
 );
+
+test("a time before the history names the oldest time, which a restore accepts", async () => {
+  const cli = await RestoreUnderTest.open();
+  vi.setSystemTime(startMs + 60_000);
+  await cli.putAll({ a: "new" });
+  const { code, stderr } = await cli.run(["restore", "--at", "10m ago", "--yes"]);
+  const oldest = new Date(startMs).toISOString();
+  expect([code, stderr]).toEqual([1, expect.stringContaining(`it begins at ${oldest}, and`)]);
+  await cli.output(["restore", "--at", oldest, "--yes"]);
+  expect(await cli.values()).toEqual({});
+});

@@ -117,6 +117,10 @@ describe("at", () => {
       await write(world, "PUT", "/keys/e", "1");
       for (const [at] of states.slice(0, 4)) expect(await stateAt(world, at)).toBe(410);
       await expectStates(world, states.slice(4));
+      const { text } = await world.ask("weur", "GET", `/keys?at=${states[0]![0]}`);
+      const oldest = /it begins at (\S+),/.exec(text)![1]!;
+      expect(await stateAt(world, oldest)).toBe(states[4]![1]);
+      expect(await stateAt(world, new Date(Date.parse(oldest) - 1).toISOString())).toBe(410);
     }));
 
   test("is refused for a time at which the history was off, and says how to turn it on", () =>

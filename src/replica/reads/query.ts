@@ -5,7 +5,12 @@
  */
 import { transactionKeys } from "../../kv/command.ts";
 import { isConditionMet } from "../../kv/condition.ts";
-import { oldestReadableRevision, revisionAt, type TableAtRevision } from "../../kv/history.ts";
+import {
+  oldestReadableMs,
+  oldestReadableRevision,
+  revisionAt,
+  type TableAtRevision,
+} from "../../kv/history.ts";
 import { type KeyRange, nextKey, prefixRangeEnd } from "../../kv/key-range.ts";
 import type { TransactionResult, VersionedValue } from "../../kv/result.ts";
 import type { MachineState } from "../../kv/state-machine.ts";
@@ -61,8 +66,11 @@ export function evaluateRead(
     case "retention": {
       const { atMs } = request;
       const keepMs = state.retention?.keepMs ?? null;
-      const found = atMs === undefined ? {} : { revisionAt: revisionAt(atMs, history, state) };
-      return { type: "retention", keepMs, from: oldest, revision, ...found };
+      const retention = { type: "retention", keepMs, from: oldest, revision } as const;
+      if (atMs === undefined) return retention;
+      const found = revisionAt(atMs, history, state);
+      const beginning = found === null ? { fromMs: oldestReadableMs(history, state) } : {};
+      return { ...retention, revisionAt: found, ...beginning };
     }
   }
 }

@@ -8,6 +8,7 @@ import { Problem } from "../../problem.ts";
  */
 export function revisionAtTime({
   from,
+  fromMs,
   revisionAt,
 }: ReadData & { readonly type: "retention" }): number {
   if (typeof revisionAt === "number") return revisionAt;
@@ -16,9 +17,11 @@ export function revisionAtTime({
       "the replica still runs an older release, which cannot read at a time; try again when it is upgraded";
     throw new Problem("unavailable", detail);
   }
+  const beginning =
+    typeof fromMs === "number" ? `it begins at ${new Date(fromMs).toISOString()}, and ` : "";
   const detail =
     from === null
       ? "this namespace keeps no history, so only the present state can be read; PUT …/history?keep=24h turns history on for later writes"
-      : `the history does not reach back to this time; the oldest revision that can be read is ${from}`;
+      : `the history does not reach back to this time; ${beginning}the oldest revision that can be read is ${from}`;
   throw new Problem("compacted", detail, { extra: { compact_revision: from } });
 }
