@@ -96,6 +96,7 @@ export function App({ url }: { readonly url: string }): VNode {
       ) : (
         <SignIn
           reason={request.reason}
+          isRejected={token !== null && !request.isOptional}
           onSignIn={signIn}
           onCancel={request.isOptional ? () => setRequest(null) : null}
         />

@@ -19,35 +19,7 @@ function noticeOf(name: string): string {
   return `${text.replaceAll(/^/gm, "// ").replaceAll(/ +$/gm, "")}\n`;
 }
 
-const head = `// Written by \`npm run build:ui\` from src/ui.\n${["diff", "preact"].map(noticeOf).join("")}`;
-
-/** Internal properties of the package `diff`. No code reads them by a string, so the bundle can shorten their names. */
-const diffInternals = [
-  "addToPath",
-  "buildDiscardPlan",
-  "buildValues",
-  "castInput",
-  "diffWithOptionsObj",
-  "discardedNew",
-  "discardedOld",
-  "expandDiscarded",
-  "extractCommon",
-  "lastComponent",
-  "newSkNorm",
-  "newSkToOrig",
-  "normalizeToken",
-  "oldPos",
-  "oldSkNorm",
-  "oldSkToOrig",
-  "oneChangePerToken",
-  "postProcess",
-  "previousComponent",
-  "removeEmpty",
-  "skNorm",
-  "skToOrig",
-  "tokenize",
-  "useLongestToken",
-];
+const head = `// Written by \`npm run build:ui\` from src/ui.\n${noticeOf("preact")}`;
 
 /** The minifier of rolldown chooses names that compress better than those of esbuild, which saves 2 kB. */
 function minifyAgain(script: string): string {
@@ -55,7 +27,7 @@ function minifyAgain(script: string): string {
     module: true,
     compress: { target: "es2024" },
   });
-  if (errors.length > 0) throw new Error(`cannot minify the dashboard: ${errors[0]!.message}`);
+  if (errors.length > 0) throw new Error(`cannot minify the dashboard: ${errors[0]?.message}`);
   return code;
 }
 
@@ -73,7 +45,6 @@ export async function buildAssets(): Promise<UiAssets> {
     outdir: "ui",
     bundle: true,
     minify: true,
-    mangleProps: new RegExp(`^(?:${diffInternals.join("|")})$`),
     format: "esm",
     target: "es2024",
     // Calls of `h` are shorter than those of the automatic runtime, which tsconfig.json names for the types.

@@ -5,6 +5,13 @@ import { browserPath, hasSandbox, quietFlags } from "./browser.ts";
 
 export const rootToken = "t".repeat(32);
 
+export const launchBrowser = (): Promise<Browser> =>
+  chromium.launch({
+    executablePath: browserPath!,
+    chromiumSandbox: hasSandbox,
+    args: [...quietFlags],
+  });
+
 /** A local cluster that requires tokens, and its dashboard in a tab of Chromium. */
 export class DashboardUnderTest {
   readonly cluster: Cluster;
@@ -42,11 +49,7 @@ export class DashboardUnderTest {
   ): Promise<DashboardUnderTest> {
     const [cluster, browser] = await Promise.all([
       startCluster({ ...options, regions, vars: { ...options.vars, KV_ROOT_TOKEN: rootToken } }),
-      chromium.launch({
-        executablePath: browserPath!,
-        chromiumSandbox: hasSandbox,
-        args: [...quietFlags],
-      }),
+      launchBrowser(),
     ]);
     const dashboard = new DashboardUnderTest(cluster, browser, await browser.newPage());
     await dashboard.open("");

@@ -13,14 +13,19 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
 
   afterAll(() => dashboard?.stop());
 
+  /** The value of the selected key. The table has previews with the same text. */
+  const value = (text: string) =>
+    dashboard.page.locator("pre.value").getByText(text, { exact: true });
+
   test("shows keys, values, metadata and namespaces only as text", async () => {
     const { page, kv } = dashboard;
     const html = "<img src=x onerror=\"document.title='run'\">";
     await kv.put(html, `value ${html}`, { contentType: "text/html", metadata: `metadata ${html}` });
     await dashboard.open(`#/default/keys?key=${encodeURIComponent(html)}`);
-    await page.getByText(`value ${html}`).waitFor();
+    await value(`value ${html}`).waitFor();
+    await page.getByRole("treeitem").getByText(`value ${html}`).waitFor();
     await page.getByText(`metadata ${html}`.replaceAll('"', String.raw`\"`)).waitFor();
-    await page.getByRole("treeitem").getByText(html).waitFor();
+    await page.getByRole("treeitem").getByText(html, { exact: true }).waitFor();
     await dashboard.open(`#/${encodeURIComponent(html)}/keys`);
     await page.locator("header").getByText(html).waitFor();
     await page.getByText("Bad namespace name").waitFor();
@@ -32,7 +37,7 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     const { page, kv } = dashboard;
     await kv.put("a/1", "old", { metadata: { n: 1 }, contentType: "text/plain" });
     await dashboard.open("#/default/keys?key=a/1");
-    await page.getByText("old", { exact: true }).waitFor();
+    await value("old").waitFor();
     const edit = page.getByRole("button", { name: "Edit", exact: true });
     expect(await edit.count()).toBe(0);
     await page.getByRole("switch", { name: "Edit mode" }).click();
@@ -50,6 +55,51 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
       metadata: { n: 1 },
       contentType: "text/plain",
     });
+  });
+
+  test("asks before it saves invalid JSON, also without a content type", async () => {
+    const { page, kv } = dashboard;
+    await kv.put("flag", new TextEncoder().encode('{"on":true}'));
+    await dashboard.open("#/default/keys?key=flag");
+    await page.getByRole("switch", { name: "Edit mode" }).click();
+    await page.getByRole("button", { name: "Edit", exact: true }).click();
+    await page.getByRole("textbox", { name: "Value" }).fill('{"on":fals');
+    await page.keyboard.press("Control+s");
+    const dialog = page.getByRole("dialog", { name: "Save invalid JSON?" });
+    await dialog.getByText("line 1, column 7").waitFor();
+    // Cancel has the focus.
+    await page.keyboard.press("Enter");
+    await dialog.waitFor({ state: "detached" });
+    expect(await kv.get("flag")).toBe('{"on":true}');
+    await page.getByRole("button", { name: "Save" }).click();
+    await dialog.getByRole("button", { name: "Save anyway" }).click();
+    await page.getByText(/^Saved as revision/).waitFor();
+    expect(await kv.get("flag")).toBe('{"on":fals');
+  });
+
+  test("says that a namespace does not exist, unlike one without keys", async () => {
+    const { page, kv } = dashboard;
+    for (const fragment of ["#/nosuch", "#/nosuch/usage", "#/nosuch/keys?prefix=a"]) {
+      await dashboard.open(fragment);
+      await page.getByText("This namespace does not exist").waitFor();
+    }
+    await kv.namespace("emptied").put("a", "1");
+    await kv.namespace("emptied").delete("a");
+    await dashboard.open("#/emptied");
+    await page.getByText("This namespace has no keys yet").waitFor();
+  });
+
+  test("warns that a deletion cannot be undone if backups are not set up", async () => {
+    const { page, kv } = dashboard;
+    await kv.namespace("doomed").put("a", "1");
+    await dashboard.open("");
+    await page.getByRole("switch", { name: "Edit mode" }).click();
+    await page.getByRole("button", { name: "Delete doomed" }).click();
+    await page.getByText("This cannot be undone, because backups are not set up").waitFor();
+    await page.getByLabel("to confirm").fill("doomed");
+    await page.keyboard.press("Enter");
+    await page.getByText("Namespace doomed was deleted").waitFor();
+    expect(await page.getByRole("button", { name: "Undo" }).count()).toBe(0);
   });
 
   test("shows the load of each replica and the batchers, and no number for an unknown load", async () => {
@@ -83,13 +133,13 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await page.getByRole("searchbox").focus();
     await page.keyboard.press("ArrowDown");
     await page.keyboard.press("Enter");
-    await page.getByText("first").waitFor();
+    await value("first").waitFor();
     await Promise.all([kv.put("b/1", "second"), kv.put("b/2", "new")]);
-    await page.getByText("second").waitFor();
+    await value("second").waitFor();
     await page.getByRole("treeitem", { name: "b/2" }).waitFor();
     await page.keyboard.press("ArrowDown");
     await page.keyboard.press("Enter");
-    await page.getByText("new", { exact: true }).waitFor();
+    await value("new").waitFor();
     await page.getByRole("button", { name: "Close the key" }).press("Enter");
     await page.locator('[role="treeitem"]:focus').waitFor();
     await kv.delete("b/1");
@@ -97,12 +147,12 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
   });
 
   test("shows changes of a key that the search does not list", async () => {
-    const { page, kv } = dashboard;
+    const { kv } = dashboard;
     await kv.put("d/1", "before");
     await dashboard.open("#/default/keys?prefix=none&key=d/1");
-    await page.getByText("before", { exact: true }).waitFor();
+    await value("before").waitFor();
     await kv.put("d/1", "after");
-    await page.getByText("after", { exact: true }).waitFor();
+    await value("after").waitFor();
   });
 
   test("shows a failover, while writes continue", async () => {

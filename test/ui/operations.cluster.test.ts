@@ -1,6 +1,7 @@
 /** The pages of the dashboard for operators, in Chromium: overview, usage, tokens, backups and outages. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
+import { maxKeptState } from "../../src/kv/history.ts";
 import { browserPath } from "../support/browser.ts";
 import { DashboardUnderTest, rootToken } from "../support/dashboard.ts";
 import { eventually } from "../support/eventually.ts";
@@ -27,6 +28,26 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await dashboard.page.locator("dialog [type=submit]").click();
     await dashboard.page.locator("dialog").waitFor({ state: "detached" });
   };
+  const undo = async (namespace: string): Promise<void> => {
+    await button("Undo …").click();
+    await dashboard.page.getByLabel("to confirm").fill(namespace);
+    await confirm();
+  };
+  /** Sends a request to a path below `/v1/ns/`. */
+  const send = async (
+    method: string,
+    path: string,
+    body: string | null = null,
+  ): Promise<Response> => {
+    const headers = { Authorization: `Bearer ${rootToken}` };
+    const response = await fetch(`${dashboard.cluster.url}/v1/ns/${path}`, {
+      method,
+      headers,
+      body,
+    });
+    expect(response.ok).toBe(true);
+    return response;
+  };
   const isAsleep = async (namespace: string): Promise<boolean> => {
     const headers = { Authorization: `Bearer ${rootToken}` };
     const response = await fetch(`${dashboard.cluster.url}/metrics?ns=${namespace}`, { headers });
@@ -43,16 +64,19 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     });
     const before = await cluster.counts();
     await dashboard.open("");
-    await fact("Health").getByText("Healthy, asleep").waitFor();
-    await fact("Keys").getByText("2", { exact: true }).waitFor();
-    expect(await fact("Size of a replica").innerText()).toMatch(/^\d.* kB$/);
-    expect(await fact("Regions").locator(".badge").count()).toBe(3);
+    const row = page.getByRole("row", { name: "default" });
+    await row.getByText("Healthy, asleep").waitFor();
+    const [, keys, size] = await row.getByRole("cell").allInnerTexts();
+    expect(keys).toBe("2");
+    expect(size).toMatch(/^\d.* kB$/);
+    expect(await row.locator(".badge").count()).toBe(3);
     await button("curl").click();
     const code = await page.locator("pre").innerText();
     expect(code).toContain(`${cluster.url}/v1/ns/default/keys/hello`);
     expect(code).not.toContain(rootToken);
     await page.getByRole("link", { name: "Usage of default" }).click();
-    await page.getByText(/^Extrapolated from \d+ requests? in the \d+ s since/).waitFor();
+    await page.getByText(/^No requests since/).waitFor();
+    expect(await page.getByText("Estimated cost").count()).toBe(0);
     const after = await cluster.counts();
     expect(after.requests).toBeGreaterThan(before.requests);
     expect(after.alarmsSet).toBe(before.alarmsSet);
@@ -63,14 +87,15 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
   test("charts requests, and prices them beside Workers KV", async () => {
     const { page, kv } = dashboard;
     await dashboard.open("#/default/usage");
-    await page.getByRole("img", { name: "Requests per second" }).waitFor();
+    await page.getByText(/^No requests since/).waitFor();
     const prices = page.getByRole("row", { name: "Operations" }).getByRole("cell");
     // A later request reports the earlier ones.
     await eventually("both stores have a price", async () => {
       await kv.put("a", "1");
-      return (await prices.allInnerTexts()).every((text) => /^\$.*[1-9]/.test(text));
+      return (await prices.allInnerTexts()).filter((text) => /^\$.*[1-9]/.test(text)).length === 2;
     });
-    expect(await prices.count()).toBe(2);
+    await page.getByRole("img", { name: "Requests per second" }).waitFor();
+    await page.getByText(/^Extrapolated from \d+ requests? in the \d+ s since/).waitFor();
     expect(await page.getByRole("row", { name: "Writes" }).innerText()).toMatch(/[≤>] \d/);
     const latency = page.getByRole("img", { name: "Measured latency" });
     expect(await latency.locator(".series").first().getAttribute("d")).toMatch(/^M/);
@@ -117,6 +142,8 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await kv.put("b", "changed");
     expect(await button("Replace all keys").isDisabled()).toBe(true);
     await page.getByLabel("to confirm").fill("default");
+    await page.getByLabel("Make a safety backup first").uncheck();
+    await page.getByText("This cannot be undone.").waitFor();
     await confirm();
     expect(await kv.get("b")).toBe("2");
     await dashboard.open("#backups");
@@ -127,6 +154,69 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await button("Delete").click();
     await confirm();
     await page.getByText("no backup yet").waitFor();
+  });
+
+  test("says what a restore loses, restores nothing without its safety backup, and undoes it", async () => {
+    const { page, kv } = dashboard;
+    const shop = kv.namespace("shop");
+    const dialog = page.getByRole("dialog");
+    await send("PUT", "shop", '{"history":"24h"}');
+    await send(
+      "POST",
+      "shop/import",
+      JSON.stringify(
+        Array.from({ length: maxKeptState.keys }, (_, n) => ({ key: `k${n}`, value: "1" })),
+      ),
+    );
+    await send("POST", "shop/backups");
+    await dashboard.open("#/shop/backups");
+    await editMode();
+    await button("Restore").click();
+    await dialog.getByText("its history, if it has more than 1,500 keys").waitFor();
+    await button("Cancel").click();
+    await shop.put("later", "1");
+    await button("Restore").click();
+    await dialog.getByText("1,501 keys, with every write that the backup lacks").waitFor();
+    await dialog.getByText("its history", { exact: true }).waitFor();
+    await page.getByLabel("to confirm").fill("shop");
+    await page.route(/safety=true/, (route) => route.fulfill({ status: 400, body: "mock" }));
+    await button("Replace all keys").click();
+    await dialog.getByText("The safety backup failed, so nothing was changed").waitFor();
+    await page.unrouteAll();
+    expect(await shop.get("later")).toBe("1");
+    await confirm();
+    expect(await shop.get("later")).toBeNull();
+    await page.getByText("safety", { exact: true }).waitFor();
+    await undo("shop");
+    expect(await shop.get("later")).toBe("1");
+  });
+
+  test("undoes an import that replaces all keys, and the deletion of a namespace", async () => {
+    const { page, kv } = dashboard;
+    const files = kv.namespace("files");
+    await files.put("exported", "1");
+    const buffer = Buffer.from(await (await send("GET", "files/export")).arrayBuffer());
+    await files.put("later", "1");
+    await dashboard.open("#/files");
+    await editMode();
+    await page
+      .getByLabel("Import a file")
+      .setInputFiles({ name: "files.ndjson", mimeType: "text/plain", buffer });
+    await page.getByLabel("Delete all other keys").check();
+    await page.getByText("2 keys, with every write that the file lacks").waitFor();
+    await page.getByLabel("to confirm").fill("files");
+    await confirm();
+    await page.getByText("1 key", { exact: true }).waitFor();
+    await undo("files");
+    await page.getByRole("treeitem", { name: "later" }).waitFor();
+    await page.getByRole("link", { name: "all namespaces" }).click();
+    await button("Delete files").click();
+    await page.getByRole("dialog").getByText("2 keys", { exact: true }).waitFor();
+    await page.getByLabel("to confirm").fill("files");
+    await confirm();
+    await button("Delete files").waitFor({ state: "detached" });
+    await undo("files");
+    expect(await files.get("later")).toBe("1");
   });
 
   test("creates and revokes a token, only in edit mode", async () => {
@@ -173,24 +263,28 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
   test("offers only what the token allows", async () => {
     const { page } = dashboard;
     const token = await dashboard.createToken({
-      namespaces: ["default"],
+      namespaces: ["default", "tenant-*"],
       can: ["read"],
       ttl: "1h",
     });
     await dashboard.open("");
     await button("Menu").click();
     await button("Sign out").click();
+    await page.getByRole("status").getByText("This store requires a token").waitFor();
+    await dashboard.signIn("wrong");
+    await page.locator('form [role="alert"].bad').waitFor();
     await dashboard.signIn(token);
     await editMode();
-    await page.getByRole("button", { name: "Show details" }).click();
-    await fact("Health").getByText("no permission").waitFor();
-    await fact("Keys").getByText(/^\d+$/).waitFor();
+    await page.getByText("The table of namespaces needs the monitor or admin permission").waitFor();
+    expect(await page.locator("main a").allInnerTexts()).toEqual(["default"]);
     expect(await button("New namespace").count()).toBe(0);
     await page.getByRole("link", { name: "Tokens" }).click();
     await page.getByText("Only a root token").waitFor();
     expect(await button("New token").count()).toBe(0);
     await page.goBack();
-    await page.getByRole("link", { name: "Usage of default" }).click();
+    await page.getByRole("link", { name: "default" }).click();
+    await page.getByText(/^\d+ keys$/).waitFor();
+    await page.getByRole("link", { name: "Usage" }).click();
     await page.getByText("Usage needs the monitor or admin permission").waitFor();
     await page.getByRole("link", { name: "Backups" }).click();
     await page.getByText("no backup yet").waitFor();

@@ -1,7 +1,7 @@
 /** The state of the dashboard: its address, the token, and whether somebody uses it. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { formatRoute, keysOf, parseRoute, type Route } from "../../src/ui/model/route.ts";
-import { limitsOf, scopeOf } from "../../src/ui/model/scope.ts";
+import { allows, limitsOf, scopeOf } from "../../src/ui/model/scope.ts";
 import { ActivityMonitor } from "../../src/ui/store/activity.ts";
 
 test.each<Route>([
@@ -49,6 +49,12 @@ test("A scoped token tells what it allows, and a root token nothing", () => {
   for (const token of ["", "r".repeat(32), "a.b.c", "a.e30.c", "..", "a.bnVsbA.c"]) {
     expect(scopeOf(token)).toBeNull();
   }
+});
+
+test("A token for a prefix of namespaces allows only those", () => {
+  const scope = { namespaces: ["tenant-*"], prefixes: [""], can: ["read"], expiresMs: 0 };
+  const names = ["tenant-1", "tenant", "shop"];
+  expect(names.filter((name) => allows(scope, "read", name))).toEqual(["tenant-1"]);
 });
 
 beforeEach(() => void vi.useFakeTimers());

@@ -35,6 +35,17 @@ const group = (...replicas: readonly ReplicaStatus[]): ClusterStatus => ({
 });
 const healthy = group(replica("1"), replica("2"), replica("3"));
 
+test("A learner does not count for the majority", () => {
+  const replicas = [
+    { id: "1", reachable: true, membership: "voter" },
+    { id: "2", reachable: true, membership: "voter" },
+    { id: "3", reachable: false, membership: "voter" },
+    { id: "4", reachable: false, membership: "learner" },
+  ] as const;
+  const { text } = summarize({ leader: "1", asleep: false, replicas }, null);
+  expect(text).toMatch(/^2 of 3 replicas respond, replica 1 leads/);
+});
+
 test.each([
   [replica("2"), "good Healthy"],
   [replica("2", lost), "bad No response"],

@@ -119,6 +119,24 @@ describe("A comparison", () => {
     expect(types).toEqual(["removed", "added", "same", "removed", "same", "added"]);
   });
 
+  test("keeps as many lines as the longest common subsequence has", () => {
+    let seed = 1;
+    const next = (limit: number): number => (seed = (seed * 48_271) % 2_147_483_647) % limit;
+    const lines = (): string[] => Array.from({ length: next(8) }, () => "abc"[next(3)]!);
+    const common = (a: string[], b: string[]): number => {
+      if (a.length === 0 || b.length === 0) return 0;
+      if (a[0] === b[0]) return 1 + common(a.slice(1), b.slice(1));
+      return Math.max(common(a.slice(1), b), common(a, b.slice(1)));
+    };
+    for (let run = 0; run < 500; run++) {
+      const [a, b] = [lines(), lines()];
+      const changes = diffLines(a.join("\n"), b.join("\n")).filter(
+        ({ type }) => type === "added" || type === "removed",
+      );
+      expect(changes).toHaveLength(a.length + b.length - 2 * common(a, b));
+    }
+  });
+
   test("leaves out equal lines far from a change", () => {
     const lines = Array.from({ length: 20 }, (_, i) => String(i));
     expect(diffLines(lines.join("\n"), lines.with(10, "x").join("\n"))).toEqual([

@@ -1,5 +1,6 @@
 /** The tree of keys in the dashboard. */
 import { expect, test } from "vitest";
+import { formatTotal, updateTotal } from "../../src/ui/model/total.ts";
 import {
   addPage,
   applyChanges,
@@ -16,6 +17,7 @@ const key = (name: string, revision = 1): TreeItem => ({
   name,
   revision,
   size: 1,
+  preview: "",
   hasChanged: false,
 });
 const folder = (name: string): TreeItem => ({ type: "folder", name });
@@ -24,34 +26,39 @@ const put = (name: string, revision: number): KeyChange => ({
   key: name,
   revision,
   size: 2,
+  preview: "",
 });
 const remove = (name: string, revision: number): KeyChange => ({
   type: "delete",
   key: name,
   revision,
   size: null,
+  preview: "",
 });
 
+const add = (tree: Tree, name: string, items: readonly TreeItem[], cursor: string | null): Tree =>
+  addPage(tree, name, { items, cursor, last: items.at(-1)!.name });
+
 const load = (name: string, items: readonly TreeItem[], cursor: string | null = null): Tree =>
-  addPage(new Map(), name, items, cursor);
+  add(new Map(), name, items, cursor);
 
 const names = (tree: Tree, open: readonly string[] = []): string[] =>
   listRows(tree, "", new Set(open)).map(({ type, name, depth }) => `${depth} ${type} ${name}`);
 
-test("Folders and keys are in the order of their UTF-8 bytes, also over several pages", () => {
+test("Folders come before keys, each in the order of their UTF-8 bytes, also over several pages", () => {
   const first = load("", [folder("b/"), key("a"), key("\uffee")], "next");
-  const tree = addPage(first, "", [folder("😀/"), key("😀")], null);
+  const tree = add(first, "", [folder("😀/"), key("😀")], null);
   expect(names(tree)).toEqual([
-    "0 key a",
     "0 folder b/",
+    "0 folder 😀/",
+    "0 key a",
     "0 key \uffee",
     "0 key 😀",
-    "0 folder 😀/",
   ]);
 });
 
 test("Open folders show their content, and the end of a page that there is more", () => {
-  const tree = addPage(load("", [folder("a/"), key("b")]), "a/", [key("a/"), key("a/b")], "next");
+  const tree = add(load("", [folder("a/"), key("b")]), "a/", [key("a/"), key("a/b")], "next");
   expect(names(tree)).toEqual(["0 folder a/", "0 key b"]);
   expect(names(tree, ["a/"])).toEqual([
     "0 folder a/",
@@ -63,7 +70,7 @@ test("Open folders show their content, and the end of a page that there is more"
 });
 
 test("New keys appear in all loaded folders", () => {
-  const tree = addPage(load("", [folder("a/")]), "a/", [key("a/1")], null);
+  const tree = add(load("", [folder("a/")]), "a/", [key("a/1")], null);
   const changed = applyChanges(tree, "/", [
     put("a/2", 2),
     put("a/b/c", 3),
@@ -72,9 +79,9 @@ test("New keys appear in all loaded folders", () => {
   ]);
   expect(names(changed, ["a/"])).toEqual([
     "0 folder a/",
+    "1 folder a/b/",
     "1 key a/1",
     "1 key a/2",
-    "1 folder a/b/",
     "0 folder d/",
     "0 key f",
   ]);
@@ -90,6 +97,29 @@ test("Keys after the loaded part of a folder are left to the next page", () => {
   ]);
 });
 
+test("A new folder appears also after the loaded part, and so does a key up to the deleted end of that part", () => {
+  const tree = applyChanges(load("", [key("a"), key("c")], "next"), "/", [remove("c", 2)]);
+  expect(names(applyChanges(tree, "/", [put("z/1", 3), put("b", 4), put("d", 5)]))).toEqual([
+    "0 folder z/",
+    "0 key a",
+    "0 key b",
+    "0 more ",
+  ]);
+});
+
+test("A total follows the creations and deletions after its count", () => {
+  const changes = [
+    { ...put("a/counted", 5), isNew: true },
+    { ...put("a/new", 6), isNew: true },
+    { ...put("a/new", 7), isNew: false },
+    { ...put("b/other", 8), isNew: true },
+    { ...remove("a/1", 9), isNew: false },
+    { ...remove("a/2", 9), type: "expire", isNew: false },
+  ] as const;
+  const total = updateTotal({ count: 10, isComplete: false, revision: 5 }, "a/", changes);
+  expect(formatTotal(total)).toBe("more than 9 keys");
+});
+
 test("Changes that a folder shows already have no effect", () => {
   const tree = load("", [key("a", 5)]);
   expect(names(applyChanges(tree, "/", [remove("a", 4)]))).toEqual(["0 key a"]);
@@ -98,7 +128,7 @@ test("Changes that a folder shows already have no effect", () => {
 });
 
 test("A folder stays until it is known to be empty", () => {
-  const tree = addPage(load("", [folder("a/")]), "a/", [key("a/1")], null);
+  const tree = add(load("", [folder("a/")]), "a/", [key("a/1")], null);
   const changed = applyChanges(tree, "/", [remove("a/1", 2)]);
   expect(names(changed, ["a/"])).toEqual(["0 folder a/"]);
   expect(names(removeFolder(changed, "a/"))).toEqual([]);

@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import {
   draftOf,
   emptyDraft,
+  invalidJsonOf,
   lastRevisionOf,
   type StoredValue,
   toNewValue,
@@ -84,3 +85,21 @@ test("Earlier values begin before the deletion, and not before the last known va
   expect(lastRevisionOf(null, { type: "expire", revision: 8 })).toBe(8);
   expect(lastRevisionOf(null, null)).toBeNull();
 });
+
+test.each([
+  ["text", "application/json", "{", true],
+  ["{}", "application/ld+json", "", true],
+  ["{}", "application/json", Uint8Array.of(255), true],
+  ['{"on":true}', null, '{"on":fals', true],
+  ["true", null, "fals", true],
+  ["[1]", "text/plain", "[1", true],
+  ["42", "text/plain", "many", false],
+  ["text", null, "{", false],
+  ["{}", null, "[]", false],
+])(
+  "Changing %j of the type %s to %j is a mistake in JSON: %s",
+  (text, contentType, body, isMistake) => {
+    const draft = { ...draftOf(stored(text, { contentType })), body };
+    expect(invalidJsonOf(draft) !== null).toBe(isMistake);
+  },
+);

@@ -17,6 +17,18 @@ export function decodeText(bytes: Uint8Array, isComplete: boolean): string | nul
   }
 }
 
+/** More than a wide row of the table shows. */
+const previewBytes = 240;
+
+/** Returns the start of a value as one line. */
+export function previewOf(value: string | Uint8Array): string {
+  const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value;
+  const isShort = bytes.length <= previewBytes;
+  const text = decodeText(bytes.subarray(0, previewBytes), isShort);
+  if (text === null) return "(binary)";
+  return text.replaceAll(/\s+/g, " ").trim() + (isShort ? "" : "…");
+}
+
 /** The lines of a part of a long text. Browsers lay out only the visible parts. */
 const blockLines = 500;
 
@@ -60,6 +72,15 @@ export function lineEndOf(text: string): string | null {
   return others.length === 0 ? end : null;
 }
 
+export function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
 const jsonToken = /"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{},:]|[^\s"[\]{},:]+/g;
 
 /**
@@ -67,11 +88,7 @@ const jsonToken = /"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{},:]|[^\s"[\]{},:]+/g;
  * is not JSON.
  */
 export function indentJson(text: string): string | null {
-  try {
-    JSON.parse(text);
-  } catch {
-    return null;
-  }
+  if (!isJson(text)) return null;
   let depth = 0;
   let previous = "";
   let result = "";

@@ -30,6 +30,9 @@ export interface NamespaceState {
   }[];
 }
 
+/** The label of a namespace that does not exist. */
+export const missingLabel = "Not created";
+
 /** Describes a namespace by its metrics, which can be read without waking it. */
 export function stateOf(samples: readonly Sample[]): NamespaceState {
   const valueOf = (name: string, replica?: string): number | undefined =>
@@ -45,7 +48,7 @@ export function stateOf(samples: readonly Sample[]): NamespaceState {
     label,
     replicas,
   });
-  if (valueOf("exists") === 0) return state("warning", "Not created", "It does not exist yet.");
+  if (valueOf("exists") === 0) return state("warning", missingLabel, "");
   const up = replicas.filter(({ reachable }) => reachable).length;
   const responding = `${up} of ${replicas.length} replicas respond`;
   if (up <= replicas.length / 2) {

@@ -19,6 +19,8 @@ export interface ReplicaStatus {
   readonly region: string;
   readonly reachable: boolean;
   readonly role: string | null;
+  /** Null if no replica responds. Left out by older releases. */
+  readonly membership?: "voter" | Transition | null;
   readonly term: number | null;
   readonly commitIndex: number | null;
   readonly lastApplied: number | null;
@@ -129,12 +131,13 @@ export function summarize(
   {
     leader,
     asleep,
-    replicas,
+    replicas: members,
   }: Pick<ClusterStatus, "leader" | "asleep"> & {
-    readonly replicas: readonly Pick<ReplicaStatus, "id" | "reachable">[];
+    readonly replicas: readonly Pick<ReplicaStatus, "id" | "reachable" | "membership">[];
   },
   faults: Faults | null,
 ): Health {
+  const replicas = members.filter(({ membership }) => (membership ?? "voter") === "voter");
   const reachable = replicas.filter((replica) => replica.reachable);
   const groups = faults?.groups ?? null;
   // Only one part of a partitioned group can have a majority.

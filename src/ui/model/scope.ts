@@ -1,3 +1,4 @@
+import { NamespaceSet } from "../../protocol/namespace-set.ts";
 import { formatTime } from "./format.ts";
 
 /** The permissions of a scoped token. */
@@ -48,14 +49,13 @@ export const allows = (scope: TokenScope | null, permission: string, namespace?:
   scope === null ||
   (scope.can.includes(permission) &&
     scope.prefixes.includes("") &&
-    (namespace === undefined ||
-      scope.namespaces.some((each) => each === "*" || each === namespace)));
+    (namespace === undefined || new NamespaceSet(scope.namespaces).has(namespace)));
 
 /** True if a token may change the members, the leader and the settings of namespaces. */
 export const canManage = (scope: TokenScope | null): boolean => allows(scope, "admin");
 
-/** True if a token may read the metrics and the cluster status of a namespace. */
-export const canMonitor = (scope: TokenScope | null, namespace: string): boolean =>
+/** True if a token may read the metrics and the cluster status of a namespace, or of any that it names. */
+export const canMonitor = (scope: TokenScope | null, namespace?: string): boolean =>
   allows(scope, "monitor", namespace) || allows(scope, "admin", namespace);
 
 /** Completes the sentence "This token has …". */

@@ -8,6 +8,8 @@ export interface KeyItem {
   readonly size: number | null;
   /** True if the key has changed since the folder was loaded. */
   readonly hasChanged: boolean;
+  /** The start of the value, or a description of it in parentheses. */
+  readonly preview: string;
   /** Left out until it is loaded: a watch does not report it. */
   readonly lifetime?: Lifetime;
 }
@@ -26,11 +28,14 @@ export interface FolderItem {
 
 export type TreeItem = KeyItem | FolderItem;
 
-/** The loaded part of a folder, in the order of the keys. */
+/** The loaded part of a folder. */
 export interface Folder {
+  /** Folders first, then keys, each in the order of their UTF-8 bytes. */
   readonly items: readonly TreeItem[];
   /** Continues the list; null if it is complete. */
   readonly cursor: string | null;
+  /** The last name before the cursor. `items` can have folders that come after it, but no keys. */
+  readonly last: string;
 }
 
 /** The loaded folders by name. The name of the root is the prefix of all keys. */
@@ -42,38 +47,36 @@ export interface KeyChange {
   readonly key: string;
   readonly revision: number;
   readonly size: number | null;
+  readonly preview: string;
 }
 
-const byName = (a: TreeItem, b: TreeItem): number => compareKeys(a.name, b.name);
+export const isFolder = (item: TreeItem): boolean => item.type === "folder";
+
+const foldersFirst = (a: TreeItem, b: TreeItem): number =>
+  Number(isFolder(b)) - Number(isFolder(a)) || compareKeys(a.name, b.name);
 
 /** Adds a page to a folder. */
-export function addPage(
-  tree: Tree,
-  name: string,
-  items: readonly TreeItem[],
-  cursor: string | null,
-): Tree {
+export function addPage(tree: Tree, name: string, page: Folder): Tree {
   const known = new Map(tree.get(name)?.items.map((item) => [item.name, item]));
-  for (const item of items) known.set(item.name, item);
-  return new Map(tree).set(name, { items: [...known.values()].sort(byName), cursor });
+  for (const item of page.items) known.set(item.name, item);
+  return new Map(tree).set(name, { ...page, items: [...known.values()].sort(foldersFirst) });
 }
 
 /** Applies changes in the order of their revisions, also if a folder already shows some of them. */
 export function applyChanges(tree: Tree, delimiter: string, changes: readonly KeyChange[]): Tree {
   const next = new Map(tree);
-  for (const [name, { items, cursor }] of tree) {
+  for (const [name, { items, cursor, last }] of tree) {
     const inside = changes.filter(({ key }) => key.startsWith(name));
     if (inside.length === 0) continue;
     const known = new Map(items.map((item) => [item.name, item]));
-    const last = items.at(-1)?.name;
     let isInOrder = true;
     for (const change of inside) {
       const item = toItem(change, name, delimiter);
       const old = known.get(item.name);
       const isOld = old?.type === "key" && old.revision >= change.revision;
-      // A later page will contain what comes after the loaded part.
-      const isLoaded = cursor === null || (last !== undefined && compareKeys(item.name, last) < 0);
-      if (isOld || !(isLoaded || old !== undefined)) continue;
+      // A later page will contain the keys after the loaded part.
+      const isLoaded = cursor === null || compareKeys(item.name, last) <= 0;
+      if (isOld || !(isLoaded || isFolder(item))) continue;
       if (change.type === "put") {
         isInOrder &&= old !== undefined;
         known.set(item.name, old?.type === "folder" ? old : item);
@@ -82,15 +85,19 @@ export function applyChanges(tree: Tree, delimiter: string, changes: readonly Ke
       }
     }
     const changed = [...known.values()];
-    next.set(name, { items: isInOrder ? changed : changed.sort(byName), cursor });
+    next.set(name, { items: isInOrder ? changed : changed.sort(foldersFirst), cursor, last });
   }
   return next;
 }
 
-function toItem({ key, revision, size }: KeyChange, folder: string, delimiter: string): TreeItem {
+function toItem(
+  { key, revision, size, preview }: KeyChange,
+  folder: string,
+  delimiter: string,
+): TreeItem {
   const end = key.indexOf(delimiter, folder.length);
   return end === -1
-    ? { type: "key", name: key, revision, size, hasChanged: true }
+    ? { type: "key", name: key, revision, size, preview, hasChanged: true }
     : { type: "folder", name: key.slice(0, end + delimiter.length) };
 }
 
@@ -119,7 +126,7 @@ export function addLifetimes(
     if (item.type !== "key" || item.lifetime !== undefined) return item;
     const other = found.get(item.name);
     if (other?.type === "key" && other.revision >= item.revision) {
-      return { ...item, lifetime: other.lifetime! };
+      return { ...item, size: other.size, lifetime: other.lifetime! };
     }
     return item === first ? { ...item, lifetime: { expires: null, lease: null } } : item;
   });

@@ -1,4 +1,4 @@
-import { decodeText, lineEndOf } from "./content.ts";
+import { decodeText, isJson, lineEndOf } from "./content.ts";
 import type { KeyChange } from "./tree.ts";
 
 /** A value with its attributes. */
@@ -59,6 +59,8 @@ export interface Draft {
   readonly body: string | Uint8Array<ArrayBuffer> | null;
   /** The line ending of the stored text; null if it has several. */
   readonly lineEnd: string | null;
+  /** True if the stored value is JSON, so that its readers probably parse it. */
+  readonly wasJson: boolean;
   /** Empty for none. */
   readonly contentType: string;
   /** JSON; empty for none. */
@@ -79,6 +81,7 @@ export const emptyDraft: Draft = {
   base: 0,
   body: "",
   lineEnd: "\n",
+  wasJson: false,
   contentType: "",
   metadata: "",
   expiry: "none",
@@ -95,6 +98,8 @@ export function draftOf(value: StoredValue): Draft {
     base: revision,
     body: text?.replaceAll(/\r\n?/g, "\n") ?? (isComplete ? bytes : null),
     lineEnd: lineEndOf(text ?? ""),
+    // A number with a content type such as text/plain is only text.
+    wasJson: isJson(text ?? "") && (contentType === null || /^\s*[[{]/.test(text!)),
     contentType: contentType ?? "",
     metadata: metadata ?? "",
     expiry: expires === null && lease === null ? "none" : "keep",
@@ -126,11 +131,9 @@ export function toNewValue(draft: Draft, nowMs = Date.now()): NewValue {
   };
 }
 
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
+/** Returns the text of a draft that should be JSON but is not; otherwise null. */
+export function invalidJsonOf({ body, contentType, wasJson }: Draft): string | null {
+  if (body === null || !(wasJson || /[/+]json\b/i.test(contentType))) return null;
+  const text = typeof body === "string" ? body : new TextDecoder().decode(body);
+  return isJson(text) ? null : text;
 }

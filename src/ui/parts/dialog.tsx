@@ -10,6 +10,8 @@ interface DialogProps {
   /** The label of the button that starts the action. */
   readonly action: string;
   readonly isDangerous?: boolean;
+  /** False while the dialog cannot state the effect yet. */
+  readonly isReady?: boolean;
   /** The text that the user has to type, for actions that delete much. */
   readonly phrase?: string;
   /** The dialog stays open with the error if this fails. */
@@ -23,6 +25,7 @@ export function ConfirmDialog({
   children,
   action,
   isDangerous = false,
+  isReady = true,
   phrase = "",
   onConfirm,
   onClose,
@@ -66,7 +69,7 @@ export function ConfirmDialog({
           <button
             type="submit"
             class={isDangerous ? "dangerous" : "primary"}
-            disabled={isRunning || typed !== phrase}
+            disabled={isRunning || !isReady || (phrase !== "" && typed !== phrase)}
           >
             {isRunning ? "Please wait …" : action}
           </button>

@@ -1,5 +1,6 @@
 import type { Connection } from "../../client/connection.ts";
 import { createId } from "../../client/request.ts";
+import { readJson } from "./read.ts";
 
 export interface Backup {
   readonly id: string;
@@ -10,41 +11,45 @@ export interface Backup {
   readonly bytes: number;
   /** False for a scheduled backup. */
   readonly manual: boolean;
+  /** True if it was made before the keys were replaced or deleted. */
+  readonly safety: boolean;
 }
 
 /** The time that the store may take to write or restore one file, in ms. */
 const waitMs = 5 * 60_000;
 
-async function read<T>(connection: Connection, path: string, signal?: AbortSignal): Promise<T> {
-  const response = await connection.send({ method: "GET", path, isWrite: false, signal });
-  return (await response.json()) as T;
-}
-
 const pathOf = (id: string): string => `/backups/${encodeURIComponent(id)}`;
 
 /** Returns the newest first. */
 export const listBackups = async (connection: Connection, signal: AbortSignal): Promise<Backup[]> =>
-  (await read<{ backups: Backup[] }>(connection, "/backups", signal)).backups.toReversed();
+  (await readJson<{ backups: Backup[] }>(connection, "/backups", signal)).backups.toReversed();
 
 /** Returns the namespaces that have backups, including deleted ones. */
 export async function listBackedUp(root: Connection, signal: AbortSignal): Promise<string[]> {
-  const { namespaces } = await read<{ namespaces: { name: string }[] }>(root, "/backups", signal);
+  const { namespaces } = await readJson<{ namespaces: { name: string }[] }>(
+    root,
+    "/backups",
+    signal,
+  );
   return namespaces.map(({ name }) => name);
 }
 
 /** Writes a backup in parts, since one request cannot last long enough for a large namespace. */
-export async function createBackup(connection: Connection): Promise<void> {
+export async function createBackup(connection: Connection, safety?: true): Promise<Backup> {
   const headers = { Prefer: "respond-async" };
-  for (let path = "/backups"; ;) {
+  for (let path = "/backups", query = { safety }; ;) {
     const response = await connection.send({
       method: "POST",
       path,
+      query,
       headers,
       isWrite: true,
       waitMs,
     });
-    if (response.status !== 202) return;
-    path = pathOf(((await response.json()) as Backup).id);
+    const backup = (await response.json()) as Backup;
+    if (response.status !== 202) return backup;
+    path = pathOf(backup.id);
+    query = { safety: undefined };
   }
 }
 
@@ -58,7 +63,7 @@ export async function restoreBackup(
   id: string,
   target: Connection,
 ): Promise<void> {
-  const { namespace, files } = await read<{ namespace: string; files: unknown[] }>(
+  const { namespace, files } = await readJson<{ namespace: string; files: unknown[] }>(
     source,
     pathOf(id),
   );

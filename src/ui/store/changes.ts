@@ -1,6 +1,7 @@
 import type { Connection } from "../../client/connection.ts";
 import { QuorumKVError } from "../../client/error.ts";
 import { type WatchEvent, watchKeys, type WatchOptions } from "../../client/watch.ts";
+import { previewOf } from "../model/content.ts";
 import type { KeyChange } from "../model/tree.ts";
 
 /** A change as it arrived. */
@@ -66,5 +67,6 @@ export async function followKey(
 function toChange({ type, key, revision, value, version }: WatchEvent): LiveChange {
   const bytes = typeof value === "string" ? new TextEncoder().encode(value) : value;
   const size = bytes?.length ?? null;
-  return { type, key, revision, size, isNew: version === 1, receivedMs: Date.now() };
+  const preview = bytes ? previewOf(bytes) : "(no preview)";
+  return { type, key, revision, size, preview, isNew: version === 1, receivedMs: Date.now() };
 }

@@ -1,26 +1,22 @@
 import type { Connection } from "../../client/connection.ts";
 import type { ClusterStatus, Faults, Transition } from "../model/replicas.ts";
+import { readJson, sendForJson } from "./read.ts";
 
 /** @param timeoutMs the time after which a replica counts as unreachable, at most 1 s. */
-export async function loadCluster(
+export const loadCluster = (
   connection: Connection,
   timeoutMs: number,
   signal: AbortSignal,
-): Promise<ClusterStatus> {
-  const query = { timeout: timeoutMs };
-  const request = { method: "GET", path: "/cluster", query, isWrite: false, signal } as const;
-  return (await (await connection.send(request)).json()) as ClusterStatus;
-}
+): Promise<ClusterStatus> => readJson(connection, "/cluster", signal, { timeout: timeoutMs });
 
 /** Returns the members that have no vote yet, or are about to lose it, by id. */
 export async function loadTransitions(
   connection: Connection,
   signal: AbortSignal,
 ): Promise<ReadonlyMap<string, Transition>> {
-  const request = { method: "GET", path: "/cluster/members", isWrite: false, signal } as const;
-  const { members } = (await (await connection.send(request)).json()) as {
+  const { members } = await readJson<{
     readonly members: readonly { readonly id: string; readonly role: "voter" | Transition }[];
-  };
+  }>(connection, "/cluster/members", signal);
   return new Map(
     members.flatMap(({ id, role }) => (role === "voter" ? [] : [[id, role] as const])),
   );
@@ -32,27 +28,22 @@ export interface MemberChange {
   readonly done: boolean;
 }
 
-const post = async (connection: Connection, path: string, body: object): Promise<unknown> => {
-  const request = { method: "POST", path, body: JSON.stringify(body), isWrite: true } as const;
-  return (await connection.send(request)).json();
-};
+const post = <T>(connection: Connection, path: string, body: object): Promise<T> =>
+  sendForJson(connection, { method: "POST", path, body: JSON.stringify(body), isWrite: true });
 
-export const moveLeader = async (connection: Connection, replica: string): Promise<void> =>
-  void (await post(connection, "/cluster/leader", { replica }));
+export const moveLeader = (connection: Connection, replica: string): Promise<void> =>
+  post(connection, "/cluster/leader", { replica });
 
 /** @param replaces the replica whose place the new one takes; null for an additional one. */
-export const addMember = async (
+export const addMember = (
   connection: Connection,
   region: string,
   replaces: string | null,
-): Promise<MemberChange> =>
-  (await post(connection, "/cluster/members", { region, replaces })) as MemberChange;
+): Promise<MemberChange> => post(connection, "/cluster/members", { region, replaces });
 
-export async function removeMember(connection: Connection, id: string): Promise<MemberChange> {
+export function removeMember(connection: Connection, id: string): Promise<MemberChange> {
   const path = `/cluster/members/${encodeURIComponent(id)}`;
-  return (await (
-    await connection.send({ method: "DELETE", path, isWrite: true })
-  ).json()) as MemberChange;
+  return sendForJson(connection, { method: "DELETE", path, isWrite: true });
 }
 
 /** The fault injection of `npm start`. */

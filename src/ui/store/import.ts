@@ -1,6 +1,7 @@
 import type { Connection } from "../../client/connection.ts";
 import type { StatedFormat } from "../../files/formats.ts";
 import type { ImportResult } from "../../files/report/summary.ts";
+import { sendForJson } from "./read.ts";
 
 /** The time that the store may take for a file, in ms. */
 const maxWaitMs = 5 * 60_000;
@@ -11,38 +12,40 @@ interface ImportPreview extends ImportResult {
   readonly keys: readonly { readonly key: string }[];
 }
 
-export async function previewImport(
+export interface ImportOptions {
+  readonly format: StatedFormat | undefined;
+  /** True to delete all keys that the file lacks. */
+  readonly replace: boolean;
+}
+
+export const previewImport = (
   connection: Connection,
   body: Uint8Array,
-  format: StatedFormat | undefined,
+  options: ImportOptions,
   signal: AbortSignal,
-): Promise<ImportPreview> {
-  const response = await connection.send({
+): Promise<ImportPreview> =>
+  sendForJson(connection, {
     method: "POST",
     path: "/import",
-    query: { dry_run: true, format },
+    query: { ...options, dry_run: true },
     body,
     isWrite: false,
     waitMs: maxWaitMs,
     signal,
   });
-  return (await response.json()) as ImportPreview;
-}
 
-export async function importKeys(
+export const importKeys = (
   connection: Connection,
   body: Uint8Array,
-  format: StatedFormat | undefined,
-): Promise<ImportResult> {
-  const response = await connection.send({
+  options: ImportOptions,
+): Promise<ImportResult> =>
+  sendForJson(connection, {
     method: "POST",
     path: "/import",
-    query: { format },
+    query: { ...options },
     body,
     isWrite: true,
-    // The same keys get the same values again.
-    isIdempotent: true,
+    // The same keys get the same values again. A second replacement would delete the writes since the first.
+    isIdempotent: !options.replace,
     waitMs: maxWaitMs,
   });
-  return (await response.json()) as ImportResult;
-}

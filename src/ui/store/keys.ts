@@ -1,64 +1,13 @@
 import type { Connection } from "../../client/connection.ts";
-import { QuorumKVError } from "../../client/error.ts";
 import { keyPath } from "../../client/key-path.ts";
-import type { TreeItem } from "../model/tree.ts";
+import type { Total } from "../model/total.ts";
 import type { NewValue, StoredValue } from "../model/value.ts";
-
-/** The keys of a page of the tree. */
-const pageKeys = 500;
-
-export interface FolderPage {
-  readonly items: readonly TreeItem[];
-  readonly cursor: string | null;
-  readonly revision: number;
-}
-
-export async function listFolder(
-  connection: Connection,
-  prefix: string,
-  delimiter: string,
-  cursor: string | null,
-  signal: AbortSignal,
-  start?: string,
-): Promise<FolderPage> {
-  const query = { prefix, delimiter, cursor, start, limit: pageKeys };
-  const response = await connection.send({
-    method: "GET",
-    path: "/keys",
-    query,
-    isWrite: false,
-    signal,
-  });
-  const page = (await response.json()) as {
-    readonly keys: readonly {
-      readonly name: string;
-      readonly size: number;
-      readonly revision: number;
-      readonly expires: number | null;
-      readonly lease: string | null;
-    }[];
-    readonly prefixes: readonly string[];
-    readonly cursor: string | null;
-    readonly revision: number;
-  };
-  const keys = page.keys.map(({ name, size, revision, expires, lease }) => {
-    return {
-      type: "key",
-      name,
-      size,
-      revision,
-      hasChanged: false,
-      lifetime: { expires, lease },
-    } as const;
-  });
-  const folders = page.prefixes.map((name) => ({ type: "folder", name }) as const);
-  return { items: [...folders, ...keys], cursor: page.cursor, revision: page.revision };
-}
+import { hasCode, readJson, sendForJson } from "./read.ts";
 
 export async function hasKeys(connection: Connection, prefix: string): Promise<boolean> {
   const query = { prefix, limit: 1 };
-  const response = await connection.send({ method: "GET", path: "/keys", query, isWrite: false });
-  return ((await response.json()) as { readonly keys: readonly unknown[] }).keys.length > 0;
+  const { keys } = await readJson<{ keys: unknown[] }>(connection, "/keys", undefined, query);
+  return keys.length > 0;
 }
 
 export interface LoadOptions {
@@ -86,7 +35,7 @@ export async function loadValue(
       signal,
     });
   } catch (error) {
-    if (error instanceof QuorumKVError && error.code === "key_not_found") return null;
+    if (hasCode(error, "key_not_found")) return null;
     throw error;
   }
   const { headers } = response;
@@ -205,37 +154,39 @@ export async function keepHistory(connection: Connection, keep: string): Promise
   await connection.send({ method: "PUT", path: "/history", query: { keep }, isWrite: true });
 }
 
-export async function loadHistory(connection: Connection, signal: AbortSignal): Promise<History> {
-  const request = { method: "GET", path: "/history", isWrite: false, signal } as const;
-  return (await (await connection.send(request)).json()) as History;
-}
+export const loadHistory = (connection: Connection, signal: AbortSignal): Promise<History> =>
+  readJson(connection, "/history", signal);
 
-/** The number of keys with a prefix; a lower bound if there are more than the store counts. */
+/** The store counts 100,000 keys in a request, and bills each as a row that was read. */
+const maxCountRequests = 20;
+
+/** Counts the keys with a prefix, up to two million. */
 export async function countKeys(
   connection: Connection,
   prefix: string,
   signal: AbortSignal,
-  consistency?: "any",
-): Promise<{ readonly count: number; readonly isComplete: boolean }> {
-  const query = { prefix, count: true, consistency };
-  const request = { method: "GET", path: "/keys", query, isWrite: false, signal } as const;
-  const result = (await (await connection.send(request)).json()) as {
-    readonly count: number;
-    readonly count_complete: boolean;
-  };
-  return { count: result.count, isComplete: result.count_complete };
+): Promise<Total> {
+  let count = 0;
+  let cursor: string | null = null;
+  for (let request = 1; ; request++) {
+    const part: { count: number; cursor: string | null; revision: number } = await readJson(
+      connection,
+      "/keys",
+      signal,
+      { prefix, count: true, cursor },
+    );
+    count += part.count;
+    ({ cursor } = part);
+    if (cursor === null || request === maxCountRequests) {
+      return { count, isComplete: cursor === null, revision: part.revision };
+    }
+  }
 }
 
 /** Deletes all keys with a prefix, up to 1000 at a time. */
 export async function deleteKeys(connection: Connection, prefix: string): Promise<void> {
-  for (let isComplete = false; !isComplete;) {
-    const query = { prefix };
-    const request = { method: "DELETE", path: "/keys", query, isWrite: true } as const;
-    const result = (await (await connection.send(request)).json()) as {
-      readonly complete: boolean;
-    };
-    isComplete = result.complete;
-  }
+  const request = { method: "DELETE", path: "/keys", query: { prefix }, isWrite: true } as const;
+  while (!(await sendForJson<{ complete: boolean }>(connection, request)).complete);
 }
 
 export interface LeaseTimes {
@@ -245,12 +196,8 @@ export interface LeaseTimes {
   readonly expires: number;
 }
 
-export async function loadLease(
+export const loadLease = (
   connection: Connection,
   lease: string,
   signal: AbortSignal,
-): Promise<LeaseTimes> {
-  const path = `/leases/${encodeURIComponent(lease)}`;
-  const response = await connection.send({ method: "GET", path, isWrite: false, signal });
-  return (await response.json()) as LeaseTimes;
-}
+): Promise<LeaseTimes> => readJson(connection, `/leases/${encodeURIComponent(lease)}`, signal);

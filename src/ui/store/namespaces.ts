@@ -1,27 +1,34 @@
 import type { Connection } from "../../client/connection.ts";
+import type { NamespaceStatus, StatusPage } from "../../protocol/store-status.ts";
+import { hasCode, readJson } from "./read.ts";
 
-export interface NamespacePage {
-  readonly namespaces: readonly {
-    readonly name: string;
-    /** Unix time; null for namespaces of release 0.1. */
-    readonly created: number | null;
-  }[];
-  readonly cursor: string | null;
-}
-
-/** The first page asks the replicas of each namespace that it shows. */
-const pageSize = 20;
-
-export async function listNamespaces(
+/** Reads the status of all namespaces, without waking them. After each page it reports those read so far. */
+export async function loadStatus(
   root: Connection,
-  prefix: string,
-  cursor: string | null,
+  report: (soFar: StatusPage) => void,
   signal: AbortSignal,
-): Promise<NamespacePage> {
-  const query = { prefix, cursor, limit: pageSize };
-  const response = await root.send({ method: "GET", path: "/ns", query, isWrite: false, signal });
-  return (await response.json()) as NamespacePage;
+): Promise<StatusPage> {
+  const read = (cursor?: string | null): Promise<StatusPage> =>
+    readJson(root, "/status", signal, { count: true, cursor });
+  const first = await read();
+  const namespaces: NamespaceStatus[] = [];
+  let isConfirmed = true;
+  for (let page = first; ; page = await read(page.cursor)) {
+    namespaces.push(...page.namespaces);
+    isConfirmed &&= page.list_confirmed;
+    const { registry } = first;
+    const soFar = { ...page, registry, namespaces: [...namespaces], list_confirmed: isConfirmed };
+    report(soFar);
+    if (page.cursor === null) return soFar;
+  }
 }
+
+/** False also if that is unknown. */
+export const isMissing = (namespace: Connection, signal: AbortSignal): Promise<boolean> =>
+  readJson(namespace, "", signal).then(
+    () => false,
+    (error: unknown) => hasCode(error, "namespace_not_found"),
+  );
 
 export interface NamespaceOptions {
   readonly replicas?: number;

@@ -1,14 +1,12 @@
 import type { Connection } from "../../client/connection.ts";
 import type { JsonPlacement, JsonPlacementStep } from "../../client/placement.ts";
 import type { PlacementMode } from "../model/placement.ts";
+import { readJson, sendForJson } from "./read.ts";
 
-export async function loadPlacement(
+export const loadPlacement = (
   connection: Connection,
   signal: AbortSignal,
-): Promise<JsonPlacement> {
-  const request = { method: "GET", path: "", isWrite: false, signal } as const;
-  return (await (await connection.send(request)).json()) as JsonPlacement;
-}
+): Promise<JsonPlacement> => readJson(connection, "", signal);
 
 export interface StepResult {
   /** Null if no step is worth taking any more. */
@@ -19,10 +17,8 @@ export interface StepResult {
   readonly done?: boolean;
 }
 
-export async function takeStep(connection: Connection): Promise<StepResult> {
-  const request = { method: "POST", path: "/cluster/optimize", isWrite: true } as const;
-  return (await (await connection.send(request)).json()) as StepResult;
-}
+export const takeStep = (connection: Connection): Promise<StepResult> =>
+  sendForJson(connection, { method: "POST", path: "/cluster/optimize", isWrite: true });
 
 export async function setPlacementMode(
   connection: Connection,

@@ -1,4 +1,5 @@
 import type { Connection } from "../../client/connection.ts";
+import { readJson, sendForJson } from "./read.ts";
 
 export interface TokenRequest {
   readonly namespaces: readonly string[];
@@ -12,16 +13,14 @@ export interface NewToken {
   readonly id: string;
 }
 
-export async function createToken(root: Connection, wanted: TokenRequest): Promise<NewToken> {
+export function createToken(root: Connection, wanted: TokenRequest): Promise<NewToken> {
   const body = JSON.stringify(wanted);
   // The store keeps nothing, so a token whose response was lost does no harm.
-  const response = await root.send({ method: "POST", path: "/tokens", body, isWrite: false });
-  return (await response.json()) as NewToken;
+  return sendForJson(root, { method: "POST", path: "/tokens", body, isWrite: false });
 }
 
 export async function listRevoked(root: Connection, signal: AbortSignal): Promise<string[]> {
-  const response = await root.send({ method: "GET", path: "/tokens", isWrite: false, signal });
-  const { revoked } = (await response.json()) as { readonly revoked: readonly { id: string }[] };
+  const { revoked } = await readJson<{ revoked: { id: string }[] }>(root, "/tokens", signal);
   return revoked.map(({ id }) => id);
 }
 

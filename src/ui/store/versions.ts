@@ -2,6 +2,7 @@ import type { Connection } from "../../client/connection.ts";
 import { QuorumKVError } from "../../client/error.ts";
 import type { StoredValue } from "../model/value.ts";
 import { type LoadOptions, loadValue } from "./keys.ts";
+import { hasCode, readJson } from "./read.ts";
 
 /**
  * Returns the revision that has deleted a key. Returns null if that was too long ago, or the token cannot
@@ -17,17 +18,10 @@ export async function findDeletion(
   let deletion: number | null = null;
   for (let from = first; ;) {
     try {
-      const query = { key, from, wait: 0 };
-      const response = await connection.send({
-        method: "GET",
-        path: "/watch",
-        query,
-        isWrite: false,
-      });
-      const { events, revision } = (await response.json()) as {
+      const { events, revision } = await readJson<{
         readonly events: readonly { readonly revision: number }[];
         readonly revision: number;
-      };
+      }>(connection, "/watch", undefined, { key, from, wait: 0 });
       if (events.length === 0) return deletion;
       deletion = events.at(-1)!.revision;
       from = revision;
@@ -75,7 +69,7 @@ export async function loadEarlier(
     return found;
   } catch (error) {
     // Earlier revisions can be deleted meanwhile.
-    if (error instanceof QuorumKVError && error.code === "compacted") return null;
+    if (hasCode(error, "compacted")) return null;
     throw error;
   }
 }

@@ -16,8 +16,9 @@ import {
   deleteBackup,
   listBackedUp,
   listBackups,
-  restoreBackup,
 } from "../store/backups.ts";
+import type { SafetyBackup } from "./losses.tsx";
+import { RestoreDialog, Undo } from "./restore.tsx";
 
 /** Lists the namespaces that have backups, which is the way to the backups of a deleted namespace. */
 export function BackedUpNamespaces(): VNode {
@@ -80,6 +81,11 @@ export function Backups({ namespace }: { readonly namespace: string }): VNode {
   const list = useLoad((signal) => listBackups(store.connect(namespace, 0), signal), [], mayRead);
   const [restored, setRestored] = useState<Backup | null>(null);
   const [deleted, setDeleted] = useState<Backup | null>(null);
+  const [safety, setSafety] = useState<SafetyBackup | null>(null);
+  const onRestored = (made: SafetyBackup | null): void => {
+    setSafety(made);
+    list.reload();
+  };
   const creating = useAction(async () => {
     await createBackup(store.open(namespace));
     notify("The backup is complete");
@@ -103,6 +109,7 @@ export function Backups({ namespace }: { readonly namespace: string }): VNode {
         ) : null}
       </div>
       <Failure error={creating.error} />
+      <Undo safety={safety} onDone={onRestored} />
       {mayRead ? (
         <ListState list={list} empty={`This namespace has no backup yet.${advice}`} />
       ) : (
@@ -116,7 +123,9 @@ export function Backups({ namespace }: { readonly namespace: string }): VNode {
             <li key={backup.id}>
               <div class="entry">
                 <strong>{formatTime(backup.created * 1000)}</strong>{" "}
-                <span class="badge">{backup.manual ? "manual" : "scheduled"}</span>
+                <span class="badge">
+                  {backup.safety ? "safety" : backup.manual ? "manual" : "scheduled"}
+                </span>
                 <p class="hint">
                   {formatCount(backup.count, "key")}, {formatBytes(backup.bytes)}, revision{" "}
                   {formatNumber(backup.revision)}
@@ -138,7 +147,12 @@ export function Backups({ namespace }: { readonly namespace: string }): VNode {
         </ul>
       ) : null}
       {restored === null ? null : (
-        <RestoreDialog namespace={namespace} backup={restored} onClose={() => setRestored(null)} />
+        <RestoreDialog
+          namespace={namespace}
+          backup={restored}
+          onDone={onRestored}
+          onClose={() => setRestored(null)}
+        />
       )}
       {deleted === null ? null : (
         <ConfirmDialog
@@ -148,6 +162,7 @@ export function Backups({ namespace }: { readonly namespace: string }): VNode {
           onConfirm={async () => {
             await deleteBackup(store.open(namespace), deleted.id);
             notify("The backup was deleted");
+            if (deleted.id === safety?.backup.id) setSafety(null);
             list.reload();
           }}
           onClose={() => setDeleted(null)}
@@ -158,45 +173,5 @@ export function Backups({ namespace }: { readonly namespace: string }): VNode {
         </ConfirmDialog>
       )}
     </main>
-  );
-}
-
-interface RestoreDialogProps {
-  readonly namespace: string;
-  readonly backup: Backup;
-  readonly onClose: () => void;
-}
-
-function RestoreDialog({ namespace, backup, onClose }: RestoreDialogProps): VNode {
-  const { store, notify } = useApp();
-  const [target, setTarget] = useState(namespace);
-  return (
-    <ConfirmDialog
-      title="Restore the backup"
-      action="Replace all keys"
-      isDangerous
-      phrase={target}
-      onConfirm={async () => {
-        await restoreBackup(store.open(namespace), backup.id, store.open(target));
-        notify(`The backup was restored into ${target}`);
-      }}
-      onClose={onClose}
-    >
-      <p>
-        All keys of the target are replaced in one step by the {formatCount(backup.count, "key")} of{" "}
-        {formatTime(backup.created * 1000)}. To keep the present keys, enter the name of a new
-        namespace. Keep this page open until the restore is complete.
-      </p>
-      <label class="field">
-        <span>Target namespace</span>
-        <input
-          value={target}
-          required
-          autocapitalize="off"
-          spellcheck={false}
-          onInput={(event) => setTarget(event.currentTarget.value.trim())}
-        />
-      </label>
-    </ConfirmDialog>
   );
 }

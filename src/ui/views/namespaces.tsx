@@ -1,160 +1,226 @@
-import type { VNode } from "preact";
-import { useState } from "preact/hooks";
+import type { ComponentChildren, VNode } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import { isWildcard } from "../../protocol/namespace-set.ts";
+import type { StatusPage } from "../../protocol/store-status.ts";
+import { formatBytes, formatNumber, formatTimeOfDay } from "../model/format.ts";
+import { needsAttention, sumOf } from "../model/namespaces.ts";
 import { formatRoute, keysOf } from "../model/route.ts";
-import { canManage } from "../model/scope.ts";
+import { canManage, canMonitor } from "../model/scope.ts";
 import { useApp } from "../parts/context.ts";
 import { ConfirmDialog } from "../parts/dialog.tsx";
+import { Facts } from "../parts/facts.tsx";
 import { Failure } from "../parts/failure.tsx";
-import { useAction, useLoad, useSettled } from "../parts/hooks.ts";
+import { type Loaded, usePolling } from "../parts/hooks.ts";
+import { Checkbox } from "../parts/inputs.tsx";
 import { Waiting } from "../parts/loading.tsx";
-import {
-  createNamespace,
-  deleteNamespace,
-  listNamespaces,
-  type NamespacePage,
-} from "../store/namespaces.ts";
+import { NeedsPermission } from "../parts/permission.tsx";
+import { ReplicasLink } from "../parts/replicas-link.tsx";
+import { createNamespace, deleteNamespace, loadStatus } from "../store/namespaces.ts";
 import { Connect } from "./connect.tsx";
-import { NamespaceSummary } from "./namespace-summary.tsx";
+import { type SafetyBackup, useLosses } from "./losses.tsx";
+import { NamespaceTable } from "./namespace-table.tsx";
+import { Undo } from "./restore.tsx";
 
 /** Lists the namespaces, and opens any by its name: a token may not be allowed to list them. */
 export function Namespaces(): VNode {
-  const { store, scope, isEditing, notify } = useApp();
+  const { scope, isEditing, notify } = useApp();
   const [typed, setTyped] = useState("");
-  const prefix = useSettled(typed.trim(), 200);
+  const [isFiltered, setFiltered] = useState(false);
   const [isCreating, setCreating] = useState(false);
   const [deleted, setDeleted] = useState<string | null>(null);
-  const known = scope === null || scope.namespaces.includes("*") ? null : scope.namespaces;
-  /**
-   * The names in a token may not exist yet, and the first request for a namespace decides its regions. So the user
-   * chooses which of them are asked.
-   */
-  const [asked, setAsked] = useState<readonly string[]>([]);
+  const [safety, setSafety] = useState<SafetyBackup | null>(null);
   const isChanging = isEditing && canManage(scope);
-  const [others, setOthers] = useState<NamespacePage | null>(null);
-  const first = useLoad(
-    async (signal) => {
-      const page =
-        known === null
-          ? await listNamespaces(store.root, prefix, null, signal)
-          : { namespaces: known.map((name) => ({ name, created: null })), cursor: null };
-      setOthers(null);
-      return page;
-    },
-    [store, prefix],
+  const mayList = canMonitor(scope);
+  const { data, error, isLoading, reload } = useStatus(mayList);
+  const text = typed.trim().toLowerCase();
+  const rows = useMemo(
+    () =>
+      data?.namespaces.filter(
+        (row) => row.name.includes(text) && (!isFiltered || needsAttention(row)),
+      ) ?? [],
+    [data, text, isFiltered],
   );
-  const shown = others ?? first.data;
-  const loadMore = useAction(async () => {
-    const signal = new AbortController().signal;
-    const next = await listNamespaces(store.root, prefix, shown!.cursor, signal);
-    setOthers({ ...next, namespaces: [...shown!.namespaces, ...next.namespaces] });
-  });
-  const matching = shown?.namespaces.filter(({ name }) => name.startsWith(typed.trim())) ?? [];
+  const names = mayList
+    ? rows.slice(0, 100).map(({ name }) => name)
+    : scope!.namespaces.filter((name) => !isWildcard(name) && name.includes(text));
+  const onDone = (made: SafetyBackup | null): void => {
+    setSafety(made);
+    reload();
+  };
   return (
-    <main id="content" class="column">
+    <main id="content" class="column wide">
       <div class="title">
         <h1>Namespaces</h1>
+        {data === null ? null : (
+          <>
+            <p class="hint" role="status">
+              {data.cursor === null
+                ? `As of ${formatTimeOfDay(data.startedMs)}`
+                : "The totals are partial."}
+            </p>
+            {isLoading ? <progress aria-label="Checking the namespaces" /> : null}
+            <button type="button" onClick={() => isLoading || reload()}>
+              Refresh
+            </button>
+          </>
+        )}
         {isChanging ? (
           <button type="button" class="primary" onClick={() => setCreating(true)}>
             New namespace
           </button>
         ) : null}
       </div>
-      <OpenForm typed={typed} onType={setTyped} />
-      <Failure error={first.error} onRetry={first.reload} />
-      <Failure error={loadMore.error} />
-      {matching.length > 0 ? (
-        <ul class="panel list namespaces" aria-label="Namespaces">
-          {matching.map(({ name, created }) => (
-            <li key={name}>
-              <a class="main-link" href={formatRoute(keysOf(name))}>
-                {name}
-              </a>
-              <a
-                href={formatRoute({ page: "usage", namespace: name })}
-                aria-label={`Usage of ${name}`}
-              >
-                Usage
-              </a>
-              <a
-                href={formatRoute({ page: "replicas", namespace: name })}
-                aria-label={`Replicas of ${name}`}
-              >
-                Replicas
-              </a>
-              {isChanging ? (
-                <button type="button" class="quiet dangerous" onClick={() => setDeleted(name)}>
-                  Delete <span class="hidden">{name}</span>
-                </button>
-              ) : null}
-              {known === null || asked.includes(name) ? (
-                // About two requests a second, however long the list is.
-                <NamespaceSummary
-                  name={name}
-                  created={created}
-                  intervalMs={300 + 500 * matching.length}
-                />
-              ) : (
-                <button type="button" onClick={() => setAsked([...asked, name])}>
-                  Show details <span class="hidden">of {name}</span>
-                </button>
-              )}
-            </li>
+      <Failure error={error} onRetry={reload} />
+      <Undo safety={safety} onDone={onDone} />
+      {data === null ? null : <Summary status={data} />}
+      <OpenForm typed={typed} onType={setTyped}>
+        {mayList ? (
+          <Checkbox isChecked={isFiltered} onChange={setFiltered}>
+            Only those that need attention
+          </Checkbox>
+        ) : null}
+      </OpenForm>
+      {!mayList ? (
+        <>
+          <NeedsPermission>
+            The table of namespaces needs the monitor or admin permission for all keys.
+          </NeedsPermission>
+          {names.map((name) => (
+            <a key={name} class="panel main-link" href={formatRoute(keysOf(name))}>
+              {name}
+            </a>
           ))}
-        </ul>
-      ) : first.data === null ? (
-        first.error === null ? (
-          <Waiting />
-        ) : null
+        </>
+      ) : data === null ? (
+        error === null && <Waiting />
+      ) : rows.length > 0 ? (
+        <NamespaceTable rows={rows} onDelete={isChanging ? setDeleted : null} />
       ) : (
         <p class="panel empty">
-          {typed === "" ? "There are no namespaces yet. " : "No namespace has this prefix. "}
-          The first write to a namespace creates it.
+          {data.cursor !== null
+            ? "No match so far."
+            : data.namespaces.length > 0
+              ? "No namespace matches."
+              : "There are no namespaces yet. The first write to a namespace creates it."}
         </p>
       )}
-      {shown?.cursor === null || shown === null ? null : (
-        <button type="button" onClick={loadMore.run}>
-          Show more
-        </button>
-      )}
-      <Connect namespaces={matching.map(({ name }) => name)} />
+      <Connect namespaces={names} />
       {isCreating ? (
         <CreateDialog
           onClose={() => setCreating(false)}
           onDone={(name, isNew) => {
             notify(`Namespace ${name} ${isNew ? "was created" : "existed already, with its data"}`);
-            first.reload();
+            reload();
           }}
         />
       ) : null}
       {deleted === null ? null : (
-        <ConfirmDialog
-          title="Delete the namespace"
-          action="Delete all its data"
-          isDangerous
-          phrase={deleted}
-          onConfirm={async () => {
-            await deleteNamespace(store.open(deleted), deleted);
-            notify(`Namespace ${deleted} was deleted`);
-            first.reload();
-          }}
-          onClose={() => setDeleted(null)}
-        >
-          <p>
-            All keys of <strong>{deleted}</strong>, their history and leases are deleted at once,
-            for all clients. This cannot be undone.
-          </p>
-        </ConfirmDialog>
+        <DeleteDialog name={deleted} onDone={onDone} onClose={() => setDeleted(null)} />
       )}
     </main>
+  );
+}
+
+/** A check calls each replica of each namespace, so a store with more namespaces is checked only on request. */
+const maxPolledNamespaces = 20;
+
+const pollingMs = 10_000;
+
+/** Checks all namespaces. Until the first check is complete, `data` has those checked so far. */
+function useStatus(isAllowed: boolean): Loaded<StatusPage & { readonly startedMs: number }> {
+  const { store, isActive } = useApp();
+  const [soFar, setSoFar] = useState<(StatusPage & { readonly startedMs: number }) | null>(null);
+  const isLarge = (soFar?.namespaces.length ?? 0) > maxPolledNamespaces;
+  const loaded = usePolling(
+    async (signal) => {
+      const startedMs = Date.now();
+      const report = (page: StatusPage): void => setSoFar({ ...page, startedMs });
+      return { ...(await loadStatus(store.root, report, signal)), startedMs };
+    },
+    // A return to the tab must not repeat a long check.
+    { intervalMs: isLarge ? null : pollingMs, isActive: isAllowed && (isActive || isLarge) },
+    [store],
+  );
+  return { ...loaded, data: loaded.data ?? soFar };
+}
+
+/** Shows the totals of all namespaces, and trouble with their list. */
+function Summary({ status }: { readonly status: StatusPage }): VNode {
+  const { namespaces: rows, registry, list_confirmed: isConfirmed } = status;
+  const isPartial = status.cursor !== null || !isConfirmed;
+  const total = (text: string, isLowerBound = false): VNode => (
+    <>
+      {isPartial || isLowerBound ? <span class="hint">at least </span> : null}
+      {text}
+    </>
+  );
+  const [keys, bytes] = [sumOf(rows, "keys"), sumOf(rows, "bytes")];
+  const troubled = rows.filter(needsAttention).length;
+  const trouble = registry?.attention ?? [];
+  return (
+    <>
+      {isConfirmed && trouble.length === 0 ? null : (
+        <p class="notice warning">
+          The registry of namespaces needs attention: {trouble[0]?.detail ?? "it has no leader"}.
+          {isConfirmed ? "" : " New namespaces may be missing here."}
+          <ReplicasLink />
+        </p>
+      )}
+      <div class="panel">
+        <Facts
+          facts={[
+            ["Namespaces", total(formatNumber(rows.length))],
+            [
+              "Need attention",
+              <span class={troubled > 0 ? "health warning" : ""}>
+                {total(formatNumber(troubled))}
+              </span>,
+            ],
+            ["Keys", total(formatNumber(keys.value), keys.isPartial)],
+            ["Size, without copies", total(formatBytes(bytes.value), bytes.isPartial)],
+          ]}
+        />
+      </div>
+    </>
+  );
+}
+
+interface DeleteDialogProps {
+  readonly name: string;
+  readonly onDone: (safety: SafetyBackup | null) => void;
+  readonly onClose: () => void;
+}
+
+function DeleteDialog({ name, onDone, onClose }: DeleteDialogProps): VNode {
+  const { store, notify } = useApp();
+  const { notice, isReady, backUp } = useLosses(name, null);
+  return (
+    <ConfirmDialog
+      title="Delete the namespace"
+      action="Delete all its data"
+      isDangerous
+      isReady={isReady}
+      phrase={name}
+      onConfirm={async () => {
+        const safety = await backUp();
+        await deleteNamespace(store.open(name), name);
+        notify(`Namespace ${name} was deleted`);
+        onDone(safety);
+      }}
+      onClose={onClose}
+    >
+      {notice}
+    </ConfirmDialog>
   );
 }
 
 interface OpenFormProps {
   readonly typed: string;
   readonly onType: (text: string) => void;
+  readonly children: ComponentChildren;
 }
 
-function OpenForm({ typed, onType }: OpenFormProps): VNode {
+function OpenForm({ typed, onType, children }: OpenFormProps): VNode {
   const { navigate } = useApp();
   return (
     <form
@@ -164,7 +230,7 @@ function OpenForm({ typed, onType }: OpenFormProps): VNode {
         if (typed.trim() !== "") navigate(keysOf(typed.trim()));
       }}
     >
-      <label class="grow">
+      <label class="grow find">
         <span class="hidden">Name of a namespace</span>
         <input
           type="search"
@@ -179,6 +245,7 @@ function OpenForm({ typed, onType }: OpenFormProps): VNode {
       <button type="submit" disabled={typed.trim() === ""}>
         Open
       </button>
+      {children}
     </form>
   );
 }

@@ -6,12 +6,14 @@ import { focusNew } from "../parts/focus.ts";
 interface SignInProps {
   /** The reason why the store requires a token. */
   readonly reason: string;
+  /** True if the store has rejected the last token. */
+  readonly isRejected: boolean;
   readonly onSignIn: (token: string) => void;
   /** Null if the page is of no use without another token. */
   readonly onCancel: (() => void) | null;
 }
 
-export function SignIn({ reason, onSignIn, onCancel }: SignInProps): VNode {
+export function SignIn({ reason, isRejected, onSignIn, onCancel }: SignInProps): VNode {
   const [token, setToken] = useState("");
   return (
     <main class="narrow" id="content">
@@ -23,7 +25,9 @@ export function SignIn({ reason, onSignIn, onCancel }: SignInProps): VNode {
         }}
       >
         <h1>Sign in</h1>
-        <p role="status">{toSentence(reason)}</p>
+        <p class={isRejected ? "notice bad" : ""} role={isRejected ? "alert" : "status"}>
+          {toSentence(reason)}
+        </p>
         <label class="field">
           <span>Token</span>
           <input
@@ -31,6 +35,7 @@ export function SignIn({ reason, onSignIn, onCancel }: SignInProps): VNode {
             value={token}
             autocomplete="off"
             required
+            aria-invalid={isRejected}
             // Nothing else can be sent in a header.
             pattern="\s*[!-~]+\s*"
             title="A token consists of letters, digits and punctuation, without spaces."
@@ -49,9 +54,8 @@ export function SignIn({ reason, onSignIn, onCancel }: SignInProps): VNode {
           </button>
         </div>
         <p class="hint">
-          The first deployment and <code>npm start -- --auth</code> print a root token, which has
-          all permissions. A token that is limited to some namespaces, prefixes or permissions works
-          too. The token stays in this tab until you sign out or close the tab.
+          The first deployment and <code>npm start -- --auth</code> print a root token. A scoped
+          token works too. The token stays in this tab until you sign out or close the tab.
         </p>
       </form>
     </main>

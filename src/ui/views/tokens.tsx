@@ -6,6 +6,7 @@ import { CopyButton } from "../parts/copy.tsx";
 import { ConfirmDialog } from "../parts/dialog.tsx";
 import { Failure } from "../parts/failure.tsx";
 import { useLoad } from "../parts/hooks.ts";
+import { Checkbox } from "../parts/inputs.tsx";
 import { Waiting } from "../parts/loading.tsx";
 import { NeedsPermission } from "../parts/permission.tsx";
 import { createToken, listRevoked, type NewToken, revokeToken } from "../store/tokens.ts";
@@ -138,7 +139,7 @@ function CreateDialog({ onDone, onClose }: CreateDialogProps): VNode {
         <span>Namespaces</span>
         <input
           value={namespaces}
-          placeholder="shop, orders or * for all"
+          placeholder="shop, a prefix such as tenant-*, or * for all"
           required
           autocapitalize="off"
           spellcheck={false}
@@ -159,18 +160,13 @@ function CreateDialog({ onDone, onClose }: CreateDialogProps): VNode {
       <div class="field" role="group" aria-label="Permissions">
         <span>Permissions</span>
         {Object.entries(permissions).map(([name, meaning]) => (
-          <label key={name} class="check">
-            <input
-              type="checkbox"
-              checked={can.includes(name)}
-              onChange={() =>
-                setCan(can.includes(name) ? can.filter((each) => each !== name) : [...can, name])
-              }
-            />
-            <span>
-              {name} <span class="hint">{meaning}</span>
-            </span>
-          </label>
+          <Checkbox
+            key={name}
+            isChecked={can.includes(name)}
+            onChange={(isOn) => setCan(isOn ? [...can, name] : can.filter((each) => each !== name))}
+          >
+            {name} <span class="hint">{meaning}</span>
+          </Checkbox>
         ))}
       </div>
       <label class="field">

@@ -1,11 +1,13 @@
 import type { VNode } from "preact";
 import type { Connection } from "../../../client/connection.ts";
-import { formatCount } from "../../model/format.ts";
-import type { Folder } from "../../model/tree.ts";
+import { toSentence } from "../../model/format.ts";
+import { formatTotal } from "../../model/total.ts";
 import { useApp } from "../../parts/context.ts";
 import { Failure } from "../../parts/failure.tsx";
+import { useLoad } from "../../parts/hooks.ts";
 import { Waiting } from "../../parts/loading.tsx";
 import type { LiveChange } from "../../store/changes.ts";
+import { isMissing } from "../../store/namespaces.ts";
 import { DeleteKeys } from "./delete-keys.tsx";
 import { Tree } from "./tree.tsx";
 import { useKeyTree } from "./use-key-tree.ts";
@@ -25,10 +27,10 @@ interface BrowserProps {
 /** Shows the tree of the keys with a prefix. */
 export function Browser({ onSelect, isSearch, ...props }: BrowserProps): VNode {
   const { root, selected } = props;
-  const { scope, isActive, isEditing } = useApp();
-  const mayWrite = scope?.can.includes("write") ?? true;
+  const { isActive, isEditing } = useApp();
   const state = useKeyTree({ ...props, isActive });
   const folder = state.tree.get(root);
+  const total = state.totals.get(root);
   return (
     <>
       <Failure error={state.error} onRetry={state.reload} />
@@ -45,34 +47,44 @@ export function Browser({ onSelect, isSearch, ...props }: BrowserProps): VNode {
           <Waiting />
         ) : null
       ) : folder.items.length === 0 ? (
-        <p class="empty">
-          {root !== ""
-            ? "No key has this prefix."
-            : `This namespace has no keys yet.${isEditing || !mayWrite ? "" : " Turn on edit mode to create one."}`}
-        </p>
+        <NoKeys connection={props.connection} root={root} />
       ) : (
         <>
-          <Tree state={state} root={root} selected={selected} onSelect={onSelect} />
           <div class="row">
-            <p class="hint grow" role="status">
-              {describeFolder(folder)}
+            <p class="grow total">
+              {total === undefined ? "Counting …" : toSentence(formatTotal(total))}
+              {root === "" ? "" : " with this prefix"}
             </p>
             {isEditing && isSearch ? (
               <DeleteKeys connection={props.connection} prefix={root} />
             ) : null}
           </div>
+          <Tree state={state} root={root} selected={selected} onSelect={onSelect} />
         </>
       )}
     </>
   );
 }
 
-function describeFolder({ items, cursor }: Folder): string {
-  const folders = items.filter(({ type }) => type === "folder").length;
-  const keys = items.length - folders;
-  const counts = [
-    ...(folders === 0 ? [] : [formatCount(folders, "folder")]),
-    ...(keys === 0 ? [] : [formatCount(keys, "key")]),
-  ];
-  return `${cursor === null ? "" : "The first "}${counts.join(" and ")}`;
+/** Says why the list is empty. The store lists no keys, without an error, for a namespace that does not exist. */
+function NoKeys({ connection, root }: Pick<BrowserProps, "connection" | "root">): VNode | null {
+  const { scope, isEditing } = useApp();
+  const { data: isAbsent } = useLoad((signal) => isMissing(connection, signal), []);
+  if (isAbsent === null) return null;
+  if (isAbsent) {
+    return (
+      <p class="notice warning" role="status">
+        This namespace does not exist. Check its name: the first write would create it.
+        <a href="#/">Show all namespaces</a>
+      </p>
+    );
+  }
+  const mayWrite = scope?.can.includes("write") ?? true;
+  return (
+    <p class="empty">
+      {root === ""
+        ? `This namespace has no keys yet.${isEditing || !mayWrite ? "" : " Turn on edit mode to create one."}`
+        : "No key has this prefix."}
+    </p>
+  );
 }

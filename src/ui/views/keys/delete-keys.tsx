@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
-import { formatCount } from "../../model/format.ts";
+import { formatTotal } from "../../model/total.ts";
 import { useApp } from "../../parts/context.ts";
 import { ConfirmDialog } from "../../parts/dialog.tsx";
 import { Failure } from "../../parts/failure.tsx";
@@ -39,7 +39,7 @@ function DeleteDialog({ connection, prefix, onClose }: DeleteDialogProps): VNode
     (signal) => countKeys(connection, prefix, signal),
     [connection, prefix],
   );
-  const keys = data === null ? "all keys" : formatCount(data.count, "key");
+  const keys = data === null ? "all keys" : formatTotal(data);
   return (
     <ConfirmDialog
       title="Delete all keys with this prefix"
@@ -54,8 +54,7 @@ function DeleteDialog({ connection, prefix, onClose }: DeleteDialogProps): VNode
     >
       <Failure error={error} />
       <p>
-        {data?.isComplete === false ? "More than " : ""}
-        <strong>{keys}</strong> with the prefix <KeyText text={prefix} /> will be deleted for all
+        This deletes <strong>{keys}</strong> with the prefix <KeyText text={prefix} /> for all
         clients, up to 1,000 at a time.
       </p>
     </ConfirmDialog>

@@ -1,16 +1,17 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useId, useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
-import { QuorumKVError } from "../../../client/error.ts";
 import { indentJson } from "../../model/content.ts";
 import { formatBytes, formatTime } from "../../model/format.ts";
 import { locateJsonError } from "../../model/json.ts";
-import { type Draft, type StoredValue, toNewValue } from "../../model/value.ts";
+import { type Draft, invalidJsonOf, type StoredValue, toNewValue } from "../../model/value.ts";
+import { ConfirmDialog } from "../../parts/dialog.tsx";
 import { Failure } from "../../parts/failure.tsx";
 import { readFile } from "../../parts/files.ts";
 import { focusNew } from "../../parts/focus.ts";
 import { useAction } from "../../parts/hooks.ts";
 import { loadValue, saveValue } from "../../store/keys.ts";
+import { hasCode } from "../../store/read.ts";
 import { Conflict } from "./conflict.tsx";
 
 interface EditorProps {
@@ -37,78 +38,97 @@ export function Editor(props: EditorProps): VNode {
     try {
       onSaved(await saveValue(connection, name, toNewValue(draft), base));
     } catch (error) {
-      if (!(error instanceof QuorumKVError) || error.code !== "precondition_failed") throw error;
+      if (!hasCode(error, "precondition_failed")) throw error;
       setConflict({ stored: await loadValue(connection, name, { maxBytes: maxComparedBytes }) });
     }
   };
-  const saving = useAction(() => save(draft.base));
-  const replacing = useAction(() => save(conflict?.stored?.revision ?? 0));
+  const saving = useAction(save);
+  const invalidJson = invalidJsonOf(draft);
+  /** The revision to replace, while the editor asks whether to save invalid JSON. */
+  const [asked, setAsked] = useState<number | null>(null);
+  const submit = invalidJson === null ? saving.run : setAsked;
   const change = (changes: Partial<Draft>): void => onChange({ ...draft, ...changes });
   return (
-    <form
-      class="editor"
-      onSubmit={(event) => {
-        event.preventDefault();
-        saving.run();
-      }}
-      onKeyDown={(event) => {
-        if (event.key !== "s" || !(event.ctrlKey || event.metaKey)) return;
-        event.preventDefault();
-        event.currentTarget.requestSubmit();
-      }}
-    >
-      {children}
-      {conflict === null ? (
-        notice
-      ) : (
-        <Conflict
-          draft={draft}
-          stored={conflict.stored}
-          onReplace={replacing.run}
-          onDiscard={onCancel}
-          onMerge={() => {
-            change({ base: conflict.stored?.revision ?? 0 });
-            setConflict(null);
-          }}
-        />
+    <>
+      <form
+        class="editor"
+        onSubmit={(event) => {
+          event.preventDefault();
+          submit(draft.base);
+        }}
+        onKeyDown={(event) => {
+          if (event.key !== "s" || !(event.ctrlKey || event.metaKey)) return;
+          event.preventDefault();
+          event.currentTarget.requestSubmit();
+        }}
+      >
+        {children}
+        {conflict === null ? (
+          notice
+        ) : (
+          <Conflict
+            draft={draft}
+            stored={conflict.stored}
+            onReplace={() => submit(conflict.stored?.revision ?? 0)}
+            onDiscard={onCancel}
+            onMerge={() => {
+              change({ base: conflict.stored?.revision ?? 0 });
+              setConflict(null);
+            }}
+          />
+        )}
+        <ValueField draft={draft} change={change} invalidJson={invalidJson} />
+        <div class="fields">
+          <label class="field">
+            <span>Content type</span>
+            <input
+              value={draft.contentType}
+              placeholder="none"
+              spellcheck={false}
+              onInput={(event) => change({ contentType: event.currentTarget.value })}
+            />
+          </label>
+          <label class="field">
+            <span>Metadata (JSON)</span>
+            <input
+              value={draft.metadata}
+              placeholder="none"
+              spellcheck={false}
+              onInput={(event) => change({ metadata: event.currentTarget.value })}
+            />
+          </label>
+          <ExpiryField draft={draft} change={change} />
+        </div>
+        <Failure error={saving.error} />
+        <div class="actions">
+          <button type="button" onClick={onCancel}>
+            Cancel
+          </button>
+          <button type="submit" class="primary" disabled={saving.isRunning}>
+            {draft.base === 0 ? "Create" : "Save"}
+          </button>
+        </div>
+        <p class="hint">
+          {draft.base === 0
+            ? "The key is created only if it has no value yet."
+            : `Saved only if revision ${draft.base} is still the stored value.`}
+        </p>
+      </form>
+      {asked === null || invalidJson === null ? null : (
+        <ConfirmDialog
+          title="Save invalid JSON?"
+          action="Save anyway"
+          isDangerous
+          onConfirm={async () => saving.run(asked)}
+          onClose={() => setAsked(null)}
+        >
+          <JsonError text={invalidJson} />
+          <p>
+            Clients that read this key as JSON will fail, also when they list it with other keys.
+          </p>
+        </ConfirmDialog>
       )}
-      <ValueField draft={draft} change={change} />
-      <div class="fields">
-        <label class="field">
-          <span>Content type</span>
-          <input
-            value={draft.contentType}
-            placeholder="none"
-            spellcheck={false}
-            onInput={(event) => change({ contentType: event.currentTarget.value })}
-          />
-        </label>
-        <label class="field">
-          <span>Metadata (JSON)</span>
-          <input
-            value={draft.metadata}
-            placeholder="none"
-            spellcheck={false}
-            onInput={(event) => change({ metadata: event.currentTarget.value })}
-          />
-        </label>
-        <ExpiryField draft={draft} change={change} />
-      </div>
-      <Failure error={saving.error ?? replacing.error} />
-      <div class="actions">
-        <button type="button" onClick={onCancel}>
-          Cancel
-        </button>
-        <button type="submit" class="primary" disabled={saving.isRunning || replacing.isRunning}>
-          {draft.base === 0 ? "Create" : "Save"}
-        </button>
-      </div>
-      <p class="hint">
-        {draft.base === 0
-          ? "The key is created only if it has no value yet."
-          : `Saved only if revision ${draft.base} is still the stored value.`}
-      </p>
-    </form>
+    </>
   );
 }
 
@@ -120,11 +140,13 @@ interface FieldProps {
   readonly change: (changes: Partial<Draft>) => void;
 }
 
-function ValueField({ draft: { base, body, lineEnd, contentType }, change }: FieldProps): VNode {
+function ValueField({
+  draft: { base, body, lineEnd, contentType },
+  change,
+  invalidJson,
+}: FieldProps & { readonly invalidJson: string | null }): VNode {
   const id = useId();
   const json = typeof body === "string" && body !== "" ? indentJson(body) : null;
-  const isInvalidJson =
-    json === null && typeof body === "string" && body !== "" && /[/+]json\b/.test(contentType);
   return (
     <div class="field">
       <label for={id}>Value</label>
@@ -150,7 +172,7 @@ function ValueField({ draft: { base, body, lineEnd, contentType }, change }: Fie
           The lines of this value end in different ways. Saving ends all of them with a line feed.
         </p>
       ) : null}
-      {isInvalidJson ? <JsonError text={body} /> : null}
+      {invalidJson ? <JsonError text={invalidJson} /> : null}
       <div class="row">
         {json === null || json === body ? null : (
           <button type="button" onClick={() => change({ body: json })}>

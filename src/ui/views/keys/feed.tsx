@@ -14,10 +14,10 @@ const names = { put: "written", delete: "deleted", expire: "expired" } as const;
 
 /** Lists changes as they happen. */
 export const Feed = ({ route, changes }: FeedProps): VNode => (
-  <section class="panel" aria-labelledby="feed-title">
-    <h2 id="feed-title">Live changes</h2>
+  <details>
+    <summary>Live changes</summary>
     {changes.length === 0 ? (
-      <p class="muted">Changes appear here as they happen. Select a key to see its value.</p>
+      <p class="muted">Changes appear here as they happen.</p>
     ) : (
       <ol class="feed">
         {changes.map(({ type, key, revision, isNew, receivedMs }) => (
@@ -31,5 +31,5 @@ export const Feed = ({ route, changes }: FeedProps): VNode => (
         ))}
       </ol>
     )}
-  </section>
+  </details>
 );

@@ -1,6 +1,5 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import type { Connection } from "../../../client/connection.ts";
 import { type StatedFormat, statedFormats } from "../../../files/formats.ts";
 import { describeDifferences } from "../../../files/report/summary.ts";
 import { formatCount, toSentence } from "../../model/format.ts";
@@ -9,16 +8,20 @@ import { ConfirmDialog } from "../../parts/dialog.tsx";
 import { Failure } from "../../parts/failure.tsx";
 import { readFile } from "../../parts/files.ts";
 import { useLoad } from "../../parts/hooks.ts";
+import { Checkbox } from "../../parts/inputs.tsx";
 import { KeyText } from "../../parts/text.tsx";
 import { importKeys, previewImport } from "../../store/import.ts";
+import { type SafetyBackup, useLosses } from "../losses.tsx";
+import { Undo } from "../restore.tsx";
 
 interface ImportFileProps {
-  readonly connection: Connection;
+  readonly namespace: string;
 }
 
 /** Writes the keys of a file, after it has shown them. */
-export function ImportFile({ connection }: ImportFileProps): VNode {
+export function ImportFile({ namespace }: ImportFileProps): VNode {
   const [file, setFile] = useState<File | null>(null);
+  const [safety, setSafety] = useState<SafetyBackup | null>(null);
   return (
     <>
       <label class="file">
@@ -33,8 +36,14 @@ export function ImportFile({ connection }: ImportFileProps): VNode {
           }}
         />
       </label>
+      <Undo safety={safety} onDone={setSafety} />
       {file === null ? null : (
-        <ImportDialog connection={connection} file={file} onClose={() => setFile(null)} />
+        <ImportDialog
+          namespace={namespace}
+          file={file}
+          onDone={setSafety}
+          onClose={() => setFile(null)}
+        />
       )}
     </>
   );
@@ -42,23 +51,34 @@ export function ImportFile({ connection }: ImportFileProps): VNode {
 
 interface ImportDialogProps extends ImportFileProps {
   readonly file: File;
+  readonly onDone: (safety: SafetyBackup | null) => void;
   readonly onClose: () => void;
 }
 
-function ImportDialog({ connection, file, onClose }: ImportDialogProps): VNode {
-  const { notify } = useApp();
+function ImportDialog({ namespace, file, onDone, onClose }: ImportDialogProps): VNode {
+  const { store, notify } = useApp();
+  const connection = store.open(namespace);
   const [format, setFormat] = useState<StatedFormat | undefined>(undefined);
+  const [replace, setReplace] = useState(false);
+  const options = { format, replace };
   const { data, error, isLoading } = useLoad(
-    async (signal) => previewImport(connection, await readFile(file), format, signal),
-    [connection, file, format],
+    async (signal) => previewImport(connection, await readFile(file), options, signal),
+    [file, format, replace],
   );
+  const losses = useLosses(namespace, "the file");
+  const isChecked = data !== null && error === null && !isLoading;
   return (
     <ConfirmDialog
       title="Import a file"
-      action="Import"
+      action={replace ? "Replace all keys" : "Import"}
+      isDangerous={replace}
+      isReady={isChecked && (!replace || losses.isReady)}
+      phrase={replace ? namespace : ""}
       onConfirm={async () => {
-        const { imported } = await importKeys(connection, await readFile(file), format);
+        const safety = replace ? await losses.backUp() : null;
+        const { imported } = await importKeys(connection, await readFile(file), options);
         notify(`${formatCount(imported, "key")} imported`);
+        onDone(safety);
       }}
       onClose={onClose}
     >
@@ -78,8 +98,11 @@ function ImportDialog({ connection, file, onClose }: ImportDialogProps): VNode {
           ))}
         </select>
       </label>
+      <Checkbox isChecked={replace} onChange={setReplace}>
+        Delete all other keys (needs an export file)
+      </Checkbox>
       <Failure error={error} />
-      {data === null || error !== null || isLoading ? null : (
+      {!isChecked ? null : (
         <>
           <p>
             <strong>{formatCount(data.imported, "key")}</strong> of <KeyText text={file.name} /> are
@@ -96,6 +119,7 @@ function ImportDialog({ connection, file, onClose }: ImportDialogProps): VNode {
           {describeDifferences(data).map((text) => (
             <p key={text}>{toSentence(text)}.</p>
           ))}
+          {replace ? losses.notice : null}
         </>
       )}
     </ConfirmDialog>

@@ -1,4 +1,4 @@
-import type { VNode } from "preact";
+import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { KeysRoute } from "../../model/route.ts";
 import { limitsOf } from "../../model/scope.ts";
@@ -68,30 +68,29 @@ export function Keys({ route }: { readonly route: KeysRoute }): VNode {
           limits={limits}
           onType={setTyped}
           onDelimiter={setDelimiter}
-        />
-        {isEditing ? (
-          <div class="row">
-            <button
-              type="button"
-              class="primary"
-              onClick={() => create(created ?? { name: root, draft: emptyDraft })}
-            >
-              New key
-            </button>
-            {limits.length === 0 ? <ImportFile connection={connection} /> : null}
-          </div>
-        ) : null}
+        >
+          {isEditing ? (
+            <>
+              <button
+                type="button"
+                class="primary"
+                onClick={() => create(created ?? { name: root, draft: emptyDraft })}
+              >
+                New key
+              </button>
+              {limits.length === 0 ? <ImportFile namespace={namespace} /> : null}
+            </>
+          ) : null}
+        </Filter>
         <AllowedPrefixes limits={limits} root={root} onType={setTyped} />
         {prefix === "" ? null : (
-          <div class="actions start">
-            <Search
-              key={prefix}
-              connection={connection}
-              route={route}
-              prefix={limits.find((each) => prefix.startsWith(each)) ?? limits[0] ?? ""}
-              text={prefix}
-            />
-          </div>
+          <Search
+            key={prefix}
+            connection={connection}
+            route={route}
+            prefix={limits.find((each) => prefix.startsWith(each)) ?? limits[0] ?? ""}
+            text={prefix}
+          />
         )}
         <Browser
           key={JSON.stringify([root, delimiter])}
@@ -104,6 +103,7 @@ export function Keys({ route }: { readonly route: KeysRoute }): VNode {
           onChanges={receive}
           onReload={reloadValue}
         />
+        <Feed route={route} changes={changes} />
       </section>
       {isCreating ? (
         <NewKey
@@ -119,9 +119,7 @@ export function Keys({ route }: { readonly route: KeysRoute }): VNode {
             setShowingNew(false);
           }}
         />
-      ) : key === null ? (
-        <Feed route={route} changes={changes} />
-      ) : (
+      ) : key === null ? null : (
         <Value
           key={key}
           namespace={namespace}
@@ -183,15 +181,24 @@ interface FilterProps {
   readonly limits: readonly string[];
   readonly onType: (typed: string) => void;
   readonly onDelimiter: (delimiter: string) => void;
+  /** Buttons beside the fields. */
+  readonly children: ComponentChildren;
 }
 
-const Filter = ({ typed, delimiter, limits, onType, onDelimiter }: FilterProps): VNode => (
+const Filter = ({
+  typed,
+  delimiter,
+  limits,
+  onType,
+  onDelimiter,
+  children,
+}: FilterProps): VNode => (
   <div class="row">
-    <label class="grow">
+    <label class="grow find">
       <span class="hidden">Search by key prefix</span>
       <input
         type="search"
-        placeholder={limits[0] ?? "Key prefix"}
+        placeholder={limits[0] ?? "Filter by key prefix"}
         value={typed}
         autocomplete="off"
         autocapitalize="off"
@@ -204,8 +211,8 @@ const Filter = ({ typed, delimiter, limits, onType, onDelimiter }: FilterProps):
         }}
       />
     </label>
-    <label title="What ends the name of a folder">
-      <span class="hidden">Folder separator</span>
+    <label class="row hint">
+      Folder separator
       <input
         class="short"
         value={delimiter}
@@ -218,6 +225,7 @@ const Filter = ({ typed, delimiter, limits, onType, onDelimiter }: FilterProps):
         }}
       />
     </label>
+    {children}
   </div>
 );
 

@@ -2,6 +2,7 @@ import type { VNode } from "preact";
 import { useMemo, useRef, useState } from "preact/hooks";
 import { toVisibleText } from "../../model/characters.ts";
 import { formatBytes } from "../../model/format.ts";
+import { formatTotal } from "../../model/total.ts";
 import { type Lifetime, listRows, type TreeRow } from "../../model/tree.ts";
 import { isLockLease } from "../../model/value.ts";
 import { KeyText } from "../../parts/text.tsx";
@@ -16,7 +17,7 @@ interface TreeProps {
 }
 
 /**
- * Shows keys as a tree, with the keyboard commands of the ARIA pattern "tree view". Only one row is in the
+ * Shows keys as a table whose folders open, with the keyboard commands of the ARIA pattern "tree view". Only one row is in the
  * tab order.
  */
 export function Tree({ state, root, selected, onSelect }: TreeProps): VNode {
@@ -73,66 +74,75 @@ export function Tree({ state, root, selected, onSelect }: TreeProps): VNode {
   };
 
   return (
-    <div
-      class="tree"
-      role="tree"
-      aria-label="Keys"
-      ref={list}
-      onKeyDown={onKeyDown}
-      onClick={onClick}
-    >
-      {rows.map((row, index) => (
-        <Row
-          key={row.id}
-          row={row}
-          isFocused={index === focused}
-          isSelected={row.type === "key" && row.name === selected}
-          isOpen={row.type === "folder" && state.open.has(row.name)}
-        />
-      ))}
+    <div class="tree">
+      <div class="tree-row head" aria-hidden="true">
+        {["Key", "Value", "Expires", "Size"].map((name) => (
+          <span>{name}</span>
+        ))}
+      </div>
+      <div role="tree" aria-label="Keys" ref={list} onKeyDown={onKeyDown} onClick={onClick}>
+        {rows.map((row, index) => {
+          const total = row.type === "folder" ? state.totals.get(row.name) : undefined;
+          return (
+            <Row
+              key={row.id}
+              row={row}
+              total={total && formatTotal(total)}
+              isFocused={index === focused}
+              isSelected={row.type === "key" && row.name === selected}
+              isOpen={row.type === "folder" && state.open.has(row.name)}
+            />
+          );
+        })}
+      </div>
     </div>
   );
 }
 
 interface RowProps {
   readonly row: TreeRow;
+  /** The keys in a folder that has been opened. */
+  readonly total: string | undefined;
   readonly isFocused: boolean;
   readonly isSelected: boolean;
   readonly isOpen: boolean;
 }
 
-function Row({ row, isFocused, isSelected, isOpen }: RowProps): VNode {
+function Row({ row, total, isFocused, isSelected, isOpen }: RowProps): VNode {
   const { type, name, depth, folder, item } = row;
   // There can be thousands of rows, so those that stay the same are not compared again.
   return useMemo(() => {
     // A search shows complete names.
     const label = depth === 0 ? name : name.slice(folder.length);
-    const { size, revision, hasChanged } =
-      item?.type === "key" ? item : { size: null, revision: 0, hasChanged: false };
+    const key = item?.type === "key" ? item : null;
     return (
       <div
         role="treeitem"
         class={`tree-row ${type}`}
-        style={{ paddingInlineStart: `${0.5 + depth}rem` }}
         tabIndex={isFocused ? 0 : -1}
         aria-level={depth + 1}
         aria-selected={isSelected}
         aria-expanded={type === "folder" ? isOpen : undefined}
         title={type === "more" ? undefined : toVisibleText(name)}
-        data-changed={hasChanged ? revision % 2 : undefined}
+        data-changed={key?.hasChanged ? key.revision % 2 : undefined}
       >
-        {type === "more" ? (
-          "Show more keys"
-        ) : label === "" ? (
-          <em>empty name</em>
-        ) : (
-          <KeyText text={label} />
-        )}
-        {item?.type === "key" && item.lifetime ? <LifetimeBadge {...item.lifetime} /> : null}
-        {size === null ? null : <span class="muted">{formatBytes(size)}</span>}
+        <span style={{ paddingInlineStart: `${depth}rem` }}>
+          {type === "more" ? (
+            "Show more keys"
+          ) : label === "" ? (
+            <em>empty name</em>
+          ) : (
+            <KeyText text={label} />
+          )}
+        </span>
+        <span class="muted">{key ? <KeyText text={key.preview} /> : total}</span>
+        <span>{key?.lifetime && <LifetimeBadge {...key.lifetime} />}</span>
+        <span class="muted">
+          {key === null || key.size === null ? null : formatBytes(key.size)}
+        </span>
       </div>
     );
-  }, [item, depth, isFocused, isSelected, isOpen]);
+  }, [item, total, depth, isFocused, isSelected, isOpen]);
 }
 
 function LifetimeBadge({ expires, lease }: Lifetime): VNode | null {

@@ -1,6 +1,6 @@
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
-import { QuorumKVError } from "../../../client/error.ts";
+import { type Total, updateTotal } from "../../model/total.ts";
 import {
   addLifetimes,
   addPage,
@@ -12,7 +12,9 @@ import {
 } from "../../model/tree.ts";
 import { useRetry } from "../../parts/hooks.ts";
 import { followChanges, type LiveChange } from "../../store/changes.ts";
-import { hasKeys, listFolder } from "../../store/keys.ts";
+import { findFolders, listFolder, listKeysFrom } from "../../store/folders.ts";
+import { countKeys, hasKeys } from "../../store/keys.ts";
+import { hasCode } from "../../store/read.ts";
 
 /** The pause before each round of requests for lifetimes, in ms. */
 const lifetimesMs = 1000;
@@ -32,6 +34,8 @@ export interface KeyTreeOptions {
 
 export interface KeyTreeState {
   readonly tree: Tree;
+  /** The number of keys in each loaded folder, once they are counted. */
+  readonly totals: ReadonlyMap<string, Total>;
   readonly open: ReadonlySet<string>;
   readonly error: unknown;
   /** The reason why no changes arrive; null if they do. */
@@ -41,9 +45,6 @@ export interface KeyTreeState {
   readonly reload: () => void;
 }
 
-/** Errors after which a watch continues from the present state. */
-const lostPositionCodes: ReadonlySet<string> = new Set(["compacted", "future_revision"]);
-
 /**
  * Loads folders when they are opened, and keeps them up to date. The connection, root and delimiter must stay
  * the same.
@@ -51,6 +52,7 @@ const lostPositionCodes: ReadonlySet<string> = new Set(["compacted", "future_rev
 export function useKeyTree(options: KeyTreeOptions): KeyTreeState {
   const { connection, root, delimiter, selected, isActive } = options;
   const [tree, setTree] = useState<Tree>(new Map());
+  const [totals, setTotals] = useState<KeyTreeState["totals"]>(new Map());
   const [open, setOpen] = useState<ReadonlySet<string>>(new Set());
   const [error, setError] = useState<unknown>(null);
   const [watchError, setWatchError] = useState<unknown>(null);
@@ -59,6 +61,7 @@ export function useKeyTree(options: KeyTreeOptions): KeyTreeState {
   /** The revision up to which the tree shows all changes. */
   const position = useRef(0);
   const ending = useMemo(() => new AbortController(), []);
+  const { signal } = ending;
   const onChanges = useRef(options.onChanges);
   onChanges.current = options.onChanges;
   const openNow = useRef(open);
@@ -66,34 +69,50 @@ export function useKeyTree(options: KeyTreeOptions): KeyTreeState {
   /** For each running request, the changes that arrived since it began. */
   const arrivals = useRef(new Set<LiveChange[]>());
 
-  /** Adds a page to the tree, or to an empty one. */
-  const load = async (
-    folder: string,
-    cursor: string | null,
-    isFirst = false,
-  ): Promise<number | null> => {
+  /** Runs requests. `arrived` collects the changes that arrive meanwhile. Returns null after an error. */
+  const track = async <T>(work: (arrived: LiveChange[]) => Promise<T>): Promise<T | null> => {
     const arrived: LiveChange[] = [];
     arrivals.current.add(arrived);
     try {
-      const page = await listFolder(connection, folder, delimiter, cursor, ending.signal);
-      // The tree had no place for these yet.
-      const newer = arrived.filter(({ revision }) => revision > page.revision);
-      setTree((last) =>
-        applyChanges(
-          addPage(isFirst ? new Map() : last, folder, page.items, page.cursor),
-          delimiter,
-          newer,
-        ),
-      );
-      setError(null);
-      return page.revision;
+      return await work(arrived);
     } catch (reason) {
-      if (!ending.signal.aborted) setError(reason);
+      if (!signal.aborted) setError(reason);
       return null;
     } finally {
       arrivals.current.delete(arrived);
     }
   };
+
+  const count = (prefix: string): Promise<unknown> =>
+    track(async (arrived) => {
+      const total = updateTotal(await countKeys(connection, prefix, signal), prefix, arrived);
+      setTotals((last) => new Map(last).set(prefix, total));
+    });
+
+  /** Adds a page to the tree, or to an empty one. Returns its revision. */
+  const load = (prefix: string, cursor: string | null, isFirst = false): Promise<number | null> =>
+    track(async (arrived) => {
+      const listing = { connection, prefix, delimiter, signal };
+      const page = await listFolder(listing, cursor);
+      // The tree had no place for these yet.
+      const newer = arrived.filter(({ revision }) => revision > page.revision);
+      setTree((last) =>
+        applyChanges(addPage(isFirst ? new Map() : last, prefix, page), delimiter, newer),
+      );
+      if (isFirst) setTotals(new Map());
+      setError(null);
+      if (cursor === null) {
+        void count(prefix);
+        void track(() =>
+          findFolders(listing, page, (items) =>
+            setTree((last) =>
+              last.has(prefix) ? addPage(last, prefix, { ...last.get(prefix)!, items }) : last,
+            ),
+          ),
+        );
+      }
+      return page.revision;
+    });
 
   const reload = async (): Promise<void> => {
     if (position.current > 0) options.onReload();
@@ -108,14 +127,19 @@ export function useKeyTree(options: KeyTreeOptions): KeyTreeState {
     position.current = changes.at(-1)!.revision;
     for (const arrived of arrivals.current) arrived.push(...changes);
     setTree((last) => applyChanges(last, delimiter, changes));
+    setTotals(
+      (last) =>
+        new Map([...last].map(([name, total]) => [name, updateTotal(total, name, changes)])),
+    );
     onChanges.current(changes);
-    void removeEmptyFolders(changes);
+    void track((arrived) => removeEmptyFolders(changes, arrived));
   };
 
   /** A deletion can leave folders without keys, which only the store knows. */
-  const removeEmptyFolders = async (changes: readonly LiveChange[]): Promise<void> => {
-    const arrived: LiveChange[] = [];
-    arrivals.current.add(arrived);
+  const removeEmptyFolders = async (
+    changes: readonly LiveChange[],
+    arrived: readonly LiveChange[],
+  ): Promise<void> => {
     const checked = new Set<string>();
     for (const { type, key } of changes) {
       if (type === "put") continue;
@@ -128,7 +152,6 @@ export function useKeyTree(options: KeyTreeOptions): KeyTreeState {
         setTree((last) => removeFolder(last, folder));
       }
     }
-    arrivals.current.delete(arrived);
   };
 
   useEffect(() => {
@@ -154,9 +177,8 @@ export function useKeyTree(options: KeyTreeOptions): KeyTreeState {
     followChanges(connection, { prefix: root, from, signal: stop.signal }, receive).catch(
       (reason: unknown) => {
         if (stop.signal.aborted) return;
-        const hasLostPosition =
-          reason instanceof QuorumKVError && lostPositionCodes.has(reason.code);
-        if (hasLostPosition) void reload();
+        // The watch continues from the present state.
+        if (hasCode(reason, "compacted", "future_revision")) void reload();
         else setWatchError(reason);
       },
     );
@@ -167,6 +189,7 @@ export function useKeyTree(options: KeyTreeOptions): KeyTreeState {
 
   return {
     tree,
+    totals,
     open,
     error,
     watchError,
@@ -198,8 +221,9 @@ function useLifetimes(
     const stop = new AbortController();
     const complete = async (): Promise<void> => {
       for (const [folder, key] of findUnknownLifetimes(treeNow.current)) {
-        const page = await listFolder(connection, folder, delimiter, null, stop.signal, key.name);
-        setTree((last) => addLifetimes(last, folder, key, page.items));
+        const listing = { connection, prefix: folder, delimiter, signal: stop.signal };
+        const listed = await listKeysFrom(listing, key.name);
+        setTree((last) => addLifetimes(last, folder, key, listed));
       }
     };
     const next = (): void => setRound((last) => last + 1);

@@ -1,13 +1,14 @@
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
-import { formatCount, formatDollars } from "../../model/format.ts";
-import { type Bill, estimateMonth, type Interval, trafficOf } from "../../model/usage.ts";
+import { formatDollars } from "../../model/format.ts";
+import { type Bill, estimateMonth, type Interval } from "../../model/usage.ts";
 
 interface CostProps {
   readonly intervals: readonly Interval[];
   /** The size of each replica. */
   readonly bytes: readonly number[];
-  readonly period: string;
+  /** The requests and the period of the intervals, in words. */
+  readonly basis: string;
 }
 
 const rows: readonly (readonly [string, (bill: Bill) => number])[] = [
@@ -17,14 +18,8 @@ const rows: readonly (readonly [string, (bill: Bill) => number])[] = [
   ["Total", ({ worker, operations, storage }) => worker + operations + storage],
 ];
 
-export function Cost({ intervals, bytes, period }: CostProps): VNode {
-  const { bills, requests } = useMemo(
-    () => ({
-      bills: intervals.length === 0 ? null : estimateMonth(intervals, bytes),
-      requests: trafficOf(intervals.flatMap(({ counters }) => counters)).requests,
-    }),
-    [intervals],
-  );
+export function Cost({ intervals, bytes, basis }: CostProps): VNode {
+  const bills = useMemo(() => estimateMonth(intervals, bytes), [intervals]);
   return (
     <section class="panel" aria-labelledby="cost-title">
       <h2 id="cost-title">Estimated cost of a month</h2>
@@ -41,23 +36,17 @@ export function Cost({ intervals, bytes, period }: CostProps): VNode {
             {rows.map(([name, read]) => (
               <tr key={name}>
                 <th scope="row">{name}</th>
-                <td>{bills === null ? "…" : formatDollars(read(bills.quorumkv))}</td>
-                <td>{bills === null ? "…" : formatDollars(read(bills.workersKv))}</td>
+                <td>{formatDollars(read(bills.quorumkv))}</td>
+                <td>{formatDollars(read(bills.workersKv))}</td>
               </tr>
             ))}
           </tbody>
         </table>
         <div class="stack">
-          <p>
-            {bills === null
-              ? "The estimate appears after the second reading, in a few seconds."
-              : `Extrapolated from ${formatCount(requests, "request")} in the ${period}, as if this load lasted all month.`}
-          </p>
+          <p>Extrapolated from {basis}, as if this load lasted all month.</p>
           <p class="hint">
-            These are published prices without the usage that your plan includes, not a bill.
-            Operations of quorumkv are the counted requests, rows and alarms of the replicas, and an
-            assumed active time. For Workers KV, a batch or transaction counts as one operation,
-            although Workers KV bills each key.
+            List prices, without the usage that your plan includes. For Workers KV, a batch or
+            transaction counts as one operation.
           </p>
         </div>
       </div>

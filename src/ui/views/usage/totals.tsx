@@ -21,9 +21,7 @@ export function Totals({ counters }: { readonly counters: readonly Sample[] }): 
     <section class="panel" aria-labelledby="totals-title">
       <h2 id="totals-title">Totals</h2>
       <p class="hint">
-        Period: since each replica last started counting. The counters are in memory, and restart
-        with each deployment and when Cloudflare moves a replica. Latency is measured in the Worker,
-        until the response begins. The statuses 404, 409 and 412 do not count as errors.
+        Since the replicas last restarted. The statuses 404, 409 and 412 do not count as errors.
       </p>
       <div class="halves">
         <div class="scroll">

@@ -1,8 +1,9 @@
 import type { VNode } from "preact";
-import { formatSeconds, formatTimeOfDay } from "../../model/format.ts";
-import { stateOf } from "../../model/metrics.ts";
+import { useMemo } from "preact/hooks";
+import { formatCount, formatSeconds, formatTimeOfDay } from "../../model/format.ts";
+import { missingLabel, stateOf } from "../../model/metrics.ts";
 import { canMonitor } from "../../model/scope.ts";
-import { addReading, type UsageLog } from "../../model/usage.ts";
+import { addReading, trafficOf, type UsageLog } from "../../model/usage.ts";
 import { useApp } from "../../parts/context.ts";
 import { Failure } from "../../parts/failure.tsx";
 import { usePolling } from "../../parts/hooks.ts";
@@ -42,6 +43,11 @@ export function Usage({ namespace }: { readonly namespace: string }): VNode {
   const { intervals = [], readMs = 0, replicas } = data?.log ?? {};
   const startMs = intervals[0]?.startMs ?? readMs;
   const period = `${formatSeconds((readMs - startMs) / 1000)} since ${formatTimeOfDay(startMs)}`;
+  const requests = useMemo(
+    () => trafficOf(intervals.flatMap(({ counters }) => counters)).requests,
+    [intervals],
+  );
+  const counters = [...(replicas?.values() ?? [])].flatMap((each) => each.counters);
   const down = data?.state.replicas.filter(({ reachable }) => !reachable) ?? [];
   return (
     <main id="content" class="column">
@@ -64,21 +70,30 @@ export function Usage({ namespace }: { readonly namespace: string }): VNode {
         error === null && <Loading />
       ) : (
         <>
-          <section class="panel" aria-labelledby="live-title">
-            <h2 id="live-title">Live</h2>
-            <p class="hint">
-              Period: the {period}. The store keeps no time series, so this page records one while
-              it is open, for up to an hour. That does not wake the namespace. Workers report
-              requests with a later request, so the last ones before a pause appear late.
+          {requests === 0 ? (
+            <p class="panel empty">
+              {data.state.label === missingLabel
+                ? "This namespace does not exist."
+                : `No requests since ${formatTimeOfDay(startMs)}. Charts and a cost estimate appear when requests arrive while this page is open.`}
             </p>
-            <LiveCharts intervals={intervals} startMs={startMs} endMs={readMs} />
-          </section>
-          <Cost
-            intervals={intervals}
-            bytes={data.state.replicas.map(({ bytes }) => bytes)}
-            period={period}
-          />
-          <Totals counters={[...replicas!.values()].flatMap(({ counters }) => counters)} />
+          ) : (
+            <>
+              <section class="panel" aria-labelledby="live-title">
+                <h2 id="live-title">Live</h2>
+                <p class="hint">
+                  The {period}. When traffic stops, the last few requests are counted only once it
+                  resumes.
+                </p>
+                <LiveCharts intervals={intervals} startMs={startMs} endMs={readMs} />
+              </section>
+              <Cost
+                intervals={intervals}
+                bytes={data.state.replicas.map(({ bytes }) => bytes)}
+                basis={`${formatCount(requests, "request")} in the ${period}`}
+              />
+            </>
+          )}
+          {trafficOf(counters).requests === 0 ? null : <Totals counters={counters} />}
         </>
       )}
     </main>
