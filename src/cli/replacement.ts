@@ -28,7 +28,7 @@ export interface Source {
 /** Guards the replacement of all keys of a namespace: says what is lost, makes a safety backup, and prints the undo command. */
 export class Replacement {
   /** "unknown" if the token cannot count them. */
-  readonly #keys: KeyCount | "unknown";
+  #keys: KeyCount | "unknown" = "unknown";
   readonly #context: Context;
   readonly #namespace: string;
   readonly #source: Source;
@@ -36,14 +36,7 @@ export class Replacement {
   #needsBackup = false;
   #backupId: string | null = null;
 
-  private constructor(
-    context: Context,
-    namespace: string,
-    source: Source,
-    options: SafetyOptions,
-    keys: KeyCount | "unknown",
-  ) {
-    this.#keys = keys;
+  private constructor(context: Context, namespace: string, source: Source, options: SafetyOptions) {
     this.#context = context;
     this.#namespace = namespace;
     this.#source = source;
@@ -57,18 +50,24 @@ export class Replacement {
     source: Source,
     options: SafetyOptions,
   ): Promise<Replacement> {
-    const keys = await countKeys(context.connect(namespace, retryMs)).catch((error: unknown) => {
+    const replacement = new Replacement(context, namespace, source, options);
+    await replacement.#examine();
+    return replacement;
+  }
+
+  /** Counts the keys. If there are any, warns and decides on the safety backup. */
+  async #examine(): Promise<void> {
+    const connection = this.#context.connect(this.#namespace, retryMs);
+    this.#keys = await countKeys(connection).catch((error: unknown) => {
       if (hasCode(error, "forbidden")) return "unknown" as const;
       throw error;
     });
-    const replacement = new Replacement(context, namespace, source, options, keys);
-    if (replacement.#isEmpty) return replacement;
-    const obstacle = options.safetyBackup
-      ? await findObstacle(context, namespace)
+    if (this.#isEmpty) return;
+    const obstacle = this.#options.safetyBackup
+      ? await findObstacle(this.#context, this.#namespace)
       : "the command has --no-safety-backup";
-    replacement.#needsBackup = obstacle === null;
-    await replacement.#warn(obstacle);
-    return replacement;
+    this.#needsBackup = obstacle === null;
+    await this.#warn(obstacle);
   }
 
   get #isEmpty(): boolean {
@@ -116,8 +115,10 @@ export class Replacement {
   }
 
   async #backUp(progress: Progress): Promise<void> {
-    if (!this.#needsBackup) return;
     await progress.end();
+    // An application may have written keys during the upload.
+    if (this.#isEmpty) await this.#examine();
+    if (!this.#needsBackup) return;
     const manifest = await createSafetyBackup(this.#context, this.#namespace);
     if (manifest === null) return;
     this.#backupId = manifest.id;

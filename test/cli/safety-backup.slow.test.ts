@@ -239,6 +239,21 @@ describe("import --replace", () => {
     expect(await cli.keys()).toBe("early,late,meanwhile");
   });
 
+  test("warns and backs up if an empty namespace gets keys during the upload", async () => {
+    const cli = new GuardedCli();
+    cli.intercept = async (request, send) => {
+      const response = await send();
+      if (request.includes("piece=1"))
+        await cli.guarded.send("PUT", "/keys/meanwhile", { body: "1" });
+      return response;
+    };
+    const replaced = await cli.replace(exportOf(numbered(10_000)));
+    expect(replaced.stderr).toMatch(/its 1 key, with[^]*safety backup \S+ of 1 key[^]*imported/);
+    cli.intercept = (_, send) => send();
+    await cli.output([...commandAfter("to undo this", replaced), "--no-safety-backup"]);
+    expect(await cli.keys()).toBe("meanwhile");
+  });
+
   test("backs up nothing in a dry run, or for an incomplete file", async () => {
     const { cli } = await open();
     const text = exportOf(["new"]);
