@@ -1,5 +1,7 @@
 /** `backup verify --all` and `cluster replace-region`. */
 import { expect, test } from "vitest";
+// A restore imports this module on first use, and simulated time does not wait for the loading.
+import "../../src/files/text/gzip.ts";
 import { MemoryBucket } from "../support/memory-bucket.ts";
 import { createToken } from "../world/access-control.ts";
 import { Tenants } from "../world/tenants.ts";
@@ -31,6 +33,21 @@ test("backup verify --all goes on after a failure, and reports namespaces withou
     expect((await store.cli("backup verify --all --prefix x")).code).toBe(3);
   });
 });
+
+test("backup verify --all does not count the backup of a deleted namespace of the same name", () =>
+  new Tenants({ backups: new MemoryBucket().binding }).run(["a"], async (store) => {
+    await store.backUp();
+    expect((await store.cli("ns delete a --confirm a")).code).toBe(0);
+    await store.world.pause(60_000);
+    await store.send("PUT", "/v1/ns/a/keys/new", "1");
+    expect(await store.cli("backup verify --all")).toMatchObject({
+      code: 1,
+      stdout: expect.stringMatching(/^a: no backup since it was created; \S+ is of an earlier /),
+      stderr: expect.stringContaining("1 namespace has no backup; 0 of 1 "),
+    });
+    await store.backUp();
+    expect((await store.cli("backup verify --all")).code).toBe(0);
+  }));
 
 test("backup verify --all fails in a store without a bucket", () =>
   new Tenants().run(["a"], async (store) => {

@@ -2,7 +2,7 @@
 import { QuorumKVError } from "../../client/error.ts";
 import { isVerification, jurisdictionOf, maxListKeys } from "../../protocol/limits.ts";
 import { retryMs } from "../backup/restore.ts";
-import { listBackups, type Manifest, pathOf } from "../backup/source.ts";
+import { type BackupEntry, listBackups, type Manifest, pathOf } from "../backup/source.ts";
 import { restoreAndCompare, type StoredBackup, withRestoreTarget } from "../backup/verify.ts";
 import type { Context } from "../context.ts";
 import { describeError, exitCodes, Failure, usageError } from "../failure.ts";
@@ -28,14 +28,17 @@ export async function verifyAllBackups(
   if (id !== undefined) throw usageError("--all verifies the newest backups, and takes no id");
   // Fails at once if the store has no bucket.
   await context.connect(null).send({ method: "GET", path: "/backups", isWrite: false });
-  const names = (await listNames(context, prefix)).filter((name) => !isVerification(name));
-  if (names.length === 0) throw noNamespaces(prefix);
+  const listed = (await listNamespaces(context, prefix)).filter(
+    ({ name }) => !isVerification(name),
+  );
+  if (listed.length === 0) throw noNamespaces(prefix);
   // A temporary namespace serves one jurisdiction.
-  const run = new Verification(context, [...Map.groupBy(names, jurisdictionOf).values()].flat());
+  const groups = Map.groupBy(listed, ({ name }) => jurisdictionOf(name));
+  const run = new Verification(context, [...groups.values()].flat());
   await run.list.run(parallel, () => run.work());
   const { intact, missing, failed, keys } = run.counts;
-  const good = `${intact} of ${formatNamespaces(names.length)} ${intact === 1 ? "has" : "have"} an intact backup: compared ${formatKeys(keys)}`;
-  if (intact === names.length) return context.tell(good);
+  const good = `${intact} of ${formatNamespaces(listed.length)} ${intact === 1 ? "has" : "have"} an intact backup: compared ${formatKeys(keys)}`;
+  if (intact === listed.length) return context.tell(good);
   const bad = [
     failed > 0 && `the verification failed for ${formatNamespaces(failed)}`,
     missing > 0 && `${formatNamespaces(missing)} ${missing === 1 ? "has" : "have"} no backup`,
@@ -45,8 +48,14 @@ export async function verifyAllBackups(
   throw new Failure("backups_not_verified", exitCodes.failed, `${bad.join(", and ")}; ${good}`);
 }
 
-async function listNames(context: Context, prefix: string | undefined): Promise<string[]> {
-  const names: string[] = [];
+interface Listed {
+  readonly name: string;
+  /** As Unix time; null if it is unknown. */
+  readonly created: number | null;
+}
+
+async function listNamespaces(context: Context, prefix: string | undefined): Promise<Listed[]> {
+  const listed: Listed[] = [];
   let cursor: string | null = null;
   do {
     const query: Record<string, string | number | null | undefined> = {
@@ -56,14 +65,26 @@ async function listNames(context: Context, prefix: string | undefined): Promise<
     };
     const page = await context
       .connect(null)
-      .json<{ namespaces: readonly { name: string }[]; cursor: string | null }>(
+      .json<{ namespaces: readonly Listed[]; cursor: string | null }>(
         { method: "GET", path: "/ns", query, isWrite: false },
         "namespaces",
       );
-    names.push(...page.namespaces.map(({ name }) => name));
+    listed.push(...page.namespaces);
     ({ cursor } = page);
   } while (cursor !== null);
-  return names;
+  return listed;
+}
+
+/** True if the backup is of a deleted or lost namespace of the same name. */
+function isOfEarlierLife(
+  { created }: Listed,
+  backup: BackupEntry,
+  { settings }: Manifest,
+): boolean {
+  if (created === null) return false;
+  if (settings?.created !== undefined) return settings.created !== created;
+  // The time of a backup has whole seconds.
+  return backup.created + 1 < created;
 }
 
 interface Found extends StoredBackup {
@@ -75,12 +96,12 @@ const noProgress: Output = { isTerminal: false, write: async () => {} };
 
 class Verification {
   readonly #context: Context;
-  readonly list: WorkList<string>;
+  readonly list: WorkList<Listed>;
   readonly counts = { intact: 0, missing: 0, failed: 0, keys: 0 };
 
-  constructor(context: Context, names: readonly string[]) {
+  constructor(context: Context, listed: readonly Listed[]) {
     this.#context = context;
-    this.list = new WorkList(context, names);
+    this.list = new WorkList(context, listed);
   }
 
   /**
@@ -106,22 +127,22 @@ class Verification {
 
   /** Returns the next backup, and reports the namespaces before it that have none. */
   async #findNext(signal?: AbortSignal): Promise<Found | null> {
-    for (let name; (name = this.list.take()) !== undefined;) {
+    for (let listed; (listed = this.list.take()) !== undefined;) {
+      const { name } = listed;
       signal?.throwIfAborted();
       const source = this.#context.connect(name, retryMs);
       try {
         const newest = (await listBackups(source)).findLast(({ safety }) => safety !== true);
         if (newest === undefined) {
-          await this.#report({
-            namespace: name,
-            result: "missing",
-            backup: null,
-            detail: "no backup",
-          });
+          await this.#reportMissing(name, "no backup");
           continue;
         }
         const request = { method: "GET", path: pathOf(newest.id), isWrite: false } as const;
-        return { namespace: name, source, manifest: await source.json<Manifest>(request, "files") };
+        const manifest = await source.json<Manifest>(request, "files");
+        if (!isOfEarlierLife(listed, newest, manifest))
+          return { namespace: name, source, manifest };
+        const detail = `no backup since it was created; ${newest.id} is of an earlier namespace with this name`;
+        await this.#reportMissing(name, detail);
       } catch (error) {
         await this.#reportFailure(name, null, error);
       }
@@ -147,6 +168,10 @@ class Verification {
     const result = { namespace, result: "intact", backup: manifest.id, ...verified };
     await this.list.finish(this.#context.json ? result : null);
     return true;
+  }
+
+  #reportMissing(namespace: string, detail: string): Promise<void> {
+    return this.#report({ namespace, result: "missing", backup: null, detail });
   }
 
   async #reportFailure(
