@@ -1,10 +1,11 @@
 /** `backup verify --all` and `cluster replace-region`. */
 import { expect, test } from "vitest";
-// A restore imports this module on first use, and simulated time does not wait for the loading.
-import "../../src/files/text/gzip.ts";
 import { MemoryBucket } from "../support/memory-bucket.ts";
 import { createToken } from "../world/access-control.ts";
 import { Tenants } from "../world/tenants.ts";
+
+// A restore imports this module on first use, and simulated time does not wait for the loading.
+await import("../../src/files/text/gzip.ts");
 
 test("backup verify --all goes on after a failure, and reports namespaces without a backup", () => {
   const bucket = new MemoryBucket();
@@ -111,6 +112,40 @@ test("A second run of replace-region continues the first, and adds no second rep
     expect(await store.cli(command)).toMatchObject({ code: 0 });
     expect(await regionsOf(store)).toEqual([after, after, after]);
     expect(world.replicas("a")).toHaveLength(4);
+  }));
+
+/** Begins to replace the dead replica 3 of `a` by the replica 4 in eeur, which cannot catch up. */
+async function beginRepair(store: Tenants): Promise<void> {
+  store.world.strikeRegion("weur", "dead");
+  store.world.strikeRegion("eeur", "dead");
+  await store.cli("cluster add -n a --region eeur --replaces 3");
+  expect((await regionsOf(store))[1]).toBe(`${before},eeur`);
+}
+
+const leaveEeur = "cluster replace-region eeur --to apac";
+
+test("replace-region finishes in another region the repair that it cancels", () =>
+  new Tenants().run(["a"], async (store) => {
+    await beginRepair(store);
+    const { stdout } = await store.cli(`${leaveEeur} --dry-run`);
+    expect(await store.cli(leaveEeur)).toMatchObject({ code: 0 });
+    expect(await regionsOf(store)).toEqual([before, "enam,wnam,apac"]);
+    expect(stdout).toBe("a: cancel the new replica 4, replace replica 3 by one in apac\n");
+  }));
+
+test("replace-region names the command for a cancelled repair that it cannot begin again", () =>
+  new Tenants().run(["a"], async (store) => {
+    await beginRepair(store);
+    const problem = { code: "internal_error", outcome: "not_applied", retryable: false };
+    const fetch = async (url: string, init?: RequestInit): Promise<Response> =>
+      init?.method === "POST"
+        ? Response.json({ ...problem, detail: "out of order" }, { status: 500 })
+        : store.fetch(url, init);
+    const { code, stdout } = await store.cli(leaveEeur, { fetch });
+    const repair = "cluster add -n a --region apac --replaces 3";
+    expect([code, stdout]).toEqual([1, expect.stringContaining(`\`quorumkv ${repair}\``)]);
+    await store.cli(repair);
+    expect(await regionsOf(store)).toEqual([before, "enam,wnam,apac"]);
   }));
 
 test("replace-region warns about a weak placement, and about the registry that it cannot change", () =>

@@ -1,7 +1,8 @@
 import type { Connection } from "../../client/connection.ts";
+import { QuorumKVError } from "../../client/error.ts";
 import type { StoreRequest } from "../../client/request.ts";
 import type { MemberStatus } from "../../protocol/management.ts";
-import { planMove, type RegionMove } from "./region-plan.ts";
+import { findDisplaced, planMove, type RegionMove, type Step } from "./region-plan.ts";
 
 /** A namespace whose new replica needs longer than these polls finishes the change by itself. */
 const maxPolls = 30;
@@ -13,7 +14,11 @@ const pollMs = 1000;
  * @returns false if a change continues.
  * @throws Error if a change was refused or cancelled.
  */
-export async function leaveRegion(connection: Connection, move: RegionMove): Promise<boolean> {
+export async function leaveRegion(
+  connection: Connection,
+  namespace: string,
+  move: RegionMove,
+): Promise<boolean> {
   const send = (method: StoreRequest["method"], path = "", body?: object) =>
     connection.json<{ readonly done?: boolean; readonly members: readonly MemberStatus[] }>(
       {
@@ -26,22 +31,34 @@ export async function leaveRegion(connection: Connection, move: RegionMove): Pro
     );
   const changed = new Set<string>();
   let { members } = await send("GET");
-  for (let polls = 0; polls < maxPolls;) {
-    const [step] = planMove(members, move).steps;
-    if (step === undefined) return true;
-    if (step.type === "wait") {
-      polls++;
-      await new Promise((resolve) => setTimeout(resolve, pollMs));
-      ({ members } = await send("GET"));
-      continue;
+  const displaced = findDisplaced(members, move.from);
+  const plan = (): readonly Step[] => planMove(members, move, displaced).steps;
+  try {
+    for (let polls = 0; polls < maxPolls;) {
+      const [step] = plan();
+      if (step === undefined) return true;
+      if (step.type === "wait") {
+        polls++;
+        await new Promise((resolve) => setTimeout(resolve, pollMs));
+        ({ members } = await send("GET"));
+        continue;
+      }
+      if (changed.has(step.id)) throw new Error(`the change of replica ${step.id} was cancelled`);
+      changed.add(step.id);
+      const result = await (step.type === "cancel"
+        ? send("DELETE", `/${encodeURIComponent(step.id)}`)
+        : send("POST", "", { region: step.region, replaces: step.id }));
+      // The members in the response to an unfinished change can be from before it.
+      ({ members } = result.done === true ? result : await send("GET"));
     }
-    if (changed.has(step.id)) throw new Error(`the change of replica ${step.id} was cancelled`);
-    changed.add(step.id);
-    const result = await (step.type === "cancel"
-      ? send("DELETE", `/${encodeURIComponent(step.id)}`)
-      : send("POST", "", { region: step.region, replaces: step.id }));
-    // The members in the response to an unfinished change can be from before it.
-    ({ members } = result.done === true ? result : await send("GET"));
+  } catch (error) {
+    const left = plan().find(({ type, id }) => type === "replace" && displaced.includes(id));
+    if (left?.type !== "replace" || !(error instanceof Error)) throw error;
+    // A second run cannot find out that this voter was being replaced.
+    const message = `${error.message}; the replacement of replica ${left.id} may be cancelled: to begin it again, run \`quorumkv cluster add -n ${namespace} --region ${left.region} --replaces ${left.id}\``;
+    throw error instanceof QuorumKVError
+      ? new QuorumKVError(message, error, error.details)
+      : new Error(message, { cause: error });
   }
-  return planMove(members, move).steps.length === 0;
+  return plan().length === 0;
 }

@@ -20,20 +20,31 @@ export interface Plan {
   readonly weakRegion: string | null;
 }
 
-export function planMove(members: readonly MemberStatus[], { from, to }: RegionMove): Plan {
-  const staying = members.filter(({ region, role }) => region !== from && role !== "leaving");
+/** Returns the ids of the voters whose replacement is cancelled, because their new replica is in the region to leave. */
+export const findDisplaced = (members: readonly MemberStatus[], from: string): readonly string[] =>
+  members.flatMap(({ region, role, replaces }) =>
+    region === from && role === "learner" && replaces !== null ? [replaces] : [],
+  );
+
+/** @param displaced voters that must be replaced in whichever region they are. The members no longer show them after the cancellation. */
+export function planMove(
+  members: readonly MemberStatus[],
+  { from, to }: RegionMove,
+  displaced = findDisplaced(members, from),
+): Plan {
+  const mustGo = ({ id, region }: MemberStatus): boolean =>
+    region === from || displaced.includes(id);
+  const staying = members.filter((each) => !mustGo(each) && each.role !== "leaving");
   const isReplaced = (id: string): boolean => staying.some(({ replaces }) => replaces === id);
   const regions = staying.filter(({ id }) => !isReplaced(id)).map(({ region }) => region);
   const countIn = (region: string): number => regions.filter((each) => each === region).length;
-  const steps = members
-    .filter(({ region }) => region === from)
-    .map(({ id, role }): Step => {
-      if (role === "learner") return { type: "cancel", id };
-      if (role === "leaving" || isReplaced(id)) return { type: "wait", id };
-      const region = to.toSorted((a, b) => countIn(a) - countIn(b))[0]!;
-      regions.push(region);
-      return { type: "replace", id, region };
-    });
+  const steps = members.filter(mustGo).map(({ id, role }): Step => {
+    if (role === "learner") return { type: "cancel", id };
+    if (role === "leaving" || isReplaced(id)) return { type: "wait", id };
+    const region = to.toSorted((a, b) => countIn(a) - countIn(b))[0]!;
+    regions.push(region);
+    return { type: "replace", id, region };
+  });
   const isWeak = (region: string): boolean =>
     regions.length > 2 && 2 * countIn(region) >= regions.length;
   return {

@@ -144,7 +144,7 @@ async function runTask(
   if (obstacle !== null) return { result: "failed", detail: obstacle };
   if (isDryRun) return { result: "planned", detail: steps.map(describeStep).join(", ") };
   try {
-    if (await leaveRegion(context.connect(namespace), move))
+    if (await leaveRegion(context.connect(namespace), namespace, move))
       return { result: "done", detail: `has left ${move.from}` };
     const detail = `the new replica has not caught up yet; \`quorumkv cluster members -n ${namespace}\` shows it`;
     return { result: "continues", detail, isOutage: true };
