@@ -107,6 +107,16 @@ test("A backup is old only if the schedule has not covered a change for two days
   });
 });
 
+test("A safety backup does not hide that the schedule has stopped", () =>
+  new Tenants({ backups: new MemoryBucket().binding }).run(["a", "b"], async (store) => {
+    await store.backUp();
+    await store.world.pause(3 * dayMs);
+    for (const name of ["a", "b"]) await store.send("PUT", `/v1/ns/${name}/keys/a`, "2");
+    await store.send("POST", "/v1/ns/a/backups?safety");
+    await store.send("POST", "/v1/ns/b/backups");
+    expect(await store.reasons()).toEqual({ a: "old_backup", b: "" });
+  }));
+
 test("An empty store and a mistyped prefix pass no check, and an older store says so", () =>
   new Tenants().run([], async (store) => {
     expect(await store.page()).toMatchObject({ namespaces: [], registry: null });

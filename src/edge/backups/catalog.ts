@@ -183,12 +183,14 @@ export async function listBackedUp(bucket: R2Bucket): Promise<string[]> {
 }
 
 /**
- * Returns the newest complete backup of a namespace; null if there is none, or no bucket. Takes one request
- * to the bucket for each thousand backups.
+ * Returns the newest complete backup of a namespace; null if there is none, or no bucket. Skips safety backups, which
+ * would hide that the schedule has stopped. Takes one request to the bucket for each thousand backups.
  */
 export async function latestBackup(env: EdgeBindings, namespace: string): Promise<Backup | null> {
   const bucket = bucketOf(env, namespace);
-  return bucket === null ? null : ((await readCatalog(bucket, namespace)).backups.at(-1) ?? null);
+  if (bucket === null) return null;
+  const { backups } = await readCatalog(bucket, namespace);
+  return backups.findLast(({ isSafety }) => !isSafety) ?? null;
 }
 
 /** @throws Problem if there is no such backup. */
