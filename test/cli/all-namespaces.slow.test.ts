@@ -148,6 +148,24 @@ test("replace-region names the command for a cancelled repair that it cannot beg
     expect(await regionsOf(store)).toEqual([before, "enam,wnam,apac"]);
   }));
 
+test("replace-region fails if a replica got its vote just before the cancellation", () =>
+  new Tenants().run(["a"], async (store) => {
+    await beginRepair(store);
+    const fetch = async (url: string, init?: RequestInit): Promise<Response> => {
+      if (init?.method === "DELETE") {
+        store.world.strikeRegion("eeur", null);
+        while ((await regionsOf(store))[1] !== after) await store.world.pause(500);
+      }
+      return store.fetch(url, init);
+    };
+    const { code, stdout } = await store.cli(leaveEeur, { fetch });
+    expect(await regionsOf(store)).toEqual([before, "enam,wnam"]);
+    const repair = "cluster add -n a --region apac";
+    expect([code, stdout]).toEqual([1, expect.stringContaining(`\`quorumkv ${repair}\``)]);
+    await store.cli(repair);
+    expect(await regionsOf(store)).toEqual([before, "enam,wnam,apac"]);
+  }));
+
 test("replace-region warns about a weak placement, and about the registry that it cannot change", () =>
   new Tenants().run(["a", "shop"], async (store) => {
     const { token } = await createToken(store.world, { can: ["admin"] });

@@ -2,17 +2,26 @@ import type { Connection } from "../../client/connection.ts";
 import { QuorumKVError } from "../../client/error.ts";
 import type { StoreRequest } from "../../client/request.ts";
 import type { MemberStatus } from "../../protocol/management.ts";
-import { findDisplaced, planMove, type RegionMove, type Step } from "./region-plan.ts";
+import {
+  chooseRegion,
+  findDisplaced,
+  planMove,
+  type RegionMove,
+  type Step,
+} from "./region-plan.ts";
 
 /** A namespace whose new replica needs longer than these polls finishes the change by itself. */
 const maxPolls = 30;
 const pollMs = 1000;
 
+const regionsOfVoters = (members: readonly MemberStatus[]): readonly string[] =>
+  members.filter(({ role }) => role === "voter").map(({ region }) => region);
+
 /**
  * Replaces the members of one namespace that are in a region.
  *
  * @returns false if a change continues.
- * @throws Error if a change was refused or cancelled.
+ * @throws Error if a change was refused or cancelled, or has left fewer voters.
  */
 export async function leaveRegion(
   connection: Connection,
@@ -45,11 +54,19 @@ export async function leaveRegion(
       }
       if (changed.has(step.id)) throw new Error(`the change of replica ${step.id} was cancelled`);
       changed.add(step.id);
+      const voters = regionsOfVoters(members).length;
       const result = await (step.type === "cancel"
         ? send("DELETE", `/${encodeURIComponent(step.id)}`)
         : send("POST", "", { region: step.region, replaces: step.id }));
       // The members in the response to an unfinished change can be from before it.
       ({ members } = result.done === true ? result : await send("GET"));
+      // The request that cancels a learner also removes a voter, which the learner may have become meanwhile.
+      const remaining = regionsOfVoters(members);
+      if (step.type === "cancel" && remaining.length < voters) {
+        throw new Error(
+          `replica ${step.id} got its vote before it was removed, so the namespace lacks a replica: run \`quorumkv cluster add -n ${namespace} --region ${chooseRegion(move.to, remaining)}\``,
+        );
+      }
     }
   } catch (error) {
     const left = plan().find(({ type, id }) => type === "replace" && displaced.includes(id));

@@ -37,21 +37,27 @@ export function planMove(
   const staying = members.filter((each) => !mustGo(each) && each.role !== "leaving");
   const isReplaced = (id: string): boolean => staying.some(({ replaces }) => replaces === id);
   const regions = staying.filter(({ id }) => !isReplaced(id)).map(({ region }) => region);
-  const countIn = (region: string): number => regions.filter((each) => each === region).length;
   const steps = members.filter(mustGo).map(({ id, role }): Step => {
     if (role === "learner") return { type: "cancel", id };
     if (role === "leaving" || isReplaced(id)) return { type: "wait", id };
-    const region = to.toSorted((a, b) => countIn(a) - countIn(b))[0]!;
+    const region = chooseRegion(to, regions);
     regions.push(region);
     return { type: "replace", id, region };
   });
   const isWeak = (region: string): boolean =>
-    regions.length > 2 && 2 * countIn(region) >= regions.length;
+    regions.length > 2 && 2 * countIn(regions, region) >= regions.length;
   return {
     steps: steps.toSorted((a, b) => stepOrder.indexOf(a.type) - stepOrder.indexOf(b.type)),
     weakRegion: regions.find(isWeak) ?? null,
   };
 }
+
+const countIn = (regions: readonly string[], region: string): number =>
+  regions.filter((each) => each === region).length;
+
+/** Returns the first of the candidates that is used least. */
+export const chooseRegion = (candidates: readonly string[], used: readonly string[]): string =>
+  candidates.toSorted((a, b) => countIn(used, a) - countIn(used, b))[0]!;
 
 /** A member to cancel may block the replacement of another one. */
 const stepOrder: readonly Step["type"][] = ["cancel", "wait", "replace"];
