@@ -106,8 +106,17 @@ export class Replacement {
         await progress.end();
         await this.tellUndo("the keys may have been replaced; to undo that");
       }
-      throw error;
+      throw this.#withAdvice(error);
     }
+  }
+
+  /** The store discards the earlier pieces during a long safety backup, and would do so in each retry. */
+  #withAdvice(error: unknown): unknown {
+    if (this.#backupId === null || !(error instanceof QuorumKVError)) return error;
+    if (!["wrong_piece", "restore_lost"].includes(error.code)) return error;
+    const args = [...urlOptions(this.#context, this.#options), "-n", this.#namespace].join(" ");
+    const advice = `The store discards a restore that waits too long. If the safety backup was slow, run \`quorumkv backup create ${args}\`, and then this command with --no-safety-backup. Pass an id to backup restore, since the new backup is then the newest.`;
+    return new QuorumKVError(`${error.message}\n${advice}`, error, error.details);
   }
 
   async tellUndo(purpose = "to undo this"): Promise<void> {

@@ -254,6 +254,24 @@ describe("import --replace", () => {
     expect(await cli.keys()).toBe("meanwhile");
   });
 
+  test.each(["wrong_piece", "restore_lost"])(
+    "names a way around a slow safety backup after the error %s",
+    async (code) => {
+      const { cli, namespace } = await open();
+      cli.intercept = async (request, send) =>
+        request.includes("/import") ? refusal(code, 409) : send();
+      const failed = await cli.replace(exportOf(["new"]));
+      expect([failed.code, failed.stderr]).toEqual([
+        1,
+        expect.stringMatching(
+          `waits too long.*backup create .*-n ${namespace}.*--no-safety-backup`,
+        ),
+      ]);
+      const skipped = await cli.replace(exportOf(["new"]), "--no-safety-backup");
+      expect(skipped.stderr).not.toContain("waits too long");
+    },
+  );
+
   test("backs up nothing in a dry run, or for an incomplete file", async () => {
     const { cli } = await open();
     const text = exportOf(["new"]);
