@@ -75,9 +75,9 @@ test("On a terminal, restore and delete ask first", async () => {
     code: 1,
     stderr: `quorumkv: delete the backup ${id} of ${namespace}? [y/N] quorumkv: nothing was changed\n`,
   });
-  expect(await cli.output(["backup", "list"])).toContain(id);
+  expect(await cli.output(["backup", "list"])).toContain(`${id} `);
   expect((await answer("y", "delete", id)).code).toBe(0);
-  expect(await cli.output(["backup", "list"])).not.toContain(id);
+  expect(await cli.output(["backup", "list"])).not.toContain(`${id} `);
 });
 
 describe("A large backup is created in parts", () => {
