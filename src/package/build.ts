@@ -21,6 +21,7 @@ const workerPrograms = {
 /** Run in any runtime. */
 const clientPrograms = {
   index: "src/client/index.ts",
+  namespaces: "src/client/namespaces.ts",
   unstorage: "src/adapters/unstorage.ts",
   keyv: "src/adapters/keyv.ts",
   "workers-kv": "src/adapters/workers-kv.ts",

@@ -112,6 +112,12 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
       expect((await api.ask("PUT", "/v1/ns/placed", body)).json).toMatchObject({ placement });
     }
   },
+  "namespace fields: create": async () => {
+    const body = '{"create":false,"history":"1h"}';
+    await api.fails("namespace_not_found", "PUT", "/v1/ns/configured", body);
+    expect((await api.ask("PUT", "/v1/ns/configured")).status).toBe(201);
+    expect((await api.ask("PUT", "/v1/ns/configured", body)).json).toMatchObject({ history: 3600 });
+  },
   "parameters of /v1/ns: prefix": async () => {
     await api.ask("PUT", "/v1/ns/n9");
     const { json } = await api.ask("GET", "/v1/ns?prefix=n9");

@@ -16,6 +16,7 @@ export const namespaceSchema = z.strictObject({
   history: z.optional(z.nullable(z.union([z.number(), z.string()]))),
   jurisdiction: z.optional(z.nullable(z.enum(jurisdictions))),
   placement: z.optional(z.enum(placementModes)),
+  create: z.optional(z.boolean()),
 });
 export const namespaceExample = '{"regions":["wnam","enam","weur"],"replicas":3,"history":"24h"}';
 
@@ -26,12 +27,14 @@ export interface NamespaceSettings {
   /** The retention time of the history, in ms; null for none. */
   readonly keepMs?: number | null | undefined;
   readonly placement?: PlacementMode | undefined;
+  /** False if a missing namespace is an error. */
+  readonly create?: boolean | undefined;
 }
 
 /** @throws Problem if the settings are not possible for a namespace of this name. */
 export function parseSettings(
   namespace: string,
-  { regions, replicas, history, jurisdiction, placement }: z.infer<typeof namespaceSchema>,
+  { regions, replicas, history, jurisdiction, placement, create }: z.infer<typeof namespaceSchema>,
 ): NamespaceSettings {
   const actual = jurisdictionOf(namespace);
   if (jurisdiction !== undefined && jurisdiction !== actual) {
@@ -50,7 +53,7 @@ export function parseSettings(
   }
   const hasHistory = history !== undefined && history !== null;
   const keepMs = hasHistory ? parseTtl(String(history), "bad_body", "history") : history;
-  return { regions, replicas, keepMs, placement };
+  return { regions, replicas, keepMs, placement, create };
 }
 
 /** The members of a new group with these settings. */

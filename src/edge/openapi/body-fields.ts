@@ -33,6 +33,7 @@ export const bodyFields: Readonly<Record<string, Readonly<Record<string, string>
     history: `retention time of replaced values: ${duration}; null for no history`,
     jurisdiction: "must match the prefix of the name, as in eu.orders",
     placement: "with auto, replicas move to the clients",
+    create: "with false, a missing namespace is not created",
   },
   handOver: { replica: "id of the new leader", region: "region of the new leader" },
   addMember: {

@@ -1,0 +1,208 @@
+/** The export `quorumkv/namespaces`. It is separate from `QuorumKV`, which has a size limit. */
+import {
+  type Binding,
+  type BoundOptions,
+  Connection,
+  type ConnectionOptions,
+  isBinding,
+} from "./connection.ts";
+import { type CallOptions, deadlineOf } from "./deadline.ts";
+import { hasCode, invalidCall } from "./error.ts";
+import { checkText, toSegment } from "./key-path.ts";
+import { checkOptions } from "./options.ts";
+import { toSource } from "./quorumkv.ts";
+import { parseJson, toError } from "./response.ts";
+
+/** The settings that can change after the creation. A setting that is left out stays as it is. */
+export interface ConfigureOptions extends CallOptions {
+  /** The retention time of replaced values: seconds, or a text with a unit, like `24h`. `none` or null for no history. */
+  readonly history?: number | string | null | undefined;
+  /** With `auto`, the replicas move to the clients by themselves. */
+  readonly placement?: "advise" | "auto" | undefined;
+}
+
+/** The settings of a new namespace. The store's settings supply those that are left out. */
+export interface CreateOptions extends ConfigureOptions {
+  /** The location hints of replicas 1, 2, 3 …, in turn. */
+  readonly regions?: readonly string[] | undefined;
+  readonly replicas?: 1 | 3 | 5 | 7 | undefined;
+}
+
+export interface ListNamespacesOptions extends CallOptions {
+  readonly prefix?: string | undefined;
+}
+
+export interface ListedNamespace {
+  readonly name: string;
+  /** Unix time in seconds; null if release 0.1 has created the namespace. */
+  readonly createdAt: number | null;
+}
+
+export interface NamespaceInfo extends ListedNamespace {
+  readonly jurisdiction: string | null;
+  readonly replicas: number;
+  readonly regions: readonly string[];
+  /** The retention time of replaced values in seconds; null for no history. */
+  readonly history: number | null;
+  /** Left out unless the client has the permission `admin` or `monitor`. */
+  readonly placement?: "advise" | "auto";
+}
+
+export interface CreateResult extends NamespaceInfo {
+  /** False if the namespace existed before; null if an attempt without a result may have created it. */
+  readonly created: boolean | null;
+}
+
+export interface DeleteNamespaceResult {
+  /** False if the namespace did not exist; null if an attempt without a result may have deleted it. */
+  readonly deleted: boolean | null;
+}
+
+interface JsonNamespace extends Omit<NamespaceInfo, "name" | "createdAt"> {
+  readonly namespace: string;
+  readonly created: number | null;
+}
+
+interface JsonPage {
+  readonly namespaces: readonly { readonly name: string; readonly created: number | null }[];
+  readonly cursor: string | null;
+}
+
+/** Manages the namespaces of a store. The token or binding needs the permission `admin` for them. */
+export class Namespaces {
+  readonly #connection: Connection;
+
+  /** @param url the URL of the store, such as `https://kv.example.com`. */
+  constructor(url: string | URL, options?: Omit<ConnectionOptions, "url">);
+  /** @param source the store: its URL with a token, or a service binding. */
+  constructor(source: ConnectionOptions | Binding, options?: BoundOptions);
+  constructor(
+    given: string | URL | ConnectionOptions | Binding,
+    options: Omit<ConnectionOptions, "url"> & BoundOptions = {},
+  ) {
+    const source = toSource(given, options);
+    this.#connection = new Connection(source, null, options);
+    if (isBinding(source)) checkOptions(this.#connection, "QuorumKV", options);
+    else checkOptions(this.#connection, "QuorumKV", source, " url fetch");
+  }
+
+  /**
+   * Creates a namespace unless it exists. An existing namespace also gets `history` and `placement`, so that a second
+   * call completes an interrupted one.
+   *
+   * @throws QuorumKVError `membership_conflict` if the namespace exists with other `regions` or `replicas`.
+   */
+  async create(name: string, options: CreateOptions = {}): Promise<CreateResult> {
+    return this.#connection.limit(options, async (signal) => {
+      const { info, status } = await this.#put(name, { ...options, signal });
+      const { outcome = "not_applied" } = deadlineOf(signal)!.cause ?? {};
+      return { ...info, created: status === 201 || (outcome === "not_applied" ? false : null) };
+    });
+  }
+
+  /**
+   * Changes the settings of an existing namespace.
+   *
+   * @throws QuorumKVError `namespace_not_found` if it does not exist.
+   */
+  async configure(name: string, options: ConfigureOptions): Promise<NamespaceInfo> {
+    // A store before release 0.5 rejects the field `create`, and so creates nothing either.
+    return (await this.#put(name, options, { create: false })).info;
+  }
+
+  /** Returns the settings of a namespace; null if it does not exist. */
+  async get(name: string, { timeout, signal }: CallOptions = {}): Promise<NamespaceInfo | null> {
+    const request = { method: "GET", path: pathOf(name), isWrite: false, timeout, signal } as const;
+    try {
+      return toInfo(await this.#connection.json<JsonNamespace>(request, "namespace"));
+    } catch (error) {
+      if (hasCode(error, "namespace_not_found")) return null;
+      throw error;
+    }
+  }
+
+  /** Returns all namespaces that the client may manage, sorted by name. One `timeout` covers all pages. */
+  async list(options: ListNamespacesOptions = {}): Promise<ListedNamespace[]> {
+    const { prefix: given = "", timeout, signal: outer, ...unknown } = options;
+    // A list that ignores its filter could make a job delete the namespaces of others.
+    if (typeof options !== "object" || Object.keys(unknown).length > 0)
+      throw invalidCall(
+        "bad_parameter",
+        "list accepts only the options prefix, timeout and signal",
+      );
+    const prefix = checkText("prefix", given) || undefined;
+    return this.#connection.limit({ timeout, signal: outer }, async (signal) => {
+      const all: ListedNamespace[] = [];
+      let cursor: string | null = null;
+      do {
+        const page: JsonPage = await this.#connection.json<JsonPage>(
+          { method: "GET", path: "/ns", query: { prefix, cursor }, isWrite: false, signal },
+          "namespaces",
+        );
+        for (const { name, created } of page.namespaces) all.push({ name, createdAt: created });
+        ({ cursor } = page);
+      } while (cursor !== null);
+      return all;
+    });
+  }
+
+  /** Deletes a namespace with all its data, but not its backups. A missing namespace is no error. */
+  async delete(
+    name: string,
+    { timeout, signal }: CallOptions = {},
+  ): Promise<DeleteNamespaceResult> {
+    try {
+      await this.#connection.send({
+        method: "DELETE",
+        path: pathOf(name),
+        query: { confirm: name },
+        isWrite: true,
+        isIdempotent: true,
+        timeout,
+        signal,
+      });
+      return { deleted: true };
+    } catch (error) {
+      if (!hasCode(error, "namespace_not_found")) throw error;
+      // The outcome of an error covers the earlier attempts.
+      return { deleted: error.outcome === "not_applied" ? false : null };
+    }
+  }
+
+  /** Sends all options that it does not know to the store, which rejects a misspelled setting. */
+  async #put(
+    name: string,
+    { timeout, signal, history, ...settings }: CreateOptions,
+    fields?: { readonly create: false },
+  ): Promise<{ readonly info: NamespaceInfo; readonly status: number }> {
+    const response = await this.#connection.send({
+      method: "PUT",
+      path: pathOf(name),
+      headers: { "Content-Type": "application/json" },
+      body: JSON.stringify({ ...settings, history: toJsonHistory(history), ...fields }),
+      isWrite: true,
+      isIdempotent: true,
+      timeout,
+      signal,
+    });
+    const text = await response.text();
+    const json = parseJson(text) as JsonNamespace | undefined;
+    if (json?.namespace === undefined)
+      throw toError(response, text, true, this.#connection.address);
+    return { info: toInfo(json), status: response.status };
+  }
+}
+
+const pathOf = (name: string): string => `/ns/${toSegment("namespace", name)}`;
+
+/** A number is sent as text, because JSON would turn NaN and Infinity into null, which deletes the history. */
+function toJsonHistory(history: ConfigureOptions["history"]): string | null | undefined {
+  if (history === "none") return null;
+  return typeof history === "number" ? String(history) : history;
+}
+
+function toInfo(json: JsonNamespace): NamespaceInfo {
+  const { namespace, created, jurisdiction, replicas, regions, history, placement } = json;
+  const info = { name: namespace, createdAt: created, jurisdiction, replicas, regions, history };
+  return placement === undefined ? info : { ...info, placement };
+}
