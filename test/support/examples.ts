@@ -42,7 +42,8 @@ function modulesOf(page: string): string[] {
   const files = examples.filter(isFile);
   const parts = examples.filter((code) => !isFile(code));
   if (parts.length === 0) return files;
-  const imports = new Set(parts.flatMap((code) => code.match(/^import .*?;$/gms) ?? []));
+  const statements = parts.flatMap((code) => code.match(/^import .*?;$/gms) ?? []);
+  const imports = new Set(statements.flatMap(splitImport));
   // An example can declare the names of earlier ones again.
   const body = parts.map((code) => `{\n${code.replaceAll(/^import .*?;$/gms, "")}`).join("\n");
   return [...files, `${[...imports].join("\n")}\nexport {};\n${body}${"}".repeat(parts.length)}\n`];
@@ -79,4 +80,12 @@ export async function compileExamples(
   } finally {
     rmSync(folder, { recursive: true });
   }
+}
+
+/** Returns one import for each name, since examples can import overlapping lists of names. */
+function splitImport(statement: string): string[] {
+  const [, names, source] = /^import \{(.*)\} from (.*);$/s.exec(statement) ?? [];
+  if (names === undefined) return [statement];
+  const each = names.split(",").map((name) => name.trim());
+  return each.filter((name) => name !== "").map((name) => `import { ${name} } from ${source};`);
 }
