@@ -15,6 +15,8 @@ export interface DriverLimits {
   readonly earlyCommitPauseMs: number;
   /** The size at which the leader refuses writes that add data (`STORAGE_BYTES`). */
   readonly maxStorageBytes: number;
+  /** The retention time that a new namespace gets (`DEFAULT_HISTORY`), in ms; null or left out for none. */
+  readonly defaultHistoryMs?: number | null;
 }
 
 /** This interval finds a divergence soon, at the cost of one row written per so many entries. */

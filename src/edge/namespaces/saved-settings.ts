@@ -94,10 +94,12 @@ export async function restoreSettings(
       // The registry may be lost, too.
       return await keepHistory(group, keepMs, step());
     }
+    // A namespace that was saved without a history must not get the default one.
+    const initial = { keepMs: group.settings.defaultHistoryMs === null ? keepMs : wanted.keepMs };
     // The group of a deleted namespace keeps its members.
     await ensureNamespace(
       group,
-      existence === "missing" ? { ...wanted, keepMs } : { keepMs },
+      existence === "missing" ? { ...wanted, ...initial } : initial,
       step(),
     );
     const { title } = saved;

@@ -4,7 +4,8 @@ import { maxStalenessMs, minStalenessMs } from "../../protocol/limits.ts";
 import { Problem } from "../problem.ts";
 import { invalidValue } from "./invalid-value.ts";
 import { parameters } from "./parameters.ts";
-import { invalidParameter, parseDuration } from "./query.ts";
+import { parseDuration } from "../../protocol/duration.ts";
+import { invalidParameter } from "./query.ts";
 
 /** The requested consistency level of a read. */
 export type Consistency =

@@ -1,8 +1,8 @@
 import type { Expiry } from "../../kv/command.ts";
+import { parseDuration } from "../../protocol/duration.ts";
 import { maxTtlMs, minTtlMs } from "../../protocol/limits.ts";
 import { invalidValue } from "./invalid-value.ts";
 import { parameters } from "./parameters.ts";
-import { parseDuration } from "./query.ts";
 import { Problem, type ProblemCode } from "../problem.ts";
 
 /** The expiry of a value as given in a request: at most one of the three. */

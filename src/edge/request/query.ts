@@ -1,3 +1,4 @@
+import { parseDuration } from "../../protocol/duration.ts";
 import {
   defaultTimeoutMs,
   maxTimeoutMs,
@@ -133,16 +134,3 @@ export function parseRevision(text: string | undefined, name = "revision"): numb
 /** True if a flag is on. `readQuery` has checked its value; `?values` without one turns it on. */
 export const parseFlag = (text: string | undefined): boolean =>
   (trueValues as readonly (string | undefined)[]).includes(text);
-
-/**
- * Parses a number with the unit `ms`, `s`, `m`, `h` or `d`. Returns ms, or null if the text is
- * invalid.
- */
-export function parseDuration(text: string, defaultUnit: keyof typeof unitMs): number | null {
-  const [, number, unit] = /^(\d{1,12}(?:\.\d+)?)(ms|s|m|h|d)?$/.exec(text) ?? [];
-  if (number === undefined) return null;
-  // Timers and timestamps accept only whole numbers.
-  return Math.floor(Number(number) * unitMs[(unit ?? defaultUnit) as keyof typeof unitMs]);
-}
-
-const unitMs = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;

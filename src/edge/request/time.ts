@@ -1,4 +1,5 @@
-import { parseDuration, invalidParameter } from "./query.ts";
+import { parseDuration } from "../../protocol/duration.ts";
+import { invalidParameter } from "./query.ts";
 import { Problem } from "../problem.ts";
 
 /** A time may be this far ahead of the edge's clock, in ms, so that a client can send its own "now". */
