@@ -3,6 +3,7 @@
  * has a process of its own, and the replica another.
  */
 import { createHash, type Hash, randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -171,9 +172,11 @@ async function measure(...args: readonly string[]): Promise<{ output: string; us
   const before = { cpu: cpuSeconds([edgePid]), calls: await countCalls() };
   let memoryBytes = 0;
   const end = new AbortController();
+  // An idle isolate collects no garbage, so a sample that begins as the command ends would never return.
+  const ended = once(end.signal, "abort").then(() => 0);
   const sample = async (): Promise<void> => {
     while (!end.signal.aborted) {
-      memoryBytes = Math.max(memoryBytes, await inspector.memoryBytes());
+      memoryBytes = Math.max(memoryBytes, await Promise.race([inspector.memoryBytes(), ended]));
       await sleep(2000);
     }
   };
@@ -208,6 +211,7 @@ test("1 GB is restored and backed up within the memory of a Worker", async () =>
   }
   expect(hash.digest("hex")).toBe(expected.hash);
   for (const { usage } of [restored, backedUp]) {
+    expect(usage.memoryBytes).toBeGreaterThan(0);
     expect(usage.memoryBytes).toBeLessThan(maxMemoryBytes);
   }
   // Other invocations write all but the first 32 MiB, in parts of 128 MiB.
