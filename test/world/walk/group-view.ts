@@ -60,6 +60,12 @@ export class GroupView {
     return subsetsOf(healthy).some((chosen) => isQuorum(chosen) && isConnected(chosen));
   }
 
+  /** True if the replicas 1 to `count` are all dead, whether or not they are still members. */
+  areFirstReplicasDead(count: number): boolean {
+    const dead = this.#world.replicas().filter(({ fate }) => fate === "dead");
+    return dead.filter((object) => Number(idOf(object)) <= count).length === count;
+  }
+
   /** The present faults of replicas and of the links between them. */
   describeFaults(): string {
     const links = [...this.#world.links].filter(([link]) => link.startsWith("shop/"));

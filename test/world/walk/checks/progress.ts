@@ -21,7 +21,10 @@ const maxWriteMs = 1500;
 const latencyOf = (call: Call): number =>
   isDefinite(call) ? call.endedMs - call.beganMs : Infinity;
 
-/** While the faults stay as they are, a client that reaches a healthy majority must get a write and a read through. */
+/**
+ * While the faults stay as they are, a client that reaches a healthy majority must get a write and a read through.
+ * The manual has one exception: an isolate finds the members through the first replicas, so one of those must run.
+ */
 export async function checkProgress(scene: Scene, { reads, writes }: Clients): Promise<void> {
   const { dice, group, history, world } = scene;
   await scene.settle();
@@ -32,7 +35,7 @@ export async function checkProgress(scene: Scene, { reads, writes }: Clients): P
     return;
   const at = { region: healthyEdge, isolate: 0, token: null };
   for (const client of dice.chance(50) ? [reads, writes] : [writes, reads]) {
-    if (!group.hasHealthyMajority) return;
+    if (!group.hasHealthyMajority || group.areFirstReplicasDead(scene.plan.regions.length)) return;
     history.count("checks of progress");
     const beganMs = scene.nowMs;
     let call = await client.probe(at);
