@@ -51,10 +51,10 @@ test.each(withBody.filter(([, { body }]) => typeof body === "object"))(
   "%s shows each field of its schema, with its meaning",
   (id, { method, path }) => {
     const fields = fieldsIn(id);
-    const shown = fields.flatMap(([name, type]) => `${name} ${type}`.match(/\w+/g)!);
+    const shown = new Set(fields.flatMap(([name, type]) => `${name} ${type}`.match(/\w+/g)!));
     const properties = propertiesOf(method, path);
     expect(properties).not.toEqual([]);
-    expect(properties.filter((name) => !shown.includes(name))).toEqual([]);
+    expect(properties.filter((name) => !shown.has(name))).toEqual([]);
     const unexplained = fields.filter(([name, , meaning]) => name !== "op required" && !meaning);
     expect(unexplained, "describe them in src/edge/openapi/body-fields.ts").toEqual([]);
   },

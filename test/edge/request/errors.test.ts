@@ -45,6 +45,7 @@ const parameterRows: Readonly<Record<string, Row>> = {
   retry_floor: ["PUT /keys/a?retry_floor=X", "1.5", revision],
   reverse: ["GET /keys?reverse=X", "desc", flags],
   revision: ["GET /keys/a?revision=X", "-1", revision],
+  safety: ["POST /backups?safety=X", "yes", flags],
   start: ["GET /keys?start=X", longText, "at most 2048 bytes"],
   timeout: ["GET /keys/a?timeout=X", "6s", "from 50 ms to 5 s"],
   token: ["DELETE /locks/a?token=X", "1.5", revision],
