@@ -26,7 +26,7 @@ export interface Scope {
   readonly prefix: string | undefined;
   /** Whether keys with a lease are restored too. */
   readonly includeLeased: boolean;
-  /** Whether a key is restored too if only its expiration was extended, as that of a login session in use. */
+  /** True to also restore a key whose only change is a later expiration, such as an active login session. */
   readonly includeExtended: boolean;
 }
 
