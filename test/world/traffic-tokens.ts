@@ -16,7 +16,7 @@ export interface TrafficAccess {
   readonly revocationSeconds?: readonly number[];
 }
 
-/** What has happened to a token that several isolates used before and after its revocation. */
+/** The results for a token that several isolates used before and after its revocation. */
 export interface RevocationResult {
   /** The number of its requests that have succeeded. With 0, the other field proves nothing. */
   readonly accepted: number;

@@ -20,7 +20,7 @@ export interface Plan {
    */
   readonly isSparse: boolean;
   readonly hasTokens: boolean;
-  /** The weight of revocations among the actions. That of reads is 80. */
+  /** The weight of revocations among the actions. Reads have the weight 80. */
   readonly revocationWeight: number;
   /** The regions of the first members. */
   readonly regions: readonly Region[];
