@@ -2,12 +2,13 @@
  * The errors of the client. Only this file knows the wording of other errors: it adapts two messages of the store, and
  * recognises the refusals of the Workers runtime. All other decisions use `code`, `outcome` and `retryable`.
  */
+import type { AnyCode, ErrorCode } from "./error-codes.ts";
 
 /** The effect of a failed request on the store. */
 export type Outcome = "not_applied" | "applied" | "unknown";
 
 interface ErrorFields {
-  readonly code: string;
+  readonly code: AnyCode;
   readonly outcome?: Outcome;
   readonly status?: number;
   readonly retryable?: boolean;
@@ -17,8 +18,8 @@ interface ErrorFields {
 /** The only error that the client throws, besides the reason of an aborted signal. */
 export class QuorumKVError extends Error {
   override readonly name = "QuorumKVError";
-  /** A stable name, such as `precondition_failed`. docs/reference/api-reference.md lists them. */
-  declare readonly code: string;
+  /** A stable name, such as `precondition_failed`. Compare it with `hasCode`, which checks the spelling. */
+  declare readonly code: AnyCode;
   declare readonly outcome: Outcome;
   /** The HTTP status; 0 without a response. */
   declare readonly status: number;
@@ -47,12 +48,15 @@ export class QuorumKVError extends Error {
   }
 }
 
-/** True for an error of the client or the store with one of these codes. */
-export const hasCode = (error: unknown, ...codes: readonly string[]): error is QuorumKVError =>
-  error instanceof QuorumKVError && codes.includes(error.code);
+/** True for a `QuorumKVError` with one of these codes. A misspelled code does not compile. */
+export const hasCode = <Code extends ErrorCode>(
+  error: unknown,
+  ...codes: readonly Code[]
+): error is QuorumKVError & { readonly code: Code } =>
+  error instanceof QuorumKVError && codes.includes(error.code as Code);
 
 /** Reports a call that cannot be sent. */
-export const invalidCall = (code: string, message: string): QuorumKVError =>
+export const invalidCall = (code: ErrorCode, message: string): QuorumKVError =>
   new QuorumKVError(message, { code });
 
 /** Removes the user, the password and the query, which can have a token, from the URLs in a text. */

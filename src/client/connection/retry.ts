@@ -21,6 +21,7 @@
  * changed something. The only exceptions are the `verdictCodes`.
  */
 import { type Deadline, deadlineOf } from "../deadline.ts";
+import type { AnyCode } from "../error-codes.ts";
 import { afterUnknownAttempt, type Outcome, QuorumKVError } from "../error.ts";
 import { requestCreditMs, retryBudgetMs, retryCostMs } from "../limits.ts";
 import { createId, type StoreRequest } from "../request.ts";
@@ -31,10 +32,10 @@ import { planAttempt } from "./budget.ts";
 import type { Endpoint } from "./endpoint.ts";
 
 /** Retryable errors that the caller handles itself. A retry here would only delay that. */
-const callerCodes: ReadonlySet<string> = new Set(["lock_held", "too_many_leases"]);
+const callerCodes: readonly AnyCode[] = ["lock_held", "too_many_leases"];
 
 /** Errors that are the store's verdict on the write itself, so their outcome also holds for the earlier attempts. */
-const verdictCodes: ReadonlySet<string> = new Set([
+const verdictCodes: readonly AnyCode[] = [
   "lock_held",
   "precondition_failed",
   "lease_not_found",
@@ -42,15 +43,15 @@ const verdictCodes: ReadonlySet<string> = new Set([
   "out_of_range",
   "out_of_bounds",
   "too_many_keys",
-]);
+];
 
 /** Errors of a store that cannot be reached, also behind a proxy, or has lost its replicas. */
-const outageCodes: ReadonlySet<string> = new Set([
+const outageCodes: readonly AnyCode[] = [
   "connection_failed",
   "bad_response",
   "unavailable",
   "no_leader",
-]);
+];
 
 /** The addresses of the stores whose present outage has caused its one warning. */
 const warnedAddresses = new Set<string>();
@@ -132,7 +133,7 @@ const higher = (one: Outcome, other: Outcome): Outcome =>
 
 /** Gives the error of an attempt the outcome of the whole call, and keeps both for the error `timeout`. */
 function recordFailure(deadline: Deadline, error: QuorumKVError, outcome: Outcome): void {
-  if (outcome !== error.outcome && !verdictCodes.has(error.code))
+  if (outcome !== error.outcome && !verdictCodes.includes(error.code))
     Object.assign(error, { outcome, message: afterUnknownAttempt(error.message) });
   deadline.outcome = error.outcome;
   deadline.cause = error;
@@ -153,7 +154,7 @@ function pauseBeforeRetry(
   const failingMs = retryAtMs - failedAtMs;
   // The comparison is also false for a `retryMs` that is not a number.
   const isWithinRetryMs = failingMs <= retryMs;
-  if (!error.retryable || callerCodes.has(error.code) || !isWithinRetryMs) throw error;
+  if (!error.retryable || callerCodes.includes(error.code) || !isWithinRetryMs) throw error;
   if (isOverload(error)) {
     const endMs = Math.max(shared.endMs, Date.now()) + retryCostMs;
     if (endMs - Date.now() > retryBudgetMs) throw error;
@@ -165,7 +166,7 @@ function pauseBeforeRetry(
     deadline.expire();
   } else if (
     failingMs > maxSilentRetryMs &&
-    outageCodes.has(error.code) &&
+    outageCodes.includes(error.code) &&
     !warnedAddresses.has(address)
   ) {
     warnedAddresses.add(address);

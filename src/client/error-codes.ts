@@ -1,0 +1,84 @@
+/** The error codes, as types only: they add nothing to the size of the client. */
+
+/** The codes of the HTTP API. test/fixtures/client-types.ts compares them with those of the store. */
+export type StoreCode =
+  | "backup_damaged"
+  | "backup_not_found"
+  | "bad_body"
+  | "bad_bookmark"
+  | "bad_condition"
+  | "bad_content_type"
+  | "bad_cursor"
+  | "bad_idempotency_key"
+  | "bad_key"
+  | "bad_metadata"
+  | "bad_namespace"
+  | "bad_parameter"
+  | "body_too_large"
+  | "compacted"
+  | "forbidden"
+  | "future_revision"
+  | "idempotency_key_in_flight"
+  | "idempotency_key_reused"
+  | "internal_error"
+  | "key_not_found"
+  | "key_too_long"
+  | "lease_not_found"
+  | "lock_held"
+  | "membership_conflict"
+  | "method_not_allowed"
+  | "misconfigured"
+  | "namespace_not_found"
+  | "no_leader"
+  | "not_a_lock"
+  | "not_a_number"
+  | "not_ready"
+  | "origin_not_allowed"
+  | "out_of_bounds"
+  | "out_of_range"
+  | "outcome_unknown"
+  | "overloaded"
+  | "precondition_failed"
+  | "rate_limited"
+  | "replica_not_found"
+  | "restore_lost"
+  | "retry_after_restore"
+  | "revisions_exhausted"
+  | "route_not_found"
+  | "storage_full"
+  | "too_many_keys"
+  | "too_many_leases"
+  | "too_many_uploads"
+  | "unauthorized"
+  | "unavailable"
+  | "unsupported_condition"
+  | "unsupported_header"
+  | "upload_lost"
+  | "value_too_large"
+  | "wrong_piece";
+
+/** The codes that only the client and its adapters report. */
+type ClientCode =
+  | "bad_binding"
+  | "bad_response"
+  | "bad_url"
+  | "bad_value"
+  | "connection_failed"
+  | "timeout";
+
+/** The codes of collections, queues and `transact`. */
+type LayerCode =
+  | "bad_receipt"
+  | "index_incomplete"
+  | "invalid_record"
+  | "invalid_value"
+  | "job_timeout"
+  | "not_unique"
+  | "too_many_index_entries"
+  | "transaction_too_large";
+
+/** Every error code that this version knows. A newer store can send others. */
+export type ErrorCode = StoreCode | ClientCode | LayerCode;
+
+/** Any text. Unlike `string`, this type lets editors suggest the known codes. */
+export type AnyCode = ErrorCode | (string & {});
