@@ -81,8 +81,12 @@ export function checkOptions(
     let message = "";
     if (!names.includes(name) && (value ?? null) !== null) {
       message = `${method} has no option "${name}": use ${advise(name, names)}`;
-    } else if (name === "timeout" && Number.isFinite(value) && (value as number) >= 100) {
-      message = `timeout: ${value as number} is in seconds: write "${value as number}ms" or "${value as number}s"`;
+    } else if (
+      /^(timeout|maxStaleness|wait)$/.test(name) &&
+      Number.isFinite(value) &&
+      (value as number) >= 100
+    ) {
+      message = `${name}: ${value as number} is in seconds: write "${value as number}ms" or "${value as number}s"`;
     }
     if (message && !reported.has(message) && reported.size < maxReported) {
       reported.add(message);

@@ -38,7 +38,7 @@ function withFaults(app: deployed.StoreApp, basePath: string): deployed.StoreApp
       const url = new URL(request.url);
       if (!isControlPath(url, basePath)) return app.fetch(request, toLocal(env), context);
       url.pathname = url.pathname.slice(basePath.length);
-      return control.fetch(new Request(url, request), toLocal(env), context);
+      return control.fetch(new Request(url, request), toLocal(env), context as ExecutionContext);
     },
   };
 }

@@ -6,9 +6,12 @@ export type { StoreProps } from "../edge/access/binding.ts";
 export type { ReplicaEnv as StoreEnv } from "../replica/replica.ts";
 export { default, Replica, Store, WorkersKV } from "../worker.ts";
 
+/** The part of an `ExecutionContext` that frameworks such as Hono also declare. Pass the runtime's own object. */
+type StoreContext = Pick<ExecutionContext, "waitUntil" | "passThroughOnException">;
+
 export interface StoreApp {
   /** Pass the environment and context of your Worker. */
-  fetch(request: Request, env: ReplicaEnv, context: ExecutionContext): Response | Promise<Response>;
+  fetch(request: Request, env: ReplicaEnv, context: StoreContext): Response | Promise<Response>;
 }
 
 export interface StoreAppOptions {
@@ -22,7 +25,7 @@ export function createApp({ basePath = "" }: StoreAppOptions = {}): StoreApp {
   return {
     fetch: (request, env, context) => {
       warnIfOpen(env);
-      return app.fetch(request, env, context);
+      return app.fetch(request, env, context as ExecutionContext);
     },
   };
 }

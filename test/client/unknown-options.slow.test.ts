@@ -111,6 +111,18 @@ test("A timeout that looks like milliseconds is reported", async () => {
   expect(warnings).toEqual(['timeout: 500 is in seconds: write "500ms" or "500s"']);
 });
 
+test("A staleness bound or a wait that looks like milliseconds is reported", async () => {
+  const { kv, warnings } = open();
+  for (const bound of [60, "1000ms", 1000]) kv.cached(bound);
+  await kv.get("a", { consistency: "bounded", maxStaleness: 500 });
+  await (await kv.lock("b", { wait: 2000 })).release();
+  expect(warnings).toEqual([
+    'maxStaleness: 1000 is in seconds: write "1000ms" or "1000s"',
+    'maxStaleness: 500 is in seconds: write "500ms" or "500s"',
+    'wait: 2000 is in seconds: write "2000ms" or "2000s"',
+  ]);
+});
+
 test("The constructor warns about its options, by default on the console", () => {
   const warn = vi.spyOn(console, "warn").mockReturnValue();
   const url = "http://store.test";

@@ -71,8 +71,8 @@ export async function sendWithRetries(
   const deadline = deadlineOf(signal)!;
   const { endMs, outcome: outcomeOfEarlierRequests } = deadline;
   const { token, address, shared } = endpoint;
-  /** The value for `retry_floor`; undefined if the store could not recognise a retry. */
-  const floor = acceptsRetryFloor(path) ? shared.sequence : undefined;
+  /** The value for `retry_floor`; undefined for the paths on which the store does not recognise a retry. */
+  const floor = /^\/(keys|txn|leases|history)\b/.test(path) ? shared.sequence : undefined;
   shared.endMs -= requestCreditMs;
   const retryMs = endpoint.retryMs ?? (endMs < Infinity ? Infinity : defaultRetryMs);
   const id = createId();
@@ -119,9 +119,6 @@ export async function sendWithRetries(
     await pauseBeforeRetry(endpoint, signal, result, attempt, failedAtMs, retryMs);
   }
 }
-
-/** True for the paths of the writes whose retries the store recognises. */
-const acceptsRetryFloor = (path: string): boolean => /^\/(keys|txn|leases|history)\b/.test(path);
 
 /** The store sends `Retry-After` with `outcome_unknown` only if a limit of the platform has ended the write. */
 const isOverload = ({ code, retryAfterMs }: QuorumKVError): boolean =>
