@@ -21,8 +21,8 @@
  * changed something. The only exceptions are the `verdictCodes`.
  */
 import { type Deadline, deadlineOf } from "../deadline.ts";
-import type { AnyCode } from "../error-codes.ts";
-import { afterUnknownAttempt, type Outcome, QuorumKVError } from "../error.ts";
+import type { ErrorCode } from "../error-codes.ts";
+import { afterUnknownAttempt, hasCode, type Outcome, QuorumKVError } from "../error.ts";
 import { requestCreditMs, retryBudgetMs, retryCostMs } from "../limits.ts";
 import { createId, type StoreRequest } from "../request.ts";
 import { backoffMs, pause } from "../time.ts";
@@ -32,10 +32,10 @@ import { planAttempt } from "./budget.ts";
 import type { Endpoint } from "./endpoint.ts";
 
 /** Retryable errors that the caller handles itself. A retry here would only delay that. */
-const callerCodes: readonly AnyCode[] = ["lock_held", "too_many_leases"];
+const callerCodes: readonly ErrorCode[] = ["lock_held", "too_many_leases"];
 
 /** Errors that are the store's verdict on the write itself, so their outcome also holds for the earlier attempts. */
-const verdictCodes: readonly AnyCode[] = [
+const verdictCodes: readonly ErrorCode[] = [
   "lock_held",
   "precondition_failed",
   "lease_not_found",
@@ -46,7 +46,7 @@ const verdictCodes: readonly AnyCode[] = [
 ];
 
 /** Errors of a store that cannot be reached, also behind a proxy, or has lost its replicas. */
-const outageCodes: readonly AnyCode[] = [
+const outageCodes: readonly ErrorCode[] = [
   "connection_failed",
   "bad_response",
   "unavailable",
@@ -130,7 +130,7 @@ const higher = (one: Outcome, other: Outcome): Outcome =>
 
 /** Gives the error of an attempt the outcome of the whole call, and keeps both for the error `timeout`. */
 function recordFailure(deadline: Deadline, error: QuorumKVError, outcome: Outcome): void {
-  if (outcome !== error.outcome && !verdictCodes.includes(error.code))
+  if (outcome !== error.outcome && !hasCode(error, ...verdictCodes))
     Object.assign(error, { outcome, message: afterUnknownAttempt(error.message) });
   deadline.outcome = error.outcome;
   deadline.cause = error;
@@ -151,7 +151,7 @@ function pauseBeforeRetry(
   const failingMs = retryAtMs - failedAtMs;
   // The comparison is also false for a `retryMs` that is not a number.
   const isWithinRetryMs = failingMs <= retryMs;
-  if (!error.retryable || callerCodes.includes(error.code) || !isWithinRetryMs) throw error;
+  if (!error.retryable || hasCode(error, ...callerCodes) || !isWithinRetryMs) throw error;
   if (isOverload(error)) {
     const endMs = Math.max(shared.endMs, Date.now()) + retryCostMs;
     if (endMs - Date.now() > retryBudgetMs) throw error;
@@ -163,7 +163,7 @@ function pauseBeforeRetry(
     deadline.expire();
   } else if (
     failingMs > maxSilentRetryMs &&
-    outageCodes.includes(error.code) &&
+    hasCode(error, ...outageCodes) &&
     !warnedAddresses.has(address)
   ) {
     warnedAddresses.add(address);
