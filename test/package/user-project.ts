@@ -59,6 +59,7 @@ const { devDependencies } = JSON.parse(readFileSync(join(root, "package.json"), 
   readonly devDependencies: Readonly<Record<string, string>>;
 };
 export const vitestPlugin = `@cloudflare/vitest-plugin@${devDependencies["@cloudflare/vitest-plugin"]}`;
+export const hono = `hono@${devDependencies["hono"]}`;
 export const tools = ["wrangler", "vitest", "typescript", "@cloudflare/workers-types"].map(
   (name) => `${name}@${devDependencies[name]}`,
 );
