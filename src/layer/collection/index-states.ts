@@ -1,0 +1,116 @@
+/**
+ * Tracks which indexes contain every record. One key of the collection holds their states, and each write of a record
+ * has that key as a condition.
+ *
+ * Invariant: the key names an index only while every write maintains that index. Code that lacks an index removes it from
+ * the key, in the transaction of its write. So an index is complete once a `rewrite` has passed all records while the
+ * key stayed unchanged, whichever versions of the application run together.
+ */
+import { type QuorumKV, QuorumKVError } from "../../client/index.ts";
+import type { Attempt } from "../attempt.ts";
+import type { Limits } from "../options.ts";
+import { parseJson } from "../schema.ts";
+import type { Layout } from "./layout.ts";
+
+export type States = Readonly<Record<string, "complete" | "building">>;
+
+export const parseStates = (text: string | null | undefined): States =>
+  Object(parseJson(text ?? "")) as States;
+
+export const incomplete = (name: string, index: string): QuorumKVError =>
+  new QuorumKVError(
+    `${index} of ${name} may lack records, because it is new, or code without it has written one: run rewrite when no such code runs any more`,
+    { code: "index_incomplete" },
+    { index: index.split("/")[1] },
+  );
+
+/** Returns the states after a write by this code, and adds their change to the transaction. */
+export async function statesForWrite<Value>(tx: Attempt, layout: Layout<Value>): Promise<States> {
+  const [stored] = await tx.read([layout.statesKey]);
+  let known = Object.entries(parseStates(stored?.value));
+  const count = known.length;
+  if (!stored && layout.indexes.size > 0) {
+    // Another first write would create the key too, and so conflict with this one.
+    if (await isEmpty(tx.kv, layout, tx.limits))
+      known = [...layout.indexes.keys()].map((index) => [index, "complete"]);
+    else await tx.confirm();
+  }
+  const kept = known.filter(([index]) => layout.indexes.has(index));
+  const states = Object.fromEntries(kept);
+  if (!stored || kept.length < count) tx.put(layout.statesKey, states);
+  return states;
+}
+
+/** @throws QuorumKVError `index_incomplete` if a read of the index can miss records. */
+export async function checkReadable<Value>(
+  kv: QuorumKV,
+  layout: Layout<Value>,
+  index: string,
+  stored: string | undefined,
+  limits: Limits,
+): Promise<void> {
+  if (layout.allowIncomplete || parseStates(stored)[index] === "complete") return;
+  if (await isEmpty(kv, layout, limits)) return;
+  // The first record may have been written since the read.
+  const options = { consistency: "linearizable", ...limits() } as const;
+  if (
+    stored === undefined &&
+    parseStates(await kv.get(layout.statesKey, options))[index] === "complete"
+  )
+    return;
+  throw incomplete(layout.name, index);
+}
+
+async function isEmpty<Value>(
+  kv: QuorumKV,
+  { prefix }: Layout<Value>,
+  limits: Limits,
+): Promise<boolean> {
+  const { keys } = await kv.list({ prefix, limit: 1, consistency: "linearizable", ...limits() });
+  return keys.length === 0;
+}
+
+/** Names the indexes of this code in the key. Returns the revision that the key must keep during the `rewrite`. */
+export async function beginBuilding<Value>(
+  kv: QuorumKV,
+  layout: Layout<Value>,
+  limits: Limits,
+): Promise<number> {
+  const change = (stored: string | null): string | undefined => {
+    const old = parseStates(stored);
+    const indexes = [...layout.indexes.keys()];
+    const isSame = Object.keys(old).toSorted().join() === indexes.toSorted().join();
+    if (stored !== null && isSame) return undefined;
+    return JSON.stringify(
+      Object.fromEntries(indexes.map((index) => [index, old[index] ?? "building"])),
+    );
+  };
+  const options = { contentType: "application/json", ...limits() };
+  return (await kv.update(layout.statesKey, change, options))!.revision;
+}
+
+/**
+ * Checks that no code without an index has written since `beginBuilding`.
+ *
+ * @param isDone true if all records have been written since, which completes the indexes.
+ * @throws QuorumKVError `index_incomplete`
+ */
+export async function continueBuilding<Value>(
+  kv: QuorumKV,
+  layout: Layout<Value>,
+  revision: number,
+  isDone: boolean,
+  limits: Limits,
+): Promise<void> {
+  const key = layout.statesKey;
+  for (;;) {
+    const stored = await kv.entry(key, { consistency: "linearizable", ...limits() });
+    const states = parseStates(stored?.value);
+    const missing = [...layout.indexes.keys()].find((index) => states[index] !== "complete");
+    if (missing === undefined) return;
+    if (stored?.revision !== revision) throw incomplete(layout.name, missing);
+    if (!isDone) return;
+    const all = Object.fromEntries([...layout.indexes.keys()].map((index) => [index, "complete"]));
+    if ((await kv.txn(limits()).check({ key, revision }).put(key, all).commit()).succeeded) return;
+  }
+}

@@ -1,0 +1,47 @@
+/** Checks the options of collections, queues and transactions, and applies `timeout` and `signal` to a call. */
+import { type CallOptions, QuorumKVError } from "../client/index.ts";
+import { toMs } from "../client/time.ts";
+
+/** Seconds, or a text with a unit, like `500ms`. */
+export type Duration = number | string;
+
+/** Returns the options for the next request of a call. */
+export type Limits = () => CallOptions;
+
+export const badParameter = (message: string): QuorumKVError =>
+  new QuorumKVError(message, { code: "bad_parameter" });
+
+/** @throws QuorumKVError for an unknown option: a misspelled `ttl` must not store a record for ever. */
+export function checkNames(method: string, options: object, names: readonly string[]): void {
+  const unknown = Object.keys(options).find((name) => !names.includes(name));
+  if (unknown === undefined) return;
+  throw badParameter(`${method} has no option "${unknown}": use one of ${names.join(", ")}`);
+}
+
+/** Returns a duration in ms. */
+export function checkDuration(name: string, given: Duration, min: string, max: string): number {
+  const ms = toMs(given);
+  if (ms >= toMs(min) && ms <= toMs(max)) return Math.ceil(ms);
+  throw badParameter(
+    `${name} must be from ${min} to ${max}, in seconds or with a unit, not "${given}"`,
+  );
+}
+
+/**
+ * Shares the `timeout` of a call among its requests. Without it, each request has the timeout of the client.
+ *
+ * @param names the other options of the method.
+ */
+export function limitsOf(method: string, options: CallOptions, ...names: string[]): Limits {
+  checkNames(method, options, [...names, "timeout", "signal"]);
+  const { timeout, signal } = options;
+  if (timeout === undefined || timeout === Infinity) return () => ({ timeout, signal });
+  const ms = checkDuration("timeout", timeout, "1ms", "1d");
+  const endMs = Date.now() + ms;
+  return () => {
+    const leftMs = endMs - Date.now();
+    if (leftMs > 0) return { timeout: `${Math.ceil(leftMs)}ms`, signal };
+    const message = `${method} has no result within ${ms} ms`;
+    throw new QuorumKVError(message, { code: "timeout", retryable: true });
+  };
+}

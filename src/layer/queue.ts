@@ -1,0 +1,60 @@
+/** `quorumkv/queue`: jobs that run at least once, and whose writes to the store take effect at most once. */
+import type { QuorumKV } from "../client/index.ts";
+import type { Tx } from "./attempt.ts";
+import { Layout } from "./collection/layout.ts";
+import { checkName } from "./keys.ts";
+import { badParameter, checkDuration, checkNames, type Duration } from "./options.ts";
+import { checkTimeout, type DeadLetter, Queue, type Settings } from "./queue/jobs.ts";
+import { anyJson, checkSchema, type Schema } from "./schema.ts";
+
+export type { Tx } from "./attempt.ts";
+export type { ConsumerOptions, DrainResult, Effects, Handler, Job } from "./queue/consumer.ts";
+export type { DeadLetter, EnqueueOptions, Queue } from "./queue/jobs.ts";
+export type { Schema } from "./schema.ts";
+export { transact } from "./transact.ts";
+
+export interface QueueOptions {
+  /** The time after which a claimed job returns to the queue. Default 30 s. */
+  readonly timeout?: Duration | undefined;
+  /** The pause before each retry. A job has one attempt more than this has elements. Default 1 s, 10 s, 1 min, 10 min. */
+  readonly retries?: readonly Duration[] | undefined;
+  /** How long the queue remembers the `once` of a job. Default 2 days. */
+  readonly onceFor?: Duration | undefined;
+}
+
+/** Binds a queue to a client or a transaction. */
+export interface QueueDefinition<Input, Data> {
+  (kv: QuorumKV): Queue<Input, Data>;
+  (tx: Tx | QuorumKV): Pick<Queue<Input, Data>, "enqueue"> & {
+    readonly dead: Pick<Queue<Input, Data>["dead"], "get" | "delete">;
+  };
+}
+
+/**
+ * Defines a queue, whose keys begin with its name.
+ *
+ * @experimental The methods may change in a later release. That release still reads the stored keys.
+ */
+export function queue<Input, Data>(
+  name: string,
+  schema: Schema<Input, Data>,
+  options: QueueOptions = {},
+): QueueDefinition<Input, Data> {
+  checkName(name);
+  checkSchema(schema);
+  checkNames("queue", options, ["timeout", "retries", "onceFor"]);
+  const { timeout = "30s", retries = ["1s", "10s", "1m", "10m"], onceFor = "2d" } = options;
+  if (!Array.isArray(retries))
+    throw badParameter('retries must be a list of pauses, like ["1s", "1m"]');
+  const settings: Settings<Data> = {
+    name,
+    schema,
+    timeoutMs: checkTimeout(timeout),
+    retriesMs: retries.map((each: Duration) =>
+      checkDuration("each of retries", each, "0s", "3660d"),
+    ),
+    onceForMs: checkDuration("onceFor", onceFor, "1s", "3660d"),
+    dead: new Layout(`${name}:dead`, anyJson as Schema<DeadLetter>),
+  };
+  return (store: QuorumKV | Tx) => new Queue(store, settings);
+}

@@ -1,0 +1,83 @@
+/**
+ * The time of the store. A consumer with a fast clock would otherwise claim jobs that still run, and one with a slow
+ * clock would give its jobs a timeout in the past. Both would use up attempts.
+ *
+ * The store shows its time as the expiry of a value. A sample lies between the start and the end of its request, so it
+ * gives a lower and an upper bound. Both advance with the monotonic clock.
+ */
+import type { QuorumKV } from "../../client/index.ts";
+import type { Limits } from "../options.ts";
+
+interface Sample {
+  readonly storeMs: number;
+  /** The start and the end of the request, by `performance.now`. */
+  readonly sentMs: number;
+  readonly receivedMs: number;
+  /** The end of the request, by `Date.now`. */
+  readonly wallMs: number;
+}
+
+const maxSampleAgeMs = 60_000;
+
+/** If the two local clocks drift apart by more, the machine may have been suspended, which stops the monotonic one. */
+const maxDriftMs = 1000;
+
+/** A client belongs to one namespace, and so to one clock. */
+const clocks = new WeakMap<QuorumKV, StoreClock>();
+
+export function clockOf(client: QuorumKV): StoreClock {
+  const kv = client.uncached();
+  if (!clocks.has(kv)) clocks.set(kv, new StoreClock(kv));
+  return clocks.get(kv)!;
+}
+
+export class StoreClock {
+  readonly #kv: QuorumKV;
+  #sample: Sample | undefined;
+  #lastTickMs = 0;
+
+  constructor(kv: QuorumKV) {
+    this.#kv = kv;
+  }
+
+  /** Asks the store, unless a recent sample exists. The transaction leaves no value at its key. */
+  async refresh(key: string, limits: Limits): Promise<void> {
+    while (!this.#isRecent()) {
+      const sentMs = performance.now();
+      const txn = this.#kv.txn(limits()).put(key, "", { ttl: 60 }).get(key).delete(key);
+      // The retry after a lost response can lack the expiry.
+      const expires = (await txn.commit()).results[1].entry?.expires;
+      if (!expires) continue;
+      const storeMs = Math.round((expires - 60) * 1000);
+      this.#sample = { storeMs, sentMs, receivedMs: performance.now(), wallMs: Date.now() };
+    }
+  }
+
+  #isRecent(): boolean {
+    if (!this.#sample) return false;
+    const ageMs = performance.now() - this.#sample.receivedMs;
+    return (
+      ageMs < maxSampleAgeMs && Math.abs(Date.now() - this.#sample.wallMs - ageMs) < maxDriftMs
+    );
+  }
+
+  /** The store's time is at least this. Infinity before the first sample, so that a listener takes one. */
+  get earliestMs(): number {
+    const sample = this.#sample;
+    return sample ? sample.storeMs + performance.now() - sample.receivedMs : Infinity;
+  }
+
+  /** The store's time is at most this. The local time before the first sample. */
+  get latestMs(): number {
+    const sample = this.#sample;
+    return sample ? sample.storeMs + performance.now() - sample.sentMs : Date.now();
+  }
+
+  /** Returns a time for a new job. It rises with each call, because the clock of a Worker stands still between requests. */
+  tick(): number {
+    const nowMs = this.#isRecent() ? this.earliestMs : Date.now();
+    const isAhead = this.#lastTickMs >= nowMs && this.#lastTickMs < nowMs + maxDriftMs;
+    this.#lastTickMs = isAhead ? this.#lastTickMs + 1 : Math.ceil(nowMs);
+    return this.#lastTickMs;
+  }
+}
