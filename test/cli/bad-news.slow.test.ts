@@ -339,6 +339,10 @@ test("commands warn about input that probably misses the aim", () =>
   withAccessControl(async (world) => {
     for (const [command, message] of [
       ["increment a -n shpo", "this was the first write to the namespace shpo"],
+      [
+        'txn {"then":[{"op":"put","key":"a","value":"1"}]} -n sohp',
+        "first write to the namespace sohp",
+      ],
       ["put a", "warning: standard input was empty, so the key now has an empty value"],
       [
         "ls --reverse --start z --end a",
