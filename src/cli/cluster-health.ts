@@ -4,6 +4,8 @@ import { countSpareReplicas } from "../protocol/tolerance.ts";
 /** The response of `GET …/cluster`, as far as the health depends on it. */
 export interface GroupState {
   readonly leader: string | null;
+  /** Left out by release 0.2. */
+  readonly asleep?: boolean;
   readonly replicas: readonly ReplicaState[];
   /** Left out by older releases. */
   readonly warnings?: readonly ClusterWarning[];
@@ -32,7 +34,7 @@ export interface Health {
   readonly summary: string;
 }
 
-export function healthOf({ leader, replicas, warnings = [] }: GroupState): Health {
+export function healthOf({ leader, asleep = false, replicas, warnings = [] }: GroupState): Health {
   const voters = replicas.filter(({ membership }) => (membership ?? "voter") === "voter");
   const responding = voters.filter(({ role }) => role !== null);
   const present = responding.filter(({ role }) => role !== "none");
@@ -62,7 +64,10 @@ export function healthOf({ leader, replicas, warnings = [] }: GroupState): Healt
   if (spare > 0) {
     const verdict = current.length === voters.length ? "Healthy" : "Writes work";
     const summary = `${verdict}: ${working}, and the namespace survives the loss of ${spare}.`;
-    return { state: "healthy", summary };
+    const caveat = asleep
+      ? " It is asleep, so the links between its replicas were not checked."
+      : "";
+    return { state: "healthy", summary: summary + caveat };
   }
   const reason =
     current.length < voters.length

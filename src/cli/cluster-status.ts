@@ -23,8 +23,6 @@ interface JsonReplica extends ReplicaState {
 }
 
 interface JsonCluster extends GroupState {
-  /** Left out by release 0.2. */
-  readonly asleep?: boolean;
   readonly replicas: readonly JsonReplica[];
   /** The number of batchers in use, by region. Left out by release 0.4. */
   readonly batchers?: Readonly<Record<string, number>> | null;

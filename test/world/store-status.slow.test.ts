@@ -6,7 +6,7 @@ import { ReplicaGroupClient } from "../../src/edge/group/client.ts";
 import { execute } from "../../src/edge/group/execute.ts";
 import { systemNamespace } from "../../src/protocol/limits.ts";
 import { MemoryBucket } from "../support/memory-bucket.ts";
-import { bearer, createToken } from "./access-control.ts";
+import { bearer, createToken, rootToken } from "./access-control.ts";
 import { Tenants } from "./tenants.ts";
 import { wakes } from "./wakes.ts";
 
@@ -285,4 +285,29 @@ test("An access token sees only its namespaces, also in the totals", () =>
     });
     const reader = await createToken(world, { namespaces, can: ["read"] });
     expect((await world.ask("enam", "GET", "/metrics", bearer(reader.token))).status).toBe(403);
+  }));
+
+test("The status of a sleeping namespace says that it cannot see a partition", () =>
+  new Tenants().run(["shop"], async (store) => {
+    for (const [a, b] of ["12", "13", "23"]) store.world.cut(a!, b!);
+    expect((await store.cli("cluster status -n shop")).stdout).toMatch(
+      /^Healthy: .* It is asleep, so the links between its replicas were not checked.\n/,
+    );
+  }));
+
+test("An awake namespace whose replicas cannot reach each other has no leader", () =>
+  new Tenants({ vars: { SLEEP_AFTER_MS: "0" } }).run(["shop"], async (store) => {
+    for (const [a, b] of ["12", "13", "23"]) store.world.cut(a!, b!);
+    await store.world.pause(10_000);
+    expect((await store.reasons()).shop).toContain("no_leader");
+  }));
+
+test("A namespace with many idempotent writes has a high load", () =>
+  new Tenants().run(["shop", "idle"], async (store) => {
+    const writes = Array.from({ length: 100 }, (_, i) => {
+      const headers = { Authorization: `Bearer ${rootToken}`, "Idempotency-Key": `order-${i}` };
+      return store.world.succeed("enam", "PUT", "/keys/a", { body: "1", headers });
+    });
+    await Promise.all(writes);
+    expect(await store.reasons()).toEqual({ shop: "high_load", idle: "" });
   }));
