@@ -26,6 +26,14 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
+/** Skips the pause between two attempts. Other timers must stay real: one that repeats would never yield. */
+function skipRetryPauses(): void {
+  const { setTimeout } = globalThis;
+  vi.stubGlobal("setTimeout", (run: () => void, ms: number) =>
+    setTimeout(run, ms === 1000 ? 0 : ms),
+  );
+}
+
 test("Each changed namespace gets a backup, and an unchanged one only costs two reads", async () => {
   const store = new Scheduled();
   await store.create("a");
@@ -85,11 +93,7 @@ test("A failure is reported, and stops no other backup", async () => {
     if (call.startsWith(`put ${store.nameOf("b")}`)) throw new Error("out of order");
   };
   const name = store.nameOf("b");
-  // The pause between two attempts.
-  const { setTimeout } = globalThis;
-  vi.stubGlobal("setTimeout", (run: () => void, ms: number) =>
-    setTimeout(run, ms === 1000 ? 0 : ms),
-  );
+  skipRetryPauses();
   await expect(store.run()).rejects.toThrow(`no backup of ${name}`);
   expect(log).toContainEqual(
     expect.stringMatching(`the backup of ${name} has failed: .*out of order`),
@@ -252,7 +256,7 @@ describe("Namespaces in a jurisdiction", () => {
     );
     Object.assign(store.store.env, { BACKUPS_EU: bucket.binding });
     await store.create("users");
-    vi.stubGlobal("setTimeout", (run: () => void) => queueMicrotask(run));
+    skipRetryPauses();
     await expect(store.run()).rejects.toThrow("no backup of eu.users");
     expect(log.join()).toContain("returned 404: there is no POST /backup");
     expect(bucket.keys).toEqual([]);
