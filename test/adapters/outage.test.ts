@@ -102,6 +102,19 @@ describe.each(Object.entries(limiters))("%s", (_name, open) => {
     expect(await outcomeAfter(10, open(kv, { failOpen: true, onError: () => {} })())).toBe(true);
   });
 
+  test.each([
+    ["rate_limited", 429, true],
+    ["storage_full", 507, false],
+  ])("fails open after %s, and reports it", async (code, status, retryable) => {
+    vi.useRealTimers();
+    const problem = { code, detail: "no", outcome: "not_applied", retryable };
+    const headers = { "Retry-After": "3600" };
+    const kv = clientWith(async () => Response.json(problem, { status, headers }));
+    const onError = vi.fn<(error: Error) => void>();
+    expect(await open(kv, { failOpen: true, timeout: "1m", onError })()).toBe(true);
+    expect(onError.mock.calls).toEqual([[expect.objectContaining({ code })]]);
+  });
+
   test("does not hide a missing permission", async () => {
     vi.useRealTimers();
     const problem = { code: "forbidden", detail: "no", outcome: "not_applied", retryable: false };

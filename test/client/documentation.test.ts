@@ -5,45 +5,30 @@ import { transform } from "esbuild";
 import { Keyv } from "keyv";
 import { createStorage } from "unstorage";
 import { describe, expect, test } from "vitest";
+import { z } from "zod";
 import KeyvQuorumKV from "../../src/adapters/keyv.ts";
 import quorumkvDriver from "../../src/adapters/unstorage.ts";
 import { asKVNamespace } from "../../src/adapters/workers-kv.ts";
-import { QuorumKV, QuorumKVError, type QuorumKVOptions } from "../../src/client/index.ts";
+import { hasCode, QuorumKV, QuorumKVError, type QuorumKVOptions } from "../../src/client/index.ts";
 import { Transaction } from "../../src/client/transaction.ts";
+import { Problem, type ProblemCode, problemKinds } from "../../src/edge/problem.ts";
+import { collection, transact } from "../../src/layer/collection.ts";
+import { queue } from "../../src/layer/queue.ts";
+import {
+  checkedCall,
+  examplesIn,
+  run,
+  toProgram,
+  withoutImports,
+} from "../support/run-examples.ts";
 import { ClientUnderTest } from "./client-under-test.ts";
 
 const readPage = (page: string): string =>
   withLongTimeouts(readFileSync(join(import.meta.dirname, `../../docs/${page}.md`), "utf8"));
 
-const withoutImports = (code: string): string => code.replaceAll(/^import .*\n/gm, "");
-
 /** The timeouts of the examples are too short for a busy machine. */
 const withLongTimeouts = (code: string): string =>
   code.replaceAll(/timeout: "\w+"/g, 'timeout: "1m"');
-
-/** Runs the body of an async function. Not a direct eval, so the code sees only these names and the globals. */
-function run(code: string, names: object): Promise<unknown> {
-  const AsyncFunction = Object.getPrototypeOf(async () => {}).constructor as FunctionConstructor;
-  return AsyncFunction(...Object.keys(names), code)(...Object.values(names));
-}
-
-/** Returns the examples except whole files, which follow their name or have an export. Other tests run these. */
-const examplesIn = (page: string): string[] =>
-  [...page.matchAll(/(?<!`:\n\n)^```ts\n(.*?)^```$/gms)]
-    .map(([, code]) => code!)
-    .filter((code) => !/^export /m.test(code));
-
-const checkedCall = /^(?!const|\s)(.+); \/\/ (.+)$/gm;
-
-/** Lets each example continue those before it, and turns `call; // result` into a check of the result. */
-async function toProgram(examples: readonly string[]): Promise<string> {
-  const blocks = examples.map(
-    (code) => `{\n${withoutImports(code).replaceAll(checkedCall, "check(await ($1), $2);")}`,
-  );
-  const program = `return (async () => {${blocks.join("\n")}${"}".repeat(blocks.length)}})();`;
-  // The runtime of the tests may not support `using` yet.
-  return (await transform(program, { loader: "ts", target: "es2022" })).code;
-}
 
 test.each([
   [
@@ -54,9 +39,11 @@ test.each([
       ["precondition_failed", "not_applied"],
     ],
   ],
+  ["reference/collections", []],
+  ["reference/queues", [["mail to", "ann", false]]],
   ["guides/cache-reads", []],
   ["guides/handle-outages", []],
-  ["guides/recipes", [[{ to: "ann" }], ["leader", "10.0.0.7"]]],
+  ["guides/recipes", [["leader", "10.0.0.7"]]],
   ["guides/move-from-other-stores", [["/config/mode", "green"]]],
   ["guides/move-from-workers-kv", []],
 ])("The examples of docs/%s.md work", async (page, printed) => {
@@ -69,6 +56,7 @@ test.each([
   await kv.delete("greeting");
   await fetch("http://store.test/v1/ns/default/history?keep=1h", { method: "PUT" });
   const shown: unknown[] = [];
+  const show = (...values: unknown[]) => shown.push(values);
   let checked = 0;
   const names = {
     kv,
@@ -78,6 +66,11 @@ test.each([
       }
     },
     QuorumKVError,
+    hasCode,
+    collection,
+    transact,
+    queue,
+    z,
     asKVNamespace,
     quorumkvDriver: (options: object) => quorumkvDriver({ ...options, client: kv }),
     KeyvQuorumKV: class extends KeyvQuorumKV {
@@ -87,7 +80,7 @@ test.each([
     },
     Keyv,
     createStorage,
-    console: { log: (...values: unknown[]) => shown.push(values) },
+    console: { log: show, error: show },
     fetch: async () => {},
     process: { env: {} },
     env: {},
@@ -136,21 +129,11 @@ describe("docs/reference/client.md", () => {
 async function loadFunction(page: string, name: string, kv: QuorumKV) {
   const text = readPage(page);
   const [declaration] = new RegExp(`^(async )?function ${name}\\b.*?^}$`, "ms").exec(text)!;
-  const helper = /^const isOutage.*$/m.exec(text)?.[0] ?? "";
+  const helper = /^function isOutage.*?^}$/ms.exec(text)![0];
   const { code } = await transform(`${helper}\n${declaration}`, { loader: "ts", target: "es2022" });
-  const loaded: unknown = await run(`${code}; return ${name};`, { kv, QuorumKVError });
+  const loaded: unknown = await run(`${code}; return ${name};`, { kv, hasCode, QuorumKVError });
   return loaded as (...values: unknown[]) => Promise<unknown>;
 }
-
-test("The job queue skips a job whose lock is held, and reports an outage", async () => {
-  const { kv, faults } = new ClientUnderTest({ retryMs: 0 });
-  const runJobs = await loadFunction("guides/recipes", "runJobs", kv);
-  await kv.put("queue/1", 1);
-  await using _ = await kv.lock("running/queue/1");
-  await runJobs(() => expect.unreachable());
-  faults.push(null, "loseRequest");
-  await expect(runJobs(() => {})).rejects.toMatchObject({ code: "connection_failed" });
-});
 
 describe("docs/guides/handle-outages.md", () => {
   const problem = (status: number, code: string): Response =>
@@ -173,6 +156,43 @@ describe("docs/guides/handle-outages.md", () => {
     faults.push(problem(503, "no_leader"), problem(403, "forbidden"));
     expect({ result: await call("ann", {}) }).toMatchObject({ result });
     await expect(call("ann", {})).rejects.toMatchObject({ code: "forbidden" });
+  });
+
+  test("isOutage is true for the retryable errors of a store that is down, and for no other", async () => {
+    const { call, kv, faults } = await load("isOutage");
+    const outages: string[] = [];
+    for (const code of Object.keys(problemKinds) as ProblemCode[]) {
+      faults.push(new Problem(code, code).toResponse("/"));
+      if (await call(await kv.put("a", "1").catch((error: unknown) => error))) outages.push(code);
+    }
+    expect(outages.toSorted()).toEqual([
+      "internal_error",
+      "no_leader",
+      "not_ready",
+      "outcome_unknown",
+      "overloaded",
+      "unavailable",
+      "upload_lost",
+    ]);
+  });
+
+  test.each([
+    [502, true],
+    [429, false],
+    [403, false],
+  ])("isOutage for a proxy's status %i is %s", async (status, expected) => {
+    const { call, kv, faults } = await load("isOutage");
+    faults.push(new Response("proxy", { status }));
+    expect(await kv.get("a").catch(call)).toBe(expected);
+  });
+
+  test("the page lists each retryable error of the store that is no outage", () => {
+    const [table] = /^\| Code \| Cause.*?\n\n/ms.exec(readPage("guides/handle-outages"))!;
+    const missing = Object.entries(problemKinds).filter(
+      ([code, { retryable, status }]) =>
+        retryable && status < 500 && !table.includes(`\`${code}\``),
+    );
+    expect(missing).toEqual([]);
   });
 
   test("readPrice falls back to any replica", async () => {

@@ -1,18 +1,15 @@
 /** Runs the examples of docs/guides/model-data.md. worker-examples.cluster.test.ts runs its whole files. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { transform } from "esbuild";
 import { expect, test } from "vitest";
-import { QuorumKV } from "../../src/client/index.ts";
+import { z } from "zod";
+import { hasCode, QuorumKV } from "../../src/client/index.ts";
+import { collection } from "../../src/layer/collection.ts";
+import { checkedCall, examplesIn, run, toProgram } from "../support/run-examples.ts";
 import { ClientUnderTest } from "./client-under-test.ts";
 
 const page = readFileSync(join(import.meta.dirname, "../../docs/guides/model-data.md"), "utf8");
-const examples = Array.from(page.matchAll(/^```ts\n(.*?)^```$/gms), ([, code]) => code!)
-  .filter((code) => !/^export /m.test(code))
-  .join("\n");
-
-/** A line like `call; // result`. */
-const checkedCall = /^(?!const|\s)(.+); \/\/ (.+)$/gm;
+const examples = examplesIn(page);
 
 interface Functions {
   saveProduct(id: string, product: { slug: string; category: string }): Promise<string>;
@@ -29,11 +26,9 @@ async function runExamples() {
     return client.fetch(url.replace(path, `/ns/${client.store.namespace}`), init);
   };
   const kv = new QuorumKV({ fetch });
-  const body = examples.replaceAll(checkedCall, "expect($1).toEqual($2);");
-  const program = `return (async () => {${body}; return { saveProduct, shardOf };})();`;
-  const { code } = await transform(program, { loader: "ts" });
-  // oxlint-disable-next-line no-implied-eval -- The code is an example of the manual.
-  const functions = (await new Function("kv", "expect", code)(kv, expect)) as Functions;
+  const check = (value: unknown, shown: unknown) => expect(value).toEqual(shown);
+  const program = await toProgram([...examples, "return { saveProduct, shardOf };"]);
+  const functions = (await run(program, { kv, check, hasCode, collection, z })) as Functions;
   return { kv, functions, namespaces };
 }
 
@@ -41,7 +36,7 @@ const namesIn = async (kv: QuorumKV, prefix: string) =>
   (await kv.list({ prefix })).keys.map(({ name }) => name);
 
 test("The examples have the results that the page shows", async () => {
-  expect.assertions(examples.match(checkedCall)!.length);
+  expect.assertions(examples.join("\n").match(checkedCall)!.length);
   await runExamples();
 });
 
@@ -50,7 +45,7 @@ test("Only one of two simultaneous products gets a slug", async () => {
   const product = { slug: "lamp", category: "lights" };
   const results = await Promise.all(["a", "b"].map((id) => functions.saveProduct(id, product)));
   expect(results.toSorted()).toEqual(["saved", "slug taken"]);
-  expect(await namesIn(kv, "by-category/lights/")).toHaveLength(1);
+  expect(await namesIn(kv, "products:index/category/slights ")).toHaveLength(1);
 });
 
 test("Simultaneous changes of a product leave only the index keys of the last change", async () => {
@@ -59,7 +54,8 @@ test("Simultaneous changes of a product leave only the index keys of the last ch
     ["a", "b"].map((slug) => functions.saveProduct("p1", { slug, category: slug })),
   );
   const { slug } = (await kv.get<{ slug: string }>("products/p1", "json"))!;
-  expect(await namesIn(kv, "by-")).toEqual([`by-category/${slug}/p1`, `by-slug/${slug}`]);
+  expect(await namesIn(kv, "products:index/")).toEqual([`products:index/category/s${slug} p1`]);
+  expect(await namesIn(kv, "products:unique/")).toHaveLength(1);
 });
 
 test("Users are spread over the shards", async () => {
