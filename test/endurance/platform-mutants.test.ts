@@ -1,15 +1,19 @@
 /** The tests of the simulated platform must notice known mistakes. */
 import { availableParallelism } from "node:os";
 import { test, vi } from "vitest";
+import { layerMutants } from "../mutants/layer-mutants.ts";
 import { mutate } from "../mutants/mutant.ts";
 import { runTests, verdictOf } from "../mutants/run-tests.ts";
 import { testedMutants } from "../mutants/tested-mutants.ts";
 
 vi.setConfig({ maxConcurrency: availableParallelism(), testTimeout: 1_200_000 });
 
-/** MUTANTS=NAME,… runs only these mutants. */
+/** MUTANTS=NAME,… runs only these mutants. The name `layer` stands for all mutants of collections and queues. */
 const names = process.env["MUTANTS"]?.split(",");
-const wanted = testedMutants.filter(({ name }) => names?.includes(name) ?? true);
+const wanted = [
+  ...testedMutants.filter(({ name }) => names?.includes(name) ?? true),
+  ...layerMutants.filter(({ name }) => names?.includes(name) || names?.includes("layer")),
+];
 // The longest jobs begin first, so that no processor is left idle at the end.
 const byFile = [...Map.groupBy(wanted, ({ caughtBy }) => caughtBy)].toSorted(
   ([, a], [, b]) => b.length - a.length,

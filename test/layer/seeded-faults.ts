@@ -85,13 +85,13 @@ export class Faults {
     this.#refusesWatches = true;
     for (const disconnect of this.#watches) disconnect();
     this.#watches.clear();
-    await meanwhile();
     for (let n = 0; n < 3; n++) {
       const txn = kv.txn();
       for (let i = 0; i < 100; i++) txn.put(`~/${n}/${i}`.padEnd(2000, "x"), "");
       await txn.commit();
     }
     await kv.deletePrefix("~/");
+    await meanwhile();
     await world.pause(1000);
     world.deploy();
     this.#refusesWatches = false;

@@ -1,0 +1,121 @@
+import type { Mutant } from "./mutant.ts";
+import type { PlatformMutant } from "./platform-mutants.ts";
+
+const mutants: readonly Mutant[] = [
+  {
+    name: "commit-ignores-reads",
+    what: "a transaction commits although a key that it has read has changed",
+    in: "Attempt.commit",
+    find: "this.#begin()",
+    replace: "this.kv.txn(this.limits())",
+  },
+  {
+    name: "read-ignores-earlier-reads",
+    what: "the function of a transaction sees two revisions",
+    in: "Attempt.#fetch",
+    find: "this.#begin()",
+    replace: "this.kv.txn(this.limits())",
+  },
+  {
+    name: "unique-value-is-not-checked",
+    what: "a record takes a unique value that another record has",
+    in: "writeRecord",
+    find: "await checkFree(tx, layout, id, claimed);",
+    replace: "",
+  },
+  {
+    name: "writes-take-no-turns",
+    what: "two puts in one transaction both find a unique value free",
+    in: "Attempt.inTurn",
+    find: "this.#turn.then(step)",
+    replace: "step()",
+  },
+  {
+    name: "write-keeps-old-entries",
+    what: "a record leaves the index entries of its old value behind",
+    in: "writeRecord",
+    find: "if (!entries.includes(entry))",
+    replace: "if (false)",
+  },
+  {
+    name: "delete-keeps-entries",
+    what: "a deleted record leaves its index entries behind",
+    in: "deleteRecord",
+    find: "of entriesOf(old)",
+    replace: "of []",
+  },
+  {
+    name: "entries-never-expire",
+    what: "index entries outlive a record with a TTL",
+    in: "writeRecord",
+    find: "id, expiry);",
+    replace: "id);",
+  },
+  {
+    name: "kept-entries-keep-expiry",
+    what: "an unchanged index entry keeps its expiry when that of its record changes",
+    in: "writeRecord",
+    find: "hasEnd(expiry) || hasEnd(old?.expiry) ? entries : added",
+    replace: "added",
+  },
+  {
+    name: "ack-ignores-receipt",
+    what: "a late consumer commits the writes of a job that another consumer has claimed",
+    in: "Queue.#end",
+    find: "tx.require({ key, exists: true });",
+    replace: "{}",
+  },
+  {
+    name: "retried-ack-ignores-receipt",
+    what: "an acknowledgement commits after a conflict, although its receipt has caused that conflict",
+    in: "Queue.#end",
+    find: "!(await tx.read([key]))[0]",
+    replace: "false",
+  },
+  {
+    name: "move-ignores-receipt",
+    what: "two consumers claim one job, or a late consumer schedules a second retry",
+    in: "Queue.#move",
+    find: ".check({ key, exists: true })",
+    replace: "",
+  },
+  {
+    name: "local-clock-finds-due-jobs",
+    what: "a consumer with a fast clock claims jobs that are not due",
+    in: "Queue.#pick",
+    find: "this.#clock.earliestMs",
+    replace: "Math.max(Date.now(), this.#clock.earliestMs)",
+  },
+  {
+    name: "local-clock-sets-timeout",
+    what: "a consumer with a slow clock gives its job a timeout in the past",
+    in: "Queue.#claim",
+    find: "this.#clock.latestMs",
+    replace: "Math.min(Date.now(), this.#clock.latestMs)",
+  },
+  {
+    name: "listener-ends-when-compacted",
+    what: "a listener does not list again after `compacted`",
+    in: "listen",
+    file: "src/layer/queue/consumer.ts",
+    find: "round.abort();",
+    replace: "round.abort(); if (needsList(error)) throw error;",
+  },
+  {
+    name: "watch-skips-compacted-changes",
+    what: "the watch of a collection continues after `compacted` without a new list",
+    in: "watchRecords",
+    find: 'kv.watch({ prefix, from, signal, type: "text" })',
+    replace: `(async function* () {
+      try { yield* kv.watch({ prefix, from, signal, type: "text" }); }
+      catch { yield* kv.watch({ prefix, signal, type: "text" }); }
+    })()`,
+  },
+];
+
+const seeded = { caughtBy: "test/layer/seeded.slow.test.ts", named: "with seed 1" };
+
+/** Each one removes a guard of collections or queues. They take 90 s, so only `MUTANTS=layer` runs them. */
+export const layerMutants: readonly PlatformMutant[] = mutants.map((mutant) =>
+  Object.assign(mutant, seeded),
+);
