@@ -206,7 +206,7 @@ describeRecipe<{
   it("expires 30 minutes after the last request", async (recipe) => {
     const { logIn, userOf } = await recipe.start();
     const id = await logIn("bob");
-    const users = [];
+    const users: (string | null)[] = [];
     for (const minutes of [29, 29, 31, 0]) {
       await recipe.pause(minutes * 60);
       users.push(await userOf(id));
@@ -365,9 +365,14 @@ describeRecipe<Election>("Leader election", ({ it, inOutage }) => {
     return { ...processes, events, tokens, end: (error?: Error) => end(error) };
   }
 
-  it("keeps a standby waiting, which takes over when the leader returns", async (recipe) => {
+  it("keeps a standby waiting without polling, which takes over when the leader returns", async (recipe) => {
     const { a, events, end } = await elect(recipe);
     await recipe.pause(150);
+    const waits = recipe.store.requests.filter(
+      ({ method, body }) => method === "POST" && body === "b",
+    );
+    // One request waits for a minute.
+    expect(waits).toHaveLength(3);
     expect([events, await a.kv.get("leader")]).toEqual([["a leads"], "a"]);
     end();
     await recipe.pause(3);
