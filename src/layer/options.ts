@@ -18,6 +18,10 @@ export function checkNames(method: string, options: object, names: readonly stri
   throw badParameter(`${method} has no option "${unknown}": use one of ${names.join(", ")}`);
 }
 
+export function checkFunction(what: string, given: unknown): void {
+  if (typeof given !== "function") throw badParameter(`${what} must be a function`);
+}
+
 /** Returns a duration in ms. */
 export function checkDuration(name: string, given: Duration, min: string, max: string): number {
   const ms = toMs(given);

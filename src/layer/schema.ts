@@ -86,6 +86,11 @@ export async function encode<Output>(
   key: string,
   given: unknown,
 ): Promise<Encoded<Output>> {
+  // A schema whose fields are all optional would accept a promise as an empty object.
+  if (given instanceof Promise)
+    throw badParameter(
+      `the value for "${key}" is a promise: await it, and use no async function in update or rewrite`,
+    );
   const text = stringify(await validate(schema, "invalid_value", key, given));
   const value = text === undefined ? null : await readsAs(schema, text, text);
   if (value) return value;

@@ -2,28 +2,32 @@
 import { type CallOptions, hasCode, type QuorumKV, QuorumKVError } from "../client/index.ts";
 import { pause } from "../client/time.ts";
 import { Attempt, type Tx } from "./attempt.ts";
-import { type Limits, limitsOf } from "./options.ts";
+import { badParameter, checkFunction, type Limits, limitsOf } from "./options.ts";
 
 const maxAttempts = 30;
 
 /** The attempts that may fail because a value is about to expire. Their pauses outlast the usual difference of clocks. */
 const maxRefusals = 8;
 
-/**
- * Runs a function, and commits its writes if no key that it has read has changed. After a conflict, the function runs
- * again. With a transaction in place of a client, the function becomes a part of that transaction.
- */
+/** Runs a function, and commits its writes if no key that it has read has changed. After a conflict, the function runs again. */
 export async function transact<Result>(
-  store: QuorumKV | Tx,
+  kv: QuorumKV,
   run: (tx: Tx) => Result | Promise<Result>,
   options: CallOptions = {},
 ): Promise<Result> {
-  return runAttempts(store, limitsOf("transact", options), run);
+  if (kv instanceof Attempt)
+    throw badParameter("transactions cannot be nested: pass tx to the inner function");
+  checkFunction("the second argument of transact", run);
+  return runAttempts(kv, limitsOf("transact", options), run);
 }
 
-export const clientOf = (store: QuorumKV | Tx): QuorumKV =>
-  store instanceof Attempt ? store.kv : (store as QuorumKV);
+export function clientOf(store: QuorumKV | Tx): QuorumKV {
+  const kv = store instanceof Attempt ? store.kv : (store as QuorumKV);
+  if (typeof kv?.txn === "function") return kv;
+  throw badParameter("the store must be a client, like new QuorumKV(url), or the tx of transact");
+}
 
+/** Runs a function in a new transaction, or as a part of the given one. */
 export async function runAttempts<Result>(
   store: QuorumKV | Tx,
   limits: Limits,

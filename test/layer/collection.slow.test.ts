@@ -188,6 +188,10 @@ test("Invalid calls fail without a request", () =>
         () => all.put("a", { email: "a" }, { tll: 1 } as never),
         () => all.find("team" as never, "red"),
         () => all.list({ where: "red" }),
+        () => all.update("a", {} as never),
+        () => all.put("a", Promise.resolve({ email: "a" }) as never),
+        async () => users(undefined as never).get("a"),
+        () => transact(store.kv, undefined as never),
         () => all.get("a", { timeout: "soon" }),
         () => all.rewrite({ cursor: "x" }),
         async () => collection("a", {} as never),
@@ -241,4 +245,11 @@ test("`watch` yields the valid records after each change, with long values and e
     expect(await lengths()).toEqual([]);
     stop.abort(new Error("stopped"));
     await expect(watch.next()).rejects.toThrow("stopped");
+  }));
+
+test("A put whose error is caught adds nothing to its transaction", () =>
+  withStore(async ({ kv }) => {
+    await users(kv).put("a", { email: "old" });
+    await transact(kv, (tx) => codeOf(users(tx).put("a", { email: "new" }, { ttl: NaN })));
+    expect(await codeOf(users(kv).put("b", { email: "old" }))).toBe("not_unique");
   }));

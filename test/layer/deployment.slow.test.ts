@@ -1,7 +1,7 @@
 /** Old and new code on one collection. */
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { type Collection, collection } from "../../src/layer/collection.ts";
+import { type Collection, collection, transact } from "../../src/layer/collection.ts";
 import { codeOf, type Store, withStore } from "./store.ts";
 
 const User = z.object({ email: z.string(), name: z.string().optional() });
@@ -180,4 +180,39 @@ test("An update by old code keeps the fields of new code, but not a field that t
       .transform((json) => ({ count: Number(json["n"] ?? json["count"]) }));
     await collection("items", Renamed)(kv).update("a", (old) => ({ count: old!.count + 1 }));
     expect(await kv.get("items/a", "json")).toEqual({ count: 3 });
+  }));
+
+test("A cursor from before a deployment does not complete an index of the new code", () =>
+  withStore(async (store) => {
+    await fill(store, "a", "b");
+    const { cursor } = await before(store.kv).rewrite({ limit: 1 });
+    expect(await codeOf(after(store.kv).rewrite({ cursor }))).toBe("index_incomplete");
+    expect(await codeOf(after(store.kv).put("new", { email: "a" }))).toBe("index_incomplete");
+  }));
+
+test("A rewrite refuses an async `change`, and reports a record whose index function throws", () =>
+  withStore(async ({ kv }) => {
+    const Settings = z.object({ theme: z.string().default("light") });
+    await kv.put("settings/a", { theme: "dark" });
+    const change = (async (old: unknown) => old) as never;
+    expect(await codeOf(collection("settings", Settings)(kv).rewrite({ change }))).toBe(
+      "bad_parameter",
+    );
+    const index = { size: (): number => JSON.parse("{") };
+    const { failed } = await collection("settings", Settings, { index })(kv).rewrite();
+    expect(failed.map(({ id, error }) => `${id} ${error.code}`)).toEqual(["a invalid_value"]);
+    expect(await kv.get("settings/a", "json")).toEqual({ theme: "dark" });
+  }));
+
+test("A transaction does not commit on a `find` that old code has made outdated", () =>
+  withStore(async (store) => {
+    const { kv } = store;
+    const run = () =>
+      transact(kv, async (tx) => {
+        if ((await after(tx).find("email", "x")) === null) tx.put("free", "");
+        await before(kv).put("old", { email: "x" });
+      });
+    expect(await codeOf(run())).toBe("index_incomplete");
+    await before(kv).delete("old");
+    expect([await codeOf(run()), await kv.has("free")]).toEqual(["index_incomplete", false]);
   }));

@@ -287,3 +287,63 @@ test("A stopped listener finishes its job and claims no other, and a refused one
       "bad_namespace",
     );
   }));
+
+test("A claim whose response comes too late does not cost the job its attempt", () =>
+  withStore(async (store) => {
+    const single = queue("jobs", z.number(), { retries: [] });
+    await single(store.kv).enqueue(1);
+    let delay: Promise<void> | undefined;
+    const kv = store.open({
+      timeout: "2s",
+      async intercept({ body }, send) {
+        const response = await send();
+        if (body.includes("/new/")) await (delay ??= store.world.pause(3000));
+        return response;
+      },
+    });
+    expect(await single(kv).drain(() => {})).toEqual({ done: 1, failed: 0, lost: 0 });
+    expect(delay).toBeDefined();
+  }));
+
+test("Writes that hang, and errors that are no `Error`, end as dead letters", () =>
+  withStore(async ({ kv }) => {
+    const single = queue("jobs", z.number(), { retries: [] })(kv);
+    const thrown = [Object.create(null), { status: 500 }];
+    for (const n of [0, 1, 2]) await single.enqueue(n);
+    await single.drain(
+      ({ data }) => (data < 2 ? Promise.reject(thrown[data]) : () => new Promise(() => {})),
+      { onError() {} },
+    );
+    const letters = (await single.dead.list()).items.map(({ value }) => value.error);
+    expect(letters.toSorted()).toEqual([
+      expect.stringContaining("within its timeout"),
+      '{"status":500}',
+      "{}",
+    ]);
+  }));
+
+test("An acknowledgement with an old receipt returns false, even if its writes throw", () =>
+  withStore(async ({ kv }) => {
+    await jobs(kv).enqueue(1);
+    const { receipt } = (await jobs(kv).claim())!;
+    const ack = () => jobs(kv).ack(receipt, () => Promise.reject(new Error("no")));
+    await expect(ack()).rejects.toThrow("no");
+    await jobs(kv).ack(receipt);
+    expect(await ack()).toBe(false);
+  }));
+
+test("Idle listeners do not all go for each job", () =>
+  withStore(async (store) => {
+    const { ranMs, stop } = startListeners(store, 8);
+    const enqueue = async (first: number) => {
+      for (let n = first; n < first + 20; n++)
+        await jobs(store.kv)
+          .enqueue(n)
+          .then(() => store.world.pause(2000));
+    };
+    await enqueue(0);
+    const requests = await store.count(() => enqueue(20));
+    await stop();
+    expect(ranMs.size).toBe(40);
+    expect(requests / 20).toBeLessThan(9);
+  }));

@@ -80,7 +80,7 @@ test("A transaction shows its own writes, and commits the data as it was at the 
 test("Concurrent updates of one record in a transaction both count", () =>
   withStore(async ({ kv }) => {
     const add = (tx: Tx) => counters(tx).update("c", (old) => ({ n: (old?.n ?? 0) + 1 }));
-    await transact(kv, (tx) => Promise.all([add(tx), add(tx), transact(tx, add)]));
+    await transact(kv, (tx) => Promise.all([add(tx), add(tx), add(tx)]));
     expect(await counters(kv).get("c")).toEqual({ n: 3 });
   }));
 
@@ -101,6 +101,7 @@ test.each<[string, (tx: Tx) => unknown, string]>([
   ["ignores a failed read", (tx) => tx.get("a/../b").catch(() => {}), "between slashes"],
   ["has 3 MB", (tx) => tx.put("k", "x".repeat(3e6)), "at most 1 MiB"],
   ["has 1.2 MB after escaping", (tx) => tx.put("k", '"'.repeat(6e5)), "at most 1 MiB"],
+  ["begins another one", (tx) => transact(tx as never, () => {}), "cannot be nested"],
   ["puts a Set", (tx) => tx.put("k", { roles: new Set() }), "Set"],
 ])("A transaction that %s fails at once, and writes nothing", (_, run, message) =>
   withStore(async (store) => {

@@ -50,14 +50,12 @@ export async function checkReadable<Value>(
   limits: Limits,
 ): Promise<void> {
   if (layout.allowIncomplete || parseStates(stored)[index] === "complete") return;
-  if (await isEmpty(kv, layout, limits)) return;
-  // The first record may have been written since the read.
-  const options = { consistency: "linearizable", ...limits() } as const;
-  if (
-    stored === undefined &&
-    parseStates(await kv.get(layout.statesKey, options))[index] === "complete"
-  )
-    return;
+  if (stored === undefined) {
+    // The first write creates the key. That may have happened since the read.
+    if (await isEmpty(kv, layout, limits)) return;
+    const created = await kv.get(layout.statesKey, { consistency: "linearizable", ...limits() });
+    if (parseStates(created)[index] === "complete") return;
+  }
   throw incomplete(layout.name, index);
 }
 
@@ -108,7 +106,9 @@ export async function continueBuilding<Value>(
     const states = parseStates(stored?.value);
     const missing = [...layout.indexes.keys()].find((index) => states[index] !== "complete");
     if (missing === undefined) return;
-    if (stored?.revision !== revision) throw incomplete(layout.name, missing);
+    // Older code may have begun the rewrite, without some of these indexes.
+    const isBuilding = [...layout.indexes.keys()].every((index) => index in states);
+    if (stored?.revision !== revision || !isBuilding) throw incomplete(layout.name, missing);
     if (!isDone) return;
     const all = Object.fromEntries([...layout.indexes.keys()].map((index) => [index, "complete"]));
     if ((await kv.txn(limits()).check({ key, revision }).put(key, all).commit()).succeeded) return;

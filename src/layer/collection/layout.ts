@@ -2,7 +2,7 @@
 import { sha256 } from "../../adapters/common/sha256.ts";
 import { QuorumKVError } from "../../client/index.ts";
 import { checkName, decodeId, encodeId, encodeParts, type Parts } from "../keys.ts";
-import { badParameter, checkNames } from "../options.ts";
+import { badParameter, checkFunction, checkNames } from "../options.ts";
 import { checkSchema, type Schema } from "../schema.ts";
 
 /** Each function returns what to index a record by. Null or undefined leaves the record out of the index. */
@@ -51,8 +51,7 @@ export class Layout<Value> {
     for (const kind of ["unique", "index"] as const) {
       for (const [index, partsOf] of Object.entries(options[kind] ?? {})) {
         checkName(index, /^[\w-]+$/);
-        if (typeof partsOf !== "function")
-          throw badParameter(`${kind}.${index} must be a function of the record`);
+        checkFunction(`${kind}.${index}`, partsOf);
         this.indexes.set(`${kind}/${index}`, partsOf);
       }
     }
@@ -89,7 +88,13 @@ export class Layout<Value> {
   async entries(id: string, value: Value): Promise<string[]> {
     const entries: string[] = [];
     for (const [index, partsOf] of this.indexes) {
-      const parts = partsOf(value) ?? null;
+      let parts: Parts | null;
+      try {
+        parts = partsOf(value) ?? null;
+      } catch (cause) {
+        const message = `the function of ${index} has failed for "${this.keyOf(id)}": ${String(cause)}`;
+        throw new QuorumKVError(message, { code: "invalid_value" }, { id, issues: [] }, { cause });
+      }
       if (parts !== null) entries.push(await this.entry(index, parts));
     }
     // Metadata is stored as ASCII.

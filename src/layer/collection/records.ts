@@ -3,7 +3,15 @@ import type { CallOptions, QuorumKV } from "../../client/index.ts";
 import { ignore } from "../../client/time.ts";
 import { Attempt, type Tx } from "../attempt.ts";
 import { encodeParts, type Part, type Parts } from "../keys.ts";
-import { badParameter, checkNames, type Duration, type Limits, limitsOf } from "../options.ts";
+import {
+  badParameter,
+  checkDuration,
+  checkFunction,
+  checkNames,
+  type Duration,
+  type Limits,
+  limitsOf,
+} from "../options.ts";
 import { decode, encode, withUnknownFields } from "../schema.ts";
 import { clientOf, runAttempts } from "../transact.ts";
 import { checkReadable } from "./index-states.ts";
@@ -127,6 +135,8 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
     options: CallOptions & { readonly ttl?: Duration | undefined } = {},
   ): Promise<Value> {
     const [layout, key] = [this.#layout, this.#layout.keyOf(id)];
+    const { ttl } = options;
+    if ((ttl ?? null) !== null) checkDuration("ttl", ttl!, "1s", "3660d");
     return runAttempts(this.#store, limitsOf("put", options, "ttl"), (tx) => {
       // One request reads all that the put needs, before its turn, so concurrent puts can share that request.
       const prepared = encode(layout.schema, key, given).then(async (encoded) => {
@@ -138,7 +148,7 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
       prepared.catch(ignore);
       return tx.inTurn(async () => {
         const { value, text, entries } = await prepared;
-        await writeRecord(tx, layout, { id, text, entries, expiry: { ttl: options.ttl } });
+        await writeRecord(tx, layout, { id, text, entries, expiry: { ttl } });
         return value;
       });
     });
@@ -155,14 +165,13 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
   ): Promise<Value | null> {
     const [layout, key] = [this.#layout, this.#layout.keyOf(id)];
     const { schema } = layout;
+    checkFunction("the second argument of update", change);
     const step = async (tx: Attempt): Promise<Value | null> => {
       const [record] = await tx.read([key, layout.statesKey]);
       const old = record ? await decode(schema, key, record.value) : null;
       // The function may change the old value in place.
       const known = JSON.stringify(old);
       const given = change(old);
-      if (given instanceof Promise)
-        throw badParameter("the function of update must not be async: use transact");
       if (given === undefined) return old;
       if (given === null) return deleteRecord(tx, layout, id).then(() => null);
       let encoded = await encode(schema, key, given);

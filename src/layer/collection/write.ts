@@ -86,7 +86,7 @@ async function dueEntries<Value>(
     if (!record) return [];
     return await layout.entries(id, await decode(layout.schema, layout.keyOf(id), record.value));
   } catch (error) {
-    if (hasCode(error, "invalid_record", "too_many_index_entries")) return [];
+    if (hasCode(error, "invalid_record", "invalid_value", "too_many_index_entries")) return [];
     throw error;
   }
 }

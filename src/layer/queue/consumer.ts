@@ -69,6 +69,9 @@ export interface Source<Data> {
 /** The longest pause of an idle listener before a claim. It keeps all listeners from going for a new job together. */
 const maxJitterMs = 250;
 
+/** A listener that has lost a job to another one leaves the next jobs to it, for at most this long. */
+const maxYieldMs = 2000;
+
 /** An idle listener remembers this many waiting jobs, and then lists the first ones again. */
 const maxWaiting = 1000;
 
@@ -122,7 +125,10 @@ async function run<Data>(
   try {
     // A handler that ignores the signal must not block its consumer.
     const result = await until(signal, (async () => handler(job, signal))());
-    const effects = typeof result === "function" ? result : undefined;
+    const effects =
+      typeof result === "function"
+        ? (tx: Tx) => until(signal, Promise.resolve(result(tx)))
+        : undefined;
     // The job has run, so a short outage must not make it run again.
     for (let failures = 0, mayBeDone = false; ; failures++) {
       try {
@@ -192,11 +198,14 @@ export async function listen<Data>(
         signal: end,
       });
       follow(revision).catch((error: unknown) => round.abort(error));
-      for (;;) {
-        await drain(source, handler, { ...hooks, signal: end });
+      for (let isWoken = false; ; isWoken = true) {
+        const startMs = performance.now();
+        const { done, failed } = await drain(source, handler, { ...hooks, signal: end });
         end.throwIfAborted();
         failures = 0;
-        do {
+        // A claim of the other listener takes about as long as the one that was in vain.
+        const inVainMs = isWoken && done + failed === 0 ? performance.now() - startMs : 0;
+        for (let isLeft = false; !isLeft;) {
           for (let ms = leftMs(); ms > 0; ms = leftMs()) {
             const woken = new Promise<void>((resolve) => (wake = resolve));
             // The watch keeps a process alive, and only a waiting job needs a timer.
@@ -204,8 +213,10 @@ export async function listen<Data>(
               ms < Infinity ? setTimeout(wake, Math.min(Math.ceil(ms), maxTimerMs)) : null;
             await until(end, woken).finally(() => stop(timer));
           }
-          await pause(maxJitterMs * Math.random(), end);
-        } while (leftMs() > 0);
+          const due = [...waiting].filter(([, dueMs]) => dueMs <= clock.earliestMs);
+          await pause(Math.min(maxYieldMs, 3 * inVainMs) + maxJitterMs * Math.random(), end);
+          isLeft = waiting.size > maxWaiting || due.some(([receipt]) => waiting.has(receipt));
+        }
       }
     } catch (error) {
       if (signal?.aborted) return;

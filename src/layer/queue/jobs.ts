@@ -8,10 +8,11 @@ import { type CallOptions, type QuorumKV, QuorumKVError } from "../../client/ind
 import type { Attempt, Tx } from "../attempt.ts";
 import type { Layout } from "../collection/layout.ts";
 import { Collection } from "../collection/records.ts";
+import { isRetryable, pauseAfter } from "../errors.ts";
 import { encodeId } from "../keys.ts";
 import {
-  badParameter,
   checkDuration,
+  checkFunction,
   checkNames,
   type Duration,
   type Limits,
@@ -146,19 +147,42 @@ export class Queue<Input, Data> {
       const [attempt, key] = [attempts + 1, this.#dataKey(id)];
       const endMs = performance.now() + timeoutMs;
       const receipt = formatReceipt(this.#clock.latestMs + timeoutMs, attempt, id);
-      const taken = await this.#move(old, receipt, { signal: commitSignal })
-        .get(key, "text")
-        .commit();
-      this.#hasRivals ||= !taken.succeeded;
-      if (!taken.succeeded) continue;
-      const read = { consistency: "linearizable", signal: commitSignal } as const;
-      const text = taken.results[2].entry?.value ?? (await this.#kv.get(key, read)) ?? "";
+      const text = await this.#take(old, receipt, endMs, commitSignal);
+      this.#hasRivals ||= text === null;
+      if (text === null) continue;
       try {
         return { job: { id, data: await decode(schema, key, text), attempt, receipt }, endMs };
       } catch (error) {
         // During a deployment, a newer consumer may understand the job at its next attempt.
         hooks.onError?.(error, { id, attempt });
         await this.fail(receipt, error, { signal: commitSignal });
+      }
+    }
+  }
+
+  /**
+   * Moves a job to its new receipt, and returns its data; null if another consumer was faster. It repeats a claim whose
+   * outcome is unknown, because the job would lose an attempt without having run.
+   */
+  async #take(
+    old: Receipt,
+    receipt: string,
+    endMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<string | null> {
+    const [key, read] = [this.#dataKey(old.id), { consistency: "linearizable", signal } as const];
+    for (let failures = 0, mayBeMine = false; ; failures++) {
+      try {
+        const taken = await this.#move(old, receipt, { signal }).get(key, "text").commit();
+        if (!taken.succeeded && !(mayBeMine && (await this.#kv.has(this.#due + receipt, read))))
+          return null;
+        mayBeMine = true;
+        const text = taken.succeeded ? taken.results[2].entry?.value : null;
+        return text ?? (await this.#kv.get(key, read)) ?? "";
+      } catch (error) {
+        mayBeMine ||= isRetryable(error) && error.outcome === "unknown";
+        if (!mayBeMine || performance.now() >= endMs) throw error;
+        await pauseAfter(error, failures, signal);
       }
     }
   }
@@ -184,8 +208,7 @@ export class Queue<Input, Data> {
 
   /** Ends a job. Returns false, and writes nothing, if the receipt is no longer valid. */
   async ack(receipt: string, effects?: Effects, options: CallOptions = {}): Promise<boolean> {
-    if (effects !== undefined && typeof effects !== "function")
-      throw badParameter("the second argument of ack must be a function or undefined");
+    if (effects !== undefined) checkFunction("the second argument of ack", effects);
     return this.#end(checkReceipt(receipt), limitsOf("ack", options), effects);
   }
 
@@ -201,7 +224,13 @@ export class Queue<Input, Data> {
       if (isFirst) tx.require({ key, exists: true });
       else if (!(await tx.read([key]))[0]) return false;
       isFirst = false;
-      await effects?.(tx);
+      try {
+        await effects?.(tx);
+      } catch (error) {
+        // The writes may fail only because another consumer has committed them.
+        await tx.confirm();
+        throw error;
+      }
       tx.delete(key);
       tx.delete(this.#dataKey(id));
       return true;
@@ -232,7 +261,7 @@ export class Queue<Input, Data> {
       const letter = {
         data: data === undefined ? text : data,
         attempts,
-        error: String(error).slice(0, 1000),
+        error: describe(error).slice(0, 1000),
       };
       tx.put(this.#settings.dead.keyOf(id), letter);
     });
@@ -257,8 +286,7 @@ export class Queue<Input, Data> {
   #source(method: string, handler: Handler<Data>, options: ConsumerOptions): Source<Data> {
     checkNames(method, options, ["signal", "onError"]);
     // Each job would otherwise fail, and use up its attempts.
-    if (typeof handler !== "function")
-      throw badParameter(`the handler of ${method} must be a function`);
+    checkFunction(`the handler of ${method}`, handler);
     const { name, timeoutMs } = this.#settings;
     return {
       name,
@@ -284,5 +312,16 @@ export class Queue<Input, Data> {
 
   #dataKey(id: string): string {
     return `${this.#settings.name}:data/${id}`;
+  }
+}
+
+/** A handler can throw anything, and `String` fails for some objects. */
+function describe(error: unknown): string {
+  try {
+    return typeof error === "object" && !(error instanceof Error)
+      ? JSON.stringify(error)
+      : String(error);
+  } catch {
+    return "an error without a text";
   }
 }
