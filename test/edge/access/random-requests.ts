@@ -328,6 +328,14 @@ export class RandomRequests {
         needs: [["admin", everyKey]],
         orNeeds: ["monitor", everyKey],
       },
+      {
+        method: "GET",
+        path: "/v1/status?prefix=NS",
+        isAbsolute: true,
+        needs: [["admin", everyKey]],
+        orNeeds: ["monitor", everyKey],
+        isForAnyToken: true,
+      },
     ]);
   }
 
