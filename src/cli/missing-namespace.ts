@@ -13,16 +13,22 @@ const describeMissing = (namespace: string): string =>
 export async function warnIfNamespaceMissing(context: Context): Promise<boolean> {
   const { namespace, presence } = context;
   if (presence.exists(namespace) !== false) return false;
-  await context.tell(`warning: ${describeMissing(namespace)}`);
+  await warnOfMissing(context, namespace);
   return true;
 }
+
+export const warnOfMissing = (context: Context, namespace: string): Promise<void> =>
+  context.tell(`warning: ${describeMissing(namespace)}`);
 
 /** Call it after a write. A write to a mistyped name creates that namespace, and succeeds. */
 export async function noteIfFirstWrite(context: Context): Promise<void> {
   const { namespace, presence } = context;
   if (presence.lastRevision !== "1" || namespace === "default") return;
-  await context.tell(`this was the first write to the namespace ${namespace}`);
+  await noteFirstWrite(context);
 }
+
+export const noteFirstWrite = (context: Context): Promise<void> =>
+  context.tell(`this was the first write to the namespace ${context.namespace}`);
 
 /** The errors that a missing namespace causes. */
 const symptoms: ReadonlySet<string> = new Set([
@@ -39,24 +45,32 @@ export async function blameMissingNamespace(context: Context, error: unknown): P
   if (!isKnown || !symptoms.has(error.code)) return error;
   const namespace = namespaceOf(error) ?? context.namespace;
   if (!(await isMissing(context, namespace, error))) return error;
-  const message = describeMissing(namespace);
+  const hasExisted = context.presence.exists(namespace) === true;
+  const message = hasExisted
+    ? `the namespace ${namespace} was deleted`
+    : describeMissing(namespace);
   return error instanceof Failure
     ? new Failure(error.code, error.exitCode, message)
     : new QuorumKVError(message, error, error.details);
 }
 
 async function isMissing(context: Context, namespace: string, error: Error): Promise<boolean> {
-  const exists = context.presence.exists(namespace);
+  if (context.presence.exists(namespace) === false) return true;
   // Errors about a revision do not name the replica that has responded.
-  if (exists !== undefined || !hasCode(error, "compacted", "future_revision")) {
-    return exists === false;
-  }
-  const request = { method: "GET", path: "", isWrite: false } as const;
+  return hasCode(error, "compacted", "future_revision") && askIfMissing(context, namespace);
+}
+
+/** Asks the store with one short request. Returns false if the store does not say, as in an outage or without permission. */
+export function askIfMissing(context: Context, namespace: string): Promise<boolean> {
+  const request = { method: "GET", path: "", query: { timeout: "2s" }, isWrite: false } as const;
   return context
     .connect(namespace, 0)
     .send(request)
     .then(
-      () => false,
+      async (response) => {
+        await response.body?.cancel();
+        return false;
+      },
       (refusal: unknown) => hasCode(refusal, "namespace_not_found"),
     );
 }

@@ -309,6 +309,74 @@ describe("A namespace that does not exist", () => {
       expect((await watching).stderr).toBe(`quorumkv: warning: ${missing}quorumkv: 1\tput\ta\t1\n`);
     }));
 
+  test("is named by a watch that begins after its deletion", () =>
+    withAccessControl(async (world) => {
+      const onOutput = (): never => {
+        throw new Error("changed");
+      };
+      await run(world, "put a 1 -n shpo");
+      await world.pause(1000);
+      await run(world, "ns delete shpo --confirm shpo");
+      // A Worker that remembers the replicas of the namespace names one of them in its response to a watch.
+      const fetch = async (url: string, init?: RequestInit): Promise<Response> => {
+        const response = await fetchInWorld(world)(url, init);
+        if (!url.includes("/watch")) return response;
+        const copy = new Response(response.body, response);
+        copy.headers.set("KV-Served-By", "enam/follower/3");
+        return copy;
+      };
+      const watching = run(world, "watch -n shpo", { onOutput, fetch });
+      await world.pause(5000);
+      await run(world, "put a 2 -n shpo");
+      expect((await watching).stderr).toMatch(
+        /^quorumkv: warning: the namespace shpo does not exist/,
+      );
+    }));
+
+  test("ends a watch with a message that names its deletion", () =>
+    withAccessControl(async (world) => {
+      await run(world, "put a 1 -n shpo");
+      const watching = run(world, "watch -n shpo");
+      await world.pause(5000);
+      await run(world, "ns delete shpo --confirm shpo");
+      expect(await watching).toMatchObject({
+        code: 1,
+        stderr: "quorumkv: the namespace shpo was deleted\n",
+      });
+    }));
+
+  test("is named by the lease grant that creates it", () =>
+    withAccessControl(async (world) => {
+      const grant = "lease grant --ttl 1m -n shpo";
+      expect(await run(world, grant)).toMatchObject({
+        code: 0,
+        stderr: expect.stringContaining("this was the first write to the namespace shpo\n"),
+      });
+      expect((await run(world, grant)).stderr).toMatch(/^quorumkv: lease \S+ expires at \S+\n$/);
+      // This token may not ask whether the namespace exists.
+      const { token } = await createToken(world, { namespaces: ["shpo"], can: ["write"] });
+      expect((await run(world, grant, { env: { QUORUMKV_TOKEN: token } })).code).toBe(0);
+    }));
+
+  test("is named by token create, unlike a prefix or a namespace without a majority", () =>
+    withAccessControl(async (world) => {
+      const create = async (names: string): Promise<string> => {
+        const { code, stderr } = await run(world, `token create --can read --namespaces ${names}`);
+        expect(code).toBe(0);
+        return stderr.replace(/token \S+ is valid until \S+/, "valid");
+      };
+      expect(await create("shop,shpo")).toBe(
+        `quorumkv: valid in the namespaces shop, shpo\nquorumkv: warning: ${missing}`,
+      );
+      expect(await create("tenant-*")).toBe(
+        "quorumkv: valid in all namespaces that begin with tenant-\n",
+      );
+      kill(world, "1", "2", "3");
+      expect(await create("a-*,shop,b-*")).toBe(
+        "quorumkv: valid in the namespace shop and all namespaces that begin with a- or b-\n",
+      );
+    }));
+
   test("costs no request where the namespace exists, and needs no permission", () =>
     withAccessControl(async (world) => {
       const scope = { namespaces: ["shop", "shpo"], prefixes: ["a"], can: ["read", "write"] };

@@ -5,6 +5,7 @@ import { leaseIdPattern, maxLeaseKeys } from "../../protocol/limits.ts";
 import { addYes, canAsk, confirm, type ConfirmOptions } from "../confirm.ts";
 import type { Context } from "../context.ts";
 import { formatKeys, formatTime } from "../format.ts";
+import { askIfMissing, noteFirstWrite } from "../missing-namespace.ts";
 import { parseDuration } from "../parse.ts";
 
 interface JsonLease {
@@ -39,6 +40,9 @@ export function addLeaseCommands(program: Command, context: Context): void {
       parseDuration,
     )
     .action(async ({ ttl }: { readonly ttl: string }) => {
+      // A grant has no revision, so its response does not show that it has created the namespace.
+      const { namespace } = context;
+      const isFirstWrite = namespace !== "default" && (await askIfMissing(context, namespace));
       const granted = await write<JsonLease>(
         context,
         {
@@ -50,6 +54,7 @@ export function addLeaseCommands(program: Command, context: Context): void {
       );
       if (!context.json) await context.print(context.show(granted.lease));
       await reportExpiration(context, granted);
+      if (isFirstWrite) await noteFirstWrite(context);
     });
 
   withId("renew")
