@@ -27,7 +27,7 @@ beforeAll(async () => {
           serviceBindings: {
             SHOP: bind({ namespace: "shop" }),
             CARTS: bind(carts),
-            TYPO: bind({ namespaces: ["shop"] }),
+            TYPO: bind({ namespace: "shop", prefixes: ["a"] }),
             WITHOUT_PROPS: bind(),
             CARTS_BY_DEFAULT: { name: "store", props: carts },
             PLACE: { name: "store", entrypoint: "Place" },
@@ -124,7 +124,7 @@ test("A binding without props needs a token, and one with unknown props has no r
   expect(await call("WITHOUT_PROPS", ["get", "a"])).toMatchObject([{ code: "unauthorized" }]);
   const [error] = await call("TYPO", ["get", "a"]);
   expect(error).toMatchObject({ code: "misconfigured" });
-  expect((error as Error).message).toContain("unknown field namespaces");
+  expect((error as Error).message).toContain("unknown field prefixes");
 });
 
 test("The user's Worker serves the HTTP API below a path", async () => {

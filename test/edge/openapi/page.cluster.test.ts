@@ -77,8 +77,10 @@ describe.skipIf(browserPath === null)("/docs", () => {
 
   test("opens an operation for its anchor without script, and hides controls that need script", async () => {
     const page = await open("/docs#putKey", { javaScriptEnabled: false });
-    await page.locator("#putKey pre").waitFor();
-    expect(await page.locator("pre:visible").count()).toBe(1);
+    await page.locator("#putKey pre").first().waitFor();
+    // The request, and the example of its body.
+    expect(await page.locator("#putKey pre:visible").count()).toBe(2);
+    expect(await page.locator("pre:visible").count()).toBe(2);
     expect(await page.locator("button:visible, input:visible").count()).toBe(0);
   });
 });

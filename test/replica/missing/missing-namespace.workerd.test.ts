@@ -125,6 +125,7 @@ const samples: Readonly<Record<string, readonly Sample[]>> = {
   revokeToken: none,
   isLive: none,
   isReady: [{ query: "?ns={namespace}&verbose", expected: "200" }],
+  getStoreStatus: none,
   getMetrics: [{ query: "?ns={namespace}", expected: "200" }],
   getOpenApi: none,
   getDocs: none,
