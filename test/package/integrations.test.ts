@@ -8,7 +8,7 @@
  * - `next` is as large. Of `@opennextjs/cloudflare`, its caches are tested.
  * - `@upstash/ratelimit` sends Lua scripts, which a store does not run.
  */
-import { cpSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -17,7 +17,8 @@ import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { compareWithPackages } from "../adapters/originals/packages.ts";
 import { compileExamples } from "../support/examples.ts";
 import { createProject, root, run } from "./user-project.ts";
-import { startUserWorker } from "./user-worker.ts";
+import { startUserWorker, startWithStore } from "./user-worker.ts";
+import { schemas, usage } from "./validators.ts";
 
 /** With their major versions, or minor ones below 1.0, so that a change of an interface fails no test. */
 const packages = [
@@ -36,6 +37,7 @@ const packages = [
   "@openauthjs/openauth@0.4",
   "@opennextjs/cloudflare@1",
   "@react-router/cloudflare@8",
+  "arktype@3",
   "astro@7",
   "better-auth@1",
   "cache-manager@7",
@@ -56,6 +58,7 @@ const packages = [
   "react-router@8",
   "react@19",
   "unstorage@1",
+  "valibot@1",
   "zod@4",
 ];
 
@@ -91,6 +94,7 @@ test.each([
   "astro",
   "cache-manager",
   "cacheable",
+  "collections",
   "connect-redis",
   "express-rate-limit",
   "fastify-rate-limit",
@@ -131,6 +135,49 @@ test.each([
     expect(await response.text()).toBe("passed");
   } finally {
     await worker.dispose();
+  }
+});
+
+test.each(Object.entries(schemas))(
+  "%s types and validates records and jobs",
+  async (name, schema) => {
+    const file = `${name}.ts`;
+    writeFileSync(join(project, file), schema + usage);
+    const options =
+      "--ignoreConfig --strict --noEmit --skipLibCheck --module nodenext --types node";
+    await run(project, join(root, "node_modules/.bin/tsc"), ...options.split(" "), file);
+    await run(project, process.execPath, "--import", guard, file, cluster.url, name.toLowerCase());
+  },
+);
+
+test("a cron trigger drains a queue through a service binding with scoped props", async () => {
+  const workers = await startWithStore(
+    join(project, "programs/cron.mjs"),
+    join(project, "node_modules/quorumkv/dist/worker.js"),
+    { namespace: "shop", prefix: "app/", can: ["read", "write"] },
+  );
+  const url = "https://app.example/";
+  const post = async (user: object): Promise<string> =>
+    (await workers.dispatchFetch(url, { method: "POST", body: JSON.stringify(user) })).text();
+  try {
+    expect(await post({ id: "ann", email: "a" })).toBe("saved");
+    expect(await post({ id: "bob", email: "b" })).toBe("saved");
+    expect(await post({ id: "cy", email: "a" })).toBe("not_unique");
+    expect(await post({ id: "dan", email: "d", isOutside: true })).toBe("forbidden");
+    // The second event finds no job.
+    for (let event = 0; event < 2; event++) {
+      const worker = await workers.getWorker();
+      expect(await worker.scheduled({ cron: "* * * * *" })).toMatchObject({ outcome: "ok" });
+      expect(await (await workers.dispatchFetch(url)).json()).toEqual({
+        users: [
+          { id: "ann", value: { email: "a", mails: 1 } },
+          { id: "bob", value: { email: "b", mails: 0 } },
+        ],
+        dead: [{ data: "bob", attempts: 1, error: "Error: no mailbox" }],
+      });
+    }
+  } finally {
+    await workers.dispose();
   }
 });
 
