@@ -172,7 +172,11 @@ export const documentJson: string = ${JSON.stringify(packDocument(JSON.stringify
 
 if (import.meta.main) {
   writeFileSync(openApiModulePath, formatOpenApiModule());
-  for (const name of ["reference/api-reference.md", "guides/monitoring.md"]) {
+  for (const name of [
+    "reference/api-reference.md",
+    "reference/limits.md",
+    "guides/monitoring.md",
+  ]) {
     const path = join(import.meta.dirname, name);
     writeFileSync(path, updateParts(readFileSync(path, "utf8")));
   }

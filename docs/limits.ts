@@ -16,13 +16,13 @@ export const limits: readonly (readonly [name: string, value: string])[] = [
   ["key", `1 to ${number(api.maxKeyBytes)} bytes of UTF-8, after decoding`],
   [
     "value",
-    `${miB(api.maxLargeValueBytes)}. For a body of twice that size, the store closes the connection, which some clients report as a network failure`,
+    `${miB(api.maxLargeValueBytes)}. A body of twice that size can cause a network error instead of status 413, because the store closes the connection`,
   ],
   ["metadata", `${number(api.maxMetadataBytes)} bytes of JSON in ASCII`],
   ["content type", `${api.maxContentTypeBytes} printable ASCII characters`],
   [
     "namespace",
-    "1 to 63 of `a-z 0-9 - _`, with a letter or digit at both ends; optionally after the prefix `eu.`, `us.`, `fedramp.` or `fedramp-high.` of a [jurisdiction](administration.md#namespaces)",
+    "a name of 1 to 63 characters from `a-z 0-9 - _`, with a letter or digit at both ends; optionally after the prefix `eu.`, `us.`, `fedramp.` or `fedramp-high.` of a [jurisdiction](administration.md#namespaces)",
   ],
   [
     "idempotency key",
@@ -42,8 +42,11 @@ export const limits: readonly (readonly [name: string, value: string])[] = [
   ],
   [
     "last writes",
-    `${number(dedupWindowSize)} for each namespace. A watch can resume, and \`retry_floor\` can recognise a retry, only within these writes: see [how long that is](guarantees.md#windows-at-high-write-rates)`,
+    `a namespace remembers its last ${number(dedupWindowSize)} writes. A watch can resume, and \`retry_floor\` can recognise a retry, only within these writes: see [how long that is](guarantees.md#windows-at-high-write-rates)`,
   ],
-  ["access token", `${number(maxTokenChars)} characters`],
+  [
+    "access token",
+    `${number(maxTokenChars)} characters, valid for up to ${api.maxTokenMs / 86_400_000} days`,
+  ],
   ["members", `${maxVoters} voters, and ${maxLearners} new members without a vote`],
 ];

@@ -5,7 +5,7 @@ import { join } from "node:path";
 const apiPages = ["http-api.md", "administration.md", "api-reference.md"];
 
 /** Pages in which only the tables and lists with a name have tests. */
-const otherPages = ["cli.md", "guarantees.md"];
+const otherPages = ["cli.md", "guarantees.md", "limits.md"];
 
 /**
  * Parts without testable rows. Those of the parameters are tested with each endpoint that has the parameter.

@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
 import apiReference from "../../../docs/reference/api-reference.md?raw";
+import limits from "../../../docs/reference/limits.md?raw";
 import { updateParts } from "../../../docs/generate.ts";
 import { createOpenApiDocument } from "../../../src/edge/openapi/document.ts";
 import { operations } from "../../../src/edge/openapi/operations.ts";
@@ -58,6 +59,11 @@ test("/openapi.json differs from the recorded one only in its descriptions", asy
 
 test("docs/reference/api-reference.md has the parts that `npm run docs` writes", () => {
   expect(updateParts(apiReference)).toBe(apiReference);
+});
+
+test("docs/reference/limits.md has the list that `npm run docs` writes", () => {
+  expect(limits).toContain("<!-- generated: limits -->");
+  expect(updateParts(limits)).toBe(limits);
 });
 
 test("The type of each problem leads to its description", async () => {
