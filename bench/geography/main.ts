@@ -1,6 +1,6 @@
 /**
  * Measures latency between regions: `npm run bench:geography`. Runs the deployed Worker and its
- * objects in simulated time, so the machine has no influence. Updates docs/guides/geography.md and its
+ * objects in simulated time, so the machine has no influence. Updates docs/internals/geography-simulation.md and its
  * chart.
  *
  * `--network` prints the effects of packet loss and of the number of entries in flight instead, and
@@ -44,7 +44,7 @@ if (!values.network) {
   const date = new Date().toISOString().slice(0, 10);
   const texts = sections.map(({ text }) => text);
   const about = `${date}, simulated. Medians in ms.`;
-  writeMeasured("guides/geography.md", [`${about}\n`, ...texts].join("\n"));
+  writeMeasured("internals/geography-simulation.md", [`${about}\n`, ...texts].join("\n"));
   const charts = sections.flatMap((section) => section.charts ?? []);
-  writeFileSync(join(docs, "guides/geography.svg"), drawCharts(charts));
+  writeFileSync(join(docs, "internals/geography.svg"), drawCharts(charts));
 }

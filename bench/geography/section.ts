@@ -1,6 +1,6 @@
 import type { Chart } from "../plot.ts";
 
-/** A section of docs/guides/geography.md, with its charts. */
+/** A section of docs/internals/geography-simulation.md, with its charts. */
 export interface Section {
   readonly text: string;
   readonly charts?: readonly Chart[];
