@@ -1,6 +1,6 @@
 /**
  * Measures the memory of one replica for the worst request of each kind: `npm run bench:memory -- VALUES FILTER`
- * (default 256 values of 1 MiB, and all requests). Without a filter, it writes the table in docs/reference/performance.md.
+ * (default 256 values of 1 MiB, and all requests). Without a filter, it writes the table in docs/internals/benchmarks.md.
  *
  * The driver and the storage run in Node, on SQLite in a file. The result is the most heap and array buffer memory that
  * is reachable at any SQL statement or response, so it excludes garbage and the memory of SQLite. Each measurement
@@ -354,7 +354,7 @@ function measureAll(): void {
   const date = new Date().toISOString().slice(0, 10);
   const conditions = `${date}, Node ${process.versions.node}, ${cpus()[0]!.model}.`;
   const measured = table(["request", "leader, MB", "follower or restart, MB"], rows);
-  writeMeasured("reference/performance.md", `${conditions}\n\n${measured}`, "memory");
+  writeMeasured("internals/benchmarks.md", `${conditions}\n\n${measured}`, "memory");
 }
 
 const [ownPhase, ownFolder] = process.argv.slice(4);

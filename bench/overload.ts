@@ -1,7 +1,7 @@
 /**
  * Measures overload: `npm run bench:overload`. Determines the peak rate with 256 clients that wait
  * for each response, then offers multiples of it regardless of responses. Updates
- * docs/reference/performance.md.
+ * docs/internals/benchmarks.md.
  *
  * `--seconds S` per load (3), `--rounds N` (3, the median counts), `--times 2,3` multiples instead
  * of 1, 1.5, 2 and 3; this updates nothing.
@@ -141,5 +141,5 @@ if (values.times === undefined) {
   const conditions = `${new Date().toISOString().slice(0, 10)}, ${cpus().length} cores, ${rounds === 1 ? "one round" : `medians of ${rounds} rounds`}, ${seconds} s per load`;
   const shown = (cells: readonly string[]): string[] => [0, 3, 5, 4].map((i) => cells[i]!);
   const text = `${conditions}.\n\n${table(shown(head), rows.map(shown))}`;
-  writeMeasured("reference/performance.md", text, "overload");
+  writeMeasured("internals/benchmarks.md", text, "overload");
 }

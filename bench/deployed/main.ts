@@ -1,7 +1,7 @@
 /**
  * Measures the processor time of objects and edges, each in a process of its own: `npm run
  * bench:deployed`. That of the object that decides limits the throughput of a namespace. Updates
- * docs/reference/performance.md with the medians of all rounds.
+ * docs/internals/benchmarks.md with the medians of all rounds.
  *
  * `--rounds N` (3), `--seconds S` per load (2).
  */
@@ -110,4 +110,4 @@ const head = [
 ];
 const { model } = cpus()[0]!;
 const conditions = `${new Date().toISOString().slice(0, 10)}, ${cpus().length} cores (${model.trim()}); ${rounds === 1 ? "one round" : `medians of ${rounds} rounds`}, ${seconds} s per load`;
-writeMeasured("reference/performance.md", `${conditions}.\n\n${table(head, rows)}`, "deployed");
+writeMeasured("internals/benchmarks.md", `${conditions}.\n\n${table(head, rows)}`, "deployed");

@@ -1,4 +1,4 @@
-/** `npm run bench:load`: scattered traffic on the simulated platform. docs/reference/load.md describes the options. */
+/** `npm run bench:load`: scattered traffic on the simulated platform. docs/internals/load-simulation.md describes the options. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
@@ -140,7 +140,7 @@ async function runRows(): Promise<void> {
     const image = "![Goodput and latency by offered load, and goodput around a failure](load.svg)";
     const conditions = `${new Date().toISOString().slice(0, 10)}, simulated with ${isolates.toLocaleString("en-US")} isolates; ${seeds === 1 ? "one seed" : `the worst of ${seeds} seeds`}.`;
     writeMeasured("reference/load.md", `${image}\n\n${conditions}\n\n${measured}`);
-    writeMeasured("reference/load.md", await measure(registryRows), "registry");
+    writeMeasured("internals/load-simulation.md", await measure(registryRows), "registry");
     writeMeasured("reference/cost.md", await measurePrices(run), "scattered");
     writeMeasured("reference/cost.md", await measure(tokenPriceRows), "tokens");
   } finally {
