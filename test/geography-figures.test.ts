@@ -30,6 +30,7 @@ function read(page: string): string {
 function rowsAfter(page: string, head: string): string[][] {
   const table = page.split("\n\n").find((block) => block.startsWith(head)) ?? "";
   return table
+    .trimEnd()
     .split("\n")
     .slice(2)
     .map((row) => row.slice(2, -2).split(" | "));
