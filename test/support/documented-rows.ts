@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
+import { requestHeaders } from "../../src/edge/openapi/headers.ts";
 
 /** Pages about the HTTP API. Each of their tables has a name, so that it cannot be left out by mistake. */
 const apiPages = ["http-api.md", "administration.md", "api-reference.md"];
@@ -7,24 +8,56 @@ const apiPages = ["http-api.md", "administration.md", "api-reference.md"];
 /** Pages in which only the tables and lists with a name have tests. */
 const otherPages = ["cli.md", "guarantees.md", "limits.md"];
 
-/**
- * Parts without testable rows. Those of the parameters are tested with each endpoint that has the parameter.
- */
-const untested = new Set(["terms", "parameters"]);
+/** Parameters that most operations accept. Each has one row, instead of one for each path. */
+const commonParameters = ["consistency", "max_staleness", "timeout"];
+
+/** Parts without testable rows. */
+const untested = new Set(["terms"]);
 
 /**
  * The rows of all tables and lists about the HTTP API, as `table: id`. A comment before each names it. The
  * id of a row is its first comment or, without one, its first code, so that other text can be reworded. In a
- * list, it can also be the text before the colon.
+ * list, it can also be the text before the colon. What the page `/docs` lists counts as rows too.
  */
 export function documentedRows(): string[] {
   const rows = [...apiPages, ...otherPages].flatMap((page) =>
     partsOf(readFileSync(join(import.meta.dirname, "../../docs/reference", page), "utf8"))
       .filter(({ name }) => (name === null ? apiPages.includes(page) : !untested.has(name)))
-      .flatMap(({ name, rows: texts }) => texts.flatMap((text) => describeRow(name, text))),
+      .flatMap(({ name, rows: texts }) => texts.map((text) => describeRow(name, text))),
   );
-  // A path has several items if its methods need different permissions.
-  return [...new Set(rows)];
+  // The methods of a path share parameters.
+  return [...new Set([...rows, ...describeOperations()])];
+}
+
+interface Operation {
+  readonly parameters?: readonly { readonly in?: string; readonly name: string }[];
+}
+
+/**
+ * A row for each path, each of its query parameters, and each request header. The paths are those of the recorded
+ * OpenAPI document, which test/edge/openapi/document.test.ts compares with the present one.
+ */
+function describeOperations(): string[] {
+  const paths = readFileSync(join(import.meta.dirname, "../fixtures/openapi.jsonl"), "utf8")
+    .split("\n")
+    .filter((line) => line.startsWith('{"/'))
+    .flatMap((line) =>
+      Object.entries(JSON.parse(line) as Record<string, Record<string, Operation>>),
+    );
+  const endpoints = paths.flatMap(([fullPath, methods]) => {
+    const path = fullPath.replace("/v1/ns/{namespace}/", "…/");
+    // A request to one replica has the parameters of `…/keys/{key}`.
+    const names = (path.includes("/replicas/") ? [] : Object.values(methods))
+      .flatMap(({ parameters = [] }) => parameters)
+      .filter((parameter) => parameter.in === "query" && !commonParameters.includes(parameter.name))
+      .map(({ name }) => `parameters of ${path.replace("…", "")}: ${name}`);
+    return [`endpoints: ${path}`, ...names];
+  });
+  return [
+    ...endpoints,
+    ...commonParameters.map((name) => `common parameters: ${name}`),
+    ...Object.keys(requestHeaders).map((name) => `request headers: ${name}`),
+  ];
 }
 
 interface Part {
@@ -43,13 +76,8 @@ function partsOf(page: string): Part[] {
   });
 }
 
-/** An endpoint also has a row for each of its parameters. */
-function describeRow(table: string | null, row: string): string[] {
+function describeRow(table: string | null, row: string): string {
   const label = row.startsWith("|") ? row : row.split(":", 1)[0]!;
   const [, id = label] = /<!-- (.+?) -->/.exec(row) ?? /`(.+?)`/.exec(label) ?? [];
-  const described = `${table ?? "a table without a name"}: ${id}`;
-  if (table !== "endpoints") return [described];
-  const names = row.slice(label.length).matchAll(/`(\w+)`/g);
-  const path = id.replace("…", "");
-  return [described, ...[...names].map(([, name]) => `parameters of ${path}: ${name}`)];
+  return `${table ?? "a table without a name"}: ${id}`;
 }

@@ -11,15 +11,10 @@ import { EdgeUnderTest, gist, type ProblemBody, problemIn } from "../edge-under-
 
 const edge = EdgeUnderTest.withLeader();
 
-test.each([...new Set(operations.map(({ path }) => path))])(
-  "%s is in docs/reference/api-reference.md",
-  (path) => {
-    const isTold = [path, path.replace("/v1/ns/{namespace}", "…")].some((each) =>
-      apiReference.includes(`\`${each}`),
-    );
-    expect(isTold).toBe(true);
-  },
-);
+test("/docs has each path", async () => {
+  const page = await (await edge.fetch("/docs")).text();
+  expect(operations.filter(({ path }) => !page.includes(` ${path}</h3>`))).toEqual([]);
+});
 
 test("Operation ids are unique", () => {
   const ids = operations.map(({ id }) => id);
