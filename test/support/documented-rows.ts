@@ -51,7 +51,7 @@ function describeOperations(): string[] {
       .flatMap(({ parameters = [] }) => parameters)
       .filter((parameter) => parameter.in === "query" && !commonParameters.includes(parameter.name))
       .map(({ name }) => `parameters of ${path.replace("…", "")}: ${name}`);
-    return [`endpoints: ${path}`, ...names];
+    return [`endpoints: ${path}`].concat(names);
   });
   return [
     ...endpoints,
