@@ -1,0 +1,141 @@
+/** Follows docs/guides/tutorial.md with the packed package: writes its files, and runs its commands, in their order. */
+import { spawn } from "node:child_process";
+import {
+  appendFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import { expect, inject, onTestFinished, test } from "vitest";
+import packageJson from "../../package.json" with { type: "json" };
+import { eventually } from "../support/eventually.ts";
+import { freePorts } from "../support/free-ports.ts";
+import { install, root, run, runWithStderr, userEnv } from "./user-project.ts";
+
+const page = readFileSync(join(root, "docs/guides/tutorial.md"), "utf8");
+const versions: Readonly<Record<string, string>> = packageJson.devDependencies;
+
+/** Each code block, with the line that introduces it. */
+const blocks = Array.from(page.matchAll(/^(.*)\n\n```(\w+)\n([^]*?)^```$/gm), (match) => ({
+  introduction: match[1]!,
+  language: match[2]!,
+  code: match[3]!,
+}));
+
+/** A comment after a command is its output, in which "…" stands for any text. */
+function outputPattern(comment: string): RegExp {
+  const parts = comment.split(/ ?… ?/).map((part) => part.replaceAll(/[^\w\s]/g, "\\$&"));
+  return new RegExp(`^${parts.join("[^]*")}\\s*$`);
+}
+
+/** A reader's terminal. */
+class Terminal {
+  #folder: string;
+  readonly #port: number;
+  /** What `npm run dev` has printed. */
+  serverLog = "";
+
+  constructor(folder: string, port: number) {
+    this.#folder = folder;
+    this.#port = port;
+  }
+
+  /** Writes the file that the introduction names. */
+  write(introduction: string, code: string): void {
+    const [, verb, path] = /(Create|Replace|Append it to) `([\w./]+)`:$/.exec(introduction) ?? [];
+    if (path === undefined) throw new Error(`this line names no file: ${introduction}`);
+    const save = verb === "Append it to" ? appendFileSync : writeFileSync;
+    save(join(this.#folder, path), code);
+  }
+
+  async type(line: string): Promise<void> {
+    const [command = "", output = "…"] = line.split(/ +# /);
+    expect(command, "a test must not deploy").not.toMatch(/login|deploy(?!.*--dry-run)/);
+    if (command.startsWith("cd ")) this.#folder = resolve(this.#folder, command.slice(3));
+    else if (command.startsWith("npm install ")) await this.#install(command.split(" ").slice(2));
+    else if (command === "npm run dev") await this.#startServer();
+    else if (command.startsWith("curl ")) await this.#curl(command, output);
+    // A job writes this value after the response.
+    else if (command.startsWith("npx quorumkv get "))
+      await eventually(command, () => this.#run(command, output).then(() => true));
+    else await this.#run(command, output);
+  }
+
+  #install(names: readonly string[]): Promise<void> {
+    return install(this.#folder, ...names.map((name) => `${name}@${versions[name]}`));
+  }
+
+  /** The machine may have no curl. */
+  async #curl(command: string, output: string): Promise<void> {
+    const [, path, body] = /^curl '?localhost:8787([^ ']+)'?(?: -d '(.*)')?$/.exec(command)!;
+    const headers = { "Content-Type": "application/x-www-form-urlencoded" };
+    const init = body === undefined ? {} : { method: "POST", headers, body };
+    const response = await fetch(`http://127.0.0.1:${this.#port}${path}`, init);
+    expect(await response.text(), command).toMatch(outputPattern(output));
+  }
+
+  async #run(command: string, output: string): Promise<void> {
+    const { stdout, stderr } = await runWithStderr(this.#folder, "sh", "-c", command);
+    expect(stdout, command).toMatch(outputPattern(output));
+    expect(stdout + stderr, command).not.toMatch(/uncaught exception/i);
+  }
+
+  async #startServer(): Promise<void> {
+    const port = String(this.#port);
+    await run(this.#folder, "npm", "pkg", "set", "--json", `quorumkv.port=${port}`);
+    // The first write may be slow on a busy machine.
+    const options = ["--ip", "127.0.0.1", "--port", port, "--var", "CLIENT_TIMEOUT:50s"];
+    const server = spawn("npm", ["run", "dev", "--", ...options], {
+      cwd: this.#folder,
+      env: userEnv(),
+      stdio: ["ignore", "pipe", "ignore"],
+      detached: true,
+    });
+    // npm does not pass the signal on to all processes that it has started.
+    onTestFinished(() => void process.kill(-server.pid!, "SIGTERM"));
+    server.stdout.on("data", (text: Buffer) => (this.serverLog += text.toString()));
+    await eventually(
+      "the dashboard",
+      async () => (await fetch(`http://127.0.0.1:${port}/kv/ui`)).ok,
+    );
+  }
+}
+
+test("the application of docs/guides/tutorial.md works as the page says", async () => {
+  expect(blocks, "no block is left out").toHaveLength(page.match(/^```/gm)!.length / 2);
+  const parent = mkdtempSync(join(tmpdir(), "quorumkv-tutorial-"));
+  onTestFinished(() => rmSync(parent, { recursive: true, force: true, maxRetries: 5 }));
+  // Stands in for the clone, in which `npx quorumkv` is the same command.
+  const clone = join(parent, "clone");
+  mkdirSync(clone);
+  writeFileSync(join(clone, "package.json"), "{}");
+  await install(clone, inject("tarball"));
+
+  const [port] = await freePorts(1);
+  const terminal = new Terminal(clone, port!);
+  for (const { introduction, language, code } of blocks) {
+    if (language !== "sh") terminal.write(introduction, code);
+    else for (const line of code.trimEnd().split("\n")) await terminal.type(line);
+  }
+  expect(terminal.serverLog.match(/Welcome, .*/g)).toEqual(["Welcome, Ann!"]);
+
+  // The page leaves no job for its cron trigger.
+  const program = `
+    import { readFileSync } from "node:fs";
+    import { parseEnv } from "node:util";
+    import { QuorumKV } from "quorumkv";
+    import { users, welcomes } from "./src/data.ts";
+
+    const token = parseEnv(readFileSync(".dev.vars", "utf8")).KV_ROOT_TOKEN;
+    const kv = new QuorumKV("http://127.0.0.1:${port}/kv", { token });
+    await users(kv).put("cy", { name: "Cy", email: "cy@example.com" });
+    await welcomes(kv).enqueue({ userId: "cy" });`;
+  const node = ["--input-type=module", "--eval", program];
+  await run(join(parent, "waitlist"), process.execPath, ...node);
+  await terminal.type(/^curl .*scheduled.*/m.exec(page)![0]);
+  await terminal.type("npx quorumkv get mails-sent # 2");
+});
