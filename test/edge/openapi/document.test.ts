@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
 import apiReference from "../../../docs/reference/api-reference.md?raw";
+import limits from "../../../docs/reference/limits.md?raw";
 import { updateParts } from "../../../docs/generate.ts";
 import { createOpenApiDocument } from "../../../src/edge/openapi/document.ts";
 import { operations } from "../../../src/edge/openapi/operations.ts";
@@ -10,15 +11,10 @@ import { EdgeUnderTest, gist, type ProblemBody, problemIn } from "../edge-under-
 
 const edge = EdgeUnderTest.withLeader();
 
-test.each([...new Set(operations.map(({ path }) => path))])(
-  "%s is in docs/reference/api-reference.md",
-  (path) => {
-    const isTold = [path, path.replace("/v1/ns/{namespace}", "…")].some((each) =>
-      apiReference.includes(`\`${each}`),
-    );
-    expect(isTold).toBe(true);
-  },
-);
+test("/docs has each path", async () => {
+  const page = await (await edge.fetch("/docs")).text();
+  expect(operations.filter(({ path }) => !page.includes(` ${path}</h3>`))).toEqual([]);
+});
 
 test("Operation ids are unique", () => {
   const ids = operations.map(({ id }) => id);
@@ -58,6 +54,11 @@ test("/openapi.json differs from the recorded one only in its descriptions", asy
 
 test("docs/reference/api-reference.md has the parts that `npm run docs` writes", () => {
   expect(updateParts(apiReference)).toBe(apiReference);
+});
+
+test("docs/reference/limits.md has the list that `npm run docs` writes", () => {
+  expect(limits).toContain("<!-- generated: limits -->");
+  expect(updateParts(limits)).toBe(limits);
 });
 
 test("The type of each problem leads to its description", async () => {
