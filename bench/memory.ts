@@ -351,8 +351,7 @@ function measureAll(): void {
       return row;
     });
   if (filter !== undefined) return;
-  const date = new Date().toISOString().slice(0, 10);
-  const conditions = `${date}, Node ${process.versions.node}, ${cpus()[0]!.model}.`;
+  const conditions = `Node ${process.versions.node}, ${cpus()[0]!.model}.`;
   const measured = table(["request", "leader, MB", "follower or restart, MB"], rows);
   writeMeasured("internals/benchmarks.md", `${conditions}\n\n${measured}`, "memory");
 }

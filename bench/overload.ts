@@ -138,7 +138,7 @@ try {
 }
 
 if (values.times === undefined) {
-  const conditions = `${new Date().toISOString().slice(0, 10)}, ${cpus().length} cores, ${rounds === 1 ? "one round" : `medians of ${rounds} rounds`}, ${seconds} s per load`;
+  const conditions = `${cpus().length} cores, ${rounds === 1 ? "one round" : `medians of ${rounds} rounds`}, ${seconds} s per load`;
   const shown = (cells: readonly string[]): string[] => [0, 3, 5, 4].map((i) => cells[i]!);
   const text = `${conditions}.\n\n${table(shown(head), rows.map(shown))}`;
   writeMeasured("internals/benchmarks.md", text, "overload");

@@ -53,7 +53,7 @@ const middle = (all: readonly Figures[]): Figures => {
 
 export function describeConditions({ rounds, seconds }: Conditions): string {
   const { model } = cpus()[0]!;
-  return `${new Date().toISOString().slice(0, 10)}, ${cpus().length} cores (${model.trim()}); ${rounds === 1 ? "one round" : `medians of ${rounds} rounds`}, ${seconds} s per load.`;
+  return `${cpus().length} cores (${model.trim()}); ${rounds === 1 ? "one round" : `medians of ${rounds} rounds`}, ${seconds} s per load.`;
 }
 
 function describe(results: Results, conditions: Conditions): string {

@@ -109,5 +109,5 @@ const head = [
   "edge",
 ];
 const { model } = cpus()[0]!;
-const conditions = `${new Date().toISOString().slice(0, 10)}, ${cpus().length} cores (${model.trim()}); ${rounds === 1 ? "one round" : `medians of ${rounds} rounds`}, ${seconds} s per load`;
+const conditions = `${cpus().length} cores (${model.trim()}); ${rounds === 1 ? "one round" : `medians of ${rounds} rounds`}, ${seconds} s per load`;
 writeMeasured("internals/benchmarks.md", `${conditions}.\n\n${table(head, rows)}`, "deployed");

@@ -41,9 +41,8 @@ for (const question of questions) {
   sections.push(section);
 }
 if (!values.network) {
-  const date = new Date().toISOString().slice(0, 10);
   const texts = sections.map(({ text }) => text);
-  const about = `${date}, simulated. Medians in ms.`;
+  const about = "Simulated. Medians in ms.";
   writeMeasured("internals/geography-simulation.md", [`${about}\n`, ...texts].join("\n"));
   const charts = sections.flatMap((section) => section.charts ?? []);
   writeFileSync(join(docs, "internals/geography.svg"), drawCharts(charts));

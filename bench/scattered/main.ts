@@ -138,7 +138,7 @@ async function runRows(): Promise<void> {
       await drawLoadCharts(run, { isolates, seed: 1 }),
     );
     const image = "![Goodput and latency by offered load, and goodput around a failure](load.svg)";
-    const conditions = `${new Date().toISOString().slice(0, 10)}, simulated with ${isolates.toLocaleString("en-US")} isolates; ${seeds === 1 ? "one seed" : `the worst of ${seeds} seeds`}.`;
+    const conditions = `Simulated with ${isolates.toLocaleString("en-US")} isolates; ${seeds === 1 ? "one seed" : `the worst of ${seeds} seeds`}.`;
     writeMeasured("reference/load.md", `${image}\n\n${conditions}\n\n${measured}`);
     writeMeasured("internals/load-simulation.md", await measure(registryRows), "registry");
     writeMeasured("reference/cost.md", await measurePrices(run), "scattered");
