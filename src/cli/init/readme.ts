@@ -39,6 +39,7 @@ Tests inject the same faults with \`faultsOf\`, as in \`test/index.test.ts\`.
 
 The manual is installed with the package:
 
+- [Tutorial](node_modules/quorumkv/docs/guides/tutorial.md): Hono, a collection, a cached read and a job
 - [Add the store to a Worker](node_modules/quorumkv/docs/guides/add-to-a-worker.md): permissions, Vite and tests
 - [Model your data](node_modules/quorumkv/docs/guides/model-data.md): keys, indexes and namespaces
 - [Go to production](node_modules/quorumkv/docs/guides/go-to-production.md)
