@@ -30,6 +30,13 @@ test("Source files and settings name only pages and sections that exist", () => 
   expect(links.filter(({ link }) => !leadsSomewhere(join(root, "README.md"), link))).toEqual([]);
 });
 
+test("docs/README.md lists every page of the manual", () => {
+  const index = readFileSync(join(root, "docs/README.md"), "utf8");
+  const manual = pages.flatMap((name) => /^docs\/(.+\/.+)$/.exec(name)?.[1] ?? []);
+  expect(manual).toContain("guides/tutorial.md");
+  expect(manual.filter((path) => !index.includes(`](${path}) |`))).toEqual([]);
+});
+
 test("The changelog begins with the version of the package", () => {
   const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
     version: string;
