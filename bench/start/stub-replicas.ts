@@ -12,6 +12,7 @@ const value = new TextEncoder().encode("value");
 function resultOf(request: ClientRequest): ClientResult {
   switch (request.type) {
     case "get":
+      if (request.key.startsWith("revoked/")) return { type: "absent", revision: 2 };
       return {
         type: "value",
         value,
@@ -29,7 +30,7 @@ function resultOf(request: ClientRequest): ClientResult {
       return { type: "put", created: false, revision: 2 };
     case "outcome":
       return { type: "outcome", result: null };
-    // The revoked tokens.
+    // The revoked tokens, as release 0.4 reads them.
     case "list":
       return { type: "listed", items: [], rest: null, revision: 1, isKept: false };
     default:
@@ -37,7 +38,7 @@ function resultOf(request: ClientRequest): ClientResult {
   }
 }
 
-/** Responds to a batch of client requests as a replica of a group in which every key has a value. */
+/** Responds to a batch of client requests as a replica of a group in which every key has a value, and no token is revoked. */
 export function respondToBatch(replica: string, body: Uint8Array): Uint8Array<ArrayBuffer> {
   const { version, requests } = fromBytes<ClientBatch>(body);
   return toBytes({
