@@ -8,8 +8,9 @@ const root = join(import.meta.dirname, "..");
 const pages = [
   "README.md",
   ...readdirSync(join(root, "docs"), { recursive: true, encoding: "utf8" })
-    // test/package/integrations.test.ts compiles this page, with the packages that it needs.
-    .filter((name) => name.endsWith(".md") && name !== "guides/integrations.md")
+    .filter((name) => name.endsWith(".md"))
+    // Tests in test/package compile these pages, with the packages and files that they need.
+    .filter((name) => name !== "guides/integrations.md" && name !== "guides/tutorial.md")
     .map((name) => `docs/${name}`),
 ];
 

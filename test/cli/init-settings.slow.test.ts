@@ -63,7 +63,10 @@ const fragments = readdirSync(join(root, "docs"), { recursive: true, encoding: "
   .filter(([, block]) => !block.startsWith("name = "));
 
 test.each(fragments)("a block of %s can be pasted into the template", (_page, block) => {
-  const template = templateOf("app");
+  // The manual says that a Durable Object in [exports] replaces the migration.
+  const template = block.startsWith("[exports.Replica]")
+    ? templateOf("app").replace(/^\[\[migrations\]\]\n(?:.+\n)+/m, "")
+    : templateOf("app");
   const pasted = block.startsWith("# In the section [vars]:")
     ? template.replace("[vars]\n", `[vars]\n${block}\n`)
     : `${template}\n${block}\n`;
