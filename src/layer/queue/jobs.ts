@@ -318,9 +318,8 @@ export class Queue<Input, Data> {
 /** A handler can throw anything, and `String` fails for some objects. */
 function describe(error: unknown): string {
   try {
-    return typeof error === "object" && !(error instanceof Error)
-      ? JSON.stringify(error)
-      : String(error);
+    if (error instanceof Error || typeof error === "string") return String(error);
+    return JSON.stringify(error) ?? "an error without a text";
   } catch {
     return "an error without a text";
   }
