@@ -16,7 +16,7 @@ export const users = collection("users", User, {
 const Task = z.object({
   /** Names the counters `enqueued/NAME` and `done/NAME`. */
   name: z.string(),
-  /** What the handler does. */
+  /** The behaviour of the handler. */
   fate: z.enum(["returns", "throws once", "throws", "overdue once"]),
   /** The true time before which no consumer may get the job. */
   earliestMs: z.number(),

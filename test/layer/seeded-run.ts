@@ -51,7 +51,7 @@ class Run {
   readonly #faults: Faults;
   readonly #problems = new Set<string>();
   readonly #events: Record<string, number> = {};
-  /** Whether the transaction of a job has committed, by the name of the job, if its writer has learned that. */
+  /** By the name of a job: true if its transaction has committed. A job with an unknown outcome is left out. */
   readonly #committed = new Map<string, boolean>();
   /** The signals of the handlers that are running, by the id of their job. */
   readonly #running = new Map<string, AbortSignal>();
