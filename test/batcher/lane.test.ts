@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { HeldRequest } from "../../src/edge/group/batchers/held-request.ts";
-import { Lane } from "../../src/edge/group/batchers/lane.ts";
+import { HeldRequest } from "../../src/batcher/held-request.ts";
+import { Lane } from "../../src/batcher/lane.ts";
 
 /** Its first batches have up to 20 requests, leave every 50 ms, and are expected to take 125 ms. */
 let lane: Lane;

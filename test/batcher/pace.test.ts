@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { Pace, type ServedCall } from "../../src/edge/group/batchers/pace.ts";
+import { Pace, type ServedCall } from "../../src/batcher/pace.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { Scaling } from "../../src/edge/group/batchers/scaling.ts";
+import { Scaling } from "../../src/batcher/scaling.ts";
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());

@@ -49,7 +49,7 @@ export const batcherMutants: readonly PlatformMutant[] = [
     name: "batcher-shares-all-changes",
     what: "a cache gets the changed keys and values that another one has asked for",
     in: "attemptOf",
-    file: "src/edge/group/batchers/batch-execution.ts",
+    file: "src/batcher/batch-execution.ts",
     find: "changesFor(asked, changes)",
     replace: "changes",
     caughtBy,

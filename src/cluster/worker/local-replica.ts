@@ -1,5 +1,5 @@
 import { isWriterCall, serveWriterCall } from "../../edge/backups/entry-points.ts";
-import { isBatcherCall, serveBatcherCall } from "../../edge/group/batchers/batcher.ts";
+import { isBatcherCall, serveBatcherCall } from "../../batcher/batcher.ts";
 import { ExpectedError } from "../../protocol/error-log.ts";
 import { backupWriterId, type ReplicaCall } from "../../protocol/replica-call.ts";
 import { Replica, type ReplicaEnv } from "../../replica/replica.ts";

@@ -63,7 +63,7 @@ export type Target = ReplicaTarget | BatcherTarget;
  */
 export type Route<T = ReplicaTarget> = (failed: Attempt | null) => Promise<T | null> | T | null;
 
-/** Makes attempts along a route: for one request, or for a batch (batchers/batch-execution.ts). */
+/** Makes attempts along a route: for one request, or for a batch (src/batcher/batch-execution.ts). */
 export interface Attempts {
   readonly progress: RequestProgress;
   run(route: Route): Promise<Attempt | null>;

@@ -1,5 +1,5 @@
 /**
- * Sends the attempts of a request through batchers (batcher.ts), which find the leader for it.
+ * Sends the attempts of a request through batchers (src/batcher), which find the leader for it.
  *
  * The first attempt goes to a random batcher of the nearest region. If that batcher fails, the next attempt goes to
  * another region. If a second one fails too, or a batcher declines the request, the edge calls the replicas itself.

@@ -1,6 +1,6 @@
-import type { ClientRequest } from "../../../protocol/client.ts";
-import { type Attempt, withoutResponse } from "../attempt.ts";
-import { requestBytes } from "../calls/batchable.ts";
+import type { ClientRequest } from "../protocol/client.ts";
+import { type Attempt, withoutResponse } from "../edge/group/attempt.ts";
+import { requestBytes } from "../edge/group/calls/batchable.ts";
 
 /**
  * A request that a batcher holds until it has a result, or its time is over.

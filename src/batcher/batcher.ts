@@ -2,37 +2,45 @@
  * A _batcher_ joins the requests of many isolates, so that a busy replica gets few calls. It is a Durable Object without
  * storage in the region of those isolates.
  *
- * An edge sends it one attempt of a request (call.ts). The request waits in the lane of its kind (lane.ts), and leaves with
- * the next batch, at the pace that the replica allows (pace.ts). The batch finds the leader, and is retried if that fails
- * (batch-execution.ts). Each response tells its edge how many batchers the region needs (scaling.ts).
+ * An edge sends it one attempt of a request (src/edge/group/batchers). The request waits in the lane of its kind (lane.ts),
+ * and leaves with the next batch, at the pace that the replica allows (pace.ts). The batch finds the leader, and is retried
+ * if that fails (batch-execution.ts). Each response tells its edge how many batchers the region needs (scaling.ts).
  *
  * The edge keeps everything that makes a request safe: the check of its token, its id, its floor, and whether it is
  * ambiguous. A batcher keeps no values, and responds only when a replica has. So a batcher that crashes or hangs is a
  * lost attempt like any other. Without requests it has no timer, and the platform evicts it.
  */
-import { isClientCommand } from "../../../kv/command.ts";
-import type { ClientRequest } from "../../../protocol/client.ts";
-import { fromBytes, toBytes } from "../../../protocol/codec.ts";
-import { logErrorOf } from "../../../protocol/error-log.ts";
-import { defaultTimeoutMs } from "../../../protocol/limits.ts";
-import { calmDemand } from "../../../protocol/load.ts";
-import type { EdgeMetrics } from "../../../protocol/metrics.ts";
-import { batcherIdOf, batcherPath, replicaOrigin } from "../../../protocol/replica-call.ts";
-import { Deadline, pause } from "../../deadline.ts";
-import type { EdgeBindings } from "../../env.ts";
-import { type Attempt, hasResponse, withoutResponse } from "../attempt.ts";
-import { KnownLoad } from "../calls/known-load.ts";
-import { type NamespaceCreator, ReplicaGroupClient, type WorkerContext } from "../client.ts";
-import type { RequestDraft } from "../draft.ts";
-import { KnownGroup } from "../known-group.ts";
-import type { Region } from "../regions.ts";
-import { reportIntervalMs } from "../request-counts.ts";
-import type { BatcherAddress, BatcherAdvice } from "./address.ts";
+import { isClientCommand } from "../kv/command.ts";
+import type { ClientRequest } from "../protocol/client.ts";
+import { fromBytes, toBytes } from "../protocol/codec.ts";
+import { logErrorOf } from "../protocol/error-log.ts";
+import { defaultTimeoutMs } from "../protocol/limits.ts";
+import { calmDemand } from "../protocol/load.ts";
+import type { EdgeMetrics } from "../protocol/metrics.ts";
+import { batcherIdOf, batcherPath, replicaOrigin } from "../protocol/replica-call.ts";
+import { Deadline, pause } from "../edge/deadline.ts";
+import type { EdgeBindings } from "../edge/env.ts";
+import { type Attempt, hasResponse, withoutResponse } from "../edge/group/attempt.ts";
+import { KnownLoad } from "../edge/group/calls/known-load.ts";
+import {
+  type NamespaceCreator,
+  ReplicaGroupClient,
+  type WorkerContext,
+} from "../edge/group/client.ts";
+import type { RequestDraft } from "../edge/group/draft.ts";
+import { KnownGroup } from "../edge/group/known-group.ts";
+import type { Region } from "../edge/group/regions.ts";
+import { reportIntervalMs } from "../edge/group/request-counts.ts";
+import type { BatcherAddress, BatcherAdvice } from "../edge/group/batchers/address.ts";
 import { sendBatch } from "./batch-execution.ts";
 import { HeldRequest } from "./held-request.ts";
 import { Lane } from "./lane.ts";
-import { type BatcherRequest, type BatcherResponse, batcherVersion } from "./messages.ts";
-import { kindOf, type RequestKind } from "./request-kind.ts";
+import {
+  type BatcherRequest,
+  type BatcherResponse,
+  batcherVersion,
+} from "../edge/group/batchers/messages.ts";
+import { kindOf, type RequestKind } from "../edge/group/batchers/request-kind.ts";
 import { Scaling } from "./scaling.ts";
 
 /** The most batches in flight. If their replica hangs, one of an object's six connections remains for leader checks. */

@@ -9,28 +9,29 @@
  *   meanwhile the edge may have had the write applied elsewhere.
  * - No batch is marked as a first attempt, and none creates a namespace.
  */
+import { type ClientBatchResult, type ClientRequest, isBoundedRead } from "../protocol/client.ts";
+import { defaultTimeoutMs } from "../protocol/limits.ts";
+import { isCallerLimit } from "../protocol/platform-errors.ts";
+import { isRefusedBatch } from "../edge/compat/refusals.ts";
+import { Deadline } from "../edge/deadline.ts";
+import { Problem } from "../edge/problem.ts";
 import {
-  type ClientBatchResult,
-  type ClientRequest,
-  isBoundedRead,
-} from "../../../protocol/client.ts";
-import { defaultTimeoutMs } from "../../../protocol/limits.ts";
-import { isCallerLimit } from "../../../protocol/platform-errors.ts";
-import { isRefusedBatch } from "../../compat/refusals.ts";
-import { Deadline } from "../../deadline.ts";
-import { Problem } from "../../problem.ts";
-import { type Attempt, isAmbiguous, isFinalResult, withoutResponse } from "../attempt.ts";
-import { deliver, failedAttempt } from "../calls/deliver.ts";
-import type { ReplicaGroupClient } from "../client.ts";
-import { checkOtherVoters } from "../discovery/late-writes.ts";
-import { LeaderRoute } from "../discovery/leader-route.ts";
-import type { ReplicaTarget, Route } from "../execution.ts";
-import { RequestProgress } from "../progress.ts";
-import { readBoundedAtNearest } from "../reads/nearest-read.ts";
-import { writeMsViaLeader } from "../writes/fastest-follower.ts";
+  type Attempt,
+  isAmbiguous,
+  isFinalResult,
+  withoutResponse,
+} from "../edge/group/attempt.ts";
+import { deliver, failedAttempt } from "../edge/group/calls/deliver.ts";
+import type { ReplicaGroupClient } from "../edge/group/client.ts";
+import { checkOtherVoters } from "../edge/group/discovery/late-writes.ts";
+import { LeaderRoute } from "../edge/group/discovery/leader-route.ts";
+import type { ReplicaTarget, Route } from "../edge/group/execution.ts";
+import { RequestProgress } from "../edge/group/progress.ts";
+import { readBoundedAtNearest } from "../edge/group/reads/nearest-read.ts";
+import { writeMsViaLeader } from "../edge/group/writes/fastest-follower.ts";
 import type { HeldRequest } from "./held-request.ts";
 import type { Pace } from "./pace.ts";
-import { kindOf } from "./request-kind.ts";
+import { kindOf } from "../edge/group/batchers/request-kind.ts";
 import { changesAskedBy, changesFor, mergeChangesRequests } from "./shared-changes.ts";
 
 /** The results after which the batcher sends a request again. The edge handles all others. */

@@ -2,8 +2,8 @@
  * Lets the caches of many isolates share one description of changed keys, since a replica sends only one with each response.
  * A cache accepts a description that begins before its own revision, and drops its results for one that begins later.
  */
-import type { Changes, ChangesRequest, ClientRequest } from "../../../protocol/client.ts";
-import { maxChangedKeys } from "../../../protocol/limits.ts";
+import type { Changes, ChangesRequest, ClientRequest } from "../protocol/client.ts";
+import { maxChangedKeys } from "../protocol/limits.ts";
 
 export const changesAskedBy = (request: ClientRequest): ChangesRequest | undefined =>
   "changes" in request ? request.changes : undefined;

@@ -5,8 +5,8 @@
  * The speed of an object is unknown. A batcher assumes a usual one until its calls wait in the platform's queue: the rate at
  * which it then handles them is its true speed.
  */
-import { RateMeter } from "../../../protocol/rate-meter.ts";
-import type { BatcherAddress } from "./address.ts";
+import { RateMeter } from "../protocol/rate-meter.ts";
+import type { BatcherAddress } from "../edge/group/batchers/address.ts";
 
 /** The range of the calls a second that a batcher is assumed to take. Cloudflare names 200 to 1,000. */
 const capacities = { min: 200, max: 1000 };

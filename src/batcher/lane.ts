@@ -1,4 +1,4 @@
-import { withoutResponse } from "../attempt.ts";
+import { withoutResponse } from "../edge/group/attempt.ts";
 import type { HeldRequest } from "./held-request.ts";
 import { Pace } from "./pace.ts";
 
