@@ -21,7 +21,6 @@ import { batcherIdOf, batcherPath, replicaOrigin } from "../protocol/replica-cal
 import { Deadline, pause } from "../edge/deadline.ts";
 import type { EdgeBindings } from "../edge/env.ts";
 import { type Attempt, hasResponse, withoutResponse } from "../edge/group/attempt.ts";
-import { KnownLoad } from "../edge/group/calls/known-load.ts";
 import {
   type NamespaceCreator,
   ReplicaGroupClient,
@@ -102,7 +101,7 @@ class Batcher {
     this.#env = env;
     this.#namespace = namespace;
     this.#region = region;
-    this.#known = new KnownGroup(false, new KnownLoad(batcherIdOf(region, index)));
+    this.#known = new KnownGroup(false, batcherIdOf(region, index));
   }
 
   async serve(call: BatcherRequest): Promise<BatcherResponse> {

@@ -152,9 +152,9 @@ export class Execution {
   }
 
   #noteShed(replica: string): void {
-    const { load, leader } = this.#group.known;
+    const { refusals, leader } = this.#group.known;
     // The next requests avoid a follower, but need the leader.
-    if ((leader.id ?? replica) === replica) load.noteRefusal("direct");
+    if ((leader.id ?? replica) === replica) refusals.note("direct");
     checkOtherVoters(this.#group, replica);
   }
 

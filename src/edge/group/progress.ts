@@ -105,7 +105,7 @@ export class RequestProgress {
     this.#group.checkReplicas();
     const { namespace, accountLimit, known } = this.#group;
     if (reason === "overloaded" && accountLimit === null)
-      return overloadProblem(this.#isAmbiguous, known.load.isOverloadLasting);
+      return overloadProblem(this.#isAmbiguous, known.refusals.isOverloadLasting);
     const problem = this.#isAmbiguous ? outcomeUnknown() : failureProblem(reason, namespace);
     return accountLimit === null ? problem : withAccountLimit(problem, accountLimit, true);
   }

@@ -45,7 +45,7 @@ export function usesBatchers(
   { isNew = false }: { readonly isNew?: boolean } = {},
 ): boolean {
   const { settings, known } = group;
-  const isNeeded = known.load.needsBatchers || (isNew && known.load.isStalled);
+  const isNeeded = known.batchers.areNeeded(isNew);
   const isOn = settings.batchers === "auto" ? isNeeded : settings.batchers === "on";
   if (!isOn || !group.hasOwnObjects) return false;
   // A batcher sends each write with `mustExist`, which only a client with a creator expects.
@@ -66,10 +66,10 @@ export async function sendThroughBatchers(
   { level, accepts = level && acceptedBy(level) }: Staleness,
 ): Promise<Completed | null> {
   const { progress } = execution;
-  const { load } = group.known;
+  const { batchers, refusals } = group.known;
   const kind = kindOf(draft, accepts);
-  if (load.refuses(kind)) throw progress.problem("overloaded");
-  const regions = regionsOf(group).filter((region) => !load.avoids(region));
+  if (refusals.refuses(kind)) throw progress.problem("overloaded");
+  const regions = regionsOf(group).filter((region) => !batchers.avoids(region));
   let lacksFloor = kind === "write" && !isClientRetry(draft) && group.known.sequence === null;
   let retries = 0;
   const next = async (failed: Attempt | null): Promise<Target | null> => {
@@ -79,13 +79,12 @@ export async function sendThroughBatchers(
       const isNear = kind === "near" && type !== "batcherLost";
       if (type === "declined" || type === "missing" || isNear) return null;
       if (progress.isRefusal(failed)) return null;
-      if (type === "batcherLost" || load.avoids(regions[0]!)) regions.shift();
+      if (type === "batcherLost" || batchers.avoids(regions[0]!)) regions.shift();
       else await progress.deadline.backOff(retries++, maxBackoffMs);
     }
     const [region] = regions;
     if (region === undefined) return null;
-    const count = load.countIn(region);
-    const batcher = { region, count, index: Math.floor(Math.random() * count) };
+    const batcher = batchers.chooseIn(region);
     if (lacksFloor && !(await fetchFloor(group, batcher, progress))) {
       regions.shift();
       return next(null);
@@ -100,7 +99,7 @@ export async function sendThroughBatchers(
   if (level?.type === "session" && (completed?.servedBy.epoch ?? Infinity) < level.epoch)
     return null;
   if (completed !== null) return level === undefined ? completed : atLevel(completed, level);
-  if (last?.result.type === "overloaded" || last?.result.type === "shed") load.noteRefusal(kind);
+  if (last?.result.type === "overloaded" || last?.result.type === "shed") refusals.note(kind);
   progress.throwIfRefused(last);
   if (progress.hasTime()) return null;
   throw progress.problem(last?.result.type === "batcherLost" ? "unavailable" : "no_leader");

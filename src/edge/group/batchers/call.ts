@@ -5,7 +5,6 @@ import { logError } from "../../../protocol/error-log.ts";
 import { isCallerLimit, isOverloaded } from "../../../protocol/platform-errors.ts";
 import type { Deadline } from "../../deadline.ts";
 import { type Attempt, hasResponse, withoutResponse } from "../attempt.ts";
-import { countAfterOverload } from "../calls/known-load.ts";
 import type { ReplicaGroupClient } from "../client.ts";
 import type { BatcherAddress } from "./address.ts";
 import { type BatcherRequest, type BatcherResponse, batcherVersion } from "./messages.ts";
@@ -29,7 +28,6 @@ export async function callBatcher(
   { deadline, isFirstAttempt }: { readonly deadline: Deadline; readonly isFirstAttempt: boolean },
 ): Promise<Attempt> {
   const { known, namespace } = group;
-  const { region, count } = batcher;
   const report = request && known.requests.nextReport();
   const holdMs = Math.min(maxHoldMs, Math.floor(holdShare * deadline.leftMs));
   const body: BatcherRequest = {
@@ -45,37 +43,33 @@ export async function callBatcher(
   let response: BatcherResponse | null = null;
   let isSent = false;
   try {
-    known.load.noteBatcherCall();
+    known.load.ownDemand.add(1);
     const http = await group.callBatcher(batcher, toBytes(body), deadline);
     isSent = true;
     // The body is read also after an error status, because an unread body keeps its connection.
     const bytes = await http.arrayBuffer();
     // The object runs another release, which has no batchers or knows other calls. It has sent nothing.
     if (http.status === 400 || http.status === 404) {
-      known.load.avoid(region, avoidMs.error);
+      known.batchers.avoid(batcher.region, avoidMs.error);
       return withoutResponse("declined");
     }
     if (!http.ok) throw new Error(`a batcher returned ${http.status}`);
     response = fromBytes<BatcherResponse>(bytes);
-    if (response.advice !== undefined) known.load.noteAdvice(batcher, response.advice);
+    if (response.advice !== undefined) known.batchers.noteAdvice(batcher, response.advice);
     if (response.isPlacementDue === true) known.isPlacementDue = true;
-    if (response.isOverloadLasting === true) known.load.noteLastingOverload();
-    if (response.isCutOff === true) known.load.avoid(region, avoidMs.timeout);
+    if (response.isOverloadLasting === true) known.refusals.noteLastingOverload();
+    if (response.isCutOff === true) known.batchers.avoid(batcher.region, avoidMs.timeout);
     return response.attempt;
   } catch (error) {
     logError("a request to a batcher", error);
     if (!isSent && isCallerLimit(error)) return withoutResponse("callerLimit");
     if (isOverloaded(error)) {
-      // The first batchers also get the calls of isolates that know only few. So a high number rises slowly.
-      known.load.noteAdvice(batcher, {
-        count: Math.max(count + 1, countAfterOverload),
-        demand: Infinity,
-      });
+      known.batchers.noteOverload(batcher);
       return withoutResponse("shed");
     }
     // A short timeout is weak evidence that the batcher hangs.
     const timeoutMs = avoidMs.timeout * (holdMs / maxHoldMs);
-    known.load.avoid(region, deadline.isOver ? timeoutMs : avoidMs.error);
+    known.batchers.avoid(batcher.region, deadline.isOver ? timeoutMs : avoidMs.error);
     return withoutResponse("batcherLost");
   } finally {
     const hasArrived = response !== null && hasResponse(response.attempt);

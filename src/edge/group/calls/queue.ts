@@ -37,7 +37,7 @@ import { Deadline } from "../../deadline.ts";
 import { type Attempt, attemptAt, hasResponse, withoutResponse } from "../attempt.ts";
 import type { ReplicaGroupClient } from "../client.ts";
 import type { KnownGroup } from "../known-group.ts";
-import { AdmissionControl, type AdmittedRequest } from "./admission.ts";
+import { AdmissionControl, type AdmittedRequest } from "../load/admission.ts";
 import { requestBytes } from "./batchable.ts";
 import { deliver, failedAttempt, sendAlone } from "./deliver.ts";
 import { Pulse, PulseMonitor } from "./pulse.ts";

@@ -113,7 +113,7 @@ export class LeaderRoute {
     return askForLeader(this.#group, this.#progress.deadline).catch((error: unknown) => {
       if (!isOverloaded(error)) throw error;
       if (this.#isHandedOver()) return null;
-      this.#group.known.load.noteRefusal("direct");
+      this.#group.known.refusals.note("direct");
       throw this.#progress.problem("overloaded");
     });
   }

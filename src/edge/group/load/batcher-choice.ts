@@ -1,0 +1,61 @@
+/** Decides whether an isolate uses batchers for a namespace, in which regions, and among how many it chooses. */
+import type { BatcherAddress, BatcherAdvice } from "../batchers/address.ts";
+import type { Region } from "../regions.ts";
+import type { KnownReplicaLoad } from "./replica-load.ts";
+
+/** An isolate uses batchers until one tells it to stop, or until it has heard nothing for this long, in ms. */
+const batchersMs = 300_000;
+
+/** The batchers of a region after a sign of overload. An overloaded object cannot measure the demand. */
+const countAfterOverload = 4;
+
+const maxBatchersInRegion = 32;
+
+export class BatcherChoice {
+  readonly #load: KnownReplicaLoad;
+  /** The advised number of batchers in each region: 1 to `maxBatchersInRegion`. Cleared when the load ends. */
+  readonly #counts = new Map<Region, number>();
+  /** The time until which requests skip a region whose batcher has failed. */
+  readonly #avoidedUntilMs = new Map<Region, number>();
+
+  constructor(load: KnownReplicaLoad) {
+    this.#load = load;
+  }
+
+  /** @param isNew true if the request has made no call yet. */
+  areNeeded(isNew: boolean): boolean {
+    return Date.now() < this.#load.busyAtMs + batchersMs || (isNew && this.#load.isStalled);
+  }
+
+  /** Returns a random batcher of a region. */
+  chooseIn(region: Region): BatcherAddress {
+    const isOverloaded = this.#load.hasMetOverload || this.#load.isStalled;
+    const count = this.#counts.get(region) ?? (isOverloaded ? countAfterOverload : 1);
+    return { region, count, index: Math.floor(Math.random() * count) };
+  }
+
+  /** Records the advice of a batcher. A late response must not undo the growth since its call. */
+  noteAdvice({ region, count: used }: BatcherAddress, advice: BatcherAdvice): void {
+    const present = this.#counts.get(region) ?? used;
+    const next = present > used ? Math.max(advice.count, present) : advice.count;
+    if (advice.count > 0) this.#counts.set(region, Math.min(next, maxBatchersInRegion));
+    else this.#counts.clear();
+    this.#load.noteAdvice(advice);
+  }
+
+  /** Records that the platform has refused a call to a batcher. */
+  noteOverload(batcher: BatcherAddress): void {
+    // The first batchers also get the calls of isolates that know only few. So a high number rises slowly.
+    const count = Math.max(batcher.count + 1, countAfterOverload);
+    this.noteAdvice(batcher, { count, demand: Infinity });
+  }
+
+  /** Lets the next requests go to the batchers of another region. */
+  avoid(region: Region, ms: number): void {
+    this.#avoidedUntilMs.set(region, Date.now() + ms);
+  }
+
+  avoids(region: Region): boolean {
+    return Date.now() < (this.#avoidedUntilMs.get(region) ?? 0);
+  }
+}
