@@ -11,6 +11,7 @@
  * lost attempt like any other. Without requests it has no timer, and the platform evicts it.
  */
 import { isClientCommand } from "../kv/command.ts";
+import { dedupWindowSize } from "../kv/dedup/dedup-window.ts";
 import type { ClientRequest } from "../protocol/client.ts";
 import { fromBytes, toBytes } from "../protocol/codec.ts";
 import { logErrorOf } from "../protocol/error-log.ts";
@@ -45,8 +46,8 @@ import { Scaling } from "./scaling.ts";
 /** The most batches in flight. If their replica hangs, one of an object's six connections remains for leader checks. */
 const maxBatches = 5;
 
-/** A first attempt needs a floor within half of the window of retries (kv/dedup/dedup-window.ts), or a retry could expire. */
-const maxFloorLag = 16_384;
+/** A first attempt needs a floor within half of the window of retries, or a retry could expire. */
+const maxFloorLag = dedupWindowSize / 2;
 
 /** So many requests cost a replica twice as much as their call. Smaller batches would hardly relieve it. */
 const minBatchRequests = { writes: 14, reads: 64 };

@@ -1,9 +1,9 @@
 import { withoutResponse } from "../edge/group/attempt.ts";
+import { maxBatch } from "../edge/group/load/limits.ts";
 import type { HeldRequest } from "./held-request.ts";
 import { Pace } from "./pace.ts";
 
-/** The limit of a batch, and the limits of the requests that wait in a lane, as they do during an election. */
-const maxBatchBytes = 512 * 1024;
+/** The limits of the requests that wait in a lane, as they do during an election. */
 const maxWaitingBytes = 8 * 1024 * 1024;
 const maxWaitingRequests = 2048;
 
@@ -76,7 +76,7 @@ export class Lane {
     const { batchLimit } = this.pace;
     let bytes = 0;
     const end = this.#waiting.findIndex(
-      (held, i) => (bytes += held.bytes) > maxBatchBytes || i >= batchLimit,
+      (held, i) => (bytes += held.bytes) > maxBatch.bytes || i >= batchLimit,
     );
     this.#leftMs = Date.now();
     const requests = this.#take(end === -1 ? this.#waiting.length : Math.max(end, 1));

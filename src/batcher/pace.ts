@@ -6,9 +6,7 @@
  * it gets too many requests: batches then shrink, and the lane refuses what they cannot carry. So a slow replica gets
  * fewer calls, and its queue stays short enough for the messages of its peers.
  */
-
-/** The most requests in a batch, so that a replica can read and execute it at once. */
-const maxBatchRequests = 256;
+import { maxBaseLatencyMs, maxBatch } from "../edge/group/load/limits.ts";
 
 /** The range of the time between two batches, in ms. */
 const minIntervalMs = 25;
@@ -124,15 +122,12 @@ export class Pace {
     const factor = delayMs === 0 ? 2 : Math.max(0.6, 1 + (1 - delayMs / targetDelayMs) / 3);
     // A limit far above the batches so far would let all batchers flood the replica at the start of a burst.
     const limit = factor * Math.min(this.#batchLimit, 1.5 * requests);
-    this.#batchLimit = Math.min(Math.max(limit, this.#minBatchRequests), maxBatchRequests);
+    this.#batchLimit = Math.min(Math.max(limit, this.#minBatchRequests), maxBatch.requests);
   }
 }
 
 /** A call counts for one to two periods, in ms, since a route can become slower. */
 const periodMs = 15_000;
-
-/** No route takes longer, in ms. */
-const maxBaseMs = 500;
 
 /** A batcher that starts during an overload sees no fast call. For so many calls it relies on the distances too. */
 const firstCalls = 5;
@@ -141,15 +136,15 @@ const firstCalls = 5;
 class FastestCall {
   #calls = 0;
   #periodStartMs = Date.now();
-  #currentMs = maxBaseMs;
-  #previousMs = maxBaseMs;
+  #currentMs = maxBaseLatencyMs;
+  #previousMs = maxBaseLatencyMs;
 
   /** Records the duration of a call, and returns the shortest one. */
   add(ms: number, expectedMs: number): number {
     if (Math.abs(Date.now() - this.#periodStartMs) >= periodMs) {
       this.#periodStartMs = Date.now();
       this.#previousMs = this.#currentMs;
-      this.#currentMs = maxBaseMs;
+      this.#currentMs = maxBaseLatencyMs;
     }
     this.#currentMs = Math.min(this.#currentMs, ms);
     return Math.min(

@@ -5,7 +5,7 @@
  * that is at most `maxProofAgeMs` old.
  */
 import type { Context, Next } from "hono";
-import { systemNamespace } from "../../protocol/limits.ts";
+import { maxProofAgeMs, systemNamespace } from "../../protocol/limits.ts";
 import type { EdgeEnv } from "../env.ts";
 import { ReplicaGroupClient } from "../group/client.ts";
 import { clientRegionOf } from "../group/regions.ts";
@@ -13,7 +13,7 @@ import { Problem } from "../problem.ts";
 import { isPlainRead } from "../request/target.ts";
 import { tokenExpired } from "./invalid-token.ts";
 import type { Principal } from "./principal.ts";
-import { maxProofAgeMs, revocationsOf, type TokenState } from "./revocations.ts";
+import { revocationsOf, type TokenState } from "./revocations.ts";
 
 /** The oldest proof that a request accepts from the cache or a replica, in ms. The rest of `maxProofAgeMs` is for its way. */
 const maxAgeMs = maxProofAgeMs - 500;

@@ -2,6 +2,7 @@
 import type { ClientRequest } from "../../../protocol/client.ts";
 import { fromBytes, toBytes } from "../../../protocol/codec.ts";
 import { logError } from "../../../protocol/error-log.ts";
+import { maxProofAgeMs, revocationMs } from "../../../protocol/limits.ts";
 import { isCallerLimit, isOverloaded } from "../../../protocol/platform-errors.ts";
 import type { Deadline } from "../../deadline.ts";
 import { type Attempt, hasResponse, withoutResponse } from "../attempt.ts";
@@ -11,9 +12,9 @@ import { type BatcherRequest, type BatcherResponse, batcherVersion } from "./mes
 
 /**
  * The longest time for which a batcher may send a request, in ms. The edge checks the client's token before each attempt,
- * against a list of revocations that is at most 8 s old, and a revoked token must stop working within 10 s.
+ * and a revoked token must stop working in time, with a margin of 100 ms.
  */
-const maxHoldMs = 1900;
+const maxHoldMs = revocationMs - maxProofAgeMs - 100;
 
 /** The share of an attempt's time that a batcher may use. The rest is for the network and a cold start. */
 const holdShare = 0.8;

@@ -38,6 +38,7 @@ import { type Attempt, attemptAt, hasResponse, withoutResponse } from "../attemp
 import type { ReplicaGroupClient } from "../client.ts";
 import type { KnownGroup } from "../known-group.ts";
 import { AdmissionControl, type AdmittedRequest } from "../load/admission.ts";
+import { maxBatch } from "../load/limits.ts";
 import { requestBytes } from "./batchable.ts";
 import { deliver, failedAttempt, sendAlone } from "./deliver.ts";
 import { Pulse, PulseMonitor } from "./pulse.ts";
@@ -60,10 +61,6 @@ const concurrencyWindowMs = 50;
  * rounds and entries in flight.
  */
 const maxFastCalls = 2;
-
-/** The limits of a batch, so that a replica can read and execute it at once. */
-const maxBatchRequests = 256;
-const maxBatchBytes = 512 * 1024;
 
 interface QueuedRequest {
   readonly request: ClientRequest;
@@ -133,7 +130,7 @@ class RequestQueue {
    */
   get #isBatchComplete(): boolean {
     return (
-      this.#queue.length >= Math.min(this.#recentConcurrency, maxBatchRequests) &&
+      this.#queue.length >= Math.min(this.#recentConcurrency, maxBatch.requests) &&
       !this.#hasPendingCall
     );
   }
@@ -266,7 +263,7 @@ class RequestQueue {
     let bytes = 0;
     const end = this.#queue.findIndex(({ request }, i) => {
       bytes += requestBytes(request);
-      return i > 0 && (i >= maxBatchRequests || bytes > maxBatchBytes);
+      return i > 0 && (i >= maxBatch.requests || bytes > maxBatch.bytes);
     });
     return this.#queue.splice(0, end === -1 ? this.#queue.length : end);
   }

@@ -6,6 +6,7 @@
  * the longest acceptable delay. That number is estimated from its responses: while a request is pending, the
  * requests ahead of it are completed.
  */
+import { maxBaseLatencyMs } from "./limits.ts";
 
 /** A request is refused if its expected queueing delay exceeds this, in ms. */
 const maxQueueingDelayMs = 300;
@@ -15,9 +16,6 @@ const minConcurrencyLimit = 256;
 
 /** With fewer requests ahead of it, a response counts as one without queueing delay. */
 const maxUnqueuedRequests = 32;
-
-/** The highest value for the latency without queueing, in ms. */
-const maxBaseLatencyMs = 500;
 
 /** The weight of the previous sums when a response is added to them. */
 const decayFactor = 0.99;
