@@ -94,8 +94,11 @@ class Batcher {
     bounded: new Lane(minBatchRequests.reads),
     near: new Lane(minBatchRequests.reads),
   };
+  /** Sends the next batch that is due, in any lane. */
   #timer: ReturnType<typeof setTimeout> | null = null;
+  /** The time for which `#timer` is set; infinite if no timer is pending. */
   #timerMs = Infinity;
+  /** Sends the last request counts when no batch follows them. */
   #reportTimer: ReturnType<typeof setTimeout> | null = null;
 
   constructor(env: EdgeBindings, { namespace, batcher: { region, index } }: BatcherRequest) {

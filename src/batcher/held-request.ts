@@ -11,6 +11,7 @@ export class HeldRequest {
   readonly request: ClientRequest;
   readonly bytes: number;
   readonly arrivedMs = Date.now();
+  /** The end of the hold time, at which the request ends without a result. */
   readonly endMs: number;
   readonly ended: Promise<Attempt>;
   /** True while a call carries the request, and after a call that has had no definite result for it. */

@@ -9,25 +9,30 @@ const maxWaitingRequests = 2048;
 
 const maxBatchesInFlight = 2;
 
-/** An overload is lasting if a lane has been full for the first time, in ms, and has never had room for the second. */
+/** An overload is lasting once its first and its last refusal are this far apart, in ms. */
 const lastingMs = 700;
+
+/** An overload ends after this time without a refusal, in ms. */
 const reliefMs = 1000;
 
 export interface Batch {
   readonly requests: readonly HeldRequest[];
-  readonly leftMs: number;
+  readonly sentAtMs: number;
 }
 
 /** The requests of one kind that wait in a batcher, in the order of their arrival. */
 export class Lane {
   readonly pace: Pace;
-  /** Oldest first. */
+  /** The batches that have left, oldest first. The batcher removes each one when its calls have ended. */
   readonly inFlight = new Set<Batch>();
+  /** The requests that are in no batch yet. One that has ended stays until it is the first, or a batch takes it. */
   readonly #waiting: HeldRequest[] = [];
+  /** The sum of the bytes of `#waiting`. */
   #waitingBytes = 0;
   /** The first and the last refusal of the latest overload. */
   #refusals = { firstMs: 0, lastMs: 0 };
-  #leftMs = Number.NEGATIVE_INFINITY;
+  /** The time at which the last batch has left. The interval to the next batch counts from it. */
+  #lastSentAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(minBatchRequests: number) {
     this.pace = new Pace(minBatchRequests);
@@ -36,9 +41,8 @@ export class Lane {
   /** True if the overload is more than a short burst, so that an early retry would only prolong it. */
   get isOverloadLasting(): boolean {
     const { firstMs, lastMs } = this.#refusals;
-    return (
-      !this.pace.isRecovering && lastMs - firstMs >= lastingMs && Date.now() - lastMs < reliefMs
-    );
+    const hasEnded = Date.now() - lastMs >= reliefMs;
+    return !hasEnded && !this.pace.isRecovering && lastMs - firstMs >= lastingMs;
   }
 
   /** The time at which the next batch is due; null if none can leave before another event. */
@@ -48,10 +52,10 @@ export class Lane {
     if (first === undefined || this.inFlight.size >= maxBatchesInFlight) return null;
     const nowMs = Date.now();
     // A clock that was set back must not stop the lane.
-    if (this.#leftMs > nowMs) this.#leftMs = nowMs;
+    if (this.#lastSentAtMs > nowMs) this.#lastSentAtMs = nowMs;
     const [oldest] = this.inFlight;
-    const intervalMs = this.pace.intervalMs(nowMs - (oldest?.leftMs ?? nowMs));
-    return Math.max(Math.min(first.arrivedMs, nowMs), this.#leftMs + intervalMs);
+    const intervalMs = this.pace.intervalMs(nowMs - (oldest?.sentAtMs ?? nowMs));
+    return Math.max(Math.min(first.arrivedMs, nowMs), this.#lastSentAtMs + intervalMs);
   }
 
   /** Adds a request, or ends it if the lane is full. */
@@ -78,9 +82,9 @@ export class Lane {
     const end = this.#waiting.findIndex(
       (held, i) => (bytes += held.bytes) > maxBatch.bytes || i >= batchLimit,
     );
-    this.#leftMs = Date.now();
+    this.#lastSentAtMs = Date.now();
     const requests = this.#take(end === -1 ? this.#waiting.length : Math.max(end, 1));
-    const batch = { requests, leftMs: this.#leftMs };
+    const batch = { requests, sentAtMs: this.#lastSentAtMs };
     this.inFlight.add(batch);
     return batch;
   }

@@ -5,6 +5,12 @@
  * A short delay means that the replica gets too many calls: batches then leave less often, and grow. A long delay means that
  * it gets too many requests: batches then shrink, and the lane refuses what they cannot carry. So a slow replica gets
  * fewer calls, and its queue stays short enough for the messages of its peers.
+ *
+ * Three states decide about refusals. They can overlap, and each ends by time:
+ *
+ * - _congested_, after two long delays in a row or a refusal of the platform: the lane holds few requests, and refuses the rest.
+ * - _settling_, shortly after a failover: a congestion is ignored.
+ * - _recovering_, for longer after a failover or the lane's start: an overload does not count as lasting, so clients still retry.
  */
 import { maxBaseLatencyMs, maxBatch } from "../edge/group/load/limits.ts";
 
@@ -35,21 +41,32 @@ const maxWaitMs = 400;
 
 export interface ServedCall {
   readonly replica: string;
+  /** The duration of the call. */
   readonly ms: number;
   /** The longest duration that the distances explain; infinite if the replica is not busy, and so has no queue. */
   readonly expectedMs: number;
+  /** The number of requests in its batch. */
   readonly requests: number;
 }
 
 export class Pace {
+  /** Batches never shrink below this size. */
   readonly #minBatchRequests: number;
+  /** The most requests in the next batch, up to `maxBatch.requests`. Not rounded, so that small steps add up. */
   #batchLimit: number;
+  /** By replica, since each has its own distance. */
   readonly #fastest = new Map<string, FastestCall>();
+  /** The duration of a call without a queueing delay, at the replica of the last call. A guess before the first call. */
   #baseMs = 4 * minIntervalMs;
+  /** The smaller queueing delay of the last two calls, which sets the interval. Never above `#lastDelayMs`. */
   #delayMs = 0;
+  /** The queueing delay of the last call, which predicts the duration of the next one. */
   #lastDelayMs = 0;
+  /** The end of the state _congested_. Each call that leaves `#delayMs` at or above the target moves it. */
   #congestedUntilMs = 0;
+  /** The end of the state _settling_. Never after `#recoversUntilMs`. */
   #settlesUntilMs = 0;
+  /** The end of the state _recovering_. A new lane is in that state, because a deployment restarts all batchers. */
   #recoversUntilMs = Date.now() + recoveryMs;
 
   constructor(minBatchRequests: number) {
@@ -75,6 +92,7 @@ export class Pace {
     return this.#usualMs + this.#lastDelayMs;
   }
 
+  /** The most requests that may wait in a congested lane. */
   get waitingLimit(): number {
     return this.#batchLimit * Math.max(1, maxWaitMs / this.intervalMs(0));
   }
@@ -110,6 +128,7 @@ export class Pace {
     this.#adapt(maxIntervalMs, requests);
   }
 
+  /** The longest duration of a call that shows no queueing delay. */
   get #usualMs(): number {
     return (1 + jitterShare) * this.#baseMs;
   }
@@ -134,9 +153,13 @@ const firstCalls = 5;
 
 /** The duration of a call to one replica without a queueing delay. */
 class FastestCall {
+  /** The number of calls so far, in all periods. */
   #calls = 0;
+  /** The time of the first call of the current period. */
   #periodStartMs = Date.now();
+  /** The shortest call of the current period. */
   #currentMs = maxBaseLatencyMs;
+  /** The shortest call of the period before it. */
   #previousMs = maxBaseLatencyMs;
 
   /** Records the duration of a call, and returns the shortest one. */
@@ -147,10 +170,7 @@ class FastestCall {
       this.#currentMs = maxBaseLatencyMs;
     }
     this.#currentMs = Math.min(this.#currentMs, ms);
-    return Math.min(
-      this.#currentMs,
-      this.#previousMs,
-      ++this.#calls <= firstCalls ? expectedMs : ms,
-    );
+    const boundMs = ++this.#calls <= firstCalls ? expectedMs : ms;
+    return Math.min(this.#currentMs, this.#previousMs, boundMs);
   }
 }

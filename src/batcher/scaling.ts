@@ -21,15 +21,21 @@ const saturatedGrowth = 1.25;
 /** A measured capacity counts for this long, in ms, because a pause of the machine looks like a slow object. */
 const capacityMs = 600_000;
 
+/** The times over which the short and the longer rate of calls are averaged, in ms. */
 const riseMs = 500;
 const averageMs = 2000;
 
 export class Scaling {
+  /** The start of this batcher. Its rates are too low for the first `averageMs`, so it then removes no batchers. */
   readonly #startMs = Date.now();
   readonly #queue = new QueueDelay();
+  /** The calls of the whole region, as a short average. Batchers are added by this rate. */
   readonly #recentCalls = new RateMeter(riseMs);
+  /** The calls of the whole region, as a longer average. Batchers are removed only if both rates allow it. */
   readonly #averageCalls = new RateMeter(averageMs);
+  /** The calls a second that this batcher handled when it was last saturated, within `capacities`. */
   #capacity = capacities.max;
+  /** The time until which `#capacity` counts; 0 before the first saturation. */
   #capacityUntilMs = 0;
 
   /** True if calls wait before this batcher sees them. */
@@ -83,9 +89,13 @@ const maxSaturatedWindows = 25;
  * ignores single wrong clocks, and the lowest median so far stands for the network and the offset of the own clock.
  */
 class QueueDelay {
+  /** The number of consecutive windows, up to the last one, whose calls have waited. */
   #slowWindows = 0;
+  /** The age of a call that has not waited; infinite before the first window with enough calls. */
   #baseMs = Infinity;
+  /** The start of the current window. */
   #windowStartMs = Date.now();
+  /** The ages of the calls in the current window. */
   #agesMs: number[] = [];
 
   get isSaturated(): boolean {

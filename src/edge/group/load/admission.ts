@@ -29,6 +29,7 @@ export interface AdmittedRequest {
 export class AdmissionControl {
   /** The requests without a response yet. */
   readonly #pending = new Set<AdmittedRequest>();
+  /** The latency of a request without a queueing delay. */
   #baseLatencyMs = maxBaseLatencyMs;
   /**
    * Decaying sums over the last responses: their latencies, and the requests completed meanwhile.
