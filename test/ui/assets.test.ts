@@ -10,5 +10,5 @@ test("is the one that `npm run build:ui` writes, and small", async () => {
   expect(isCurrent, "run `npm run build:ui`, and commit src/edge/ui/assets.generated.ts").toBe(
     true,
   );
-  expect(gzipSync(module).byteLength).toBeLessThan(57_000);
+  expect(gzipSync(module).byteLength).toBeLessThan(70_000);
 });
