@@ -6,7 +6,6 @@ import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
-import { minifySync } from "rolldown/utils";
 
 const root = join(import.meta.dirname, "../..");
 
@@ -19,17 +18,7 @@ function noticeOf(name: string): string {
   return `${text.replaceAll(/^/gm, "// ").replaceAll(/ +$/gm, "")}\n`;
 }
 
-const head = `// Written by \`npm run build:ui\` from src/ui.\n${noticeOf("preact")}`;
-
-/** The minifier of rolldown chooses names that compress better than those of esbuild, which saves 2 kB. */
-function minifyAgain(script: string): string {
-  const { code, errors } = minifySync("app.js", script, {
-    module: true,
-    compress: { target: "es2024" },
-  });
-  if (errors.length > 0) throw new Error(`cannot minify the dashboard: ${errors[0]?.message}`);
-  return code;
-}
+const head = `// Written by \`npm run build:ui\` from src/ui.\n${["diff", "preact"].map(noticeOf).join("")}`;
 
 export interface UiAssets {
   /** The text of the module. The same source always gives the same text. */
@@ -47,9 +36,6 @@ export async function buildAssets(): Promise<UiAssets> {
     minify: true,
     format: "esm",
     target: "es2024",
-    // Calls of `h` are shorter than those of the automatic runtime, which tsconfig.json names for the types.
-    tsconfigRaw: { compilerOptions: { jsxFactory: "h", jsxFragmentFactory: "Fragment" } },
-    inject: ["preact"],
     charset: "utf8",
     legalComments: "none",
     metafile: true,
@@ -58,11 +44,7 @@ export async function buildAssets(): Promise<UiAssets> {
   const textOf = (extension: string): string =>
     outputFiles.find(({ path }) => path.endsWith(extension))!.text;
   const page = readFileSync(join(import.meta.dirname, "index.html"), "utf8");
-  const assets = {
-    page: page.replaceAll(/\n */g, " ").replaceAll("> <", "><"),
-    script: minifyAgain(textOf(".js")),
-    style: textOf(".css"),
-  };
+  const assets = { page, script: textOf(".js"), style: textOf(".css") };
   const lines = Object.entries(assets).map(([name, text]) => {
     const etag = `"${createHash("sha256").update(text).digest("base64url").slice(0, 16)}"`;
     return `// oxfmt-ignore\nexport const ${name} = ${JSON.stringify({ etag, text })};\n`;
