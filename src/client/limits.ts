@@ -1,14 +1,5 @@
 /** The limits that are counts. Like timeouts.ts, this file has no imports, so that bundlers inline its numbers. */
 
-/** The retry budget is kept as time. A retry after an overload spends this much of it, in ms, and so returns after this time. */
-export const retryCostMs = 5000;
-
-/** Each new request gives a tenth of a retry back. */
-export const requestCreditMs = retryCostMs / 10;
-
-/** The retry budget of a namespace: enough for 20 retries. */
-export const retryBudgetMs = 20 * retryCostMs;
-
 /** The most keys that a request can read. */
 export const maxKeysPerGet = 128;
 

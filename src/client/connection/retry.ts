@@ -1,12 +1,12 @@
 /**
- * Retries a request until it succeeds, fails for good, or has no time left. budget.ts computes the timeouts of each attempt.
+ * Retries a request until it succeeds, fails for good, or has no time left. attempt-times.ts computes the timeouts of each
+ * attempt.
  *
  * Two limits end the retries: the deadline of the call, and `retryMs` after the first failure. An attempt that waits for a
  * lock or transfers data is _busy_. If it fails later, its failure counts from the end of that time.
  *
- * The retries after an overload have a third limit, the _retry budget_, because they add to that overload. Each such
- * retry spends a part of the budget, and each new request gives a tenth of that part back. A failover or a lost
- * connection spends nothing: all requests fail at once then, and each of them needs its retries.
+ * The retries after an overload have a third limit, the _retry budget_ (retry-budget.ts), because they add to that overload.
+ * A failover or a lost connection spends nothing: all requests fail at once then, and each of them needs its retries.
  *
  * One variable, `outcome`, says whether the attempts so far may have applied a write. It only rises:
  *
@@ -23,12 +23,11 @@
 import { type Deadline, deadlineOf } from "../deadline.ts";
 import type { ErrorCode } from "../error-codes.ts";
 import { afterUnknownAttempt, hasCode, type Outcome, QuorumKVError } from "../error.ts";
-import { requestCreditMs, retryBudgetMs, retryCostMs } from "../limits.ts";
 import { createId, type StoreRequest } from "../request.ts";
 import { backoffMs, pause } from "../time.ts";
 import { defaultRetryMs, maxSilentRetryMs, minRetryMs, minTransferSpeed } from "../timeouts.ts";
 import { sendOnce } from "./attempt.ts";
-import { planAttempt } from "./budget.ts";
+import { planAttempt } from "./attempt-times.ts";
 import type { Endpoint } from "./endpoint.ts";
 
 /** Retryable errors that the caller handles itself. A retry here would only delay that. */
@@ -71,9 +70,9 @@ export async function sendWithRetries(
   const deadline = deadlineOf(signal)!;
   const { endMs, outcome: outcomeOfEarlierRequests } = deadline;
   const { token, address, shared } = endpoint;
-  /** The value for `retry_floor`; undefined for the paths on which the store does not recognise a retry. */
-  const floor = /^\/(keys|txn|leases|history)\b/.test(path) ? shared.sequence : undefined;
-  shared.endMs -= requestCreditMs;
+  /** The value for `retry_floor`; undefined if the store could not recognise a retry. */
+  const floor = acceptsRetryFloor(path) ? shared.sequence : undefined;
+  shared.retryBudget.credit();
   const retryMs = endpoint.retryMs ?? (endMs < Infinity ? Infinity : defaultRetryMs);
   const id = createId();
   let outcome: Outcome = "not_applied";
@@ -91,11 +90,11 @@ export async function sendWithRetries(
     const failingMs = nowMs - (failedAtMs ?? nowMs);
     // `retryMs: 0` turns retries off, and does not limit the only attempt.
     const retryLeftMs = (retryMs || Infinity) - failingMs;
-    const [timeout, busyMs, responseMs] = planAttempt(request, retryLeftMs, endMs - nowMs);
+    const { storeMs, busyMs, responseMs } = planAttempt(request, retryLeftMs, endMs - nowMs);
     const query = {
-      timeout,
+      timeout: storeMs,
       ...request.query,
-      retry_floor: outcome === "unknown" && !isIdempotent && floor,
+      retry_floor: outcome === "unknown" && !isIdempotent ? floor : undefined,
     };
     /** Each byte of the response extends the busy time. */
     let busyUntilMs = nowMs + busyMs;
@@ -119,6 +118,9 @@ export async function sendWithRetries(
     await pauseBeforeRetry(endpoint, signal, result, attempt, failedAtMs, retryMs);
   }
 }
+
+/** True for the paths of the writes whose retries the store recognises. */
+const acceptsRetryFloor = (path: string): boolean => /^\/(keys|txn|leases|history)\b/.test(path);
 
 /** The store sends `Retry-After` with `outcome_unknown` only if a limit of the platform has ended the write. */
 const isOverload = ({ code, retryAfterMs }: QuorumKVError): boolean =>
@@ -152,11 +154,7 @@ function pauseBeforeRetry(
   // The comparison is also false for a `retryMs` that is not a number.
   const isWithinRetryMs = failingMs <= retryMs;
   if (!error.retryable || hasCode(error, ...callerCodes) || !isWithinRetryMs) throw error;
-  if (isOverload(error)) {
-    const endMs = Math.max(shared.endMs, Date.now()) + retryCostMs;
-    if (endMs - Date.now() > retryBudgetMs) throw error;
-    shared.endMs = endMs;
-  }
+  if (isOverload(error) && !shared.retryBudget.trySpend()) throw error;
   if (retryAtMs + minRetryMs > deadline.endMs) {
     // The deadline would cut the retry off, and so make its outcome unknown. A rate limit says more than `timeout`.
     if (error.status === 429) throw error;

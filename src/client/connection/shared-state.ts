@@ -2,6 +2,7 @@
  * The state that all clients of a namespace share, because a Worker often creates a client for each request. With state
  * of its own, such a client would know no sequence number, and would always have a full retry budget.
  */
+import { RetryBudget } from "./retry-budget.ts";
 
 /** Limits the memory for one store. */
 const maxNamespaces = 10_000;
@@ -9,8 +10,7 @@ const maxNamespaces = 10_000;
 export interface SharedState {
   /** The last `KV-Sequence` of the namespace. A retry sends it as `retry_floor`: see retry.ts. */
   sequence?: number;
-  /** The end of the time that retries have spent of their budget: see retry.ts. */
-  endMs: number;
+  readonly retryBudget: RetryBudget;
 }
 
 /** The states of one store, by namespace. */
@@ -25,10 +25,9 @@ export function sharedStateOf(store: string | object, namespace: string | null):
     unknown,
     States
   >;
-  const states = getOrInsert(stores, store, new Map());
+  if (!stores.has(store)) stores.set(store, new Map());
+  const states = stores.get(store)!;
   if (states.size > maxNamespaces) states.clear();
-  return getOrInsert(states, namespace, { endMs: 0 });
+  if (!states.has(namespace)) states.set(namespace, { retryBudget: new RetryBudget() });
+  return states.get(namespace)!;
 }
-
-const getOrInsert = <Key, Value>(map: Map<Key, Value>, key: Key, value: Value): Value =>
-  map.set(key, map.get(key) ?? value).get(key)!;

@@ -17,14 +17,14 @@ import {
   storeShare,
 } from "../timeouts.ts";
 
-export type AttemptTimes = readonly [
-  /** The parameter `timeout` for the store; false for its default. */
-  storeMs: number | false,
+export interface AttemptTimes {
+  /** The parameter `timeout` for the store; undefined for its default. */
+  readonly storeMs: number | undefined;
   /** The time that the upload and the wait for a lock may take. */
-  busyMs: number,
+  readonly busyMs: number;
   /** The time that the client waits for the headers of the response, in addition to `busyMs`. */
-  responseMs: number,
-];
+  readonly responseMs: number;
+}
 
 /**
  * @param retryLeftMs the rest of `retryMs`.
@@ -41,9 +41,9 @@ export function planAttempt(
   // The store needs longer for a large value, which a short `retryMs` must not rule out.
   const storeMs = Math.max(minStoreMs, Math.min(leftMs + uploadMs, callLeftMs * storeShare));
   const acceptsTimeout = isDataPath(path) && path !== "/watch";
-  return [
-    acceptsTimeout && storeMs < maxStoreMs && Math.floor(storeMs),
-    waitMs + uploadMs,
-    acceptsTimeout ? Math.min(maxAttemptMs, leftMs + minAttemptMs) : silenceTimeoutMs,
-  ];
+  return {
+    storeMs: acceptsTimeout && storeMs < maxStoreMs ? Math.floor(storeMs) : undefined,
+    busyMs: waitMs + uploadMs,
+    responseMs: acceptsTimeout ? Math.min(maxAttemptMs, leftMs + minAttemptMs) : silenceTimeoutMs,
+  };
 }
