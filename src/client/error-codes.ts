@@ -1,4 +1,4 @@
-/** The error codes, as types only: they add nothing to the size of the client. */
+/** The error codes of the store and the client. */
 
 /** The codes of the HTTP API. test/fixtures/client-types.ts compares them with those of the store. */
 export type StoreCode =

@@ -19,21 +19,21 @@ interface ErrorFields {
 export class QuorumKVError extends Error {
   override readonly name = "QuorumKVError";
   /** A stable name, such as `precondition_failed`. Compare it with `hasCode`, which checks the spelling. */
-  declare readonly code: AnyCode;
-  declare readonly outcome: Outcome;
+  readonly code: AnyCode;
+  readonly outcome: Outcome;
   /** The HTTP status; 0 without a response. */
-  declare readonly status: number;
+  readonly status: number;
   /** True if the same call can succeed later. */
-  declare readonly retryable: boolean;
+  readonly retryable: boolean;
   /** The pause that the response asks for before a retry, in ms; 0 if it names none. */
-  declare readonly retryAfterMs: number;
+  readonly retryAfterMs: number;
   /**
    * The revision that the store names: the current one of a key whose condition failed, or the one
    * from which a watch can continue.
    */
-  declare readonly revision: number | null;
+  readonly revision: number | null;
   /** All members of the response. */
-  declare readonly details: Readonly<Record<string, unknown>>;
+  readonly details: Readonly<Record<string, unknown>>;
 
   constructor(
     message: string,
@@ -42,9 +42,14 @@ export class QuorumKVError extends Error {
     options?: ErrorOptions,
   ) {
     super(message, options);
+    this.code = code;
+    this.outcome = outcome;
+    this.status = status;
+    this.retryable = retryable;
+    this.retryAfterMs = retryAfterMs;
     const named = details["current_revision"] ?? details["compact_revision"] ?? details["revision"];
-    const revision = typeof named === "number" ? named : null;
-    Object.assign(this, { code, outcome, status, retryable, retryAfterMs, revision, details });
+    this.revision = typeof named === "number" ? named : null;
+    this.details = details;
   }
 }
 

@@ -42,7 +42,7 @@ export function metadataToStore({ metadata, metadataJson }: MetadataOptions): st
       const shown = toAsciiJson(JSON.parse(exact));
       if (metadata === undefined || toAsciiJson(metadata) === shown) return toAscii(exact);
     }
-    return (metadata ?? null) === null ? undefined : toAsciiJson(metadata);
+    return metadata === undefined || metadata === null ? undefined : toAsciiJson(metadata);
   } catch (error) {
     throw invalidCall("bad_metadata", `metadata must be JSON: ${(error as Error).message}`);
   }

@@ -9,7 +9,6 @@ import type { Connection } from "./connection.ts";
 import type { CallOptions } from "./deadline.ts";
 import { hasCode, invalidCall, QuorumKVError } from "./error.ts";
 import { keyPath } from "./key-path.ts";
-import { maxKeysPerGet } from "./limits.ts";
 import type { Query, StoreRequest } from "./request.ts";
 import { toMs } from "./time.ts";
 import {
@@ -139,6 +138,9 @@ export type AnyReadOptions = ReadOptions<ValueType | undefined>;
 
 type ReadRequest = Omit<StoreRequest, "isWrite" | "headers" | "signal">;
 
+/** The most keys that a request can read. */
+const maxKeysPerGet = 128;
+
 /** Sends the reads of one method call of a client. */
 export class Reader {
   readonly #connection: Connection;
@@ -204,27 +206,23 @@ export class Reader {
     const found = new Map<string, Entry<unknown>>();
     const snapshot = new Snapshot(this.#split(options)[0]);
     for (let i = 0; i < names.length; i += maxKeysPerGet) {
-      const request = {
-        method: "POST",
-        path: "/get",
-        body: JSON.stringify({ keys: names.slice(i, i + maxKeysPerGet) }),
-      } as const;
+      const body = JSON.stringify({ keys: names.slice(i, i + maxKeysPerGet) });
+      const request = { method: "POST", path: "/get", body } as const;
       const part = await snapshot.read((level) =>
         this.#readJson<JsonResults>(request, level, "keys"),
       );
       snapshot.pin(part.revision);
-      await Promise.all(
-        part.keys.map(async (each) => {
-          const bytes = bytesIn(each);
-          if (bytes !== null) {
-            found.set(each.name, fromJsonEntry(parseValue(bytes, type, each.name), each));
-          } else if (each.found) {
-            // The value did not fit into the response.
-            const entry = await snapshot.read((level) => this.read(each.name, { ...level, type }));
-            if (entry !== null) found.set(each.name, entry);
-          }
-        }),
-      );
+      const values = part.keys.map(async (each) => {
+        const bytes = bytesIn(each);
+        if (bytes !== null) {
+          found.set(each.name, fromJsonEntry(parseValue(bytes, type, each.name), each));
+        } else if (each.found) {
+          // The value did not fit into the response.
+          const entry = await snapshot.read((level) => this.read(each.name, { ...level, type }));
+          if (entry !== null) found.set(each.name, entry);
+        }
+      });
+      await Promise.all(values);
     }
     return found;
   }
@@ -246,10 +244,8 @@ export class Reader {
       level,
       "keys",
     );
-    return {
-      ...page,
-      keys: type === null ? page.keys.map(toListKey) : this.#withValues(page, type, level),
-    };
+    const keys = type === null ? page.keys.map(toListKey) : this.#withValues(page, type, level);
+    return { ...page, keys };
   }
 
   /** Counts the keys of a range, in as many requests as necessary. */
@@ -310,11 +306,8 @@ export class Reader {
     send: (read: StoreRequest) => Promise<Result>,
   ): Promise<Result> {
     // An invalid date has no JSON, and must not stand for the present.
-    const query = {
-      ...request.query,
-      revision,
-      at: at instanceof Date ? (at.toJSON() ?? String(at)) : at,
-    };
+    const time = at instanceof Date ? (at.toJSON() ?? String(at)) : at;
+    const query = { ...request.query, revision, at: time };
     const onHeaders = (headers: Headers): void => {
       this.#cacheHit &&= headers.get("KV-Cache") === "hit";
     };

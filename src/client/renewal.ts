@@ -104,8 +104,8 @@ function startRenewals(grant: Grant, firstMs: number): Renewal {
   const method = name === "lock" ? "release" : "revoke";
   const loss = new AbortController();
   const { signal } = loss;
-  let renewalTimer!: Timer;
-  let lossTimer!: Timer;
+  let renewalTimer: Timer = null;
+  let lossTimer: Timer = null;
   /** The time at which the last successful request was sent. */
   let confirmedMs = firstMs;
   /** The error of the last renewal; undefined after a success. */

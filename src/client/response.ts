@@ -68,16 +68,14 @@ export function toError(
       : "";
   // Terminals and logs would interpret control characters.
   const quote = text.slice(0, 200).replaceAll(/\p{C}/gu, " ");
-  return new QuorumKVError(
-    `the response is not from a quorumkv store: ${status} ${quote} (from ${origin})${hint}`,
-    {
-      code: "bad_response",
-      outcome,
-      status,
-      retryable,
-      retryAfterMs,
-    },
-  );
+  const message = `the response is not from a quorumkv store: ${status} ${quote} (from ${origin})${hint}`;
+  return new QuorumKVError(message, {
+    code: "bad_response",
+    outcome,
+    status,
+    retryable,
+    retryAfterMs,
+  });
 }
 
 /** Returns undefined for a text that is not JSON. */

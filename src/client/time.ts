@@ -3,8 +3,9 @@ import { invalidCall } from "./error.ts";
 /** Timers differ in type between platforms. */
 export type Timer = ReturnType<typeof setTimeout> | null;
 
-/** Every platform ignores null, but only some of their types accept it. */
-export const stop = (timer: Timer): void => clearTimeout(timer!);
+export function stop(timer: Timer): void {
+  if (timer !== null) clearTimeout(timer);
+}
 
 /** Waits for a promise, or throws the reason of the signal when it aborts. */
 export function until<Result>(
@@ -22,7 +23,7 @@ export function until<Result>(
 
 /** Waits, or throws the reason of the signal when it aborts. */
 export function pause(ms: number, signal?: AbortSignal): Promise<void> {
-  let timer!: Timer;
+  let timer: Timer = null;
   const end = new Promise<void>((resolve) => (timer = setTimeout(resolve, ms)));
   // A signal of its own, since Node warns of many listeners on the one that parallel requests share.
   return until(signal && AbortSignal.any([signal]), end).finally(() => stop(timer));

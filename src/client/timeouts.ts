@@ -1,7 +1,4 @@
-/**
- * The timeouts of requests, locks and watches, in ms unless a comment says otherwise. This file has only numbers and no
- * imports, so that bundlers inline them: the client has a size limit.
- */
+/** The timeouts of requests, locks and watches, in ms unless a comment says otherwise. */
 
 /** The default of the option `retryMs` for a call without a timeout. */
 export const defaultRetryMs = 10_000;
@@ -55,5 +52,5 @@ export const maxWatchSilenceMs = 25_000;
 /** The longest pause of `update` after a conflict. */
 export const maxUpdatePauseMs = 2000;
 
-/** A timer with a longer time would fire at once: 2^31 - 1. */
-export const maxTimerMs = 2_147_483_647;
+/** A timer with a longer time would fire at once. */
+export const maxTimerMs = 2 ** 31 - 1;
