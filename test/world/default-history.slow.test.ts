@@ -90,23 +90,34 @@ test("A new leader does not undo a request for no history", () =>
     expect(await historyIn(world, "PUT", "/v1/ns/shop")).toBeNull();
   }));
 
-test("A failover during the deployment adds no history to a written namespace", () =>
-  inWorld({ vars: { REPLICAS: "5" } }, async (world) => {
-    // The first leader has no default, and fails right after the first write.
-    await world.succeed("enam", "PUT", ns);
-    await world.pause(5000);
-    await put(world, "0");
-    for (const id of ["2", "3", "4", "5"]) world.links.set(`fresh/1 fresh/${id}`, "request");
-    world.replica("1", "fresh").strike("dead");
-    world.deploy(withDefault.vars);
-    await Promise.all(
-      Array.from({ length: 30 }, async (_, isolate) => {
-        await world.pause(200 * isolate);
-        await world.ask(isolate % 2 ? "wnam" : "weur", "PUT", `${ns}/keys/a`, { isolate });
-      }),
-    );
-    expect(await historyIn(world, "GET", ns)).toBeNull();
-  }));
+// A new leader that has restarted since the write applies its log anyway, because that might contain a deletion.
+// Only a restart before the write leaves the default history as the sole reason to wait.
+test.each(["before", "after"])(
+  "A failover during the deployment adds no history if the followers restart %s the first write",
+  (restart) =>
+    inWorld({ vars: { REPLICAS: "5" } }, async (world) => {
+      // The first leader has no default, and fails right after the first write.
+      await world.succeed("enam", "PUT", ns);
+      await world.pause(5000);
+      const followers = ["2", "3", "4", "5"];
+      if (restart === "before") {
+        world.beginDeployment(withDefault.vars);
+        for (const id of followers) world.replica(id, "fresh").restart();
+        await world.pause(5000);
+      }
+      await put(world, "0");
+      for (const id of followers) world.links.set(`fresh/1 fresh/${id}`, "request");
+      world.replica("1", "fresh").strike("dead");
+      if (restart === "after") world.deploy(withDefault.vars);
+      await Promise.all(
+        Array.from({ length: 30 }, async (_, isolate) => {
+          await world.pause(200 * isolate);
+          await world.ask(isolate % 2 ? "wnam" : "weur", "PUT", `${ns}/keys/a`, { isolate });
+        }),
+      );
+      expect(await historyIn(world, "GET", ns)).toBeNull();
+    }),
+);
 
 test("The restore of a backup without a history creates none", () =>
   inWorld({ ...withDefault, backups: new MemoryBucket().binding }, async (world) => {
