@@ -4,14 +4,17 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { QuorumKV } from "../../src/client/index.ts";
 import type { ClusterStatus } from "../../src/cluster/start.ts";
+import { ann, bob, mails, users } from "../fixtures/stored-application.ts";
 import {
   type Answered,
   type Exchanges,
   type StoredNamespace,
   type StoredState,
+  answerOf,
   changesAt,
-  exchange,
+  initOf,
   namespaceUrl,
   rootToken,
   unpack,
@@ -20,10 +23,12 @@ import {
 } from "../fixtures/stored-state.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
-import { releases } from "../support/rolling-cluster.ts";
-import { StoreClient } from "../support/store-client.ts";
+import { PatientClient, fetchFinal, json } from "../support/patient-client.ts";
+import { patientTimers, releases, releasesSince } from "../support/rolling-cluster.ts";
 import { bundleWorker } from "../support/worker-bundle.ts";
 import { Workerd } from "../support/workerd.ts";
+
+const textOf = (body: unknown): string => (typeof body === "string" ? body : JSON.stringify(body));
 
 describe.each(releases)("the state stored by release %s", (release) => {
   const recording = join(import.meta.dirname, `../fixtures/release-${release}`);
@@ -32,14 +37,19 @@ describe.each(releases)("the state stored by release %s", (release) => {
   const existing = Object.keys(namespaces).filter((name) => namespaces[name]!.members.length > 0);
   const folder = mkdtempSync(join(tmpdir(), "quorumkv-stored-"));
   let workerd: Workerd;
-  let client: StoreClient;
+  let client: PatientClient;
 
   async function start(secrets: Readonly<Record<string, string>> = {}): Promise<void> {
     const [port] = await freePorts(1);
     const script = withoutJurisdictions(await bundleWorker(null));
-    workerd = new Workerd({ folder, port: port!, script, vars: { ...vars, ...secrets } });
+    workerd = new Workerd({
+      folder,
+      port: port!,
+      script,
+      vars: { ...vars, ...patientTimers, ...secrets },
+    });
     await workerd.start();
-    client = new StoreClient(workerd.url);
+    client = new PatientClient(workerd.url);
   }
 
   beforeAll(async () => {
@@ -56,7 +66,7 @@ describe.each(releases)("the state stored by release %s", (release) => {
     JSON.parse((await client.send("GET", "/cluster")).body) as ClusterStatus;
 
   async function lead(namespace: string, replica: string): Promise<void> {
-    const group = new StoreClient(workerd.url, namespace);
+    const group = new PatientClient(workerd.url, namespace);
     await eventually(`replica ${replica} leads`, async () => {
       const answer = await group.send("POST", "/cluster/leader", JSON.stringify({ replica }));
       if (answer.status !== 200) throw new Error(answer.body);
@@ -71,9 +81,16 @@ describe.each(releases)("the state stored by release %s", (release) => {
       const differing = /"expires":[\d.]+|,"cursors":\{.*?\}|,"placement_off":".*?"/;
       const compare = (each: Answered): Answered =>
         path === "" || /^\/(?:leases|client)\//.test(path)
-          ? { ...each, body: String(each.body).replace(differing, "") }
+          ? { ...each, body: textOf(each.body).replace(differing, "") }
           : each;
-      const present = await exchange(base, request);
+      const response = await fetchFinal(`${base}${path}`, initOf(request));
+      let present = answerOf(response);
+      if (response.followsUnknownOutcome) {
+        // The earlier attempt may have deleted the namespace, or stored the response.
+        if (path.startsWith("?confirm=") && present.status === 404) continue;
+        const { "idempotency-replayed": _, ...headers } = present.headers;
+        if (!("idempotency-replayed" in answer.headers)) present = { ...present, headers };
+      }
       expect(compare(present), `${method} ${path}`).toEqual(compare(answer));
     }
   }
@@ -116,16 +133,15 @@ describe.each(releases)("the state stored by release %s", (release) => {
 
   test.each(existing)("namespace %s is sent completely to a new replica", async (name) => {
     const replaces = namespaces[name]!.members[0]!;
-    const group = new StoreClient(workerd.url, name);
-    const added = await group.send("POST", "/cluster/members", JSON.stringify({ replaces }));
-    expect(added.status, added.body).toBe(201);
-    const { id } = JSON.parse(added.body) as { id: string };
-    await lead(name, id);
+    const group = new PatientClient(workerd.url, name);
+    const added = await group.changeMembers("POST", "", { replaces });
+    expect(added).toHaveLength(1);
+    await lead(name, added[0]!);
     await expectSameNamespace(name, ["/cluster/members"]);
   });
 
   test.each(existing)("namespace %s is complete after an erasure of its garbage", async (name) => {
-    const group = new StoreClient(workerd.url, name);
+    const group = new PatientClient(workerd.url, name);
     const { index } = JSON.parse((await group.send("POST", "/compact")).body) as { index: number };
     await eventually("the erasure is done", async () => {
       const { replicas } = JSON.parse(
@@ -159,9 +175,41 @@ describe.each(releases)("the state stored by release %s", (release) => {
     });
   }
 
+  if (releasesSince("0.5").includes(release)) {
+    const connect = (): QuorumKV =>
+      new QuorumKV({ url: workerd.url, namespace: "application", retryMs: 50_000 });
+
+    test("a collection has its records and indexes", async () => {
+      const kv = connect();
+      const items = [
+        { id: "ann@home/1", value: ann },
+        { id: "..", value: bob },
+      ];
+      expect(await users(kv).find("email", ann.email)).toEqual(items[0]);
+      expect((await users(kv).list({ index: "team", where: ann.team })).items).toEqual(items);
+      await expect(users(kv).put("copy", bob)).rejects.toMatchObject({ code: "not_unique" });
+      for (const { id } of items) await users(kv).delete(id);
+      expect((await kv.list({ prefix: "users" })).keys).toMatchObject([{ name: "users:indexes" }]);
+    });
+
+    test("a queue has its jobs and dead letters, and accepts a receipt of the release", async () => {
+      const kv = connect();
+      const jobs = mails(kv);
+      expect(await jobs.enqueue("again", { once: "welcome/ann" })).toBeNull();
+      const ran: string[] = [];
+      await jobs.drain(({ data, attempt }) => void ran.push(`${data} ${attempt}`));
+      expect(ran.toSorted()).toEqual(["failed once 2", "waiting 1"]);
+      expect(await jobs.ack((await kv.get("receipt"))!)).toBe(true);
+      const left = await kv.list({ prefix: "mails:data/", values: true });
+      expect(left.keys).toMatchObject([{ value: '"delayed"' }]);
+      expect((await jobs.dead.list()).items).toMatchObject([
+        { value: { data: "dead", attempts: 2, error: "Error: refused" } },
+      ]);
+    });
+  }
+
   test("accepts new writes at the next revisions", async () => {
-    const { replicas } = await status();
-    const revision = Math.max(...replicas.map((replica) => replica.revision!));
+    const { revision } = await json<{ revision: number }>(client.succeed("GET", "/keys"));
     const put = await client.put("new", "1", "?ttl=1h");
     expect(put).toMatchObject({ status: 201 });
     expect(put.headers.get("KV-Revision")).toBe(String(revision + 1));
@@ -178,7 +226,7 @@ describe.each(releases)("the state stored by release %s", (release) => {
   test("is listed after a PUT of its namespace, and can be deleted", async () => {
     const { namespace } = await status();
     const names = async (): Promise<string> =>
-      (await fetch(new URL(`/v1/ns?prefix=${namespace}`, workerd.url))).text();
+      (await fetchFinal(`${workerd.url}/v1/ns?prefix=${namespace}`)).body;
     // Release 0.1 had no registry.
     if (store === undefined) expect(await names()).not.toContain(namespace);
     expect(await client.send("PUT", "")).toMatchObject({ status: 200 });
@@ -187,10 +235,11 @@ describe.each(releases)("the state stored by release %s", (release) => {
       "0.2": "4102444800",
       "0.3": "4102444801.455",
       "0.4": "4102444800.73",
+      "0.5": "4102444802.296",
     }[release];
     expect(await names()).toContain(`{"name":"${namespace}","created":${created}`);
     const tag = (await client.get("a")).headers.get("ETag")!;
-    expect(await client.send("DELETE", `?confirm=${namespace}`)).toMatchObject({ status: 204 });
+    await client.deleteNamespace();
     expect(await names()).not.toContain(namespace);
     expect((await client.get("a")).status).toBe(404);
     expect((await client.put("a", "1")).status).toBe(201);
@@ -202,8 +251,8 @@ describe.each(releases)("the state stored by release %s", (release) => {
       await workerd.kill();
       await start({ KV_ROOT_TOKEN: rootToken });
       const headers = { Authorization: `Bearer ${rootToken}` };
-      const response = await fetch(`${workerd.url}/v1/tokens`, { headers });
-      expect(await response.json()).toEqual({ revoked: [{ id: revoked }] });
+      const response = fetchFinal(`${workerd.url}/v1/tokens`, { headers });
+      expect(await json(response)).toEqual({ revoked: [{ id: revoked }] });
     });
   }
 });

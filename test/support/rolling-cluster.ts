@@ -1,11 +1,12 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { QuorumKV } from "../../src/client/index.ts";
 import type { ClusterStatus } from "../../src/cluster/start.ts";
-import { settled } from "./cluster-status.ts";
+import { quiescent, settled } from "./cluster-status.ts";
 import { eventually } from "./eventually.ts";
 import { freePorts } from "./free-ports.ts";
-import { StoreClient } from "./store-client.ts";
+import { PatientClient } from "./patient-client.ts";
 import { bundleWorker } from "./worker-bundle.ts";
 import { Workerd } from "./workerd.ts";
 
@@ -15,7 +16,7 @@ const ids = ["1", "2", "3"] as const;
 const laterIds = ["4", "5", "6"] as const;
 
 /** The releases that test/fixtures/record.ts has recorded. */
-export const releases = ["0.1", "0.2", "0.3", "0.4"] as const;
+export const releases = ["0.1", "0.2", "0.3", "0.4", "0.5"] as const;
 
 export type Release = (typeof releases)[number];
 
@@ -25,8 +26,21 @@ export const releasesSince = (first: Release): readonly Release[] =>
 export const releasesBefore = (next: Release): readonly Release[] =>
   releases.slice(0, releases.indexOf(next));
 
+/** The releases of the mixed groups in test/upgrade. */
+export const recentReleases = releasesSince("0.4");
+
+/** The releases of the mixed groups in test/upgrade/old. */
+export const oldReleases = releases.filter((release) => !recentReleases.includes(release));
+
 /** The code of a Worker: the present one, or that of a release. */
 export type Build = "present" | Release;
+
+/** A call between replicas must end within `ELECTION_MAX_MS`, also with a large value on a busy machine. */
+export const patientTimers = {
+  HEARTBEAT_MS: "100",
+  ELECTION_MIN_MS: "1000",
+  ELECTION_MAX_MS: "2000",
+} as const;
 
 /** The replicas' variables that a test may set. */
 export interface RollingVars {
@@ -43,6 +57,7 @@ export class RollingCluster {
   readonly #ports: readonly number[];
   readonly #present: string;
   readonly #processes = new Map<string, Workerd>();
+  readonly #builds = new Map<string, Build>();
   readonly #vars: Readonly<Record<string, string>>;
 
   private constructor(
@@ -58,9 +73,7 @@ export class RollingCluster {
     this.#vars = {
       REPLICAS: String(ids.length),
       REGIONS: "local",
-      HEARTBEAT_MS: "50",
-      ELECTION_MIN_MS: "250",
-      ELECTION_MAX_MS: "500",
+      ...patientTimers,
       REPLICA_URLS: JSON.stringify(urls),
       REPLICA_SECRET: "only-for-this-rollout",
       ...vars,
@@ -99,8 +112,13 @@ export class RollingCluster {
   }
 
   /** Clients of two edges: that of replica 1, which is upgraded first, and that of replica 3. */
-  get clients(): [StoreClient, StoreClient] {
-    return [new StoreClient(this.url("1")), new StoreClient(this.url("3"))];
+  get clients(): [PatientClient, PatientClient] {
+    return [new PatientClient(this.url("1")), new PatientClient(this.url("3"))];
+  }
+
+  /** The present client library at the edge of a replica, with time for retries on a busy machine. */
+  connect(id: string): QuorumKV {
+    return new QuorumKV({ url: this.url(id), namespace, retryMs: 50_000 });
   }
 
   /** Ends a replica's process, as `kill -9` does. */
@@ -118,6 +136,7 @@ export class RollingCluster {
       vars: this.#vars,
     });
     this.#processes.set(id, process);
+    this.#builds.set(id, build);
     await process.start();
   }
 
@@ -128,8 +147,11 @@ export class RollingCluster {
     return (await response.json()) as ClusterStatus;
   }
 
-  async replica(id: string, via: string): Promise<ClusterStatus["replicas"][number]> {
-    return (await this.status(via)).replicas.find((replica) => replica.id === id)!;
+  /** Waits for the status of a running replica. */
+  replica(id: string, via: string): Promise<ClusterStatus["replicas"][number]> {
+    return eventually(`replica ${id} responds`, async () =>
+      (await this.status(via)).replicas.find((replica) => replica.id === id && replica.reachable),
+    );
   }
 
   /** Transfers the leadership to a replica, by a request to one Worker. */
@@ -148,6 +170,27 @@ export class RollingCluster {
   /** Waits until all replicas have the same leader, log and state, as seen through one Worker. */
   settled(via: string): Promise<ClusterStatus> {
     return settled({ status: () => this.status(via) });
+  }
+
+  /** Waits until the group sleeps. The Worker of replica 1 must run the present build. */
+  async asleep(): Promise<void> {
+    // A replica of release 0.1 does not report that it sleeps.
+    if (![...this.#builds.values()].includes("0.1")) {
+      // Unlike a status request, a scrape does not wake a group that is just falling asleep.
+      const isAsleep = async (): Promise<boolean> => {
+        const response = await fetch(`${this.url("1")}/metrics?ns=${namespace}`);
+        return /^quorumkv_asleep\{.* 1$/m.test(await response.text());
+      };
+      await eventually("the group sleeps", isAsleep, { everyMs: 100 });
+    }
+    await quiescent(async () => {
+      const { replicas } = await this.status("1");
+      // Status requests count as requests themselves, but read no rows.
+      return replicas.map(({ id, counts }) => {
+        const { requests: _, bytes: __, ...others } = counts!;
+        return [id, others];
+      });
+    });
   }
 
   /** The last output of a replica's process. */

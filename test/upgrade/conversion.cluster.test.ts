@@ -1,34 +1,12 @@
 /** Workers of their own: a large state of release 0.2 is converted while replicas are replaced, killed and written to. */
 import { afterEach, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
+import { type PatientClient, json } from "../support/patient-client.ts";
 import { RollingCluster } from "../support/rolling-cluster.ts";
-import {
-  type StoreClient,
-  type StoreResponse,
-  Writer,
-  findMissingKeys,
-  isWritten,
-} from "../support/store-client.ts";
+import { Writer, findMissingKeys, isWritten } from "../support/store-client.ts";
 
 let cluster: RollingCluster;
 afterEach(() => cluster.stop());
-
-async function succeed(
-  client: StoreClient,
-  ...request: Parameters<StoreClient["send"]>
-): Promise<StoreResponse> {
-  const what = `${request[0]} ${request[1]}`;
-  const answer = await eventually(`${what} is accepted`, async () => {
-    const each = await client.send(...request);
-    if (each.status === 503) throw new Error(each.body);
-    return each;
-  });
-  expect(answer.status, `${what}: ${answer.body.slice(0, 500)}`).toBeLessThan(300);
-  return answer;
-}
-
-const json = async <T>(answer: Promise<StoreResponse>): Promise<T> =>
-  JSON.parse((await answer).body) as T;
 
 const keyCount = 2000;
 const keyOf = (i: number): string => `state/${String((i * 7919) % keyCount).padStart(5, "0")}`;
@@ -36,12 +14,10 @@ const valueOf = (i: number, round: number): string =>
   `${i} ${round} `.repeat(i % 50 === 0 ? 800 : 20);
 
 /** Stores a state by requests that release 0.2 has. Returns what must be readable. */
-async function fill(client: StoreClient) {
+async function fill(client: PatientClient) {
   const expected = new Map<string, string | null>();
-  const { lease } = await json<{ lease: string }>(succeed(client, "POST", "/leases?ttl=1h"));
-  const { lease: doomed } = await json<{ lease: string }>(
-    succeed(client, "POST", "/leases?ttl=1h"),
-  );
+  const { lease } = await json<{ lease: string }>(client.succeed("POST", "/leases?ttl=1h"));
+  const { lease: doomed } = await json<{ lease: string }>(client.succeed("POST", "/leases?ttl=1h"));
   const put = async (round: number, step: number): Promise<number> => {
     let revision = 0;
     for (let from = 0; from < keyCount; from += 100 * step) {
@@ -54,51 +30,51 @@ async function fill(client: StoreClient) {
         expected.set(key, value);
       }
       ({ revision } = await json<{ revision: number }>(
-        succeed(client, "POST", "/txn", JSON.stringify({ then })),
+        client.succeed("POST", "/txn", JSON.stringify({ then })),
       ));
     }
     return revision;
   };
   await put(0, 1);
-  await succeed(client, "PUT", "/history?keep=1h");
+  await client.succeed("PUT", "/history?keep=1h");
   const first = await put(1, 1);
   const earlier = new Map(expected);
   await put(2, 3);
   for (let i = 0; i < keyCount; i += 17) {
-    if (i < 1700) await succeed(client, "DELETE", `/keys/${encodeURIComponent(keyOf(i))}`);
+    if (i < 1700) await client.succeed("DELETE", `/keys/${encodeURIComponent(keyOf(i))}`);
     if (i < 1700) expected.set(keyOf(i), null);
   }
   for (let i = 0; i < 4; i++) {
     const value = String(i).repeat(1_400_000 + i);
-    await succeed(client, "PUT", `/keys/large-${i}`, value);
+    await client.succeed("PUT", `/keys/large-${i}`, value);
     expected.set(`large-${i}`, value);
   }
-  for (let i = 0; i < 100; i++) await succeed(client, "PUT", "/keys/hot", `hot ${i}`);
+  for (let i = 0; i < 100; i++) await client.succeed("PUT", "/keys/hot", `hot ${i}`);
   expected.set("hot", "hot 99");
   const headers = { "Idempotency-Key": "once" };
-  const once = await succeed(client, "PUT", "/keys/once", "1", headers);
-  await succeed(client, "PUT", "/keys/once", "2");
+  const once = await client.succeed("PUT", "/keys/once", "1", headers);
+  await client.succeed("PUT", "/keys/once", "2");
   expected.set("once", "2");
   const { token } = await json<{ token: number }>(
-    succeed(client, "POST", "/locks/lock?ttl=1h", "me"),
+    client.succeed("POST", "/locks/lock?ttl=1h", "me"),
   );
   return { expected, earlier, first, doomed, once, token };
 }
 
 /** Compares the values of an export with the expected ones. */
 async function findDifferences(
-  client: StoreClient,
+  client: PatientClient,
   expected: ReadonlyMap<string, string | null>,
   query = "",
 ): Promise<string[]> {
-  const { body } = await succeed(client, "GET", `/export${query}`);
+  const { body } = await client.succeed("GET", `/export${query}`);
   const lines = body.trim().split("\n");
   const rows = lines.map((line) => JSON.parse(line) as { key?: string; value?: string });
   const found = new Map(rows.map(({ key, value }) => [key, value]));
   // An export has large values in several lines.
   for (const [key, value] of expected)
     if ((value?.length ?? 0) > 1_000_000)
-      found.set(key, (await succeed(client, "GET", `/keys/${key}${query}`)).body);
+      found.set(key, (await client.succeed("GET", `/keys/${key}${query}`)).body);
   return [...expected].flatMap(([key, value]) => {
     const present = found.get(key) ?? null;
     return present === value ? [] : `${key}: ${present?.slice(0, 60)}, not ${value?.slice(0, 60)}`;
@@ -107,14 +83,15 @@ async function findDifferences(
 
 test("a large state is converted during writes and crashes, and sent to older replicas and back", async () => {
   cluster = await RollingCluster.start(["0.2", "0.2", "0.2"], { LOG_BYTES: "200000" });
+  await eventually("the namespace is created", () => cluster.clients[0].succeed("PUT", ""));
   const state = await fill(cluster.clients[0]);
   const brief = Date.now() + 8000;
   for (let i = 0; i < 40; i++)
-    await succeed(cluster.clients[0], "PUT", `/keys/brief-${i}?ttl=8s`, "x");
+    await cluster.clients[0].succeed("PUT", `/keys/brief-${i}?ttl=8s`, "x");
   const writers: Writer[] = [];
   for (const id of ["2", "3", "1"]) {
     const via = cluster.clients[id === "1" ? 1 : 0];
-    const writer = new Writer(via, `during-${id}`).start();
+    const writer = new Writer(via.once, `during-${id}`).start();
     writers.push(writer);
     await writer.progress(5);
     await cluster.restart(id, "present");
@@ -168,11 +145,11 @@ test("a large state is converted during writes and crashes, and sent to older re
         (await json<{ count: number }>(client.send("GET", "/keys?prefix=brief-&count"))).count ===
         0,
     );
-    const replayed = await succeed(client, "PUT", "/keys/once", "1", { "Idempotency-Key": "once" });
+    const replayed = await client.succeed("PUT", "/keys/once", "1", { "Idempotency-Key": "once" });
     expect(replayed.headers.get("ETag")).toBe(state.once.headers.get("ETag"));
     expect(replayed.headers.get("Idempotency-Replayed")).toBe("true");
     expect((await client.send("POST", "/locks/lock?ttl=1h", "you")).status).toBe(409);
-    await succeed(client, "PUT", `/locks/lock?token=${state.token}`);
+    await client.succeed("PUT", `/locks/lock?token=${state.token}`);
     const count = async () =>
       (await json<{ count: number }>(client.send("GET", "/keys?prefix=state/&count"))).count;
     expect(await count()).toBe(
@@ -180,7 +157,7 @@ test("a large state is converted during writes and crashes, and sent to older re
         .length,
     );
     if (i === 1) {
-      await succeed(client, "DELETE", `/leases/${state.doomed}`);
+      await client.succeed("DELETE", `/leases/${state.doomed}`);
       for (let n = 0; n < keyCount; n++)
         if (n % 11 !== 0 && n % 13 === 0) state.expected.set(keyOf(n), null);
     }

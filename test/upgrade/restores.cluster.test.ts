@@ -1,7 +1,7 @@
-/** Workers of their own: retries after a restore, during an upgrade from release 0.4. */
+/** Workers of their own: retries after a restore, during an upgrade from release 0.4 or later. */
 import { afterEach, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
-import { RollingCluster } from "../support/rolling-cluster.ts";
+import { releasesSince, RollingCluster } from "../support/rolling-cluster.ts";
 import type { StoreClient } from "../support/store-client.ts";
 
 let cluster: RollingCluster;
@@ -44,3 +44,30 @@ test("A retry after a restore fails until no replica runs release 0.4, and is th
   const { replicas } = await cluster.settled("1");
   expect(new Set(replicas.map(({ stateHash }) => stateHash)).size).toBe(1);
 });
+
+test.each(releasesSince("0.5"))(
+  "A retry after a restore is applied again while a replica of release %s follows, and while it leads",
+  async (release) => {
+    cluster = await RollingCluster.halfway(release);
+    const { clients } = cluster;
+    await pay(clients[0], "saved");
+    for (const leader of ["3", "1"]) {
+      await cluster.transferLeadership(leader, "1");
+      for (const [i, client] of clients.entries()) {
+        const other = clients[1 - i]!;
+        const saved = (await other.succeed("GET", "/export")).body;
+        const id = `lost ${leader} ${i}`;
+        const paid = await pay(client, id);
+        await cluster.settled("1");
+        await client.succeed("POST", "/import?replace", saved);
+        expect([await pay(other, id), await pay(client, id), await pay(client, "saved")]).toEqual([
+          paid,
+          paid,
+          paid,
+        ]);
+      }
+    }
+    expect((await clients[0].get("balance")).body).toBe("5");
+    await cluster.settled("1");
+  },
+);

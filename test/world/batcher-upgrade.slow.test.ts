@@ -1,7 +1,10 @@
 /** During a deployment, edges with `BATCHERS=on` meet objects of earlier releases, and earlier edges meet new replicas. */
+import { readFileSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import { batcherPath } from "../../src/protocol/replica-call.ts";
 import present, { Replica } from "../../src/worker.ts";
+import { releasesSince } from "../support/rolling-cluster.ts";
 import { inWorld, replicas } from "./in-world.ts";
 import type { GeographySimulation, OtherWorker } from "./world.ts";
 
@@ -87,5 +90,60 @@ describe.each(["0.3", "0.4"])("Beside release %s", async (release) => {
     inWorld({ vars, worker: workerOf(old.default, Replica) }, async (world) => {
       await useStore(world);
       expect(world.batchers()).toEqual([]);
+    }));
+});
+
+describe.each(releasesSince("0.5"))("Beside release %s, which has batchers", async (release) => {
+  const recording = new URL(`../fixtures/release-${release}/`, import.meta.url);
+  const old = (await import(new URL("worker.js", recording).pathname)) as Build;
+  const builds = { old, new: { default: present, Replica } };
+
+  test.each([
+    ["old", "new", "new"],
+    ["old", "new", "old"],
+    ["old", "old", "new"],
+    ["new", "old", "old"],
+    ["new", "old", "new"],
+    ["new", "new", "old"],
+  ] as const)(
+    "%s edges send all requests through %s batchers to %s replicas, also after the leader has died",
+    (edges, batchers, objects) =>
+      inWorld(
+        { vars, worker: workerOf(builds[edges].default, builds[objects].Replica) },
+        async (world) => {
+          // Starts the batchers of all regions.
+          await useStore(world);
+          for (const batcher of world.batchers()) {
+            batcher.replicaClass = builds[batchers].Replica;
+            batcher.restart();
+          }
+          await world.pause(2000);
+          const seen = observe(world);
+          await useStore(world);
+          expect(seen).toEqual({ statuses: new Set([200]), directRequests: 0 });
+          world.strike("1", "dead");
+          await useStore(world);
+          for (const { replicaClass } of world.batchers())
+            expect(replicaClass).toBe(builds[batchers].Replica);
+        },
+      ),
+  );
+
+  test("a new batcher serves the recorded calls", () =>
+    inWorld({ vars }, async (world) => {
+      const { batcherRequests } = JSON.parse(
+        readFileSync(new URL("messages.json", recording).pathname, "utf8"),
+      ) as { batcherRequests: string };
+      const responses: unknown[] = [];
+      for (const call of fromBytes<object[]>(Buffer.from(batcherRequests, "hex"))) {
+        const init = { method: "POST", body: toBytes({ ...call, sentMs: Date.now() }) };
+        const response = await world.callObject("shop/batcher-enam-0", batcherPath, init);
+        responses.push(fromBytes(await response.arrayBuffer()));
+      }
+      expect(responses).toMatchObject([
+        { attempt: { result: { type: "notSent" } } },
+        { attempt: { result: { type: "put" } } },
+        { attempt: { result: { type: "value", value: Uint8Array.of(0, 1, 255) } } },
+      ]);
     }));
 });

@@ -1,6 +1,7 @@
 /** During a deployment, tokens and revocations of one release have their effect in the edges and replicas of the other. */
 import { describe, expect, test } from "vitest";
 import present, { Replica } from "../../src/worker.ts";
+import { releasesSince } from "../support/rolling-cluster.ts";
 import { bearer, rootToken, withAccessControl } from "./access-control.ts";
 import type { GeographySimulation as World, OtherWorker } from "./world.ts";
 
@@ -20,7 +21,7 @@ const statusesOf = async (world: World, token: string): Promise<number[]> => [
 ];
 
 // Release 0.1 has no access control.
-describe.each(["0.2", "0.3", "0.4"])("Beside release %s", async (release) => {
+describe.each(releasesSince("0.2"))("Beside release %s", async (release) => {
   const url = new URL(`../fixtures/release-${release}/worker.js`, import.meta.url);
   const old = (await import(url.pathname)) as Build;
 
@@ -50,7 +51,8 @@ describe.each(["0.2", "0.3", "0.4"])("Beside release %s", async (release) => {
     );
   });
 
-  test("an old edge refuses a prefix of namespaces", () => {
+  const knowsPrefixes = releasesSince("0.5").includes(release);
+  test(`an old edge ${knowsPrefixes ? "accepts" : "refuses"} a prefix of namespaces`, () => {
     const worker: OtherWorker = {
       async fetch(request, env) {
         const edge = request.headers.get("X-Edge") === "new" ? present : old.default;
@@ -62,15 +64,20 @@ describe.each(["0.2", "0.3", "0.4"])("Beside release %s", async (release) => {
     return withAccessControl(
       async (world) => {
         const scope = JSON.stringify({ namespaces: ["sh*"], can: ["read"], ttl: "1h" });
-        expect((await ask(world, "old", rootToken, "POST", "/v1/tokens", scope)).status).toBe(400);
+        expect((await ask(world, "old", rootToken, "POST", "/v1/tokens", scope)).status).toBe(
+          knowsPrefixes ? 201 : 400,
+        );
         const created = await ask(world, "new", rootToken, "POST", "/v1/tokens", scope);
         const { token } = JSON.parse(created.text) as { token: string };
-        expect(await statusesOf(world, token)).toEqual([401, 200]);
+        expect(await statusesOf(world, token)).toEqual([knowsPrefixes ? 200 : 401, 200]);
         const askWithProps = async (edge: Edge): Promise<number> => {
           const headers = { "X-Edge": edge, "X-Props": '{"namespaces":["sh*"]}' };
           return (await world.ask("weur", "GET", "/keys/a", { headers })).status;
         };
-        expect([await askWithProps("old"), await askWithProps("new")]).toEqual([500, 200]);
+        expect([await askWithProps("old"), await askWithProps("new")]).toEqual([
+          knowsPrefixes ? 200 : 500,
+          200,
+        ]);
       },
       { worker },
     );

@@ -1,8 +1,7 @@
 /** Workers of their own: operations of transactions that a release does not know, during an upgrade from it. */
 import { afterEach, expect, test } from "vitest";
-import { eventually } from "../support/eventually.ts";
-import { releasesBefore, RollingCluster } from "../support/rolling-cluster.ts";
-import type { StoreClient } from "../support/store-client.ts";
+import { releasesBefore, RollingCluster } from "../../support/rolling-cluster.ts";
+import type { StoreClient } from "../../support/store-client.ts";
 
 let cluster: RollingCluster;
 afterEach(() => cluster.stop());
@@ -23,11 +22,13 @@ test.each(releasesBefore("0.3"))(
     for (const leader of ["3", "1"]) {
       await cluster.transferLeadership(leader, "1");
       for (const operation of operations) {
-        const { status, body } = await send(present, operation);
-        expect([status, JSON.parse(body)]).toMatchObject([
-          503,
-          { code: "unavailable", outcome: "not_applied", retryable: true },
-        ]);
+        const text = JSON.stringify({ then: [operation] });
+        const { body } = await present.expectRefusal("an older release", "POST", "/txn", text);
+        expect(JSON.parse(body)).toMatchObject({
+          code: "unavailable",
+          outcome: "not_applied",
+          retryable: true,
+        });
         expect((await send(older, operation)).status).toBe(400);
       }
       for (const client of cluster.clients)
@@ -37,10 +38,8 @@ test.each(releasesBefore("0.3"))(
     await cluster.restart("3", "present");
     await cluster.settled("1");
     for (const operation of operations) {
-      // A leader calls a replica that was older in the newest version again after 10 s.
-      await eventually("the operation is accepted", async () => {
-        return (await send(present, operation)).status === 200;
-      });
+      // The client retries until the leader calls the upgraded replica in the newest version, after 10 s.
+      expect((await send(present, operation)).status).toBe(200);
     }
     expect((await send(older, operations[1])).body).toContain('"value":6');
     expect((await older.get("first")).headers.get("KV-Expires")).not.toBeNull();

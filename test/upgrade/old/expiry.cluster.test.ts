@@ -1,11 +1,11 @@
 /** Workers of their own: expiry in a sleeping group with a replica of release 0.3, which knows no lazy expiry. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { quiescent } from "../support/cluster-status.ts";
-import { EventSource } from "../support/event-source.ts";
-import { eventually } from "../support/eventually.ts";
-import { RollingCluster } from "../support/rolling-cluster.ts";
-import { StoreClient, type StoreResponse, isWritten } from "../support/store-client.ts";
+import { EventSource } from "../../support/event-source.ts";
+import { eventually } from "../../support/eventually.ts";
+import { PatientClient } from "../../support/patient-client.ts";
+import { RollingCluster } from "../../support/rolling-cluster.ts";
+import { isWritten } from "../../support/store-client.ts";
 
 const [present, older] = ["1", "3"];
 const replicas = [
@@ -19,30 +19,17 @@ beforeEach(async () => {
 });
 afterEach(() => cluster.stop());
 
-const edge = (id: string): StoreClient => new StoreClient(cluster.url(id));
-
-/** Repeats a request while it fails, as during an election. Writes need an `Idempotency-Key`. */
-const answered = (send: () => Promise<StoreResponse>): Promise<StoreResponse> =>
-  eventually("the request is answered", async () => {
-    const response = await send();
-    if (response.status >= 500) throw new Error(response.body);
-    return response;
-  });
+const edge = (id: string): PatientClient => new PatientClient(cluster.url(id));
 
 async function sleepUnder(leader: string): Promise<void> {
   await cluster.transferLeadership(leader, present);
-  await quiescent(async () =>
-    (await cluster.status(present)).replicas.map(({ counts }) => counts?.peerRequests),
-  );
+  await cluster.asleep();
 }
 
 /** Puts a new key with a TTL. It has expired at `expiredMs` for certain. */
 async function putBrief(via: string, ttlMs: number) {
   const key = crypto.randomUUID();
-  const headers = { "Idempotency-Key": key };
-  const put = await answered(() =>
-    edge(via).send("PUT", `/keys/${key}?ttl=${ttlMs}ms`, "x", headers),
-  );
+  const put = await edge(via).send("PUT", `/keys/${key}?ttl=${ttlMs}ms`, "x");
   expect(isWritten(put), put.body).toBe(true);
   return { key, revision: put.headers.get("KV-Revision")!, expiredMs: Date.now() + ttlMs + 1 };
 }
@@ -61,9 +48,7 @@ describe.each([
     for (let openMs = 300, isAtReplica = false; !isAtReplica; openMs *= 2) {
       await cluster.transferLeadership(firstLeader, present);
       const { key, revision } = await putBrief(id, openMs + 2000);
-      const polling = answered(() =>
-        edge(id).send("GET", `/watch?key=${key}&from=${revision}&wait=40s`),
-      );
+      const polling = edge(id).send("GET", `/watch?key=${key}&from=${revision}&wait=40s`);
       await sleep(openMs);
       await cluster.transferLeadership(leader, present);
       const { body, headers } = await polling;
@@ -102,7 +87,7 @@ describe.each([
         const { key, expiredMs } = await putBrief(id, 1000);
         await sleep(Math.max(0, expiredMs - Date.now()));
         const path = isList ? `/keys?prefix=${key}&count` : `/keys/${key}`;
-        const { status, body } = await answered(() => edge(id).send("GET", path));
+        const { status, body } = await edge(id).send("GET", path);
         if (isList) expect(JSON.parse(body)).toMatchObject({ count: 0 });
         else expect(status).toBe(404);
       }
@@ -113,8 +98,7 @@ describe.each([
       ] as const) {
         await sleepUnder(leader);
         const key = crypto.randomUUID();
-        const send = (verb: string, path: string) =>
-          answered(() => edge(id).send(verb, path, "x", { "Idempotency-Key": verb + path }));
+        const send = (verb: string, path: string) => edge(id).send(verb, path, "x");
         expect(isWritten(await send(method, `/${route}/${key}?ttl=1500ms`))).toBe(true);
         const startMs = Date.now();
         const lock = await send("POST", `/locks/${key}?ttl=1h&wait=60s`);
@@ -137,6 +121,6 @@ describe.each([
     expect([200, 404]).toContain((await read(`/keys/${key}`)).status);
     expect((await read("/keys")).status).toBe(200);
     expect(await read("/keys/first")).toMatchObject({ status: 200, body: "of the release" });
-    expect([404, 503]).toContain((await edge(id).get(key, "?timeout=1s")).status);
+    expect([404, 503]).toContain((await edge(id).once.get(key, "?timeout=1s")).status);
   });
 });

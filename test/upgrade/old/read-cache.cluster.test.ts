@@ -1,9 +1,9 @@
 /** Workers of their own: bounded reads in a group with a replica and an edge of release 0.3, which has no cache. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { eventually } from "../support/eventually.ts";
-import { RollingCluster } from "../support/rolling-cluster.ts";
-import { StoreClient, isWritten } from "../support/store-client.ts";
+import { eventually } from "../../support/eventually.ts";
+import { RollingCluster } from "../../support/rolling-cluster.ts";
+import { StoreClient, isWritten } from "../../support/store-client.ts";
 
 const [present, older] = ["1", "3"];
 const boundMs = 500;

@@ -1,9 +1,8 @@
 /** Workers of their own: compactions and changes of the history during an upgrade from a release. */
 import { afterEach, expect, test } from "vitest";
-import { QuorumKV } from "../../src/client/index.ts";
-import { eventually } from "../support/eventually.ts";
-import { quiescent } from "../support/cluster-status.ts";
-import { releasesBefore, RollingCluster } from "../support/rolling-cluster.ts";
+import { eventually } from "../../support/eventually.ts";
+import { fetchFinal, json } from "../../support/patient-client.ts";
+import { releasesBefore, RollingCluster } from "../../support/rolling-cluster.ts";
 
 let cluster: RollingCluster;
 afterEach(() => cluster.stop());
@@ -29,10 +28,10 @@ test.each(releasesBefore("0.4"))(
   "a replica of release %s is unsupported as a follower and as the leader, until its upgrade",
   async (release) => {
     cluster = await RollingCluster.halfway(release);
-    const kv = new QuorumKV({ url: cluster.url("1"), namespace: "default" });
+    const kv = cluster.connect("1");
     for (const leader of ["3", "1"]) {
       await cluster.transferLeadership(leader, "1");
-      await kv.put("a", "secret");
+      await eventually("the value is written", () => kv.put("a", "secret"));
       await kv.delete("a");
       await compactUntil("done done unsupported");
     }
@@ -53,19 +52,15 @@ test.each(["awake", "evicted"])(
       });
     await keep("1h");
     if (state === "evicted") {
-      const untilAsleep = (): Promise<unknown> =>
-        quiescent(async () =>
-          (await cluster.status("1")).replicas.map(({ counts }) => counts?.peerRequests),
-        );
-      await untilAsleep();
+      await cluster.asleep();
       // After a write to a sleeping group, the next instance of the leader continues its term.
-      await new QuorumKV(cluster.url("1")).put("a", "1");
-      await untilAsleep();
+      await eventually("the value is written", () => cluster.connect("1").put("a", "1"));
+      await cluster.asleep();
       await cluster.restart("1", "present");
     }
     await keep("2h");
     // Only a replica with the whole log can become the leader.
     await cluster.transferLeadership("3", "1");
-    expect(await (await fetch(url)).json()).toMatchObject({ keep: 7200 });
+    expect(await json(fetchFinal(url))).toMatchObject({ keep: 7200 });
   },
 );
