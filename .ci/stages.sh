@@ -1,30 +1,52 @@
-# Runs and times the stages of .ci/run. The caller sets `-e`, so a failing stage ends the script.
+# Runs and times the stages of .ci/run and .ci/soak. The caller sets `-e`, and ends with `finish`.
 
 scratch=$(mktemp -d)
 job_groups=
 trap 'stop_jobs; rm -rf "$scratch"' EXIT
 
-# stage NAME COMMAND…
+# Each run of Vitest appends to these files: see record-tests.mjs.
+export TEST_TIMES=$scratch/test-times TEST_FAILURES=$scratch/failed-tests
+touch "$TEST_TIMES" "$TEST_FAILURES"
+
+# stage NAME COMMAND…: records a failure for `finish`, and lets the script continue. Bash ignores `-e` in
+# COMMAND, so a function must join its commands with `&&`.
 stage() {
-  local start=$SECONDS
+  local start=$SECONDS note=
   printf '\n=== %s: %s\n' "$1" "${*:2}"
-  "${@:2}"
-  printf '%5d s  %s\n' $((SECONDS - start)) "$1" | tee -a "$scratch/stage-times"
+  if ! "${@:2}"; then
+    note=" (failed)"
+    printf '%s: %s\n' "$1" "${*:2}" >> "$scratch/failed-stages"
+  fi
+  printf '%5d s  %s%s\n' $((SECONDS - start)) "$1" "$note" | tee -a "$scratch/stage-times"
 }
 
-print_stage_times() {
+has_failed() {
+  [[ -e $scratch/failed-stages ]]
+}
+
+# Prints the times and all failures, and ends the script.
+finish() {
+  printf '\n=== Ten slowest test files\n'
+  sort -rn "$TEST_TIMES" | sed -n 1,10p
   printf '\n=== Times of the stages, some of which overlap\n'
   cat "$scratch/stage-times"
   printf '%5d s  in total\n' $SECONDS
+  if has_failed; then
+    printf '\n=== Failures\n'
+    cat "$scratch/failed-stages" "$TEST_FAILURES"
+    exit 1
+  fi
+  printf '\nAll stages passed.\n'
+  exit 0
 }
 
-# Runs a program only on CPUs that no other process needs. Only Linux has chrt.
+# Runs a program only on CPUs that no other process needs. It can get no CPU time for minutes, so it must have no
+# timeout in real time. Only Linux has chrt.
 at_idle_priority() {
   if command -v chrt > /dev/null; then chrt --idle 0 "$@"; else nice -n 19 "$@"; fi
 }
 
-# side_by_side FIRST SECOND: runs two functions at once, and stops both when one fails. The output of SECOND is
-# printed at the end, unless FIRST fails, so the log always ends with the failure.
+# side_by_side FIRST SECOND: runs two functions at once. The output of SECOND is printed when both have ended.
 side_by_side() {
   # Each job gets a process group, by which stop_jobs ends it. setsid would also start a session, and Linux
   # shares the CPUs equally between sessions, whatever their priority.
@@ -35,17 +57,9 @@ side_by_side() {
   local second=$!
   set +m
   job_groups="-$first -$second"
-  while is_running $second; do
-    is_running $first || wait $first
-    sleep 0.2
-  done
-  wait $second || { stop_jobs; cat "$scratch/output"; return 1; }
-  wait $first
+  wait $first || echo "$1 ended before its last stage" >> "$scratch/failed-stages"
+  wait $second || echo "$2 ended before its last stage" >> "$scratch/failed-stages"
   cat "$scratch/output"
-}
-
-is_running() {
-  kill -0 "$1" 2> /dev/null
 }
 
 stop_jobs() {

@@ -2,7 +2,7 @@
  * Measures whether puts slow down as a namespace grows: `npm run bench:growth -- [--bytes N] KEYS …` (default
  * 1,000 to 1,000,000, with values of 100 bytes). For each number of keys, all written through the log, it prints latency,
  * throughput, processor time, and the time from a restart of all replicas to the first response (the median of 15);
- * then the memory of active groups.
+ * then the memory of active groups, for each number in `--groups N,…` (default 1,100,1000).
  */
 import { parseArgs } from "node:util";
 import { measure } from "./load/measure.ts";
@@ -11,13 +11,16 @@ import { startWithLongTimeouts, startSubject } from "./stores.ts";
 import type { Subject } from "./subject.ts";
 
 const { values, positionals } = parseArgs({
-  options: { bytes: { type: "string", default: "100" } },
+  options: {
+    bytes: { type: "string", default: "100" },
+    groups: { type: "string", default: "1,100,1000" },
+  },
   allowPositionals: true,
 });
 const value = "x".repeat(Number(values.bytes));
 const counts = positionals.map(Number);
 if (counts.length === 0) counts.push(1000, 10_000, 100_000, 1_000_000);
-const groups = [1, 100, 1000];
+const groups = values.groups.split(",").map(Number);
 
 const keysUrl = ({ origin, prefix }: Subject): string => `${origin}${prefix}`;
 

@@ -1,7 +1,8 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-export const docs = join(import.meta.dirname, "../docs");
+/** The manual that benchmarks update. .ci/soak sets the environment variable to a copy. */
+export const docs = process.env["BENCH_DOCS"] ?? join(import.meta.dirname, "../docs");
 
 /** Replaces the text between the markers of this name in a page of docs. */
 export function writeMeasured(page: string, measured: string, name = "measured"): void {

@@ -13,10 +13,10 @@ async function run(first: string, second: string): Promise<{ code: number; outpu
     # Each process inherits this descriptor, so the output ends only with the last one.
     exec 3>&1
     export SCRATCH=$scratch SCRIPT=$$
-    first() { stage One sh -c '${first}'; stage "After one" true; }
+    first() { export JOB=$BASHPID; stage One sh -c '${first}'; stage "After one" true; }
     second() { stage Two at_idle_priority sh -c '${second}'; stage "After two" true; }
     side_by_side first second
-    print_stage_times`;
+    finish`;
   const child = spawn("bash", ["-c", script], { cwd: inRoot("."), stdio: ["ignore", "pipe", 2] });
   const [output, [code]] = await Promise.all([text(child.stdout!), once(child, "exit")]);
   return { code, output };
@@ -34,19 +34,28 @@ describe.skipIf(process.platform === "win32")("Stages that run side by side", ()
     ["second", `${untilPassed("two")}; echo 1`, "echo 2"],
   ])("print both outputs and all times if the %s job ends earlier", async (_, first, second) => {
     const { code, output } = await run(first, second);
-    expect(output).toMatch(/^1$[^]*^2$[^]*Times of the stages.*\n(?: +\d+ s .*\n){5}$/m);
+    expect(output).toMatch(
+      /^1$[^]*^2$[^]*Times of the stages.*\n(?: +\d+ s .*\n){5}\nAll stages passed/m,
+    );
     expect(code).toBe(0);
   });
 
   test.each([
-    ["the first job fails while the second runs", `${untilHanging}; ${fail}`, hang],
-    ["the second job fails while the first runs", hang, `${untilHanging}; ${fail}`],
-    ["the first job fails after the second", `${untilPassed("two")}; ${fail}`, "true"],
-    ["the second job fails after the first", "true", `${untilPassed("one")}; ${fail}`],
-  ])("stop, and end the log with the failure, if %s", async (_, first, second) => {
+    ["the first job fails", fail, untilPassed("one"), ["One"]],
+    ["the second job fails", untilPassed("two"), fail, ["Two"]],
+    ["both jobs fail", fail, `${untilPassed("one")}; ${fail}`, ["One", "Two"]],
+  ])("continue, and end the log with all failures, if %s", async (_, first, second, failed) => {
     const { code, output } = await run(first, second);
-    expect(output).toMatch(/\nthe failure\n$/);
-    expect(code).not.toBe(0);
+    expect(output).toMatch(/^the failure$/m);
+    expect(output).toMatch(/=== After one[^]*=== After two/);
+    expect(output.split("=== Failures")[1]!.match(/^\w+/gm)).toEqual(failed);
+    expect(code).toBe(1);
+  });
+
+  test("fail if a job is killed", async () => {
+    const { code, output } = await run("kill $JOB", "true");
+    expect(output).toMatch(/=== Failures\nfirst ended before its last stage\n$/);
+    expect(code).toBe(1);
   });
 
   test("stop when the script is terminated", async () => {

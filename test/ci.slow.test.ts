@@ -1,36 +1,67 @@
-/** The stages of .ci/run: a file in no stage would never fail, and a file in two would waste time. */
-import { execFile } from "node:child_process";
+/** The stages of .ci/run and .ci/soak: a check in no stage would never fail, and a check in two would waste time. */
+import { execFile, spawnSync } from "node:child_process";
 import { relative } from "node:path";
 import { promisify } from "node:util";
-import { expect, test } from "vitest";
+import { beforeAll, expect, test } from "vitest";
 import { filesIn, inRoot, read } from "./support/imports.ts";
 
 const { scripts } = JSON.parse(read("package.json")) as { scripts: Record<string, string> };
+const testFiles = filesIn("test").filter((path) => /\.test\.\w+$/.test(path));
 
-/** The stages that run Vitest, directly or through an npm script, and their arguments for it. */
-function testStages(): { name: string; args: string[] }[] {
-  return [...read(".ci/run").matchAll(/^ *stage "(.+?)" (.+)$/gm)].flatMap(([, name, command]) => {
-    const expanded = command!.replace(
-      /^npm (?:run --silent )?(\S+)(?: --(?= ))?/,
-      (call, script: string) => scripts[script] ?? call,
-    );
-    const args = /\bvitest run (.+)/.exec(expanded)?.[1];
-    return args === undefined ? [] : [{ name: name!, args: args.split(" ") }];
-  });
+const captures = (text: string, pattern: RegExp): string[] =>
+  Array.from(text.matchAll(pattern), ([, captured]) => captured!);
+
+/** The projects of which a script runs all files. */
+function projectsOf(script: string): string[] {
+  const text = read(script).replace(/npm test$/m, scripts["test"]!);
+  const options = captures(text, /^ *stage ".*vitest run((?: --project \S+)+)$/gm);
+  return captures(options.join(""), /--project (\S+)/g);
 }
 
-async function filesSelectedBy(args: readonly string[]): Promise<string[]> {
-  const list = ["node_modules/vitest/vitest.mjs", "list", ...args, "--filesOnly", "--json"];
+let listed: { path: string; project: string }[];
+
+beforeAll(async () => {
+  const list = ["node_modules/vitest/vitest.mjs", "list", "--filesOnly", "--json"];
   const { stdout } = await promisify(execFile)(process.execPath, list, { cwd: inRoot(".") });
-  const files = JSON.parse(stdout) as { file: string }[];
-  return files.map(({ file }) => relative(inRoot("."), file).replaceAll("\\", "/"));
-}
-
-test("every test file belongs to exactly one stage of CI", async () => {
-  const testFiles = filesIn("test").filter((path) => /\.test\.\w+$/.test(path));
-  const stagesOf = new Map<string, string[]>(testFiles.map((path) => [path, []]));
-  for (const { name, args } of testStages()) {
-    for (const path of await filesSelectedBy(args)) stagesOf.get(path)!.push(name);
-  }
-  expect([...stagesOf].filter(([, stages]) => stages.length !== 1)).toEqual([]);
+  const files = JSON.parse(stdout) as { file: string; projectName: string }[];
+  listed = files.map(({ file, projectName }) => ({
+    path: relative(inRoot("."), file).replaceAll("\\", "/"),
+    project: projectName,
+  }));
 });
+
+test("Every test file belongs to exactly one project", () => {
+  expect(listed.map(({ path }) => path).toSorted()).toEqual(testFiles.toSorted());
+});
+
+test("Every project runs in exactly one stage, apart from the sample of mutants", () => {
+  const projects = new Set(listed.map(({ project }) => project));
+  const staged = [".ci/run", ".ci/soak"].flatMap(projectsOf);
+  expect(staged.toSorted()).toEqual([...projects, "mutants"].toSorted());
+});
+
+test("Every test that reads WALKS gets it", () => {
+  const readers = listed.filter(({ path }) => /env\["WALKS"\]/.test(read(path)));
+  expect(readers).toEqual(listed.filter(({ project }) => project === "walks"));
+  expect(read(".ci/run")).toMatch(/ WALKS=300 npx vitest run --project walks$/m);
+});
+
+test(".ci/soak runs every benchmark", () => {
+  const benchmarks = Object.keys(scripts).filter((name) => name.startsWith("bench"));
+  expect(captures(read(".ci/soak"), /^ +benchmark (\S+)/gm)).toEqual(benchmarks.toSorted());
+});
+
+test.skipIf(process.platform === "win32")(
+  ".ci/soak refuses an unknown stage, and lists all of its stages",
+  () => {
+    const { status, stdout, stderr } = spawnSync("bash", [inRoot(".ci/soak"), "walks", "mutant"], {
+      encoding: "utf8",
+    });
+    expect({ status, stdout }).toEqual({ status: 2, stdout: "" });
+    const [problem, names] = stderr.trim().split(" The stages are: ");
+    expect(problem).toBe('There is no stage "mutant".');
+    expect(names!.split(" ").toSorted()).toEqual(
+      captures(read(".ci/soak"), /^soak_(.+)\(\)/gm).toSorted(),
+    );
+  },
+);

@@ -4,7 +4,7 @@
  * chart.
  *
  * `--network` prints the effects of packet loss and of the number of entries in flight instead, and
- * updates nothing.
+ * updates nothing. Neither does `--only TEXT`, which prints the sections whose function has that text in its name.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -21,7 +21,9 @@ import { describeDistances, measurePlaces } from "./places.ts";
 import type { Section } from "./section.ts";
 import { measureWindows } from "./windows.ts";
 
-const { values } = parseArgs({ options: { network: { type: "boolean", default: false } } });
+const { values } = parseArgs({
+  options: { network: { type: "boolean", default: false }, only: { type: "string", default: "" } },
+});
 const questions = values.network
   ? [measureLosses, measureWindows]
   : [
@@ -34,13 +36,17 @@ const questions = values.network
       describeDistances,
     ];
 
+const chosen = questions.filter(({ name }) => name.includes(values.only));
+if (chosen.length === 0)
+  throw new Error(`--only must be a part of ${questions.map(({ name }) => name).join(", ")}`);
+
 const sections: Section[] = [];
-for (const question of questions) {
+for (const question of chosen) {
   const section = await question();
   console.log(section.text);
   sections.push(section);
 }
-if (!values.network) {
+if (!values.network && values.only === "") {
   const texts = sections.map(({ text }) => text);
   const about = "Simulated. Medians in ms.";
   writeMeasured("internals/geography-simulation.md", [`${about}\n`, ...texts].join("\n"));

@@ -9,7 +9,7 @@ import { restoreMutants, revocationMutants } from "./promise-mutants.ts";
 import { rareMutants } from "./rare-mutants.ts";
 import { recoveryMutants } from "./recovery-mutants.ts";
 
-/** The mutants that a named test must catch. test/endurance/platform-mutants.test.ts runs them. */
+/** The mutants that a named test must catch. tested-mutants.test.ts runs them. */
 export const testedMutants: readonly PlatformMutant[] = [
   ...platformMutants,
   ...recoveryMutants,

@@ -5,7 +5,7 @@ import { runSeeds } from "./seeds.ts";
 import { allFaults, noFaults, drawFaultProfile, activeFaults } from "./fault-profile.ts";
 import { Random } from "../../src/raft/random.ts";
 
-/** These find frequent errors. CI runs 2,000 with `npm run sim`, and checks their coverage. */
+/** These find frequent errors. .ci/soak runs 2,000 with `npm run sim`, and checks their coverage. */
 const seeds = 30;
 const firstSeed = Number(process.env["FIRST_SEED"] ?? 1);
 

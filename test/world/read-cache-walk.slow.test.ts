@@ -2,16 +2,9 @@
  * Bounded reads under random writes and faults (docs/internals/raft-rules.md, K1 to K8). SEED=17 repeats one walk, and SEEDS=100
  * runs that many. By default, the seeds follow from the committed source: each change of `src` gets new ones.
  */
-import { spawnSync } from "node:child_process";
 import { afterEach, expect, test, vi } from "vitest";
+import { seedOfSource } from "../support/source-seed.ts";
 import { CacheWalk } from "./cache-walk.ts";
-
-/** Returns 1 outside of a Git repository. */
-function seedOfSource(): number {
-  const options = { cwd: import.meta.dirname, encoding: "utf8" } as const;
-  const { status, stdout } = spawnSync("git", ["rev-parse", "HEAD:src"], options);
-  return status === 0 ? 1 + Number.parseInt(stdout.slice(0, 6), 16) : 1;
-}
 
 const firstSeed = Number(process.env["SEED"] ?? seedOfSource());
 const count = Number(process.env["SEEDS"] ?? (process.env["SEED"] === undefined ? 4 : 1));

@@ -1,19 +1,32 @@
-/** The tests of the simulated platform must notice known mistakes. */
+/** Each of these mutants must fail the test that it names. */
 import { availableParallelism } from "node:os";
 import { test, vi } from "vitest";
-import { layerMutants } from "../mutants/layer-mutants.ts";
-import { mutate } from "../mutants/mutant.ts";
-import { runTests, verdictOf } from "../mutants/run-tests.ts";
-import { testedMutants } from "../mutants/tested-mutants.ts";
+import { seedOfSource } from "../support/source-seed.ts";
+import { layerMutants } from "./layer-mutants.ts";
+import { mutate } from "./mutant.ts";
+import { runTests, verdictOf } from "./run-tests.ts";
+import { testedMutants } from "./tested-mutants.ts";
 
 vi.setConfig({ maxConcurrency: availableParallelism(), testTimeout: 1_200_000 });
 
-/** MUTANTS=NAME,… runs only these mutants. The name `layer` stands for all mutants of collections and queues. */
-const names = process.env["MUTANTS"]?.split(",");
-const wanted = [
-  ...testedMutants.filter(({ name }) => names?.includes(name) ?? true),
-  ...layerMutants.filter(({ name }) => names?.includes(name) || names?.includes("layer")),
-];
+const all = [...testedMutants, ...layerMutants];
+
+function mutantsNamed(name: string) {
+  if (name === "layer") return layerMutants;
+  if (name === "sample") {
+    const remainder = seedOfSource() % 10;
+    return testedMutants.filter((_, i) => i % 10 === remainder);
+  }
+  const mutant = all.find((each) => each.name === name);
+  if (mutant !== undefined) return [mutant];
+  throw new Error(`MUTANTS takes layer, sample and the names of mutants, not "${name}"`);
+}
+
+/**
+ * MUTANTS=NAME,… runs only these mutants. `layer` stands for the mutants of collections and queues, and `sample`
+ * for a tenth of the others.
+ */
+const wanted = process.env["MUTANTS"]?.split(",").flatMap(mutantsNamed) ?? all;
 // The longest jobs begin first, so that no processor is left idle at the end.
 const byFile = [...Map.groupBy(wanted, ({ caughtBy }) => caughtBy)].toSorted(
   ([, a], [, b]) => b.length - a.length,
