@@ -2,6 +2,8 @@ import { type Browser, chromium, type Page } from "playwright-core";
 import { QuorumKV } from "../../src/client/index.ts";
 import { type Cluster, type ClusterOptions, startCluster } from "../../src/cluster/start.ts";
 import { browserPath, hasSandbox, quietFlags } from "./browser.ts";
+import { maxWaitMs } from "./eventually.ts";
+import { retryingFetch, createNamespaces } from "./retrying-fetch.ts";
 
 export const rootToken = "t".repeat(32);
 
@@ -25,10 +27,10 @@ export class DashboardUnderTest {
 
   private constructor(cluster: Cluster, browser: Browser, page: Page) {
     this.cluster = cluster;
-    this.kv = new QuorumKV({ url: cluster.url, token: rootToken });
+    this.kv = new QuorumKV({ url: cluster.url, token: rootToken, retryMs: maxWaitMs });
     this.page = page;
     this.#browser = browser;
-    page.setDefaultTimeout(20_000);
+    page.setDefaultTimeout(maxWaitMs);
     page.on("pageerror", (error) => this.problems.push(String(error)));
     page.on("console", (message) => {
       if (/Content Security Policy|Trusted/.test(message.text())) {
@@ -38,7 +40,7 @@ export class DashboardUnderTest {
   }
 
   /**
-   * Starts a cluster, and signs in with all rights.
+   * Starts a cluster with the namespace `default`, and signs in with all rights.
    *
    * @param regions those of the replicas; by default they have none.
    * @param options further options of the cluster.
@@ -51,6 +53,7 @@ export class DashboardUnderTest {
       startCluster({ ...options, regions, vars: { ...options.vars, KV_ROOT_TOKEN: rootToken } }),
       launchBrowser(),
     ]);
+    await createNamespaces(cluster.url, ["default"], rootToken);
     const dashboard = new DashboardUnderTest(cluster, browser, await browser.newPage());
     await dashboard.open("");
     await dashboard.signIn(rootToken);
@@ -73,9 +76,15 @@ export class DashboardUnderTest {
     await this.page.keyboard.press("Enter");
   }
 
+  /** Creates a namespace, and returns its client. */
+  async createNamespace(name: string): Promise<QuorumKV> {
+    await createNamespaces(this.cluster.url, [name], rootToken);
+    return this.kv.namespace(name);
+  }
+
   /** Creates a token with fewer rights. */
   async createToken(rights: object): Promise<string> {
-    const response = await fetch(`${this.cluster.url}/v1/tokens`, {
+    const response = await retryingFetch(`${this.cluster.url}/v1/tokens`, {
       method: "POST",
       headers: { Authorization: `Bearer ${rootToken}` },
       body: JSON.stringify(rights),

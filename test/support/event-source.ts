@@ -1,3 +1,4 @@
+import { retryingFetch } from "./retrying-fetch.ts";
 /** An event of `GET …/watch`. */
 export interface ReceivedEvent {
   readonly type: "put" | "delete" | "expire";
@@ -154,7 +155,7 @@ export async function historyAfter(url: string, revision: number): Promise<Recei
   const separator = url.includes("?") ? "&" : "?";
   const told: ReceivedEvent[] = [];
   for (let at = revision; ;) {
-    const response = await fetch(`${url}${separator}from=${at}&wait=0s`);
+    const response = await retryingFetch(`${url}${separator}from=${at}&wait=0s`);
     if (!response.ok) throw new Error(`${response.status} ${await response.text()}`);
     const polled = (await response.json()) as { events: ReceivedEvent[]; revision: number };
     told.push(...polled.events);

@@ -2,7 +2,7 @@
  * Only for conditions that never become true: a busy machine must not fail a test. The time limits of
  * tests are longer.
  */
-const maxWaitMs = 50_000;
+export const maxWaitMs = 120_000;
 
 /** Attempts become rarer, up to this interval, so that a long wait does not occupy a CPU. */
 const maxIntervalMs = 100;

@@ -1,5 +1,6 @@
 import { expect } from "vitest";
 import type { ApiDescription } from "./api-description.ts";
+import { type Fetch, retryingFetch } from "./retrying-fetch.ts";
 
 export interface ApiResponse {
   readonly status: number;
@@ -13,17 +14,25 @@ export interface ApiResponse {
 
 type Body = string | Uint8Array<ArrayBuffer> | null;
 
-/** A client for one namespace of a cluster. */
+/** A client for one namespace of a cluster. It retries after the errors that a slow machine can cause. */
 export class HttpApi {
   readonly #url: string;
   readonly #namespace: string;
   readonly #description: ApiDescription | null;
+  #fetch: Fetch = retryingFetch;
 
   /** @param description the description that all responses must match. */
   constructor(url: string, namespace = "default", description: ApiDescription | null = null) {
     this.#url = url;
     this.#namespace = namespace;
     this.#description = description;
+  }
+
+  /** This client without retries and their headers, for a request whose first response is the subject of a test. */
+  get once(): HttpApi {
+    const api = new HttpApi(this.#url, this.#namespace, this.#description);
+    api.#fetch = fetch;
+    return api;
   }
 
   /** @param path the path below the namespace. */
@@ -42,7 +51,12 @@ export class HttpApi {
     body: Body = null,
     headers: Record<string, string> = {},
   ): Promise<ApiResponse> {
-    const response = await fetch(this.#url + path, { method, body, headers, redirect: "manual" });
+    const response = await this.#fetch(this.#url + path, {
+      method,
+      body,
+      headers,
+      redirect: "manual",
+    });
     this.#description?.check(method, path, response);
     const bytes = new Uint8Array(await response.arrayBuffer());
     const text = bytes.byteLength < 1_000_000 ? new TextDecoder().decode(bytes) : "";
@@ -109,7 +123,7 @@ export class HttpApi {
 
   /** Returns all changed keys, as reported by a watch. */
   async watched(query: string): Promise<string[]> {
-    const { json } = await this.send("GET", `/watch?${query}&from=0&wait=1s`);
+    const { json } = await this.send("GET", `/watch?${query}&from=0&wait=30s`);
     return (json as { events: { key: string }[] }).events.map(({ key }) => key);
   }
 

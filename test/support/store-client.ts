@@ -1,6 +1,7 @@
 /** A client of one namespace, and a writer that records which keys the store must hold. */
 
 import { eventually } from "./eventually.ts";
+import { type Fetch, retryingFetch } from "./retrying-fetch.ts";
 
 export interface StoreResponse {
   readonly status: number;
@@ -18,10 +19,25 @@ export interface ProblemResponse {
 }
 
 export class StoreClient {
-  readonly #base: string;
+  readonly #url: string;
+  readonly #namespace: string;
+  readonly #fetch: Fetch;
 
-  constructor(url: string, namespace = "default") {
-    this.#base = `${url}/v1/ns/${namespace}`;
+  /** By default, the client makes one attempt for each request. */
+  constructor(url: string, namespace = "default", send: Fetch = fetch) {
+    this.#url = url;
+    this.#namespace = namespace;
+    this.#fetch = send;
+  }
+
+  /** Returns a client that retries after the errors that a slow machine can cause. */
+  static retrying(url: string, namespace = "default"): StoreClient {
+    return new StoreClient(url, namespace, retryingFetch);
+  }
+
+  /** This client without retries, for a request whose first response is the subject of a test. */
+  get once(): StoreClient {
+    return new StoreClient(this.#url, this.#namespace);
   }
 
   put(key: string, value: string, query = ""): Promise<StoreResponse> {
@@ -42,7 +58,7 @@ export class StoreClient {
     body?: string | Uint8Array,
     headers: Readonly<Record<string, string>> = {},
   ): Promise<StoreResponse> {
-    const response = await fetch(this.#base + path, {
+    const response = await this.#fetch(`${this.#url}/v1/ns/${this.#namespace}${path}`, {
       method,
       headers,
       redirect: "manual",
@@ -72,7 +88,7 @@ export class Writer {
   #done: Promise<void> = Promise.resolve();
 
   constructor(client: StoreClient, name: string) {
-    this.#client = client;
+    this.#client = client.once;
     this.#name = name;
   }
 

@@ -3,13 +3,11 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { guardRuntime } from "../../src/cluster/runtime-process.ts";
+import { maxWaitMs } from "./eventually.ts";
 
 /** The runtime of miniflare. */
 const require = createRequire(createRequire(import.meta.url).resolve("miniflare"));
 const { default: binary } = require("workerd") as { default: string };
-
-/** The longest time until a process responds. */
-const startMs = 20_000;
 
 export interface WorkerdOptions {
   /** For its disk and its configuration. It outlives the process. */
@@ -65,7 +63,7 @@ export class Workerd {
    */
   async start(): Promise<void> {
     const child = (this.#process ??= this.#spawn());
-    const endMs = Date.now() + startMs;
+    const endMs = Date.now() + maxWaitMs;
     while (!(await isLive(this.url))) {
       if (this.#killed.has(child)) return;
       if (Date.now() > endMs || this.#process !== child) {
@@ -113,7 +111,7 @@ export class Workerd {
 /** True if it responds. Any status below 500 is fine. */
 async function isLive(url: string): Promise<boolean> {
   try {
-    const response = await fetch(`${url}/livez`, { signal: AbortSignal.timeout(1000) });
+    const response = await fetch(`${url}/livez`, { signal: AbortSignal.timeout(5000) });
     await response.arrayBuffer();
     return response.status < 500;
   } catch {
