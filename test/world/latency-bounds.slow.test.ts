@@ -1,6 +1,7 @@
 /** Rates and latencies of scenarios that also run on real clusters, where they depend on the machine. */
 import { expect, test } from "vitest";
-import { inWorld } from "./in-world.ts";
+import { steadyTimers } from "../support/steady-timers.ts";
+import { inWorld, served } from "./in-world.ts";
 import type { GeographySimulation } from "./world.ts";
 
 const nearby = { weather: { roundTripMs: () => 10, jitter: 0 } };
@@ -65,4 +66,112 @@ test("Waiting clients get a lock as soon as it is released, and as soon as it ex
     const waitedMs = (await Promise.all(waits)).map(({ ms }) => ms);
     expect(Math.min(...waitedMs)).toBeLessThan(300 + 300);
     expect(Math.max(...waitedMs)).toBeLessThan(300 + 1000 + 600);
+  }));
+
+test("No write is refused while a group grows and shrinks, and its leadership is transferred", () =>
+  inWorld({ ...nearby, vars: steadyTimers }, (world) =>
+    duringWrites(world, async () => {
+      const post = (path: string, body: object) =>
+        world.succeed("enam", "POST", `/cluster/${path}`, { body: JSON.stringify(body) });
+      for (const replica of ["2", "3", "1", "3"]) await post("leader", { replica });
+      for (const region of ["enam", "weur"])
+        expect((await post("members", { region })).status).toBe(201);
+      for (const id of ["4", "2"])
+        expect((await world.ask("enam", "DELETE", `/cluster/members/${id}`)).status).toBe(200);
+      for (const replaces of ["1", "3", "5"])
+        expect((await post("members", { replaces })).status).toBe(201);
+    }),
+  ));
+
+test("Without a majority, each request fails within its timeout", () =>
+  inWorld({ ...nearby, regions: ["enam", "wnam", "weur", "eeur", "apac"] }, async (world) => {
+    for (const id of ["1", "2", "3"]) world.strike(id, "dead");
+    const expectRefusal = async (method: string, timeoutMs: number): Promise<void> => {
+      const { status, ms } = await world.ask("enam", method, `/keys/a?timeout=${timeoutMs}`);
+      expect([500, 503]).toContain(status);
+      expect(ms).toBeLessThan(timeoutMs + 100);
+    };
+    await Promise.all([
+      expectRefusal("PUT", 1000),
+      expectRefusal("GET", 1000),
+      expectRefusal("PUT", 2000),
+    ]);
+  }));
+
+test("No request waits for queued requests of disconnected clients", () =>
+  inWorld(nearby, async (world) => {
+    const body = "x".repeat(60_000);
+    for (const afterMs of [1, 20]) {
+      const puts = Array.from({ length: 60 }, () =>
+        world.begin("enam", "PUT", "/keys/large", { body }),
+      );
+      await world.pause(afterMs);
+      for (const put of puts) put.disconnect();
+      expect((await world.succeed("enam", "GET", "/keys/a")).ms).toBeLessThan(500);
+    }
+  }));
+
+/** A request that waits for an election timeout most likely fails. */
+const withoutTimeouts = {
+  ...nearby,
+  coldStartMs: 0,
+  vars: { HEARTBEAT_MS: "100", ELECTION_MIN_MS: "400", ELECTION_MAX_MS: "300000" },
+};
+
+const statusOf = async (world: GeographySimulation, namespace = "shop") =>
+  JSON.parse((await world.succeed("enam", "GET", `/v1/ns/${namespace}/cluster`)).text);
+
+test("A restarted leader is re-elected in the next term without an election timeout", () =>
+  inWorld(withoutTimeouts, async (world) => {
+    const { leader, term } = await statusOf(world);
+    world.restart(leader);
+    await world.succeed("enam", "PUT", "/keys/a", { body: "2" });
+    expect(await statusOf(world)).toMatchObject({ leader, term: term + 1 });
+  }));
+
+test("Replicas that all restart at once work again without an election timeout", () =>
+  inWorld(withoutTimeouts, async (world) => {
+    for (const id of ["1", "2", "3"]) world.restart(id);
+    expect((await world.succeed("enam", "GET", "/keys/a")).text).toBe("1");
+    await world.succeed("enam", "PUT", "/keys/a", { body: "2" });
+  }));
+
+test("16 groups are founded, sleep and are read together with one election each", () =>
+  inWorld({ ...nearby, vars: { SLEEP_AFTER_MS: "1000" } }, async (world) => {
+    const useGroup = async (name: string): Promise<void> => {
+      await world.succeed("enam", "PUT", `/v1/ns/${name}/keys/a`, { body: name });
+      await world.pause(5000);
+      expect((await world.succeed("enam", "GET", `/v1/ns/${name}/keys/a`)).text).toBe(name);
+      expect(await statusOf(world, name)).toMatchObject({ leader: "1", term: 1, asleep: true });
+    };
+    await Promise.all(Array.from({ length: 16 }, (_, n) => useGroup(`g${n}`)));
+  }));
+
+test("A sleeping group responds at once, also after it has lost its leader", () =>
+  inWorld({ ...nearby, vars: { SLEEP_AFTER_MS: "300" } }, async (world) => {
+    for (const isLeaderLost of [false, true]) {
+      for (const method of ["GET", "PUT"]) {
+        await world.pause(3000);
+        if (isLeaderLost) world.strike("1", "dead");
+        expect((await world.succeed("enam", method, "/keys/a")).ms).toBeLessThan(1000);
+      }
+    }
+  }));
+
+test("A read with consistency=any does not leave the client's region", () =>
+  inWorld({}, async (world) => {
+    const read = async (path: string) =>
+      served(await world.succeed("weur", "GET", `${path}?consistency=any`));
+    expect(await read("/keys/a")).toBe("weur/follower/3 after 0");
+    expect(await read("/replicas/1/keys/a")).toBe("enam/leader/1 after 1");
+  }));
+
+test("With REGIONS=auto, the replica beside the first client leads, and other edges find it", () =>
+  inWorld({ weather: { jitter: 0 }, vars: { REGIONS: "auto" } }, async (world) => {
+    const path = "/v1/ns/orders/keys/a";
+
+    await world.succeed("apac-ne", "PUT", path, { body: "1" });
+    expect(await statusOf(world, "orders")).toMatchObject({ leader: "1" });
+    const { headers } = await world.succeed("weur", "GET", path);
+    expect(headers.get("KV-Served-By")).toBe("apac-ne/leader/1");
   }));
