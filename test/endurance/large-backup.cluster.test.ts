@@ -1,5 +1,5 @@
 /**
- * A backup of 1 GB, restored and made again, with the memory of the edge as Cloudflare measures it. The edge
+ * A large backup, restored and made again, with the memory of the edge as Cloudflare measures it. The edge
  * has a process of its own, and the replica another.
  */
 import { createHash, type Hash, randomBytes } from "node:crypto";
@@ -23,8 +23,10 @@ import { Workerd } from "../support/workerd.ts";
 
 const MiB = 1024 * 1024;
 
-/** Of all values together. */
-const totalBytes = Number(process.env["BACKUP_BYTES"] ?? 1e9);
+/** `BACKUP_BYTES=1000000000` selects the long run. Only that run limits the CPU time, which depends on the machine. */
+const { BACKUP_BYTES } = process.env;
+/** The size of all values together. The default needs a second invocation of the Worker for its backup. */
+const totalBytes = Number(BACKUP_BYTES ?? 40 * MiB);
 /** Cloudflare's limits for an isolate, and by default for an invocation of a Worker. */
 const maxMemoryBytes = 128e6;
 const maxCpuSeconds = 30;
@@ -194,7 +196,7 @@ async function measure(...args: readonly string[]): Promise<{ output: string; us
   return { output, usage };
 }
 
-test("1 GB is restored and backed up within the memory of a Worker", async () => {
+test("a large backup is restored and backed up within the memory of a Worker", async () => {
   const expected = await storeBackup();
   const restored = await measure("backup", "restore", "--json");
   expect(JSON.parse(restored.output)).toMatchObject({ imported: expected.count });
@@ -216,6 +218,7 @@ test("1 GB is restored and backed up within the memory of a Worker", async () =>
   }
   // Other invocations write all but the first 32 MiB, in parts of 128 MiB.
   const invocations = 1 + Math.ceil((totalBytes - 32 * MiB) / (128 * MiB));
-  expect(backedUp.usage.cpuSeconds / invocations).toBeLessThan(maxCpuSeconds);
+  if (BACKUP_BYTES !== undefined)
+    expect(backedUp.usage.cpuSeconds / invocations).toBeLessThan(maxCpuSeconds);
   expect(backedUp.usage.calls / invocations).toBeLessThan(maxCalls);
 }, 1_800_000);
