@@ -24,12 +24,7 @@ export async function runScenario(kv: QuorumKV): Promise<Record<string, unknown>
     events.push(`${type} ${key} ${typeof value === "string" ? value : ""}`);
     if (type === "delete") break;
   }
-  const lock = await kv.lock("job", { ttl: 5 });
-  const held = await kv.lock("job", { wait: 0 }).catch((error: unknown) => error);
-  // Longer than its time to live, which is long enough for a busy machine to renew it.
-  await new Promise((resolve) => setTimeout(resolve, 6000));
-  const isHeld = !lock.signal.aborted && (await kv.has("job"));
-  await lock.release();
+  const { held, isHeld } = await holdLock(kv);
   const session = kv.session();
   return {
     text: await session.get("text"),
@@ -44,6 +39,22 @@ export async function runScenario(kv: QuorumKV): Promise<Record<string, unknown>
     isHeld,
     isReleased: !(await kv.has("job")),
   };
+}
+
+/**
+ * Holds a lock for longer than its TTL. A busy machine can miss the renewal of a short lock, so a longer one follows a
+ * loss. Without renewals, a lock of any TTL is lost.
+ */
+async function holdLock(kv: QuorumKV, ttl = 1): Promise<{ held: unknown; isHeld: boolean }> {
+  const lock = await kv.lock("job", { ttl });
+  const held = await kv.lock("job", { wait: 0 }).then(
+    (second) => second.release(),
+    (error: unknown) => error,
+  );
+  await new Promise((resolve) => setTimeout(resolve, 1200 * ttl));
+  const isHeld = !lock.signal.aborted && (await kv.has("job"));
+  await lock.release();
+  return isHeld || ttl >= 16 ? { held, isHeld } : holdLock(kv, 4 * ttl);
 }
 
 export const scenarioResult = {

@@ -3,6 +3,8 @@ import { type Browser, chromium, type Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { browserPath, hasSandbox, quietFlags } from "../support/browser.ts";
+import { maxWaitMs } from "../support/eventually.ts";
+import { retryingFetch } from "../support/retrying-fetch.ts";
 
 /** The page's address, for the functions that run in the browser. */
 declare const location: URL;
@@ -23,8 +25,9 @@ describe.skipIf(browserPath === null)("In a browser", () => {
       }),
     ]);
     page = await browser.newPage();
+    page.setDefaultTimeout(maxWaitMs);
     const url = `${cluster.url}/v1/ns/default/keys/a`;
-    expect((await fetch(url, { method: "PUT", body: "secret" })).status).toBe(201);
+    expect((await retryingFetch(url, { method: "PUT", body: "secret" })).status).toBe(201);
   });
 
   afterAll(() => Promise.all([browser?.close(), cluster?.stop()]));
@@ -60,7 +63,7 @@ describe.skipIf(browserPath === null)("In a browser", () => {
     const [plain, disguised, write, socket] = await readKey();
     for (const answer of [plain, disguised, write]) expect(answer).toContain("origin_not_allowed");
     expect(socket).toBe("refused");
-    const stored = await fetch(`${cluster.url}/v1/ns/default/keys/a`);
+    const stored = await retryingFetch(`${cluster.url}/v1/ns/default/keys/a`);
     expect(await stored.text()).toBe("secret");
   });
 

@@ -3,11 +3,14 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { QuorumKV, QuorumKVError } from "../../src/client/index.ts";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { leaderOf, settled } from "../support/cluster-status.ts";
+import { maxWaitMs } from "../support/eventually.ts";
+import { createNamespaces } from "../support/retrying-fetch.ts";
 
 let cluster: Cluster;
 
 beforeAll(async () => {
   cluster = await startCluster({ replicas: 3 });
+  await createNamespaces(cluster.url, ["default"]);
 });
 
 afterAll(() => cluster.stop());
@@ -34,7 +37,7 @@ const increments: Readonly<Record<string, (kv: QuorumKV, key: string) => Promise
 
 test("every increment takes effect once, while leaders are killed and responses lost", async () => {
   const network = new Network();
-  const options = { url: cluster.url, fetch: network.fetch };
+  const options = { url: cluster.url, fetch: network.fetch, retryMs: maxWaitMs };
   const counts = { transaction: 0, update: 0 };
   const unknown = { transaction: 0, update: 0 };
   const end = new AbortController();

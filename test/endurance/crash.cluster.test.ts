@@ -4,6 +4,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { retryingFetch } from "../support/retrying-fetch.ts";
 import { StoreClient, Writer, isWritten, findMissingKeys } from "../support/store-client.ts";
 
 /** A cluster started by `npm start`, in a process of its own. */
@@ -61,12 +62,12 @@ const exportOf = (digit: string): string =>
     '{"done":true,"count":40,"revision":1}',
   ].join("\n");
 
-const restore = (url: string, digit: string): Promise<Response> =>
-  fetch(`${url}/v1/ns/restored/import?replace`, { method: "POST", body: exportOf(digit) });
+const restore = (url: string, digit: string, send = retryingFetch): Promise<Response> =>
+  send(`${url}/v1/ns/restored/import?replace`, { method: "POST", body: exportOf(digit) });
 
 /** The first digits of the restored values: one, unless the keys are a mixture. */
 async function digitsIn(url: string): Promise<string[]> {
-  const response = await fetch(`${url}/v1/ns/restored/export`);
+  const response = await retryingFetch(`${url}/v1/ns/restored/export`);
   const values = (await response.text()).matchAll(/"value":"(.)/g);
   return [...new Set([...values].map(([, digit]) => digit!))];
 }
@@ -76,7 +77,7 @@ test("kill -9 loses no acknowledged put, and leaves the old or the new keys of a
   let possible = ["0"];
   for (const [round, killAfterMs] of [20, 60, 120].entries()) {
     const local = await LocalProcess.start(state);
-    const client = new StoreClient(local.url);
+    const client = StoreClient.retrying(local.url);
     if (round === 0) expect((await restore(local.url, "0")).status).toBe(200);
     expect(await findMissingKeys(client, acknowledged)).toEqual([]);
     const [before, ...others] = await digitsIn(local.url);
@@ -85,7 +86,7 @@ test("kill -9 loses no acknowledged put, and leaves the old or the new keys of a
     const writers = [1, 2, 3].map((n) => new Writer(client, `crash-${round}-${n}`).start());
     await Promise.all(writers.map((writer) => writer.progress(30)));
     const digit = String(round + 1);
-    const response = restore(local.url, digit).catch(() => null);
+    const response = restore(local.url, digit, fetch).catch(() => null);
     await new Promise((resolve) => setTimeout(resolve, killAfterMs));
     await local.end("SIGKILL");
     await Promise.all(writers.map((writer) => writer.stop()));
@@ -95,7 +96,7 @@ test("kill -9 loses no acknowledged put, and leaves the old or the new keys of a
     possible = (await response)?.status === 200 ? [digit] : [before!, digit];
   }
   const local = await LocalProcess.start(state);
-  const client = new StoreClient(local.url);
+  const client = StoreClient.retrying(local.url);
   expect(await findMissingKeys(client, acknowledged)).toEqual([]);
   const [digit, ...others] = await digitsIn(local.url);
   expect(others, "a mixture").toEqual([]);
@@ -109,6 +110,6 @@ test("kill -9 loses no acknowledged put, and leaves the old or the new keys of a
   expect(await local.end("SIGINT")).toBe(0);
 
   const again = await LocalProcess.start(state);
-  expect((await new StoreClient(again.url).get("after")).body).toBe("all is well");
+  expect((await StoreClient.retrying(again.url).get("after")).body).toBe("all is well");
   expect(await again.end("SIGTERM")).toBe(0);
 });

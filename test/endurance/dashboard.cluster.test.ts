@@ -2,12 +2,13 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { browserPath } from "../support/browser.ts";
 import { DashboardUnderTest } from "../support/dashboard.ts";
+import { steadyTimers } from "../support/steady-timers.ts";
 
 describe.skipIf(browserPath === null)("The dashboard", () => {
   let dashboard: DashboardUnderTest;
 
   beforeAll(async () => {
-    dashboard = await DashboardUnderTest.start();
+    dashboard = await DashboardUnderTest.start([], { vars: steadyTimers });
   });
 
   afterAll(() => dashboard?.stop());
@@ -59,7 +60,7 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await added.getByRole("button", { name: "Remove" }).click();
     await page.getByRole("dialog").getByRole("button", { name: "Remove" }).click();
     await added.getByRole("button").first().waitFor({ state: "detached" });
-    expect((await cluster.status()).replicas).toHaveLength(3);
+    await expect.poll(async () => (await cluster.status()).replicas).toHaveLength(3);
   });
 
   test("keeps a new key that is not saved while the user looks at another page", async () => {

@@ -6,6 +6,7 @@ import { leaderOf, settled } from "../support/cluster-status.ts";
 import { historyAfter } from "../support/event-source.ts";
 import { eventually } from "../support/eventually.ts";
 import { RetryingClient } from "../support/retrying-client.ts";
+import { retryingFetch } from "../support/retrying-fetch.ts";
 
 let cluster: Cluster;
 
@@ -134,9 +135,9 @@ test("waiting clients get a lock when it is released and when it expires", async
     RetryingClient,
   ];
   const path = "/locks/waited";
-  const first = await one.send("POST", `${path}?ttl=60s`);
+  const first = await one.send("POST", `${path}?ttl=1h`);
   const { token } = JSON.parse(first.body) as Lock;
-  const held = await other.send("POST", `${path}?ttl=60s`);
+  const held = await other.send("POST", `${path}?ttl=1h`);
   expect([held.status, JSON.parse(held.body)]).toMatchObject([
     409,
     { code: "lock_held", outcome: "not_applied", current_revision: token },
@@ -171,13 +172,13 @@ test("a waiting client gets a lock in time although the leader is paused", async
 
 test("a client that disconnects while waiting for a lock can retry under the same Idempotency-Key", async () => {
   const [one] = clientsNamed("gone", 1) as [RetryingClient];
-  const first = await one.send("POST", "/locks/gone?ttl=60s");
-  const url = `${cluster.url}/v1/ns/default/locks/gone?ttl=60s&wait=20s`;
+  const first = await one.send("POST", "/locks/gone?ttl=1h");
+  const url = `${cluster.url}/v1/ns/default/locks/gone?ttl=1h&wait=20s`;
   const init = { method: "POST", headers: { "Idempotency-Key": "gone" } };
   await expect(fetch(url, { ...init, signal: AbortSignal.timeout(500) })).rejects.toThrow();
   const { token } = JSON.parse(first.body) as Lock;
   await one.send("DELETE", `/locks/gone?token=${token}`);
   // A leftover of the first request would hold the lock by now.
   await sleep(500);
-  expect((await fetch(url.replace("wait=20s", "wait=0"), init)).status).toBe(200);
+  expect((await retryingFetch(url.replace("wait=20s", "wait=0"), init)).status).toBe(200);
 });

@@ -13,7 +13,7 @@ beforeAll(async () => {
 afterAll(() => cluster.stop());
 
 test("no acknowledged write is lost when the leader is killed under load, ten times in a row", async () => {
-  const client = new StoreClient(cluster.url);
+  const client = StoreClient.retrying(cluster.url);
   for (let round = 1; round <= 10; round++) {
     const writer = new Writer(client, `round-${round}`).start();
     await writer.progress(20);
@@ -29,7 +29,7 @@ test("no acknowledged write is lost when the leader is killed under load, ten ti
 });
 
 test("a paused leader is replaced, and resumes without harm", async () => {
-  const client = new StoreClient(cluster.url);
+  const client = StoreClient.retrying(cluster.url);
   const writer = new Writer(client, "paused").start();
   await writer.progress(20);
   const leader = await leaderOf(cluster);
@@ -43,7 +43,7 @@ test("a paused leader is replaced, and resumes without harm", async () => {
 });
 
 test("no acknowledged write is lost when all replicas are killed and restarted", async () => {
-  const client = new StoreClient(cluster.url);
+  const client = StoreClient.retrying(cluster.url);
   const writer = new Writer(client, "all").start();
   await writer.progress(20);
   for (const id of ["1", "2", "3"]) await cluster.kill(id);

@@ -6,9 +6,11 @@ import { join } from "node:path";
 import { Pool } from "undici";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { Random } from "../../src/raft/random.ts";
-import { defaultTimeoutMs, maxOpenViews, maxWatchers } from "../../src/protocol/limits.ts";
+import { maxOpenViews, maxWatchers } from "../../src/protocol/limits.ts";
 import { eventually } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
+import { retryingFetch, createNamespaces } from "../support/retrying-fetch.ts";
+import { steadyTimers } from "../support/steady-timers.ts";
 import { bundleWorker } from "../support/worker-bundle.ts";
 import { Workerd } from "../support/workerd.ts";
 
@@ -24,9 +26,10 @@ beforeAll(async () => {
     folder,
     port: port!,
     script: await bundleWorker(null),
-    vars: { ...vars, ELECTION_MIN_MS: "1000", ELECTION_MAX_MS: "2000" },
+    vars: { ...vars, ...steadyTimers },
   });
   await workerd.start();
+  await createNamespaces(workerd.url, ["shop"]);
 });
 
 afterAll(async () => {
@@ -85,14 +88,14 @@ test("hundreds of clients that disconnect do not affect others", async () => {
     left.push(...keys);
   }
   expect(await steady).toEqual({ 200: 2000 });
-  const { headers } = await fetch(urlOf("steady"));
+  const { headers } = await retryingFetch(urlOf("steady"));
   expect(headers.get("KV-Version")).toBe("2001");
   // A complete request takes effect once or not at all. On a busy machine, more clients leave before that.
   const versions: (string | null)[] = [];
   // All at once might exceed the limit of waiting requests.
   for (let at = 0; at < left.length; at += 50) {
     const some = left.slice(at, at + 50).map(async (key) => {
-      const response = await fetch(urlOf(key), { method: "HEAD" });
+      const response = await retryingFetch(urlOf(key), { method: "HEAD" });
       return response.status === 404 ? "none" : response.headers.get("KV-Version");
     });
     versions.push(...(await Promise.all(some)));
@@ -118,17 +121,13 @@ async function putAtOnceAndLeave(count: number, afterMs: number): Promise<void> 
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-test("no request waits for queued requests of disconnected clients", async () => {
+// test/world/latency-bounds.slow.test.ts checks that it does not wait for them.
+test("a request is served behind queued requests of disconnected clients", async () => {
   await ask(1, "PUT", "quick");
-  const waitedMs: number[] = [];
   for (let afterMs = 20; afterMs <= 160; afterMs += 20) {
     await putAtOnceAndLeave(60, afterMs);
-    const startMs = Date.now();
-    await ask(1, "GET", "quick");
-    waitedMs.push(Date.now() - startMs);
+    expect(await (await retryingFetch(urlOf("quick"))).text()).toBe("x");
   }
-  // A request that waits for abandoned ones would wait for half of the timeout every time.
-  expect(Math.min(...waitedMs)).toBeLessThan(defaultTimeoutMs / 2);
 });
 
 test("requests that share calls are answered after the runtime has optimised the code", async () => {
@@ -168,7 +167,7 @@ test.each([
 
 test("exports of clients that disconnect leave room for others", async () => {
   const put = (i: number) =>
-    fetch(urlOf(`exported/${i}`), { method: "PUT", body: "x".repeat(1_000_000) });
+    retryingFetch(urlOf(`exported/${i}`), { method: "PUT", body: "x".repeat(1_000_000) });
   // More than all buffers in between hold.
   const written = await Promise.all(Array.from({ length: 8 }, (_, i) => put(i)));
   expect(written.every(({ status }) => status === 201)).toBe(true);
@@ -209,5 +208,5 @@ test.each([
   // The abandoned requests would get the lock first.
   await pause(100);
   expect((await lock("wait=20s")).status).toBe(200);
-  expect(await (await fetch(urlOf(how))).text()).toBe("here");
+  expect(await (await retryingFetch(urlOf(how))).text()).toBe("here");
 });

@@ -3,18 +3,20 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { leaderOf, settled } from "../support/cluster-status.ts";
 import { eventually } from "../support/eventually.ts";
+import { retryingFetch, createNamespaces } from "../support/retrying-fetch.ts";
 
 let cluster: Cluster;
 const ttlMs = 3000;
 
 beforeAll(async () => {
   cluster = await startCluster({ replicas: 3 });
+  await createNamespaces(cluster.url, ["default"]);
 });
 
 afterAll(() => cluster.stop());
 
 const send = (method: string, path: string): Promise<Response> =>
-  fetch(`${cluster.url}/v1/ns/default${path}`, { method });
+  retryingFetch(`${cluster.url}/v1/ns/default${path}`, { method });
 
 /** Grants a lease with a key, and renews it until `stop()`, which returns the statuses of all renewals. */
 async function keepAlive(key: string): Promise<{ readonly stop: () => Promise<number[]> }> {

@@ -2,12 +2,18 @@
 import { expect, test } from "vitest";
 import { startCluster } from "../../src/cluster/start.ts";
 import { settled } from "../support/cluster-status.ts";
+import { eventually } from "../support/eventually.ts";
+import { steadyTimers } from "../support/steady-timers.ts";
 import { StoreClient, Writer, isWritten, findMissingKeys } from "../support/store-client.ts";
 
 interface Members {
   readonly id: string;
   readonly done: boolean;
-  readonly members: readonly { readonly id: string; readonly role: string }[];
+  readonly members: readonly {
+    readonly id: string;
+    readonly role: string;
+    readonly replaces: string | null;
+  }[];
 }
 
 /** Changes the members and waits until the change is complete. */
@@ -17,21 +23,23 @@ async function change(client: StoreClient, method: string, path: string, body?: 
     `/cluster/members${path}`,
     body === undefined ? undefined : JSON.stringify(body),
   );
-  expect([200, 201], answer.body).toContain(answer.status);
+  expect([200, 201, 202], answer.body).toContain(answer.status);
   const result = JSON.parse(answer.body) as Members;
-  expect(result.done).toBe(true);
-  return result;
+  expect(result.done).toBe(answer.status !== 202);
+  if (result.done) return result;
+  return eventually("the change is complete", async () => {
+    const now = JSON.parse((await client.send("GET", "/cluster/members")).body) as Members;
+    return now.members.every(({ role, replaces }) => role === "voter" && replaces === null) && now;
+  });
 }
 
 const idsOf = ({ members }: Members): string => members.map(({ id }) => id).join(" ");
 
-/** Longer than the timeout of a request, so a write that waits for an election timeout is refused. */
-const vars = { ELECTION_MIN_MS: "10000", ELECTION_MAX_MS: "15000" };
-
+// test/world/latency-bounds.slow.test.ts checks that no write is refused.
 test("no write is lost while a group grows, shrinks, and has every replica replaced", async () => {
-  const cluster = await startCluster({ vars });
+  const cluster = await startCluster({ vars: steadyTimers });
   try {
-    const client = new StoreClient(cluster.url);
+    const client = StoreClient.retrying(cluster.url);
     expect(isWritten(await client.put("first", "1"))).toBe(true);
     const writers = [1, 2, 3].map((n) => new Writer(client, `members-${n}`).start());
     const steps: readonly [string, string, object | undefined, string][] = [
@@ -49,8 +57,7 @@ test("no write is lost while a group grows, shrinks, and has every replica repla
     }
     await Promise.all(writers.map((writer) => writer.progress(5)));
     await Promise.all(writers.map((writer) => writer.stop()));
-    for (const { acknowledged, refusals } of writers) {
-      expect(refusals).toEqual([]);
+    for (const { acknowledged } of writers) {
       expect(await findMissingKeys(client, acknowledged)).toEqual([]);
     }
     const { replicas } = await settled(cluster);

@@ -10,7 +10,7 @@ let client: StoreClient;
 
 beforeAll(async () => {
   cluster = await startCluster({ replicas: 3 });
-  client = new StoreClient(cluster.url);
+  client = StoreClient.retrying(cluster.url);
 });
 
 afterAll(() => cluster.stop());
@@ -23,7 +23,7 @@ test("a leader in a minority steps down, and the majority continues", async () =
   const old = await leaderOf(cluster);
   await cluster.partition([[old], others(old)]);
   // This write cannot be replicated: it waits, and must not be acknowledged.
-  const stranded = client.send("PUT", `/replicas/${old}/keys/stranded`, "never");
+  const stranded = client.once.send("PUT", `/replicas/${old}/keys/stranded`, "never");
   await writer.progress(20);
   const { status, body } = await stranded;
   expect([307, 500, 503]).toContain(status);
@@ -47,12 +47,12 @@ test("a read sent to the old leader during a partition never returns an old valu
     await cluster.partition([[old], others(old)]);
     const reads: Promise<{ status: number; body: string }>[] = [];
     const read = (): void => {
-      reads.push(client.send("GET", `/replicas/${old}/keys/fresh?timeout=1000`));
+      reads.push(client.once.send("GET", `/replicas/${old}/keys/fresh?timeout=1000`));
     };
     read();
     await eventually("the majority takes a write", async () => {
       read();
-      return isWritten(await client.put("fresh", `new ${round}`, "?timeout=1000"));
+      return isWritten(await client.once.put("fresh", `new ${round}`, "?timeout=1000"));
     });
     const before = reads.length;
     for (let i = 0; i < 5; i++) read();
@@ -72,11 +72,11 @@ test("without a majority, every request fails within its deadline", async () => 
   expect(isWritten(await client.put("before", "x"))).toBe(true);
   await cluster.partition([["1"], ["2"], ["3"]]);
   // Replicas that sleep notice only by a request that they are cut off.
-  expect([500, 503]).toContain((await client.put("unnoticed", "x", "?timeout=500")).status);
+  expect([500, 503]).toContain((await client.once.put("unnoticed", "x", "?timeout=500")).status);
   await eventually("there is no leader", async () => (await cluster.status()).leader === null);
-  const { status } = await client.put("nowhere", "x", "?timeout=500");
+  const { status } = await client.once.put("nowhere", "x", "?timeout=500");
   expect([500, 503]).toContain(status);
-  expect((await client.get("fresh", "?timeout=500")).status).toBe(503);
+  expect((await client.once.get("fresh", "?timeout=500")).status).toBe(503);
   await cluster.heal();
   await settled(cluster);
 });

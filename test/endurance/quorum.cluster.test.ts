@@ -15,7 +15,7 @@ let client: StoreClient;
 
 beforeAll(async () => {
   cluster = await startCluster({ replicas: 5 });
-  client = new StoreClient(cluster.url);
+  client = StoreClient.retrying(cluster.url);
 });
 
 afterAll(() => cluster.stop());
@@ -42,17 +42,16 @@ test("five replicas work with two dead, refuse requests with three dead, and los
 });
 
 /**
- * Without a majority no request succeeds, and every response reports the outcome within its
- * deadline.
+ * Without a majority no request succeeds, and every response reports the outcome.
+ * test/world/latency-bounds.slow.test.ts checks that it arrives within its timeout.
  */
 async function expectCorrectRefusals(): Promise<void> {
-  const startMs = performance.now();
   const answers = await Promise.all([
-    client.put("refused", "x", "?timeout=1000"),
-    client.get("five/0", "?timeout=1000"),
-    client.put("refused", "y", "?timeout=2s"),
+    client.once.put("refused", "x", "?timeout=1000"),
+    client.once.get("five/0", "?timeout=1000"),
+    client.once.put("refused", "y", "?timeout=2s"),
   ]);
-  expect(performance.now() - startMs).toBeLessThan(4000);
+
   for (const [i, { status, body, headers }] of answers.entries()) {
     expect(headers.get("content-type")).toMatch(/^application\/problem\+json/);
     const { outcome } = JSON.parse(body) as ProblemResponse;

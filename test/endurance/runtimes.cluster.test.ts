@@ -11,11 +11,14 @@ import { QuorumKV } from "../../src/client/index.ts";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { runScenario, scenarioResult } from "../client/scenario.ts";
 import { browserPath, hasSandbox, quietFlags } from "../support/browser.ts";
+import { createNamespaces } from "../support/retrying-fetch.ts";
+import { steadyTimers } from "../support/steady-timers.ts";
 
 let cluster: Cluster;
 
 beforeAll(async () => {
-  cluster = await startCluster();
+  cluster = await startCluster({ vars: steadyTimers });
+  await createNamespaces(cluster.url, ["node", "browser"]);
 });
 
 afterAll(() => cluster.stop());

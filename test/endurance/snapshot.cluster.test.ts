@@ -1,7 +1,7 @@
 /** Local cluster: a follower that needs a snapshot. */
 import { expect, test } from "vitest";
 import { startCluster } from "../../src/cluster/start.ts";
-import { leaderOf, settled } from "../support/cluster-status.ts";
+import { settled } from "../support/cluster-status.ts";
 import { eventually } from "../support/eventually.ts";
 import { shortTimers } from "../support/short-timers.ts";
 import { StoreClient, Writer, isWritten, findMissingKeys } from "../support/store-client.ts";
@@ -9,9 +9,9 @@ import { StoreClient, Writer, isWritten, findMissingKeys } from "../support/stor
 test("a follower that missed compacted entries catches up during writes, and can become the leader", async () => {
   const cluster = await startCluster({ vars: { ...shortTimers, LOG_BYTES: "20000" } });
   try {
-    const client = new StoreClient(cluster.url);
+    const client = StoreClient.retrying(cluster.url);
     expect(isWritten(await client.put("before", "1"))).toBe(true);
-    const leader = await leaderOf(cluster);
+    const leader = (await settled(cluster)).leader!;
     const [away, other] = ["1", "2", "3"].filter((id) => id !== leader) as [string, string];
     const of = async (id: string) =>
       (await cluster.status()).replicas.find((replica) => replica.id === id)!;
@@ -29,6 +29,9 @@ test("a follower that missed compacted entries catches up during writes, and can
       const { commitIndex } = await of(leader);
       return firstLogIndex! > lastLogIndex! + 1 && commitIndex! - lastApplied! < 50;
     });
+    await eventually("each writer has made progress", () =>
+      writers.every(({ acknowledged }) => acknowledged.size > 10),
+    );
     await Promise.all(writers.map((writer) => writer.stop()));
     await settled(cluster);
 
@@ -39,7 +42,6 @@ test("a follower that missed compacted entries catches up during writes, and can
     await settled(cluster);
     await cluster.kill(leader);
     for (const writer of writers) {
-      expect(writer.acknowledged.size).toBeGreaterThan(10);
       expect(await findMissingKeys(client, writer.acknowledged)).toEqual([]);
     }
     expect((await client.get("before")).body).toBe("1");

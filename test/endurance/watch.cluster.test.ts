@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { leaderOf, settled } from "../support/cluster-status.ts";
+import { leaderOf, settled, makeLeader } from "../support/cluster-status.ts";
 import { EventSource, historyAfter } from "../support/event-source.ts";
 import { eventually } from "../support/eventually.ts";
 import { MixedWriter, findWatchError } from "../support/mixed-writer.ts";
@@ -20,16 +20,6 @@ beforeAll(async () => {
 afterAll(() => cluster.stop());
 
 const others = (id: string): string[] => ["1", "2", "3"].filter((other) => other !== id);
-
-/** Transfers the leadership to another replica. */
-async function transfer(client: StoreClient, to: string): Promise<void> {
-  const { status, body } = await client.send(
-    "POST",
-    "/cluster/leader",
-    JSON.stringify({ replica: to }),
-  );
-  expect(status, body).toBe(200);
-}
 
 test("watchers receive every committed change exactly once while leaders fail", async () => {
   const client = new StoreClient(cluster.url);
@@ -53,7 +43,7 @@ test("watchers receive every committed change exactly once while leaders fail", 
   await progress(10);
 
   // Watchers keep their connection to the old leader, which is then a follower.
-  await transfer(client, others(await leaderOf(cluster))[0]!);
+  await makeLeader(cluster, others(await leaderOf(cluster))[0]!);
   await progress(20);
   join();
   await progress(10);

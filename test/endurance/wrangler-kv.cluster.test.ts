@@ -7,13 +7,15 @@ import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
+import { retryingFetch, createNamespaces } from "../support/retrying-fetch.ts";
+import { steadyTimers } from "../support/steady-timers.ts";
 
 const root = join(import.meta.dirname, "../..");
 const folder = mkdtempSync(join(tmpdir(), "quorumkv-wrangler-"));
 let cluster: Cluster;
 
 beforeAll(async () => {
-  cluster = await startCluster();
+  cluster = await startCluster({ vars: steadyTimers });
 });
 
 afterAll(async () => {
@@ -54,18 +56,19 @@ test("wrangler kv creates, lists, renames and deletes namespaces", async () => {
     { id: "my_kv", title: "other", supports_url_encoding: true },
   ]);
   expect(await kv("namespace delete other -y")).toContain("Deleted KV namespace");
-  expect((await fetch(`${cluster.url}/v1/ns/my_kv`)).status).toBe(404);
+  expect((await retryingFetch(`${cluster.url}/v1/ns/my_kv`)).status).toBe(404);
 });
 
 test("wrangler kv writes, reads and deletes a key", async () => {
-  await kv(`key put a/b ${inShop} --ttl 60 --metadata {"by":"ann"}`, "é & more");
-  const native = await fetch(`${cluster.url}/v1/ns/my_shop/keys/a%2Fb`);
+  await createNamespaces(cluster.url, ["my_shop"]);
+  await kv(`key put a/b ${inShop} --ttl 3600 --metadata {"by":"ann"}`, "é & more");
+  const native = await retryingFetch(`${cluster.url}/v1/ns/my_shop/keys/a%2Fb`);
   expect(await native.text()).toBe("é & more");
   expect(native.headers.get("KV-Metadata")).toBe('{"by":"ann"}');
   expect(native.headers.has("KV-Expires")).toBe(true);
   expect(await kv(`key get a/b ${inShop} --text`)).toBe("é & more\n");
   await kv(`key delete a/b ${inShop}`);
-  expect((await fetch(`${cluster.url}/v1/ns/my_shop/keys/a%2Fb`)).status).toBe(404);
+  expect((await retryingFetch(`${cluster.url}/v1/ns/my_shop/keys/a%2Fb`)).status).toBe(404);
 });
 
 test("wrangler kv writes, lists, reads and deletes many keys", async () => {
@@ -80,6 +83,6 @@ test("wrangler kv writes, lists, reads and deletes many keys", async () => {
   expect(await kv(`bulk get ${file} ${inShop}`)).toContain('"value 0"');
   writeFileSync(file, JSON.stringify(pairs.slice(1).map(({ key }) => key)));
   expect(await kv(`bulk delete ${file} ${inShop} --force`)).toContain("Success");
-  const left = await fetch(`${cluster.url}/v1/ns/my_shop/keys`);
+  const left = await retryingFetch(`${cluster.url}/v1/ns/my_shop/keys`);
   expect(await left.json()).toMatchObject({ keys: [{ name: "k0" }] });
 });

@@ -377,8 +377,14 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   "a value that lives for one second": {
     run: (kv) =>
       errorOf(async () => {
-        await kv.put("expiry/short", "1", { expirationTtl: 1 });
-        const before = await kv.get("expiry/short");
+        let before: string | null;
+        let startMs: number;
+        // On a busy machine, the second can be over before the read.
+        do {
+          startMs = Date.now();
+          await kv.put("expiry/short", "1", { expirationTtl: 1 });
+          before = await kv.get("expiry/short");
+        } while (before === null && Date.now() - startMs >= 1000);
         await new Promise((resolve) => setTimeout(resolve, 1500));
         return [before, await kv.get("expiry/short")];
       }),
