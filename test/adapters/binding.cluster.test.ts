@@ -4,6 +4,7 @@ import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
+import { retryingFetch, createNamespaces } from "../support/retrying-fetch.ts";
 
 const program = `
   import { createStorage } from "unstorage";
@@ -39,6 +40,7 @@ let worker: Miniflare;
 
 beforeAll(async () => {
   cluster = await startCluster();
+  await createNamespaces(cluster.url, ["shop"]);
   worker = new Miniflare(
     convertV4MiniflareOptions({
       host: "127.0.0.1",
@@ -59,6 +61,6 @@ afterAll(async () => {
 test("the driver finds the binding by its name", async () => {
   const response = await worker.dispatchFetch("http://worker/");
   expect(await response.json()).toEqual([{ by: "ann" }, ["a"]]);
-  const stored = await fetch(`${cluster.url}/v1/ns/shop/keys/app%3Aa`);
+  const stored = await retryingFetch(`${cluster.url}/v1/ns/shop/keys/app%3Aa`);
   expect(await stored.json()).toEqual({ by: "ann" });
 });

@@ -4,6 +4,7 @@ import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
+import { createNamespaces } from "../support/retrying-fetch.ts";
 
 const program = `
   import { env } from "cloudflare:workers";
@@ -71,6 +72,7 @@ let worker: Miniflare;
 
 beforeAll(async () => {
   cluster = await startCluster();
+  await createNamespaces(cluster.url, ["shared"]);
   const { outputFiles } = await build({
     stdin: { contents: program, resolveDir: process.cwd() },
     bundle: true,

@@ -6,6 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { CliUnderTest } from "./cli-under-test.ts";
+import { eventually, maxWaitMs } from "../support/eventually.ts";
+import { createNamespaces } from "../support/retrying-fetch.ts";
 
 const main = join(import.meta.dirname, "../../src/cli/main.ts");
 const rootToken = "root-token-of-this-test-with-40-characters";
@@ -58,6 +60,8 @@ const cli = new CliUnderTest();
 const run = (...args: readonly string[]) => cli.run(args, { env: variables, fetch });
 const output = (...args: readonly string[]) => cli.output(args, { env: variables, fetch });
 
+const create = (name: string) => createNamespaces(variables["QUORUMKV_URL"]!, [name], rootToken);
+
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), "quorumkv-cli-"));
   variables = { KV_ROOT_TOKEN: rootToken };
@@ -92,6 +96,7 @@ test("namespaces, values and tokens", async () => {
   await output("token", "revoke", id);
   expect(await output("token", "list")).toBe(`${id}\n`);
 
+  await create("other");
   await output("put", "-n", "other", "a", "1");
   expect(await output("ns", "list")).toBe("default\nother\nshop\n");
   expect((await run("ns", "delete", "other", "--confirm", "shop")).code).toBe(2);
@@ -125,7 +130,10 @@ test("replicas", async () => {
   expect(await output("cluster", "members")).toBe(
     "id  region  role   replaces\n1   local   voter\n2   local   voter\n3   local   voter\n",
   );
-  const { leader } = JSON.parse(await output("cluster", "status", "--json"));
+  const leader = await eventually(
+    "a leader is known",
+    async () => JSON.parse(await output("cluster", "status", "--json")).leader as string | null,
+  );
   const next = leader === "1" ? "2" : "1";
   expect((await run("cluster", "transfer", next)).stderr).toBe(
     `quorumkv: replica ${next} in local is the leader\n`,
@@ -140,6 +148,7 @@ test("replicas", async () => {
 });
 
 test("migrate copies a namespace with a token, through the REST API of Workers KV", async () => {
+  await create("old");
   await output("-n", "old", "put", "a/b", "1", "--metadata", '{"by":"é"}');
   await output("-n", "old", "put", "large", "--file", main.replace("main.ts", "run.ts"));
   const env = {
@@ -190,14 +199,14 @@ describe("demo", () => {
   test("reports the loss of a leader, and keeps the cluster until Ctrl-C", async () => {
     const demo = start(["demo", "--keep", "--json"], { TMPDIR: temporary });
     const result = JSON.parse((await demo.printed(/^{.*}$/m))[0]);
-    expect(result).toMatchObject({ oldLeader: "1", failed: 0, lost: 0 });
-    expect(["2", "3"]).toContain(result.newLeader);
+    expect(result).toMatchObject({ failed: 0, lost: 0 });
+    expect(["1", "2", "3"].filter((id) => id !== result.oldLeader)).toContain(result.newLeader);
     expect(result.acknowledged).toBeGreaterThan(0);
     expect(result.longestGapMs).toBeGreaterThanOrEqual(result.failoverGapMs);
     demo.child.kill("SIGINT");
     const { code, stderr } = await demo.ended;
     expect(code).toBe(0);
-    expect(stderr).toContain("replica 1, the leader, was killed\n");
+    expect(stderr).toContain(`replica ${result.oldLeader}, the leader, was killed\n`);
     expect(stderr).toContain(`replica ${result.newLeader} is the new leader\n`);
     expect(stderr).toContain(`All ${result.acknowledged} acknowledged writes can be read`);
   });
@@ -217,7 +226,7 @@ test("init leaves no temporary files when it is interrupted", async () => {
   await mkdir(temporary);
   const init = start(["init", join(folder, "my-app")], { TMPDIR: temporary });
   const packed = async () => (await readdir(temporary)).length;
-  await expect.poll(packed, { timeout: 30_000 }).toBeGreaterThan(0);
+  await expect.poll(packed, { timeout: maxWaitMs }).toBeGreaterThan(0);
   init.child.kill("SIGINT");
   expect(await init.ended).toMatchObject({ code: 130, stdout: "" });
   expect(await packed()).toBe(0);
@@ -228,7 +237,7 @@ test.each(["SIGINT", "SIGHUP"] as const)(
   async (signal) => {
     const verify = start(["verify", "--requests", "100000", "--time", "10m"]);
     const names = () => output("ns", "list", "--prefix", "verify-");
-    await expect.poll(names, { timeout: 30_000 }).not.toBe("");
+    await expect.poll(names, { timeout: maxWaitMs }).not.toBe("");
     // The terminal has ended, so its messages are lost.
     if (signal === "SIGHUP") verify.child.stderr!.destroy();
     // npx repeats the signal of a terminal.
@@ -246,7 +255,7 @@ test("after Ctrl-C during its idle time, verify --cold deletes its namespace", a
   const verify = start(["verify", "--cold", "--idle", "60m"]);
   let stderr = "";
   verify.child.stderr!.on("data", (chunk: Buffer) => (stderr += chunk.toString()));
-  await expect.poll(() => stderr, { timeout: 60_000 }).toContain("before the cold write");
+  await expect.poll(() => stderr, { timeout: maxWaitMs }).toContain("before the cold write");
   const names = (): Promise<string> => output("ns", "list", "--prefix", "verify-");
   expect(await names()).not.toBe("");
   verify.child.kill("SIGINT");

@@ -2,7 +2,8 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { dollarsOf, workerDollars } from "../../src/protocol/prices.ts";
-import { shortTimers } from "../support/short-timers.ts";
+import { asleep } from "../support/cluster-status.ts";
+import { retryingFetch, createNamespaces } from "../support/retrying-fetch.ts";
 import { CliUnderTest, type Surroundings } from "./cli-under-test.ts";
 
 type Fetch = NonNullable<Surroundings["fetch"]>;
@@ -11,13 +12,18 @@ const cli = new CliUnderTest();
 let cluster: Cluster;
 
 beforeAll(async () => {
-  cluster = await startCluster({ vars: shortTimers });
+  cluster = await startCluster();
+  // This also creates the registry, so that the first command need not wait for that.
+  await createNamespaces(cluster.url, ["default"]);
 });
 
 afterAll(() => cluster.stop());
 
 const verify = (proxy: Fetch, ...args: readonly string[]) =>
   cli.run(["verify", ...args], { env: { QUORUMKV_URL: cluster.url }, fetch: proxy });
+
+/** With these options, the command sends all its requests on a slow machine too. */
+const unhurried = ["--time", "10m"];
 
 /** Runs something before the request of this number. */
 function before(count: number, run: () => Promise<void>): () => Promise<void> {
@@ -30,14 +36,14 @@ function before(count: number, run: () => Promise<void>): () => Promise<void> {
 test("The calculated price is about that of all operations of the cluster", async () => {
   /** Waits until all namespaces are asleep. */
   const dollars = async (previous = -1): Promise<number> => {
-    const { requests, rows, time } = dollarsOf(await cluster.counts());
+    const { requests, rows, time } = dollarsOf(await asleep(cluster));
     const sum = (requests + rows + time) / 1e6;
     if (sum === previous) return sum;
     await new Promise((resolve) => setTimeout(resolve, 1500));
     return dollars(sum);
   };
   const spent = await dollars();
-  const { code, stdout } = await verify(fetch, "--json");
+  const { code, stdout } = await verify(fetch, ...unhurried, "--json");
   const result = JSON.parse(stdout) as { requests: number; calculated_dollars: number };
   const price = (await dollars()) - spent + (workerDollars * result.requests) / 1e6;
   expect(result.calculated_dollars).toBeGreaterThan(0.6 * price);
@@ -49,21 +55,27 @@ test("The loss of the leader is no violation", async () => {
   // Replica 1 creates and leads each new namespace.
   const kill = before(100, () => cluster.kill("1"));
   const restart = before(250, () => cluster.restart("1"));
-  const { code, stdout } = await verify(async (url, init) => {
-    await kill();
-    await restart();
-    return fetch(url, init);
-  });
+  const { code, stdout } = await verify(
+    async (url, init) => {
+      await kill();
+      await restart();
+      return fetch(url, init);
+    },
+    ...unhurried,
+  );
   expect(stdout).toMatch(/^history +linearizable\nreplicas +the states of all 3 are equal/m);
   expect(code).toBe(0);
 });
 
 test("A replica that is away leaves the comparison undecided", async () => {
   const kill = before(100, () => cluster.kill("1"));
-  const { code, stdout } = await verify(async (url, init) => {
-    await kill();
-    return fetch(url, init);
-  });
+  const { code, stdout } = await verify(
+    async (url, init) => {
+      await kill();
+      return fetch(url, init);
+    },
+    ...unhurried,
+  );
   await cluster.restart("1");
   expect(stdout).toMatch(
     /^history +linearizable\nreplicas +not decided: replica 1 in local does not respond$/m,
@@ -85,9 +97,9 @@ test("A replica with another state is a violation", async () => {
 
 /** @param url the URL of a namespace. */
 async function changeLeader(url: string): Promise<void> {
-  const { leader } = (await (await fetch(`${url}/cluster`)).json()) as { leader: string };
+  const { leader } = (await (await retryingFetch(`${url}/cluster`)).json()) as { leader: string };
   const body = JSON.stringify({ replica: leader === "2" ? "3" : "2" });
-  const response = await fetch(`${url}/cluster/leader`, { method: "POST", body });
+  const response = await retryingFetch(`${url}/cluster/leader`, { method: "POST", body });
   expect(response.status, await response.text()).toBe(200);
 }
 

@@ -6,6 +6,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { Connection } from "../../src/client/connection.ts";
 import { QuorumKV } from "../../src/client/index.ts";
 import { vars as recordedVars } from "../fixtures/stored-state.ts";
+import { eventually, maxWaitMs } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { type Release, releases } from "../support/rolling-cluster.ts";
 import { Workerd } from "../support/workerd.ts";
@@ -40,7 +41,10 @@ async function fetchAsPage(url: string, init: RequestInit = {}): Promise<Respons
 }
 
 test.each(releases)("The client works with release %s", async (release) => {
-  const options = { url: await startRelease(release), fetch: fetchAsPage };
+  const options = { url: await startRelease(release), fetch: fetchAsPage, retryMs: maxWaitMs };
+  // Not every release recognises the retry of a put, so an idempotent write creates the namespace.
+  const first = `${options.url}/v1/ns/default/keys/a`;
+  await eventually("the namespace exists", async () => (await fetch(first, { method: "PUT" })).ok);
   const kv = new QuorumKV(options);
   const { revision } = await kv.put("a", "1");
   const changes = kv.watch({ from: revision });

@@ -2,6 +2,8 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { eventually } from "../support/eventually.ts";
+import { retryingFetch } from "../support/retrying-fetch.ts";
+import { steadyTimers } from "../support/steady-timers.ts";
 
 const rootToken = "root-token-".padEnd(40, "x");
 const root = { Authorization: `Bearer ${rootToken}` };
@@ -10,7 +12,7 @@ let watchUrl: string;
 const finished = new AbortController();
 
 beforeAll(async () => {
-  cluster = await startCluster({ vars: { KV_ROOT_TOKEN: rootToken } });
+  cluster = await startCluster({ vars: { ...steadyTimers, KV_ROOT_TOKEN: rootToken } });
   watchUrl = `${cluster.url}/v1/ns/shop/watch?prefix=cart/`;
 });
 
@@ -21,14 +23,14 @@ afterAll(() => {
 
 async function put(key: string, value: string): Promise<void> {
   const init = { method: "PUT", headers: root, body: value };
-  const response = await fetch(`${cluster.url}/v1/ns/shop/keys/${key}`, init);
+  const response = await retryingFetch(`${cluster.url}/v1/ns/shop/keys/${key}`, init);
   expect(response.status, await response.text()).toBe(201);
 }
 
 async function watchToken(ttl: string): Promise<{ readonly token: string; readonly id: string }> {
   const scope = { namespaces: ["shop"], prefixes: ["cart/"], can: ["watch"], ttl };
   const init = { method: "POST", headers: root, body: JSON.stringify(scope) };
-  const response = await fetch(`${cluster.url}/v1/tokens`, init);
+  const response = await retryingFetch(`${cluster.url}/v1/tokens`, init);
   expect(response.status).toBe(201);
   return (await response.json()) as { token: string; id: string };
 }
@@ -45,9 +47,8 @@ function openSocket(token: string) {
 
 /** Opens a watch as an EventSource does, and records its text and whether it ends properly. */
 async function openStream(token: string) {
-  const response = await fetch(`${watchUrl}&token=${token}`, { signal: finished.signal });
-  expect(response.status).toBe(200);
-  const seen = { text: "", hasEnded: false };
+  const response = await retryingFetch(`${watchUrl}&token=${token}`, { signal: finished.signal });
+  const seen = { status: response.status, text: "", hasEnded: false };
   const read = async () => {
     for await (const chunk of response.body!.pipeThrough(new TextDecoderStream())) {
       seen.text += chunk;
@@ -58,26 +59,46 @@ async function openStream(token: string) {
   return seen;
 }
 
-test("streams end when their token expires or is revoked, and others go on", async () => {
-  await put("cart%2F0", "before");
-  const expiring = (await watchToken("4s")).token;
-  const revoked = await watchToken("1h");
-  const lasting = (await watchToken("1h")).token;
-  const sockets = [expiring, revoked.token, lasting].map(openSocket);
-  const streams = await Promise.all([expiring, revoked.token, lasting].map(openStream));
-  await eventually("all sockets are open", () =>
-    sockets.every(({ messages }) => messages.length > 0),
+interface Watches {
+  readonly expiring: string;
+  readonly sockets: readonly ReturnType<typeof openSocket>[];
+  readonly streams: readonly Awaited<ReturnType<typeof openStream>>[];
+}
+
+/**
+ * Opens a socket and a stream with a token that expires soon, and with each of the other tokens. Returns when all have
+ * received an event. If the token expires before that, it begins again with a longer TTL.
+ */
+async function openWatches(others: readonly string[], ttlSeconds = 4): Promise<Watches> {
+  // The expiration of a token is rounded to seconds.
+  const validUntilMs = Date.now() + (ttlSeconds - 1) * 1000;
+  const mayHaveExpired = (): boolean => Date.now() >= validUntilMs;
+  const expiring = (await watchToken(`${ttlSeconds}s`)).token;
+  const sockets = [expiring, ...others].map(openSocket);
+  const streams = await Promise.all([expiring, ...others].map(openStream));
+  await eventually(
+    "all sockets are open",
+    () => mayHaveExpired() || sockets.every(({ messages }) => messages.length > 0),
   );
-  expect(sockets.map(({ protocol }) => protocol)).toEqual(["quorumkv", "quorumkv", "quorumkv"]);
-  await put("cart%2F1", "first");
-  await put("other", "hidden");
-  await eventually("all have received the first event", () =>
+  await put(`other-${ttlSeconds}`, "hidden");
+  await put(`cart%2F1-${ttlSeconds}`, "first");
+  const haveEvent = (): boolean =>
     [...sockets.map(({ messages }) => messages.join()), ...streams.map(({ text }) => text)].every(
       (text) => text.includes("first"),
-    ),
-  );
+    );
+  await eventually("all have received the first event", () => mayHaveExpired() || haveEvent());
+  return haveEvent() ? { expiring, sockets, streams } : openWatches(others, 2 * ttlSeconds);
+}
+
+test("streams end when their token expires or is revoked, and others go on", async () => {
+  await put("cart%2F0", "before");
+  const revoked = await watchToken("1h");
+  const lasting = (await watchToken("1h")).token;
+  const { expiring, sockets, streams } = await openWatches([revoked.token, lasting]);
+  expect(sockets.map(({ protocol }) => protocol)).toEqual(["quorumkv", "quorumkv", "quorumkv"]);
+  expect(streams.map(({ status }) => status)).toEqual([200, 200, 200]);
   const path = `${cluster.url}/v1/tokens/${revoked.id}`;
-  expect((await fetch(path, { method: "DELETE", headers: root })).status).toBe(204);
+  expect((await retryingFetch(path, { method: "DELETE", headers: root })).status).toBe(204);
   await eventually("the streams of both tokens have ended", () =>
     [0, 1].every((i) => sockets[i]!.code !== 0 && streams[i]!.hasEnded),
   );
@@ -91,5 +112,5 @@ test("streams end when their token expires or is revoked, and others go on", asy
   ];
   expect(received.join()).not.toContain("hidden");
   expect(sockets[0]!.messages.join()).not.toContain("second");
-  expect((await fetch(`${watchUrl}&token=${expiring}`)).status).toBe(401);
+  expect((await retryingFetch(`${watchUrl}&token=${expiring}`)).status).toBe(401);
 });

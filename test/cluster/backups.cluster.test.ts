@@ -6,15 +6,15 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { CliUnderTest } from "../cli/cli-under-test.ts";
+import { settled } from "../support/cluster-status.ts";
 import { HttpApi } from "../support/http-api.ts";
-import { shortTimers } from "../support/short-timers.ts";
 
 const docs = join(import.meta.dirname, "../../docs/guides");
 const cli = new CliUnderTest();
 let state: string;
 let cluster: Cluster;
 
-const start = () => startCluster({ replicas: 3, backups: true, state, vars: shortTimers });
+const start = () => startCluster({ replicas: 3, backups: true, state });
 
 beforeAll(async () => {
   state = await mkdtemp(join(tmpdir(), "quorumkv-backups-"));
@@ -90,12 +90,14 @@ test("A backup of the cron trigger is restored as in the manual, also after loss
 
   // The region of replicas 1 and 2.
   await shop.put("a", "3");
+  await settled({ status: () => cluster.status("shop") });
   await cluster.kill("1");
   await cluster.kill("2");
   await follow("troubleshooting.md", "The quorum is lost permanently");
   expect(await valuesOf("shop")).toEqual(["a=1", "b=1"]);
-  const { replicas } = await cluster.status("shop");
-  expect(replicas.filter(({ reachable }) => reachable)).toHaveLength(3);
+  const reachableReplicas = async () =>
+    (await cluster.status("shop")).replicas.filter(({ reachable }) => reachable);
+  await expect.poll(reachableReplicas).toHaveLength(3);
   expect((await shop.put("a", "4")).status).toBe(200);
 
   // All objects of the store.
@@ -133,7 +135,7 @@ test("The commands of the guide to production work in a store with access contro
   const token = "a-root-token-only-for-these-tests";
   const store = await startCluster({
     backups: true,
-    vars: { ...shortTimers, KV_ROOT_TOKEN: token },
+    vars: { KV_ROOT_TOKEN: token },
   });
   onTestFinished(() => store.stop());
   const root = { QUORUMKV_URL: store.url, QUORUMKV_TOKEN: token };

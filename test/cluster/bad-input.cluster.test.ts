@@ -1,6 +1,8 @@
 /** Local cluster: invalid requests to the HTTP API and the control endpoints. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
+import { settled } from "../support/cluster-status.ts";
+import { retryingFetch } from "../support/retrying-fetch.ts";
 import { type ProblemResponse, StoreClient, isWritten } from "../support/store-client.ts";
 
 let cluster: Cluster;
@@ -44,7 +46,7 @@ const badRequests: readonly [string, string, string | Uint8Array | null, string]
 
 for (const [method, path, body, code] of badRequests) {
   test(`${method} ${path.slice(0, 60)} is refused`, async () => {
-    const response = await fetch(cluster.url + path, {
+    const response = await retryingFetch(cluster.url + path, {
       method,
       ...(body === null ? {} : { body: body as RequestInit["body"] & {} }),
     });
@@ -67,15 +69,15 @@ test("the error of a long upload arrives, also if it is found at the beginning",
     ["PUT", "/v1/nowhere", "route_not_found"],
   ] as const;
   for (const [method, path, code] of uploads) {
-    const response = await fetch(cluster.url + path, { method, body: file });
+    const response = await retryingFetch(cluster.url + path, { method, body: file });
     expect(await response.json()).toMatchObject({ code, outcome: "not_applied" });
   }
 });
 
 test("the cluster still works with all its replicas", async () => {
-  const client = new StoreClient(cluster.url);
+  const client = StoreClient.retrying(cluster.url);
   expect(isWritten(await client.put("still", "here"))).toBe(true);
   expect((await client.get("still")).body).toBe("here");
-  const { replicas } = await cluster.status();
+  const { replicas } = await settled(cluster);
   expect(replicas.every(({ reachable }) => reachable)).toBe(true);
 });

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
+import { leaderOf } from "../support/cluster-status.ts";
 import { eventually } from "../support/eventually.ts";
 import { findMissingKeys, isWritten, StoreClient, Writer } from "../support/store-client.ts";
 
@@ -16,8 +17,8 @@ let client: StoreClient;
 beforeAll(async () => {
   const onLog = (line: string): void => void log.push(line);
   cluster = await startCluster({ state, vars: { BATCHERS: "on" }, onLog });
-  client = new StoreClient(cluster.url);
-  await eventually("the namespace exists", async () => isWritten(await client.put("first", "1")));
+  client = StoreClient.retrying(cluster.url);
+  expect(isWritten(await client.put("first", "1"))).toBe(true);
 });
 afterAll(async () => {
   await cluster.stop();
@@ -54,15 +55,20 @@ test("writes, reads, a multi-get and a rate limit have their usual results", asy
 });
 
 test("a get waits for paused batchers, and a list does not", async () => {
-  await cluster.pause("batchers");
-  const get = await client.get("first", "?timeout=300ms");
-  const list = await client.send("GET", "/keys");
-  await cluster.resume("batchers");
-  expect([get.status, list.status]).toEqual([503, 200]);
+  // After a slow call to a batcher, the edge calls the replicas directly for a while.
+  await eventually("a get goes to a batcher", async () => {
+    await client.get("first");
+    await cluster.pause("batchers");
+    const get = await client.once.get("first", "?timeout=300ms");
+    const list = await client.once.send("GET", "/keys");
+    await cluster.resume("batchers");
+    expect([get.status, list.status]).toEqual([503, 200]);
+    return true;
+  });
 });
 
 test.each(["the leader", "the batchers"])("a kill of %s loses no write", async (victim) => {
-  const id = victim === "the leader" ? (await cluster.status()).leader! : "batchers";
+  const id = victim === "the leader" ? await leaderOf(cluster) : "batchers";
   const writers = [1, 2, 3].map((n) => new Writer(client, `${id}-${n}`).start());
   const progress = () => Promise.all(writers.map((writer) => writer.progress(5)));
   await progress();

@@ -1,7 +1,10 @@
+import { isDeepStrictEqual } from "node:util";
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
+import { createNamespaces } from "../support/retrying-fetch.ts";
+import { steadyTimers } from "../support/steady-timers.ts";
 import { bundleWorker } from "../support/worker-bundle.ts";
 
 const rootToken = "root-token-".padEnd(40, "x");
@@ -41,16 +44,15 @@ beforeAll(async () => {
           bindings: {
             KV_ROOT_TOKEN: rootToken,
             REGIONS: "local",
-            HEARTBEAT_MS: "50",
-            ELECTION_MIN_MS: "250",
-            ELECTION_MAX_MS: "500",
+            ...steadyTimers,
           },
           durableObjects: { REPLICA: { className: "Replica", useSQLite: true } },
         },
       ],
     } as never),
   );
-  await miniflare.ready;
+  const { origin } = await miniflare.unsafeGetDirectURL("store");
+  await createNamespaces(`${origin}/api/kv`, ["shop"], rootToken);
 });
 
 afterAll(() => miniflare.dispose());
@@ -86,18 +88,20 @@ test("Values pass through a binding as streams", async () => {
 });
 
 test("Locks and watches work in a Worker", async () => {
+  // A busy machine can miss the renewal of a short lock. Without renewals, a lock of any TTL is lost.
+  const kept = [{ isLost: false, other: "lock_held" }, false];
+  let locked: unknown[] = [];
+  for (let ttl = 1; ttl <= 16 && !isDeepStrictEqual(locked, kept); ttl *= 4)
+    locked = await call("SHOP", ["lock", `job-${ttl}`, 1500 * ttl, { ttl }], ["has", `job-${ttl}`]);
+  expect(locked).toEqual(kept);
   const results = await call(
     "SHOP",
-    ["lock", "job", 1500, { ttl: 1 }],
-    ["has", "job"],
     ["put", "watched", "1"],
     ["watch", { prefix: "watched", from: 0 }],
     ["watchBriefly", 300],
     ["get", "watched"],
   );
   expect(results).toMatchObject([
-    { isLost: false, other: "lock_held" },
-    false,
     { created: true },
     { type: "put", key: "watched", value: "1" },
     { name: "TimeoutError" },

@@ -2,8 +2,10 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { leaderOf, quiescent, settled } from "../support/cluster-status.ts";
+import { settled, asleep, makeLeader } from "../support/cluster-status.ts";
 import { eventually } from "../support/eventually.ts";
+import { retryingFetch } from "../support/retrying-fetch.ts";
+import { steadyTimers } from "../support/steady-timers.ts";
 import { type StoreResponse, StoreClient, isWritten } from "../support/store-client.ts";
 
 let cluster: Cluster;
@@ -12,15 +14,13 @@ let client: StoreClient;
 /**
  * Requests of the local cluster come from the middle of North America, so replica 2 is the nearest.
  */
-const vars = { REGIONS: "weur,enam,oc", SLEEP_AFTER_MS: "0" };
+const vars = { ...steadyTimers, REGIONS: "weur,enam,oc", SLEEP_AFTER_MS: "0" };
 
 beforeAll(async () => {
   cluster = await startCluster({ replicas: 3, vars });
-  client = new StoreClient(cluster.url);
+  client = StoreClient.retrying(cluster.url);
   expect(isWritten(await client.put("a", "0"))).toBe(true);
-  if ((await leaderOf(cluster)) !== "1") {
-    await client.send("POST", "/cluster/leader", '{"replica":"1"}');
-  }
+  await makeLeader(cluster, "1");
   await settled(cluster);
 });
 
@@ -30,7 +30,7 @@ afterAll(() => cluster.stop());
 async function read(query: string, bookmark?: string, path = "/keys/a"): Promise<StoreResponse> {
   const headers = bookmark === undefined ? {} : { "KV-Bookmark": bookmark };
   const url = `${cluster.url}/v1/ns/default${path}?${query}`;
-  const response = await fetch(url, { headers, redirect: "manual" });
+  const response = await retryingFetch(url, { headers, redirect: "manual" });
   return { status: response.status, body: await response.text(), headers: response.headers };
 }
 
@@ -61,13 +61,20 @@ const readAtFollower = (bound: string): Promise<StoreResponse> =>
 const ageOf = ({ headers }: StoreResponse): number =>
   Number(headers.get("KV-Staleness-Ms") ?? Number.NaN);
 
+/** Repeats a read until replica 2 serves it, because the edge turns to another replica if the nearest one is slow. */
+const readNearby = (query: string, bookmark?: string): Promise<StoreResponse> =>
+  eventually(`replica 2 serves ${query}`, async () => {
+    if (query.includes("bounded")) await readAtFollower("10s");
+    const answer = await read(query, bookmark);
+    return answer.headers.get("KV-Served-By")!.endsWith("/2") && answer;
+  });
+
 test("all levels but linearizable are served by the nearest replica", async () => {
   const bookmark = await put("1");
   await reachFollower("1");
-  expect(told(await read("consistency=session", bookmark))).toBe(`1 session ${follower}`);
-  expect(told(await read("consistency=any"))).toBe(`1 any ${follower}`);
-  await readAtFollower("10s");
-  const bounded = await read("consistency=bounded&max_staleness=10s");
+  expect(told(await readNearby("consistency=session", bookmark))).toBe(`1 session ${follower}`);
+  expect(told(await readNearby("consistency=any"))).toBe(`1 any ${follower}`);
+  const bounded = await readNearby("consistency=bounded&max_staleness=10s");
   expect(told(bounded)).toBe(`1 bounded ${follower}`);
   expect(ageOf(bounded)).toBeLessThan(10_000);
   const plain = await read("");
@@ -119,7 +126,7 @@ describe("an isolated follower", () => {
   beforeAll(async () => {
     const old = await put("old");
     await reachFollower("old");
-    expect(told(await read("consistency=session", old))).toBe(`old session ${follower}`);
+    expect(told(await readNearby("consistency=session", old))).toBe(`old session ${follower}`);
     await readAtFollower("100ms");
     await cluster.partition([["2"], ["1", "3"]]);
     bookmark = await put("new");
@@ -127,7 +134,7 @@ describe("an isolated follower", () => {
   });
 
   test("serves reads with consistency=any and reports their staleness", async () => {
-    const answer = await read("consistency=any");
+    const answer = await readNearby("consistency=any");
     expect(answer.body).toBe("old");
     expect(answer.headers.get("KV-Served-By")).toMatch(/^enam\/\w+\/2$/);
     expect(ageOf(answer)).toBeGreaterThan(300);
@@ -142,7 +149,7 @@ describe("an isolated follower", () => {
     }
     // It knows no leader to redirect to.
     const path = "/replicas/2/keys/a?consistency=bounded&max_staleness=200ms";
-    expect([307, 503]).toContain((await client.send("GET", path)).status);
+    expect([307, 503]).toContain((await client.once.send("GET", `${path}&timeout=1s`)).status);
   });
 
   test("serves current values again once it is reachable", async () => {
@@ -161,36 +168,45 @@ test("a bookmark of another epoch is refused", async () => {
 });
 
 test("[R25] no read wakes a quiescent group, and only frequent bounded ones cause calls between its replicas", async () => {
-  const sleeper = await startCluster({ vars: { ...vars, SLEEP_AFTER_MS: "400" } });
+  // If the voters do not respond within two heartbeats, the edge lets the leader confirm a read.
+  const sleeper = await startCluster({
+    vars: { ...vars, HEARTBEAT_MS: "2000", SLEEP_AFTER_MS: "400" },
+  });
   try {
     const base = `${sleeper.url}/v1/ns/default/keys/a`;
-    const { headers } = await fetch(base, { method: "PUT", body: "1" });
+    const { headers } = await retryingFetch(base, { method: "PUT", body: "1" });
     const seen = { "KV-Bookmark": headers.get("KV-Bookmark")! };
     const activity = async () => {
       const { requests: _, bytes: __, ...counts } = await sleeper.counts();
       return counts;
     };
-    const before = await quiescent(activity);
+    await asleep(sleeper);
+    const before = await activity();
     for (let i = 0; i < 20; i++) {
-      expect(await (await fetch(`${base}?consistency=any`)).text()).toBe("1");
-      const session = await fetch(`${base}?consistency=session`, { headers: seen });
+      expect(await (await retryingFetch(`${base}?consistency=any`)).text()).toBe("1");
+      const session = await retryingFetch(`${base}?consistency=session`, { headers: seen });
       expect(await session.text()).toBe("1");
-      expect(await (await fetch(base)).text()).toBe("1");
+      expect(await (await retryingFetch(base)).text()).toBe("1");
     }
     await sleep(500);
     expect(await activity()).toEqual(before);
-    const bounded = await fetch(`${base}?consistency=bounded&max_staleness=1s`);
+    const bounded = await retryingFetch(`${base}?consistency=bounded&max_staleness=1s`);
     expect(await bounded.text()).toBe("1");
     await sleep(500);
     expect(await activity()).toEqual(before);
     // Reads of a lease never come from the memory of the edge.
     for (let i = 0; i < 15; i++)
       await (
-        await fetch(`${sleeper.url}/v1/ns/default/leases/1?consistency=bounded&max_staleness=1h`)
+        await retryingFetch(
+          `${sleeper.url}/v1/ns/default/leases/1?consistency=bounded&max_staleness=1h`,
+        )
       ).text();
+    await expect
+      .poll(async () => (await activity()).peerRequests)
+      .toBeGreaterThan(before.peerRequests);
     await sleep(500);
     const after = await activity();
-    expect(after.peerRequests).toBeGreaterThan(before.peerRequests);
+
     expect([after.alarmsSet, after.rowsWritten]).toEqual([before.alarmsSet, before.rowsWritten]);
   } finally {
     await sleeper.stop();

@@ -2,6 +2,8 @@
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
+import { retryingFetch } from "../support/retrying-fetch.ts";
+import { steadyTimers } from "../support/steady-timers.ts";
 import { bundleWorker } from "../support/worker-bundle.ts";
 
 let miniflare: Miniflare;
@@ -37,7 +39,7 @@ beforeAll(async () => {
           ...common,
           name: "store",
           modules: [{ type: "ESModule", path: "store.mjs", contents: await bundleWorker(null) }],
-          bindings: { KV_ROOT_TOKEN: rootToken, REGIONS: "local" },
+          bindings: { ...steadyTimers, KV_ROOT_TOKEN: rootToken, REGIONS: "local" },
           durableObjects: { REPLICA: { className: "Replica", useSQLite: true } },
         },
       ],
@@ -59,7 +61,7 @@ describe.each([
     const { origin } = await miniflare.unsafeGetDirectURL(worker);
     const headers = token === null ? {} : { Authorization: `Bearer ${token}` };
     const url = `${origin}/v1/ns/${namespace}/keys/${path}`;
-    const response = await fetch(url, { ...init, headers });
+    const response = await retryingFetch(url, { ...init, headers });
     const isHit = response.headers.get("KV-Cache") === "hit";
     return { status: response.status, body: await response.text(), isHit };
   }

@@ -2,6 +2,7 @@
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { expect, test } from "vitest";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
+import { withRetries } from "../support/retrying-fetch.ts";
 import { bundleWorker } from "../support/worker-bundle.ts";
 
 const rootToken = "root-token-of-the-first-requests-test";
@@ -33,9 +34,10 @@ test("Concurrent first requests are all served, and so are later ones", async ()
       bindings: { KV_ROOT_TOKEN: rootToken },
     }),
   );
+  const dispatch = withRetries((url, init) => miniflare.dispatchFetch(url, init as never) as never);
   const send = async (path: string, token: string): Promise<string> => {
     const headers = { Authorization: `Bearer ${token}` };
-    const response = await miniflare.dispatchFetch(`http://store${path}`, { headers });
+    const response = await dispatch(`http://store${path}`, { headers });
     await response.arrayBuffer();
     return `${path} ${response.status}`;
   };

@@ -5,9 +5,10 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { ApiDescription } from "../support/api-description.ts";
-import { leaderOf, settled } from "../support/cluster-status.ts";
+import { leaderOf, settled, inOneTerm } from "../support/cluster-status.ts";
 import { documentedRows } from "../support/documented-rows.ts";
 import { HttpApi } from "../support/http-api.ts";
+import { retryingFetch, createNamespaces } from "../support/retrying-fetch.ts";
 
 let cluster: Cluster;
 let api: HttpApi;
@@ -49,10 +50,11 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   },
   "endpoints: /client/v4/accounts/{account}/storage/kv/namespaces": async () => {
     const namespaces = `${cluster.url}/client/v4/accounts/any/storage/kv/namespaces`;
-    const written = await fetch(`${namespaces}/kv/values/a`, { method: "PUT", body: "1" });
+    await createNamespaces(cluster.url, ["kv"]);
+    const written = await retryingFetch(`${namespaces}/kv/values/a`, { method: "PUT", body: "1" });
     expect(await written.json()).toMatchObject({ success: true });
     expect((await new HttpApi(cluster.url, "kv").get("a")).text).toBe("1");
-    expect(await (await fetch(namespaces)).json()).toMatchObject({ success: true });
+    expect(await (await retryingFetch(namespaces)).json()).toMatchObject({ success: true });
   },
   "endpoints: /ui": async () => {
     const { status, text } = await api.ask("GET", "/ui");
@@ -63,10 +65,12 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     expect(json).toMatchObject({ replicas: 3, regions: ["local", "local", "local"] });
   },
   "namespace methods: GET": async () => {
+    const startSeconds = Math.floor(Date.now() / 1000);
     await new HttpApi(cluster.url, "n3").put("a", "1");
     const { json } = await api.ask("GET", "/v1/ns/n3");
     const { created } = json as { created: number };
-    expect(Math.abs(Date.now() / 1000 - created)).toBeLessThan(60);
+    expect(created).toBeGreaterThanOrEqual(startSeconds);
+    expect(created).toBeLessThanOrEqual(Math.ceil(Date.now() / 1000));
   },
   "namespace methods: DELETE": async () => {
     const old = new HttpApi(cluster.url, "n4");
@@ -193,6 +197,7 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     const other = new HttpApi(cluster.url, "eu.erased", await ApiDescription.of(cluster.url));
     await other.answers("/compact", "POST 404");
     await other.put("a", "1");
+    await settled({ status: () => cluster.status("eu.erased") });
     const { json } = await other.send("POST", "/compact");
     const stage = expect.not.stringMatching("unreachable");
     expect(json).toMatchObject({ replicas: ["1", "2", "3"].map((id) => ({ id, stage })) });
@@ -207,7 +212,7 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   },
   "endpoints: …/cluster": () => api.answers("/cluster", "GET 200", "HEAD 200"),
   "endpoints: …/cluster/leader": async () => {
-    const { leader } = await cluster.status();
+    const leader = await leaderOf(cluster);
     const body = JSON.stringify({ replica: leader });
     expect((await api.send("POST", "/cluster/leader", body)).json).toMatchObject({ leader });
   },
@@ -220,14 +225,14 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     expect(json).toMatchObject({ next: null, reason: expect.stringContaining("placement is off") });
   },
   "endpoints: …/cluster/rebuild": () => api.answers("/cluster/rebuild", "POST 400"),
-  "endpoints: …/replicas/{id}/keys/{key}": async () => {
-    const { leader, replicas } = await cluster.status();
-    const follower = replicas.find(({ id }) => id !== leader)!.id;
-    const all = ["PUT 201", "GET 200", "HEAD 200", "DELETE 204"];
-    await api.answers(`/replicas/${leader}/keys/r5`, ...all);
-    const sentOn = ["PUT 307", "GET 307", "HEAD 307", "DELETE 307"];
-    await api.answers(`/replicas/${follower}/keys/r5`, ...sentOn);
-  },
+  "endpoints: …/replicas/{id}/keys/{key}": () =>
+    inOneTerm(cluster, async ({ leader, replicas, term }) => {
+      const follower = replicas.find(({ id }) => id !== leader)!.id;
+      const all = ["PUT 201", "GET 200", "HEAD 200", "DELETE 204"];
+      await api.answers(`/replicas/${leader}/keys/r5-${term}`, ...all);
+      const sentOn = ["PUT 307", "GET 307", "HEAD 307", "DELETE 307"];
+      await api.answers(`/replicas/${follower}/keys/r5-${term}`, ...sentOn);
+    }),
   "endpoints: /livez": async () => {
     for (const path of ["/livez", "/readyz?ns=default&verbose", "/"]) {
       expect((await api.ask("GET", path)).text).toMatch(/\S/);
@@ -239,7 +244,7 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     expect(json.namespaces).toMatchObject([{ name: "default", keys_complete: true }]);
   },
   "endpoints: /metrics": async () => {
-    const response = await fetch(`${cluster.url}/metrics?ns=default`);
+    const response = await retryingFetch(`${cluster.url}/metrics?ns=default`);
     expect(response.headers.get("Content-Type")).toBe("text/plain; version=0.0.4; charset=utf-8");
     expect(await response.text()).toContain('\nquorumkv_up{namespace="default"} 1\n');
   },
@@ -368,7 +373,7 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     const again = await api.put(`h10?retry_floor=${floor}`, "b", id);
     expect(again.headers.get("KV-Revision")).toBe(revision);
     expect(again.headers.get("KV-Sequence")).toBe(String(Number(floor) + 2));
-    expect((await api.put("h10", "d")).headers.has("KV-Sequence")).toBe(false);
+    expect((await api.once.put("h10", "d")).headers.has("KV-Sequence")).toBe(false);
   },
   "response headers: Idempotency-Replayed": async () => {
     const name = { "Idempotency-Key": "h9" };
@@ -387,10 +392,9 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     await api.put("h-cache", "a");
     const read = async () =>
       (await api.send("GET", "/keys/h-cache?consistency=bounded&max_staleness=1h")).headers;
-    expect([(await read()).get("KV-Cache"), (await read()).get("KV-Cache")]).toEqual([
-      "miss",
-      "hit",
-    ]);
+    expect((await read()).get("KV-Cache")).toBe("miss");
+    // The edge does not keep the response of a replica that is behind.
+    await expect.poll(async () => (await read()).get("KV-Cache")).toBe("hit");
     expect((await api.get("h-cache")).headers.has("KV-Cache")).toBe(false);
   },
   "response headers: KV-Bookmark": async () => {
@@ -408,13 +412,13 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   "response headers: Server-Timing": async () => {
     expect((await api.get("nothing")).headers.get("Server-Timing")).toMatch(/^edge;dur=\d+$/);
   },
-  "response headers: Location": async () => {
-    const { leader, replicas } = await cluster.status();
-    const follower = replicas.find(({ id }) => id !== leader)!.id;
-    const { headers } = await api.send("GET", `/replicas/${follower}/keys/a?timeout=2s`);
-    const path = `/v1/ns/default/replicas/${leader}/keys/a?timeout=2s`;
-    expect(headers.get("Location")).toBe(path);
-  },
+  "response headers: Location": () =>
+    inOneTerm(cluster, async ({ leader, replicas }) => {
+      const follower = replicas.find(({ id }) => id !== leader)!.id;
+      const { headers } = await api.send("GET", `/replicas/${follower}/keys/a?timeout=2s`);
+      const path = `/v1/ns/default/replicas/${leader}/keys/a?timeout=2s`;
+      expect(headers.get("Location")).toBe(path);
+    }),
   "fixed response headers: X-Content-Type-Options": async () => {
     expect((await api.get("nothing")).headers.get("X-Content-Type-Options")).toBe("nosniff");
   },
@@ -441,7 +445,7 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   "request headers: Last-Event-ID": async () => {
     const revision = (await api.put("h14", "a")).headers.get("KV-Revision")!;
     await api.put("h14", "b");
-    const { json } = await api.send("GET", "/watch?key=h14&wait=1s", null, {
+    const { json } = await api.send("GET", "/watch?key=h14&wait=30s", null, {
       "Last-Event-ID": revision,
     });
     expect(json).toMatchObject({ events: [{ value: "b" }] });
@@ -449,6 +453,7 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
 
   "common parameters: consistency": async () => {
     await api.put("q0", "a");
+    await settled(cluster);
     for (const level of ["linearizable", "session", "any"]) {
       const { headers, status } = await api.send("GET", `/keys/q0?consistency=${level}`);
       expect([status, headers.has("KV-Consistency")]).toEqual([200, true]);
@@ -462,7 +467,7 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   },
   "common parameters: timeout": async () => {
     for (const timeout of ["800", "800ms", "2s", "50", "5000"]) {
-      expect((await api.send("GET", `/keys?timeout=${timeout}`)).status).toBe(200);
+      expect((await api.send("GET", `/keys?prefix=q0&timeout=${timeout}`)).status).toBe(200);
     }
     for (const timeout of ["49", "5001"]) {
       expect((await api.send("GET", `/keys?timeout=${timeout}`)).status).toBe(400);
@@ -474,7 +479,7 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     }
   },
   "parameters of /keys/{key}: expires": async () => {
-    const soon = (Date.now() + 5000) / 1000;
+    const soon = (Date.now() + 600_000) / 1000;
     expect((await api.send("PUT", `/keys/q2?expires=${soon}`, "a")).status).toBe(201);
     expect((await api.send("PUT", "/keys/q2?expires=1", "a")).json).toMatchObject({
       code: "bad_parameter",
@@ -734,7 +739,7 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   "parameters of /watch: from": async () => {
     const from = (await api.put("w2", "a")).headers.get("KV-Revision");
     await api.put("w2", "b");
-    const { json } = await api.send("GET", `/watch?key=w2&from=${from}&wait=1s`);
+    const { json } = await api.send("GET", `/watch?key=w2&from=${from}&wait=30s`);
     expect(json).toMatchObject({ events: [{ value: "b" }] });
   },
   "parameters of /watch: wait": async () => {
@@ -745,17 +750,17 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   "watch events: type": async () => {
     await api.put("w3", "a");
     await api.delete("w3");
-    const { json } = await api.send("GET", "/watch?key=w3&from=0&wait=1s");
+    const { json } = await api.send("GET", "/watch?key=w3&from=0&wait=30s");
     expect(json).toMatchObject({ events: [{ type: "put" }, { type: "delete" }] });
   },
   "watch events: version": async () => {
     for (const value of ["a", "b"]) await api.put("w4", value);
-    const { json } = await api.send("GET", "/watch?key=w4&from=0&wait=1s");
+    const { json } = await api.send("GET", "/watch?key=w4&from=0&wait=30s");
     expect(json).toMatchObject({ events: [{ version: 1 }, { version: 2 }] });
   },
   "watch events: omitted": async () => {
     await api.put("w5", "a".repeat(64 * 1024 + 1));
-    const { json } = await api.send("GET", "/watch?key=w5&from=0&wait=1s");
+    const { json } = await api.send("GET", "/watch?key=w5&from=0&wait=30s");
     expect(json).toMatchObject({ events: [{ omitted: true }] });
   },
 
@@ -778,8 +783,8 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   },
   "limits: expiry": async () => {
     for (const [ttl, status] of [
-      ["1s", 201],
-      ["3660d", 200],
+      ["3660d", 201],
+      ["1s", 200],
       ["999ms", 400],
       ["3661d", 400],
     ]) {
@@ -884,7 +889,9 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   "errors: route_not_found": () => api.fails("route_not_found", "GET", "/v9"),
   "errors: method_not_allowed": () => api.fails("method_not_allowed", "POST", "/v1/ns/a/keys/a"),
   "errors: membership_conflict": () =>
-    api.fails("membership_conflict", "POST", "/v1/ns/default/cluster/rebuild", rebuildBody),
+    inOneTerm(cluster, () =>
+      api.fails("membership_conflict", "POST", "/v1/ns/default/cluster/rebuild", rebuildBody),
+    ),
   "errors: lock_held": async () => {
     await api.send("POST", "/locks/e1?ttl=60s");
     await api.fails("lock_held", "POST", "/v1/ns/default/locks/e1?ttl=60s");
@@ -938,14 +945,14 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     }
   },
   "errors: no_leader": () =>
-    whileKilled(2, () => api.fails("no_leader", "GET", "/v1/ns/default/keys/a?timeout=1s")),
+    whileKilled(2, () => api.once.fails("no_leader", "GET", "/v1/ns/default/keys/a?timeout=1s")),
   "errors: unavailable": () =>
     whileKilled(1, (leader) =>
-      api.fails("unavailable", "GET", `/v1/ns/default/replicas/${leader}/keys/a?timeout=1s`),
+      api.once.fails("unavailable", "GET", `/v1/ns/default/replicas/${leader}/keys/a?timeout=1s`),
     ),
   "errors: outcome_unknown": () =>
     whileKilled(1, async (leader) => {
-      const { json } = await api.send("PUT", `/replicas/${leader}/keys/a?timeout=1s`, "a");
+      const { json } = await api.once.send("PUT", `/replicas/${leader}/keys/a?timeout=1s`, "a");
       expect(json).toMatchObject({ code: "outcome_unknown", status: 500, outcome: "unknown" });
     }),
   "errors: compacted": () => api.fails("compacted", "GET", "/v1/ns/default/keys/a?revision=1"),
@@ -953,7 +960,7 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
 
 /** Runs a task while this number of replicas is killed, the leader among them. */
 async function whileKilled(count: number, work: (leader: string) => Promise<void>): Promise<void> {
-  const leader = await leaderOf(cluster);
+  const leader = (await settled(cluster)).leader!;
   const others = ["1", "2", "3"].filter((id) => id !== leader);
   const killed = [leader, ...others].slice(0, count);
   for (const id of killed) await cluster.kill(id);

@@ -2,6 +2,7 @@
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { beforeAll, expect, test } from "vitest";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
+import { withRetries } from "../support/retrying-fetch.ts";
 import { bundleWorker } from "../support/worker-bundle.ts";
 
 let worker = "";
@@ -34,11 +35,12 @@ async function request(
       ...configuration,
     } as unknown as Parameters<typeof convertV4MiniflareOptions>[0]),
   );
+  const dispatch = withRetries((url, init) => miniflare.dispatchFetch(url, init as never) as never);
   try {
     const responses: string[] = [];
     for (const [method, path] of requests) {
       const url = `http://store${path}`;
-      const response = await miniflare.dispatchFetch(url, { method });
+      const response = await dispatch(url, { method });
       responses.push(`${response.status} ${await response.text()}`);
     }
     return { responses, log };

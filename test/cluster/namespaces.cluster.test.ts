@@ -70,7 +70,7 @@ test("Simultaneous first writes create one namespace, and all take effect", asyn
   const writes = Array.from({ length: 20 }, (_, n) => api.put(`k${n}`, "1"));
   expect(statuses(await Promise.all(writes))).toBe(Array(20).fill(201).join(" "));
   expect(await api.names("limit=100")).toHaveLength(20);
-  expect(await namesWith("busy")).toEqual(["busy"]);
+  await expect.poll(() => namesWith("busy")).toEqual(["busy"]);
 });
 
 test("One of several simultaneous PUTs creates a namespace", async () => {
@@ -105,7 +105,7 @@ test("A namespace is created while replica 1 is dead, which joins it afterwards"
   const api = new HttpApi(cluster.url, "interrupted");
   await cluster.kill("1");
   await eventually("the namespace is created", async () => (await api.put("a", "1")).status < 300);
-  expect(await namesWith("interrupted")).toEqual(["interrupted"]);
+  await expect.poll(() => namesWith("interrupted")).toEqual(["interrupted"]);
   await cluster.restart("1");
   await eventually(
     "replica 1 has the key",
@@ -117,7 +117,10 @@ test("The members of the registry can be replaced", async () => {
   const registry = new HttpApi(cluster.url, "_quorumkv");
   const before = await namesWith("");
   const added = await registry.send("POST", "/cluster/members", '{"replaces":"3"}');
-  expect(added.status, added.text).toBe(201);
+  // After status 202, the change continues.
+  expect([201, 202], added.text).toContain(added.status);
+  const ids = async () => (await cluster.status("_quorumkv")).replicas.map(({ id }) => id);
+  await expect.poll(ids).toEqual(["1", "2", "4"]);
   expect((await new HttpApi(cluster.url, "zz").send("PUT", "")).status).toBe(201);
   expect(await namesWith("")).toEqual([...before, "zz"]);
 });

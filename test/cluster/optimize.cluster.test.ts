@@ -1,15 +1,17 @@
 /** A local cluster whose replicas move to its clients. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
+import { settled } from "../support/cluster-status.ts";
 import { eventually } from "../support/eventually.ts";
+import { steadyTimers } from "../support/steady-timers.ts";
 import { isWritten, StoreClient, type StoreResponse } from "../support/store-client.ts";
 
 let cluster: Cluster;
 let client: StoreClient;
 
 beforeAll(async () => {
-  cluster = await startCluster({ regions: ["wnam", "enam", "weur"] });
-  client = new StoreClient(cluster.url);
+  cluster = await startCluster({ regions: ["wnam", "enam", "weur"], vars: steadyTimers });
+  client = StoreClient.retrying(cluster.url);
 });
 
 afterAll(() => cluster.stop());
@@ -47,7 +49,7 @@ test("replicas and leader move to the clients, and no write is lost", async () =
   for (const key of keys) expect(isWritten(await put(key))).toBe(true);
   const steps = await optimize();
   expect(steps.filter(({ type }) => type === "replace").length).toBeGreaterThan(1);
-  const { replicas, leader } = await cluster.status();
+  const { replicas, leader } = await settled(cluster);
   const regions = replicas.map(({ region }) => region);
   expect(regions).toHaveLength(3);
   expect(new Set(regions).size).toBe(3);

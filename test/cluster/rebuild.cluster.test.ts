@@ -13,7 +13,7 @@ const rebuild = (client: StoreClient, survivor: string, lost: readonly string[])
 test("a group without a quorum is rebuilt from one replica, and the lost ones are removed", async () => {
   const cluster = await startCluster();
   try {
-    const client = new StoreClient(cluster.url);
+    const client = StoreClient.retrying(cluster.url);
     expect(isWritten(await client.put("kept", "1"))).toBe(true);
     const { leader } = await settled(cluster);
     const [survivor, other] = ["1", "2", "3"].filter((id) => id !== leader);
@@ -22,7 +22,7 @@ test("a group without a quorum is rebuilt from one replica, and the lost ones ar
     // A group with a quorum cannot be rebuilt.
     expect((await rebuild(client, survivor!, lost)).status).toBe(409);
     for (const id of lost) await cluster.kill(id);
-    expect((await client.put("x", "2", "?timeout=500ms")).status).toBeGreaterThanOrEqual(500);
+    expect((await client.once.put("x", "2", "?timeout=500ms")).status).toBeGreaterThanOrEqual(500);
     expect((await rebuild(client, survivor!, [other!])).status).toBe(400);
     expect((await rebuild(client, other!, [survivor!, leader!])).status).toBe(404);
 
@@ -46,12 +46,16 @@ test("a group without a quorum is rebuilt from one replica, and the lost ones ar
     });
     for (const id of lost) {
       expect((await client.get("after")).body).toBe("3");
-      const answer = await client.send("GET", `/replicas/${id}/keys/after?timeout=500ms`);
+      const answer = await client.send("GET", `/replicas/${id}/keys/after`);
       expect(answer.status, answer.body).toBe(404);
     }
     for (let n = 0; n < 2; n++) {
       const added = await client.send("POST", "/cluster/members", '{"region":"local"}');
-      expect(added.status, added.body).toBe(201);
+      // After status 202, the change continues.
+      expect([201, 202], added.body).toContain(added.status);
+      await expect
+        .poll(async () => (await client.send("GET", "/cluster/members")).body)
+        .not.toContain("learner");
     }
     expect(isWritten(await client.put("after", "4"))).toBe(true);
     expect(await client.get("after")).toMatchObject({ body: "4" });

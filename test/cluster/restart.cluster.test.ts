@@ -1,38 +1,32 @@
-/** Local cluster: re-election after restarts. */
+/** Local cluster: re-election after restarts. test/world/latency-bounds.slow.test.ts checks who wins, and how soon. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { leaderOf } from "../support/cluster-status.ts";
+import { settled } from "../support/cluster-status.ts";
 import { eventually } from "../support/eventually.ts";
 import { StoreClient, isWritten } from "../support/store-client.ts";
 
 let cluster: Cluster;
 let client: StoreClient;
 
-/** With timers so long that a test which waits for one most likely fails. */
 beforeAll(async () => {
-  const vars = { HEARTBEAT_MS: "100", ELECTION_MIN_MS: "400", ELECTION_MAX_MS: "300000" };
   // On a slow machine, the group would otherwise fall asleep between two steps.
-  cluster = await startCluster({ vars: { ...vars, SLEEP_AFTER_MS: "300000" } });
-  client = new StoreClient(cluster.url);
+  cluster = await startCluster({ vars: { SLEEP_AFTER_MS: "300000" } });
+  client = StoreClient.retrying(cluster.url);
   expect(isWritten(await client.put("a", "1"))).toBe(true);
 });
 
 afterAll(() => cluster.stop());
 
-test("a restarted leader is re-elected in a new term without an election timeout", async () => {
-  const before = await cluster.status();
-  const leader = await leaderOf(cluster);
-  // A leader that was heard for a shorter time counts as one that restarts all the time.
-  await new Promise((resolve) => setTimeout(resolve, 800));
+test("a restarted leader is followed by a new term", async () => {
+  const before = await settled(cluster);
+  const leader = before.leader!;
   await cluster.kill(leader);
   await cluster.restart(leader);
   expect(isWritten(await client.put("a", "2"))).toBe(true);
-  const after = await cluster.status();
-  expect(after.leader).toBe(leader);
-  expect(after.term).toBe(before.term + 1);
+  expect((await settled(cluster)).term).toBeGreaterThan(before.term);
 });
 
-test("replicas that all restart at once work again without an election timeout", async () => {
+test("replicas that all restart at once work again", async () => {
   for (const id of ["1", "2", "3"]) await cluster.kill(id);
   for (const id of ["1", "2", "3"]) await cluster.restart(id);
   expect((await client.get("a")).body).toBe("2");

@@ -1,6 +1,8 @@
 /** Local cluster: access control. */
 import { afterEach, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
+import { settled } from "../support/cluster-status.ts";
+import { retryingFetch } from "../support/retrying-fetch.ts";
 
 let cluster: Cluster | undefined;
 afterEach(() => cluster?.stop());
@@ -10,15 +12,15 @@ test("a cluster with a root token requires it, and uses it for its own requests"
   cluster = await startCluster({ vars: { KV_ROOT_TOKEN: `${KV_ROOT_TOKEN},${"s".repeat(32)}` } });
   const url = `${cluster.url}/v1/ns/default/keys/a`;
   const put = async (headers: Record<string, string>): Promise<number> =>
-    (await fetch(url, { method: "PUT", body: "1", headers })).status;
+    (await retryingFetch(url, { method: "PUT", body: "1", headers })).status;
   expect(await put({})).toBe(401);
   expect(await put({ Authorization: `Bearer ${KV_ROOT_TOKEN}` })).toBe(201);
 
-  const { leader } = await cluster.status();
+  const { leader } = await settled(cluster);
   await cluster.kill(leader!);
   expect(await put({ Authorization: `Bearer ${KV_ROOT_TOKEN}` })).toBe(200);
   await cluster.restart(leader!);
-  expect((await cluster.status()).leader).not.toBe(null);
+  expect((await settled(cluster)).leader).not.toBe(null);
 });
 
 test("an invalid root token is reported before the cluster starts", async () => {

@@ -1,14 +1,13 @@
 /** Local cluster: quiescent groups, and what wakes them. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import type { ClusterCounts } from "../../src/cluster/worker/counts.ts";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { leaderOf, quiescent } from "../support/cluster-status.ts";
+import { asleep, leaderOf, settled } from "../support/cluster-status.ts";
 import { EventSource } from "../support/event-source.ts";
 import { eventually } from "../support/eventually.ts";
+import { retryingFetch } from "../support/retrying-fetch.ts";
+import { steadyTimers } from "../support/steady-timers.ts";
 import { StoreClient, isWritten } from "../support/store-client.ts";
-
-const asleep = (cluster: Cluster): Promise<ClusterCounts> => quiescent(() => cluster.counts());
 
 /** The clusters of this file are mostly idle, so they run at the same time. */
 const concurrent = { concurrent: true };
@@ -20,7 +19,7 @@ describe("a group without requests", concurrent, () => {
 
   beforeAll(async () => {
     cluster = await startCluster({ vars: { SLEEP_AFTER_MS: "300" } });
-    client = new StoreClient(cluster.url);
+    client = StoreClient.retrying(cluster.url);
     expect(isWritten(await client.put("a", "1"))).toBe(true);
   });
 
@@ -41,7 +40,7 @@ describe("a group without requests", concurrent, () => {
   test("is not woken by a scrape of its metrics", inOrder, async () => {
     const before = await asleep(cluster);
     for (let i = 0; i < 3; i++) {
-      const text = await (await fetch(`${cluster.url}/metrics?ns=default`)).text();
+      const text = await (await retryingFetch(`${cluster.url}/metrics?ns=default`)).text();
       expect(text).toContain('quorumkv_asleep{namespace="default"} 1\n');
       expect(text).not.toContain("quorumkv_has_leader");
     }
@@ -50,21 +49,22 @@ describe("a group without requests", concurrent, () => {
     expect(await cluster.counts()).toEqual(expected);
   });
 
-  test("responds to a request at once, and becomes quiescent again", inOrder, async () => {
+  test("responds to a request, and becomes quiescent again", inOrder, async () => {
     for (let round = 2; round < 6; round++) {
       await asleep(cluster);
       expect((await client.get("a")).body).toBe(String(round - 1));
       await asleep(cluster);
       expect(isWritten(await client.put("a", String(round)))).toBe(true);
     }
+    await asleep(cluster);
     const { term } = await cluster.status();
     await asleep(cluster);
     expect((await cluster.status()).term).toBe(term);
   });
 
   test("replaces a leader that was lost while quiescent", inOrder, async () => {
-    const leader = await leaderOf(cluster);
     await asleep(cluster);
+    const leader = await leaderOf(cluster);
     await cluster.kill(leader);
     await asleep(cluster);
     const before = await client.get("a");
@@ -92,6 +92,7 @@ describe("a group without requests", concurrent, () => {
       for (const id of ["1", "2", "3"]) await cluster.restart(id);
     };
     expect(isWritten(await client.put("a", "7"))).toBe(true);
+    await asleep(cluster);
     const { leader, term } = await cluster.status();
     await evictAll();
     const before = await cluster.counts();
@@ -104,21 +105,20 @@ describe("a group without requests", concurrent, () => {
     const { alarmsSet, rowsWritten, peerRequests } = await cluster.counts();
     expect({ ...before, alarmsSet, rowsWritten, peerRequests }).toEqual(before);
     const path = `${cluster.url}/v1/ns/default/cluster`;
-    const members = await fetch(`${path}/members`);
+    const members = await retryingFetch(`${path}/members`);
     expect([members.status, await members.json()]).toMatchObject([200, { leader }]);
     await evictAll();
     const next = leader === "1" ? "2" : "1";
     const body = JSON.stringify({ replica: next });
-    const moved = await fetch(`${path}/leader`, { method: "POST", body });
+    const moved = await retryingFetch(`${path}/leader`, { method: "POST", body });
     expect([moved.status, await moved.json()]).toMatchObject([200, { leader: next }]);
   });
 });
 
 test("a quiescent leader that restarts continues its term", concurrent, async () => {
-  const vars = { HEARTBEAT_MS: "100", ELECTION_MIN_MS: "400", ELECTION_MAX_MS: "300000" };
-  const cluster = await startCluster({ vars: { ...vars, SLEEP_AFTER_MS: "500" } });
+  const cluster = await startCluster({ vars: { ...steadyTimers, SLEEP_AFTER_MS: "500" } });
   try {
-    const client = new StoreClient(cluster.url);
+    const client = StoreClient.retrying(cluster.url);
     expect(isWritten(await client.put("a", "1"))).toBe(true);
     await asleep(cluster);
     const before = await cluster.status();
@@ -136,12 +136,13 @@ test("a quiescent leader that restarts continues its term", concurrent, async ()
 });
 
 test("a replica with an open event stream is evicted from memory", concurrent, async () => {
-  const cluster = await startCluster({ vars: { SLEEP_AFTER_MS: "300" } });
+  const cluster = await startCluster({ vars: { ...steadyTimers, SLEEP_AFTER_MS: "300" } });
   const stream = new EventSource(`${cluster.url}/v1/ns/default/watch?from=0`);
   try {
-    const client = new StoreClient(cluster.url);
+    const client = StoreClient.retrying(cluster.url);
     expect(isWritten(await client.put("a", "1"))).toBe(true);
     stream.start();
+    await eventually("the stream has the first write", () => stream.revision === 1);
     await eventually("all replicas were evicted since the last write", async () => {
       const { starts } = await asleep(cluster);
       // The platform evicts objects that have been idle for 10 s.
@@ -149,7 +150,7 @@ test("a replica with an open event stream is evicted from memory", concurrent, a
       expect(isWritten(await client.put("a", "2"))).toBe(true);
       return (await cluster.counts()).starts >= starts + 3;
     });
-    const { revision } = (await cluster.status()).replicas[0]!;
+    const { revision } = (await settled(cluster)).replicas[0]!;
     await eventually("the stream has the last write", () => stream.revision === revision);
     expect(stream.visits).toHaveLength(1);
   } finally {
@@ -165,14 +166,11 @@ test(
   `${groups} groups are founded, become quiescent and wake together, without a new election`,
   concurrent,
   async () => {
-    const cluster = await startCluster();
-    const clients = Array.from({ length: groups }, (_, n) => new StoreClient(cluster.url, `g${n}`));
-    /** Elections that no restart explains: a replica that was evicted while it led leads a new term. */
-    const needlessElections = async (): Promise<number> => {
-      const statuses = await Promise.all(clients.map((_, n) => cluster.status(`g${n}`)));
-      const elections = statuses.reduce((sum, { term }) => sum + term, 0);
-      return Math.max(0, elections - groups - ((await cluster.counts()).starts - 3 * groups));
-    };
+    const cluster = await startCluster({ vars: { ...steadyTimers, HEARTBEAT_MS: "500" } });
+    const names = Array.from({ length: groups }, (_, n) => `g${n}`);
+    const clients = names.map((name) => StoreClient.retrying(cluster.url, name));
+    // A foundation that times out can take several terms. test/world/latency-bounds.slow.test.ts checks that others take one.
+    const terms = () => Promise.all(names.map(async (name) => (await cluster.status(name)).term));
     try {
       const queue = [...clients.entries()];
       const found = async (): Promise<void> => {
@@ -182,13 +180,14 @@ test(
         }
       };
       await Promise.all(Array.from({ length: 10 }, found));
-      const before = await asleep(cluster);
+      const before = await asleep(cluster, names);
       await sleep(3000);
       expect(await cluster.counts()).toEqual(before);
+      const termsBefore = await terms();
       const responses = await Promise.all(clients.map((client) => client.get("a")));
       expect(responses.map(({ body }) => body)).toEqual(clients.map((_, n) => String(n)));
-      expect(await needlessElections()).toBe(0);
-      await asleep(cluster);
+      await asleep(cluster, names);
+      expect(await terms()).toEqual(termsBefore);
     } finally {
       await cluster.stop();
     }

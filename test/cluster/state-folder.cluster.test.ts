@@ -20,10 +20,10 @@ test.each(releases)("the directory of release %s is opened completely", async (r
   const recording = join(import.meta.dirname, `../fixtures/release-${release}/local-cluster.br`);
   unpack(recording, state);
   cluster = await startCluster({ state, replicas: 3, backups: true });
-  const client = new StoreClient(cluster.url);
+  const client = StoreClient.retrying(cluster.url);
   const { body, headers } = await client.get("a");
   expect([body, headers.get("ETag")]).toEqual(["2", '"2"']);
-  const large = await new StoreClient(cluster.url, "orders").get("large");
+  const large = await StoreClient.retrying(cluster.url, "orders").get("large");
   expect(large.body === "x".repeat(1_500_000)).toBe(true);
   expect(isWritten(await client.put("a", "3"))).toBe(true);
 

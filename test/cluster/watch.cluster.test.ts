@@ -4,23 +4,24 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { EventSource as BrowserEventSource } from "undici";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { quiescent } from "../support/cluster-status.ts";
+import { asleep, settled } from "../support/cluster-status.ts";
 import { EventSource } from "../support/event-source.ts";
 import { eventually } from "../support/eventually.ts";
-import { shortTimers } from "../support/short-timers.ts";
 import { SocketSource } from "../support/socket-source.ts";
+import { steadyTimers } from "../support/steady-timers.ts";
 import { StoreClient, isWritten } from "../support/store-client.ts";
 
 let cluster: Cluster;
 
 beforeAll(async () => {
-  cluster = await startCluster({ vars: shortTimers });
+  // A replica that hears no leader for some election timeouts ends its watches.
+  cluster = await startCluster({ vars: { ELECTION_MIN_MS: "10000", ELECTION_MAX_MS: "12000" } });
 });
 
 afterAll(() => cluster.stop());
 
 test("the EventSource of a browser survives an outage of all replicas", async () => {
-  const client = new StoreClient(cluster.url);
+  const client = StoreClient.retrying(cluster.url);
   for (const id of ["1", "2", "3"]) await cluster.kill(id);
   const source = new BrowserEventSource(`${cluster.url}/v1/ns/default/watch?key=back&from=0`);
   const received: unknown[] = [];
@@ -50,8 +51,8 @@ test("a WebSocket of a browser that offers subprotocols gets one without a token
 });
 
 test("a reader that pauses receives every event in the end", async () => {
-  const client = new StoreClient(cluster.url);
-  const { revision } = (await cluster.status()).replicas[0]!;
+  const client = StoreClient.retrying(cluster.url);
+  const { revision } = (await settled(cluster)).replicas[0]!;
   const { hostname, port } = new URL(cluster.url);
   const connection = connect(Number(port), hostname);
   const path = `/v1/ns/default/watch?key=large&from=${revision}`;
@@ -73,9 +74,9 @@ test("a reader that pauses receives every event in the end", async () => {
 });
 
 test("a watched group becomes quiescent, and its watchers receive the write that wakes it", async () => {
-  const sleepy = await startCluster({ vars: { SLEEP_AFTER_MS: "300" } });
+  const sleepy = await startCluster({ vars: { ...steadyTimers, SLEEP_AFTER_MS: "300" } });
   try {
-    const client = new StoreClient(sleepy.url);
+    const client = StoreClient.retrying(sleepy.url);
     await client.put("a", "x");
     const url = `${sleepy.url}/v1/ns/default/watch?prefix=`;
     const stream = new EventSource(`${url}&from=0`).start();
@@ -84,9 +85,9 @@ test("a watched group becomes quiescent, and its watchers receive the write that
     await eventually("both watchers have the event", () =>
       both.every(({ revision }) => revision === 1),
     );
-    const asleep = await quiescent(() => sleepy.counts());
+    const before = await asleep(sleepy);
     await sleep(1000);
-    expect(await sleepy.counts()).toEqual(asleep);
+    expect(await sleepy.counts()).toEqual(before);
     await client.put("b", "x");
     await eventually("both watchers have the event", () =>
       both.every(({ revision }) => revision === 2),

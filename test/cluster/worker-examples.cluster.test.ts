@@ -6,6 +6,7 @@ import { build } from "esbuild";
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
+import { withRetries } from "../support/retrying-fetch.ts";
 import { workerExamples } from "../support/worker-examples.ts";
 
 const source = join(import.meta.dirname, "../../src");
@@ -116,7 +117,8 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-const send = (url: string, init?: object) => miniflare.dispatchFetch(`http://${url}`, init);
+const dispatch = withRetries((url, init) => miniflare.dispatchFetch(url, init as never) as never);
+const send = (url: string, init?: object) => dispatch(`http://${url}`, init);
 const textOf = async (url: string, init?: object) => (await send(url, init)).text();
 
 async function statusOf(url: string, init?: object): Promise<number> {
@@ -125,18 +127,16 @@ async function statusOf(url: string, init?: object): Promise<number> {
   return response.status;
 }
 
-/** A busy machine can use up the timeout of a first write. */
-const put = (url: string, body = "1") =>
-  expect
-    .poll(() => statusOf(url, { method: "PUT", headers, body }), { timeout: 60_000 })
-    .toBeLessThan(300);
+const put = async (url: string, body = "1"): Promise<void> =>
+  expect(await statusOf(url, { method: "PUT", headers, body })).toBeLessThan(300);
 
 test("a Worker uses its own store", async () => {
-  expect(await textOf("index/")).toBe("world");
+  // The examples cannot retry a first write that times out.
+  await expect.poll(() => textOf("index/")).toBe("world");
 });
 
 test("another Worker creates the namespace of its binding", async () => {
-  expect(await textOf("cart/")).toBe('{"items":3}');
+  await expect.poll(() => textOf("cart/")).toBe('{"items":3}');
   expect(await textOf("localhost/kv/v1/ns/shop/keys/cart/42", { headers })).toBe('{"items":3}');
 });
 
@@ -216,7 +216,7 @@ test("the access token for a browser watches its prefix, and nothing else", asyn
 
 test("the client of a tenant creates only its own namespace, and not after its deletion", async () => {
   const namespace = "localhost/kv/v1/ns/tenant-acme";
-  expect(await textOf("tenant/")).toBe("ok");
+  await expect.poll(() => textOf("tenant/")).toBe("ok");
   expect(await textOf(`${namespace}/keys/plan`, { headers })).toBe("pro");
   expect(await textOf("tenant/?namespace=tenant-other")).toBe("forbidden");
   await statusOf(`${namespace}?confirm=tenant-acme`, { method: "DELETE", headers });
@@ -237,7 +237,9 @@ test("with quorumkv/dev-worker, a repeated bounded read comes from memory", asyn
     await response.text();
     return response.headers.get("KV-Cache");
   };
-  expect([await read(), await read()]).toEqual(["miss", "hit"]);
+  expect(await read()).toBe("miss");
+  // The edge does not keep the response of a replica that is behind.
+  await expect.poll(read).toBe("hit");
 });
 
 test("with quorumkv/dev-worker, a new namespace survives one killed replica, but not two", async () => {
@@ -246,5 +248,7 @@ test("with quorumkv/dev-worker, a new namespace survives one killed replica, but
   expect(await kill(1)).toContain('"killed":["1"]');
   await put("localhost/dev/v1/ns/tenant/keys/a");
   await kill(2);
-  expect(await statusOf("localhost/dev/v1/ns/tenant/keys/a?timeout=200", { headers })).toBe(503);
+  const url = "http://localhost/dev/v1/ns/tenant/keys/a?timeout=200";
+  const refusal = await miniflare.dispatchFetch(url, { headers });
+  expect(refusal.status, await refusal.text()).toBe(503);
 });

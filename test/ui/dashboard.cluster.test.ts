@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { browserPath } from "../support/browser.ts";
 import { DashboardUnderTest, rootToken } from "../support/dashboard.ts";
 import { eventually } from "../support/eventually.ts";
+import { retryingFetch } from "../support/retrying-fetch.ts";
 
 describe.skipIf(browserPath === null)("The dashboard", () => {
   let dashboard: DashboardUnderTest;
@@ -83,6 +84,7 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
       await dashboard.open(fragment);
       await page.getByText("This namespace does not exist").waitFor();
     }
+    await dashboard.createNamespace("emptied");
     await kv.namespace("emptied").put("a", "1");
     await kv.namespace("emptied").delete("a");
     await dashboard.open("#/emptied");
@@ -91,6 +93,7 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
 
   test("warns that a deletion cannot be undone if backups are not set up", async () => {
     const { page, kv } = dashboard;
+    await dashboard.createNamespace("doomed");
     await kv.namespace("doomed").put("a", "1");
     await dashboard.open("");
     await page.getByRole("switch", { name: "Edit mode" }).click();
@@ -106,7 +109,7 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     const { page, kv, cluster } = dashboard;
     await kv.put("load", "1");
     const headers = { Authorization: `Bearer ${rootToken}` };
-    const response = await fetch(`${cluster.url}/v1/ns/default/cluster`, { headers });
+    const response = await retryingFetch(`${cluster.url}/v1/ns/default/cluster`, { headers });
     const status = await response.json<{ replicas: object[] }>();
     const loads = [{ callsPerSecond: 1420 }, { callsPerSecond: 0 }, null];
     const replicas = status.replicas.map((replica, i) => ({ ...replica, load: loads[i] }));

@@ -5,6 +5,7 @@ import type { NamespaceStatus, StatusPage } from "../../src/protocol/store-statu
 import { browserPath } from "../support/browser.ts";
 import { launchBrowser } from "../support/dashboard.ts";
 import { LargeStore } from "./large-store.ts";
+import { maxWaitMs } from "../support/eventually.ts";
 
 /** A text that looks like a UUID, and is sorted like `n`. */
 const idOf = (n: number): string =>
@@ -47,7 +48,7 @@ describe.skipIf(browserPath === null)("The dashboard of a large store", () => {
   beforeAll(async () => {
     [browser, url] = await Promise.all([launchBrowser(), store.listen()]);
     page = await browser.newPage();
-    page.setDefaultTimeout(60_000);
+    page.setDefaultTimeout(maxWaitMs);
     page.on("pageerror", (error) => errors.push(String(error)));
     for (const name of ["shop", "mixed", ...times(998, (n) => `tenant-${n + 1}`)]) {
       await store.send("PUT", name);

@@ -3,8 +3,10 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
 import { maxKeptState } from "../../src/kv/history.ts";
 import { browserPath } from "../support/browser.ts";
+import { asleep } from "../support/cluster-status.ts";
 import { DashboardUnderTest, rootToken } from "../support/dashboard.ts";
 import { eventually } from "../support/eventually.ts";
+import { retryingFetch } from "../support/retrying-fetch.ts";
 
 describe.skipIf(browserPath === null)("The dashboard", () => {
   let dashboard: DashboardUnderTest;
@@ -40,7 +42,7 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     body: string | null = null,
   ): Promise<Response> => {
     const headers = { Authorization: `Bearer ${rootToken}` };
-    const response = await fetch(`${dashboard.cluster.url}/v1/ns/${path}`, {
+    const response = await retryingFetch(`${dashboard.cluster.url}/v1/ns/${path}`, {
       method,
       headers,
       body,
@@ -50,7 +52,9 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
   };
   const isAsleep = async (namespace: string): Promise<boolean> => {
     const headers = { Authorization: `Bearer ${rootToken}` };
-    const response = await fetch(`${dashboard.cluster.url}/metrics?ns=${namespace}`, { headers });
+    const response = await retryingFetch(`${dashboard.cluster.url}/metrics?ns=${namespace}`, {
+      headers,
+    });
     const text = await response.text();
     return /^quorumkv_asleep.* 1$/m.test(text);
   };
@@ -58,11 +62,7 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
   test("shows the first page and the usage without waking a namespace", async () => {
     const { page, cluster } = dashboard;
     await page.goto("about:blank");
-    await eventually("all replicas sleep", async () => {
-      const both = await Promise.all(["default", "_quorumkv"].map((name) => cluster.status(name)));
-      return both.every(({ asleep }) => asleep);
-    });
-    const before = await cluster.counts();
+    const before = await asleep(cluster, ["default"], rootToken);
     await dashboard.open("");
     const row = page.getByRole("row", { name: "default" });
     await row.getByText("Healthy, asleep").waitFor();
@@ -192,8 +192,8 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
   });
 
   test("undoes an import that replaces all keys, and the deletion of a namespace", async () => {
-    const { page, kv } = dashboard;
-    const files = kv.namespace("files");
+    const { page } = dashboard;
+    const files = await dashboard.createNamespace("files");
     await files.put("exported", "1");
     const buffer = Buffer.from(await (await send("GET", "files/export")).arrayBuffer());
     await files.put("later", "1");

@@ -4,6 +4,8 @@ import { QuorumKV } from "../../src/client/index.ts";
 import { browserPath } from "../support/browser.ts";
 import { leaderOf, settled } from "../support/cluster-status.ts";
 import { DashboardUnderTest, rootToken } from "../support/dashboard.ts";
+import { maxWaitMs } from "../support/eventually.ts";
+import { steadyTimers } from "../support/steady-timers.ts";
 
 describe.skipIf(browserPath === null)("The dashboard of a store with regions", () => {
   let dashboard: DashboardUnderTest;
@@ -16,7 +18,7 @@ describe.skipIf(browserPath === null)("The dashboard of a store with regions", (
       return fetch(url, { ...init, headers });
     };
     const { url } = dashboard.cluster;
-    const kv = new QuorumKV({ url, token: rootToken, fetch: fromJapan });
+    const kv = new QuorumKV({ url, token: rootToken, fetch: fromJapan, retryMs: maxWaitMs });
     // A later request reports the earlier ones.
     for (let i = 0; i < 10; i++) await kv.put("a", i);
   });
@@ -107,8 +109,8 @@ describe.skipIf(browserPath === null)("The dashboard of a store with overlapping
   let dashboard: DashboardUnderTest;
 
   beforeAll(async () => {
-    dashboard = await DashboardUnderTest.start(["apac", "wnam", "apac-se"]);
-    await new QuorumKV({ url: dashboard.cluster.url, token: rootToken }).put("a", 1);
+    dashboard = await DashboardUnderTest.start(["apac", "wnam", "apac-se"], { vars: steadyTimers });
+    await dashboard.kv.put("a", 1);
   });
 
   afterAll(() => dashboard?.stop());

@@ -60,7 +60,7 @@ async function attempt(call) {
 export default {
   async fetch(request, env) {
     const { binding, calls } = await request.json();
-    const kv = new QuorumKV(env[binding], { cf: request.cf });
+    const kv = new QuorumKV(env[binding], { cf: request.cf, retryMs: 120_000 });
     const results: unknown[] = [];
     for (const [method, ...args] of calls) {
       results.push(await attempt(() => scenarios[method]?.(kv, ...args) ?? kv[method](...args)));

@@ -3,6 +3,7 @@ import { type Browser, type BrowserContextOptions, chromium, type Page } from "p
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../../src/cluster/start.ts";
 import { browserPath, hasSandbox, quietFlags } from "../../support/browser.ts";
+import { maxWaitMs } from "../../support/eventually.ts";
 
 describe.skipIf(browserPath === null)("/docs", () => {
   let cluster: Cluster;
@@ -29,6 +30,7 @@ describe.skipIf(browserPath === null)("/docs", () => {
 
   async function open(path: string, options: BrowserContextOptions): Promise<Page> {
     const page = await browser.newPage(options);
+    page.setDefaultTimeout(maxWaitMs);
     page.on("pageerror", (error) => problems.push(String(error)));
     page.on("console", (message) => {
       if (/Content Security Policy|Trusted/.test(message.text())) problems.push(message.text());
