@@ -3,7 +3,9 @@ import { env } from "cloudflare:workers";
 import { afterEach, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
 import worker from "../../src/worker.ts";
+import { keepLeader } from "../replica/group-under-test.ts";
 import { runScenario, scenarioResult } from "./scenario.ts";
+import { maxWaitMs } from "../support/eventually.ts";
 
 afterEach(() => reset());
 
@@ -14,6 +16,9 @@ test("The client works in a Worker, with a binding", async () => {
       env,
       createExecutionContext(),
     );
-  const kv = new QuorumKV({ fetch }, { namespace: "client" });
+  keepLeader();
+  const kv = new QuorumKV({ fetch }, { namespace: "client", retryMs: maxWaitMs });
+  // A client can retry writes once it has had a response.
+  await kv.get("text");
   expect(await runScenario(kv)).toEqual(scenarioResult);
 });

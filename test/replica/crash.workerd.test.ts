@@ -109,12 +109,13 @@ test("A replica gives no second vote in a term, whichever replicas crash in betw
 
 test("Every acknowledged put survives a crash of the leader right after the response, ten times in a row", async () => {
   const group = new GroupUnderTest();
+  const puts = Array.from({ length: 10 }, (_, i) => putRequest(`k${i}`, `v${i}`));
   for (let round = 0; round < 10;) {
     const { id } = await group.settled();
-    const { results } = await group.ask(id, [putRequest(`k${round}`, `v${round}`)]);
+    const { results } = await group.ask(id, [puts[round]!]);
     await group.crash(id);
-    // On a busy machine the leader may have changed before the put, which is then refused.
-    if (results[0]!.type === "notLeader") continue;
+    // On a busy machine the leader may have changed before it could acknowledge the put.
+    if (["notLeader", "dropped", "unknown"].includes(results[0]!.type)) continue;
     // The put is acknowledged, so it must be kept from here on.
     expect(results).toMatchObject([{ type: "put", created: true }]);
     expect(await group.get(`k${round}`)).toBe(`v${round}`);

@@ -4,7 +4,7 @@ import type { StatusResult } from "../../src/protocol/management.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import worker from "../../src/worker.ts";
-import { GroupUnderTest, putRequest } from "./group-under-test.ts";
+import { GroupUnderTest, keepLeader, putRequest } from "./group-under-test.ts";
 
 const secret = "a-secret-of-the-tests";
 const open = { ...env, REPLICA_SECRET: secret };
@@ -18,6 +18,7 @@ function call(path: string, init: RequestInit = {}, settings: object = open): Pr
 
 describe("The gateway to the replicas", () => {
   test("forwards requests with their body, and returns the response", async () => {
+    keepLeader();
     const group = new GroupUnderTest();
     await group.settled();
     const at = (id: string, path: string): string => `/_replica/${group.namespace}/${id}${path}`;

@@ -1,6 +1,6 @@
 import { runInDurableObject } from "cloudflare:test";
 import { env } from "cloudflare:workers";
-import { beforeAll } from "vitest";
+import { beforeAll, onTestFinished } from "vitest";
 import type { RevisionChanges } from "../../src/kv/changes.ts";
 import type { DeleteCommand, PutCommand } from "../../src/kv/command.ts";
 import type { ClientBatchResult, ClientRequest, ClientResult } from "../../src/protocol/client.ts";
@@ -16,6 +16,7 @@ import { asIndex } from "../../src/raft/types.ts";
 import type { Replica } from "../../src/replica/replica.ts";
 import { DurableStorage } from "../../src/replica/storage/storage.ts";
 import { eventually } from "../support/eventually.ts";
+import { steadyTimers } from "../support/steady-timers.ts";
 
 const crashReason = "the test crashes this object";
 let groups = 0;
@@ -27,6 +28,13 @@ let requests = 0;
  */
 export function sleepSoon(): void {
   beforeAll(() => void Object.assign(env, { SLEEP_AFTER_MS: "1000" }));
+}
+
+/** Lets the groups that the current test creates keep their leader, however busy the machine is. */
+export function keepLeader(): void {
+  const { ELECTION_MIN_MS, ELECTION_MAX_MS } = env;
+  Object.assign(env, steadyTimers);
+  onTestFinished(() => void Object.assign(env, { ELECTION_MIN_MS, ELECTION_MAX_MS }));
 }
 
 /**
@@ -74,17 +82,20 @@ export class GroupUnderTest {
     const final = new Map<ClientRequest, ClientResult>();
     let next = this.ids.indexOf(this.#hint);
     const asked = new Set<string>();
+    const startMs = performance.now();
     await eventually(
       "an answer to every request",
       async () => {
+        // The timeout grows, or a slow machine would never finish a large batch.
+        const timeoutMs = 400 + performance.now() - startMs;
         const open = batch.filter((request) => !final.has(request));
         const id = this.ids[next++ % this.ids.length]!;
         // Like the edge: a quiescent follower only names its leader, until a leader check makes it call that one.
-        if (asked.has(id)) await within(400, this.status(id, true));
+        if (asked.has(id)) await within(timeoutMs, this.status(id, true));
         asked.add(id);
         // Like the edge: a replica that does not respond in time may have crashed, and a request to
         // another one makes that check its deadlines.
-        const { results } = await within(400, this.ask(id, open));
+        const { results } = await within(timeoutMs, this.ask(id, open));
         open.forEach((request, i) => {
           const result = results[i]!;
           if (result.type === "notLeader") next = this.ids.indexOf(result.leader ?? "") + 1 || next;

@@ -5,7 +5,7 @@ import { uploadPartBytes } from "../../src/kv/command.ts";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
 import { eventually } from "../support/eventually.ts";
-import { GroupUnderTest, putRequest } from "./group-under-test.ts";
+import { GroupUnderTest, keepLeader, putRequest } from "./group-under-test.ts";
 import { get } from "../support/driver-harness.ts";
 
 afterEach(() => reset());
@@ -97,6 +97,7 @@ describe("A batch that must not create the namespace", () => {
   });
 
   test("has no effect on a deleted namespace, until that is created again", async () => {
+    keepLeader();
     const group = new GroupUnderTest();
     await group.put("a", "x");
     await group.serve(deletion());
@@ -124,6 +125,7 @@ describe("A batch that must not create the namespace", () => {
 });
 
 test("A deletion frees the storage of all replicas, the log included", async () => {
+  keepLeader();
   const group = new GroupUnderTest();
   const bytesOf = async () =>
     Promise.all(group.ids.map(async (id) => (await group.status(id))!.storageBytes!));

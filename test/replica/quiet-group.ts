@@ -28,6 +28,9 @@ const aheadMs = 24 * 3_600_000;
 /** A replica has an alarm after this time while it compacts. */
 const compactionWatchdogMs = 10_000;
 
+/** Timeouts pass in real time, and none may expire. */
+const timeoutMs = 60_000;
+
 const names = Object.keys(createUsageCounts()) as (keyof UsageCounts)[];
 
 /**
@@ -71,7 +74,7 @@ export class QuietGroup extends GroupUnderTest {
   async readAtMembers(draft: ReadRequest): Promise<void> {
     const edge = new ReplicaGroupClient(env, this.namespace);
     edge.known.leader.forget("1");
-    await execute(edge, draft, { deadline: new Deadline(1000) });
+    await execute(edge, draft, { deadline: new Deadline(timeoutMs) });
     await this.#settle();
   }
 
@@ -84,7 +87,7 @@ export class QuietGroup extends GroupUnderTest {
     const edge = new ReplicaGroupClient({ ...env }, this.namespace, { context });
     if (knowsLeader) edge.known.leader.observeServer(firstLeader);
     else edge.known.leader.forget("1");
-    await execute(edge, draft, { deadline: new Deadline(1000) });
+    await execute(edge, draft, { deadline: new Deadline(timeoutMs) });
     await Promise.all(preloads);
     await this.#settle();
   }
@@ -92,7 +95,7 @@ export class QuietGroup extends GroupUnderTest {
   /** Reads the metrics of all replicas. Returns the number of those that are asleep. */
   async scrape(): Promise<number> {
     const edge = new ReplicaGroupClient(env, this.namespace);
-    const { replicas } = await fetchNamespaceState(edge, new Deadline(1000));
+    const { replicas } = await fetchNamespaceState(edge, new Deadline(timeoutMs));
     await this.#settle();
     return replicas.filter(({ metrics }) => metrics?.isAsleep).length;
   }
@@ -102,7 +105,7 @@ export class QuietGroup extends GroupUnderTest {
     const edge = new ReplicaGroupClient(env, this.namespace);
     edge.known.leader.observeServer(firstLeader);
     checkResults(
-      await new ConfirmedRead(edge, batch, new Deadline(1000)).at("1", { canConfirm: true }),
+      await new ConfirmedRead(edge, batch, new Deadline(timeoutMs)).at("1", { canConfirm: true }),
     );
     await this.#settle();
   }
@@ -113,7 +116,7 @@ export class QuietGroup extends GroupUnderTest {
     const options = {
       leader: "1",
       follower: "3",
-      deadline: new Deadline(1000),
+      deadline: new Deadline(timeoutMs),
       isFirstAttempt: true,
     };
     checkResults(await sendWithReport(edge, puts, options));

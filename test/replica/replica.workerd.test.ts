@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import type { DeleteCommand, PutCommand } from "../../src/kv/command.ts";
 import { maxKeyBytes, maxValueBytes } from "../../src/protocol/limits.ts";
 import { evict } from "./evict.ts";
-import { GroupUnderTest, putRequest, sleepSoon } from "./group-under-test.ts";
+import { GroupUnderTest, keepLeader, putRequest, sleepSoon } from "./group-under-test.ts";
 
 sleepSoon();
 
@@ -12,6 +12,7 @@ afterEach(() => reset());
 
 describe("A new group", () => {
   test("is founded only by replica 1", async () => {
+    keepLeader();
     const group = new GroupUnderTest();
     for (const id of ["2", "3"]) {
       expect(await group.ask(id, [putRequest("a", "x")])).toMatchObject({
@@ -73,6 +74,7 @@ describe("A group of three", () => {
   });
 
   test("returns the results of a mixed batch in order, with the serving replica and its newest sequence number", async () => {
+    keepLeader();
     const group = new GroupUnderTest();
     const leader = await group.settled();
     const before = await group.ask(leader.id, [{ type: "get", key: "z", metadataOnly: true }]);
@@ -97,6 +99,7 @@ describe("A group of three", () => {
   });
 
   test("refers requests at a follower to the leader, and serves none there", async () => {
+    keepLeader();
     const group = new GroupUnderTest();
     const leader = await group.settled();
     for (const id of group.ids.filter((other) => other !== leader.id)) {

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { eventually } from "../../support/eventually.ts";
 import { evict } from "../evict.ts";
-import { GroupUnderTest, putRequest } from "../group-under-test.ts";
+import { GroupUnderTest, keepLeader, putRequest } from "../group-under-test.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { get } from "../../support/driver-harness.ts";
 
@@ -87,8 +87,9 @@ describe("An alarm", () => {
     for (const id of group.ids) {
       await group.inside(id, async (replica, { storage }) => {
         for (let again = 0; again < 20; again++) {
+          const firedMs = Date.now();
           await replica.alarm();
-          expect(await storage.getAlarm()).toBeGreaterThan(Date.now());
+          expect(await storage.getAlarm()).toBeGreaterThan(firedMs);
         }
       });
     }
@@ -185,6 +186,7 @@ describe("An alarm", () => {
   });
 
   test("of a follower is not set again with each heartbeat", async () => {
+    keepLeader();
     const group = new GroupUnderTest();
     const { id } = await group.settled();
     const follower = group.ids.find((other) => other !== id)!;
@@ -205,8 +207,7 @@ describe("An alarm", () => {
       await group.put("a", "x");
       return counts.calls > 60;
     });
-    // An alarm that fires is set again. That happens four or five times a second here; messages are
-    // ten times as frequent.
+    // Only an alarm that fires is set again.
     expect(counts.alarms).toBeLessThan(counts.calls / 3);
   });
 });

@@ -6,7 +6,7 @@ import { clientProtocolVersion } from "../../../src/protocol/management.ts";
 import type { CountsByRegion, ReplicaMetrics } from "../../../src/protocol/metrics.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { eventually } from "../../support/eventually.ts";
-import { GroupUnderTest, sleepSoon } from "../group-under-test.ts";
+import { GroupUnderTest, keepLeader, sleepSoon } from "../group-under-test.ts";
 
 sleepSoon();
 
@@ -70,6 +70,7 @@ test("A replica without a group ignores them", async () => {
 });
 
 test("A replica that was added tells when it has joined", async () => {
+  keepLeader();
   const group = new GroupUnderTest();
   const { id } = await group.settled();
   const beganMs = Date.now();

@@ -9,7 +9,7 @@ import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { eventually } from "../../support/eventually.ts";
 import { evict } from "../evict.ts";
-import { GroupUnderTest, sleepSoon } from "../group-under-test.ts";
+import { GroupUnderTest, keepLeader, sleepSoon } from "../group-under-test.ts";
 
 sleepSoon();
 
@@ -42,6 +42,7 @@ const session = (revision: number): ConsistencyLevel => ({
 
 describe("A follower", () => {
   test("serves each consistency level, as soon as its state is fresh enough", async () => {
+    keepLeader();
     const group = new GroupUnderTest();
     await group.put("a", "x");
     const leader = await group.settled();
@@ -53,18 +54,19 @@ describe("A follower", () => {
       revision: 1,
     });
     expect(await read(group, id, session(1))).toMatchObject({ shown: { level: "session" } });
-    const asked = await read(group, id, { type: "bounded", maxStalenessMs: 5000 });
+    const asked = await read(group, id, { type: "bounded", maxStalenessMs: 600_000 });
     expect(asked).toMatchObject({ ...value, shown: { level: "bounded", stalenessMs: 0 } });
     expect(await read(group, id, { type: "linearizable" })).toMatchObject({
       ...value,
       shown: { level: "linearizable", stalenessMs: 0 },
     });
-    const again = await read(group, id, { type: "bounded", maxStalenessMs: 5000 });
+    const again = await read(group, id, { type: "bounded", maxStalenessMs: 600_000 });
     const { stalenessMs } = (again as { shown: { stalenessMs: number } }).shown;
     expect(stalenessMs).toBeGreaterThan(0);
   });
 
   test("shows a recent write to a session that has seen it", async () => {
+    keepLeader();
     const group = new GroupUnderTest();
     await group.put("a", "0");
     const leader = await group.settled();

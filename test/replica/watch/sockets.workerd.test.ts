@@ -7,7 +7,7 @@ import { maxKeyBytes, watchWindowBytes, watchWindowEvents } from "../../../src/p
 import { Replica } from "../../../src/replica/replica.ts";
 import { eventually } from "../../support/eventually.ts";
 import { evict } from "../evict.ts";
-import { GroupUnderTest, putRequest, sleepSoon } from "../group-under-test.ts";
+import { GroupUnderTest, keepLeader, putRequest, sleepSoon } from "../group-under-test.ts";
 import { TestSocket } from "../watch-under-test.ts";
 
 sleepSoon();
@@ -112,6 +112,7 @@ describe("A socket", () => {
 
 describe("A socket without acknowledgements", () => {
   test("gets one window of events, and more after an acknowledgement", async () => {
+    keepLeader();
     const { group, leader } = await newGroup();
     const socket = await TestSocket.open(group, leader, { after: 0 });
     await putMany(group, watchWindowEvents + 150);
@@ -129,6 +130,7 @@ describe("A socket without acknowledgements", () => {
   });
 
   test("gets one window of bytes", async () => {
+    keepLeader();
     const { group, leader } = await newGroup();
     const socket = await TestSocket.open(group, leader, { after: 0 });
     const each = 32 * 1024;
@@ -143,6 +145,7 @@ describe("A socket without acknowledgements", () => {
   });
 
   test("is at most two windows ahead, however many acknowledgements it gets", async () => {
+    keepLeader();
     const { group, leader } = await newGroup();
     const socket = await TestSocket.open(group, leader, { after: 0 });
     await putMany(group, 6 * watchWindowEvents);
@@ -174,6 +177,7 @@ describe("A socket without acknowledgements", () => {
   });
 
   test("gets progress messages if nothing changes in its range", async () => {
+    keepLeader();
     const { group, leader } = await newGroup("a");
     const socket = await TestSocket.open(group, leader, { range: prefixRange("quiet") });
     await putMany(group, 2300);

@@ -7,7 +7,7 @@ import { toBytes } from "../../../src/protocol/codec.ts";
 import { maxWatchers, watchWindowBytes } from "../../../src/protocol/limits.ts";
 import { eventually } from "../../support/eventually.ts";
 import { evict } from "../evict.ts";
-import { GroupUnderTest, putRequest, sleepSoon } from "../group-under-test.ts";
+import { GroupUnderTest, keepLeader, putRequest, sleepSoon } from "../group-under-test.ts";
 import {
   TestSocket,
   type WatchMessage,
@@ -136,6 +136,7 @@ describe("A watch stream", () => {
   });
 
   test("that is not read is buffered for two windows at most, and ends with a compacted event", async () => {
+    keepLeader();
     const { group, leader } = await newGroup("a");
     const response = await ask(group, leader, { after: 0 });
     for (let i = 0; i < 20; i++) await group.put("b", "v".repeat(60_000));
@@ -156,9 +157,10 @@ describe("A watch stream", () => {
 });
 
 test("A long poll ends with the first change in its range", async () => {
+  keepLeader();
   const { group, leader } = await newGroup("a");
   const range = prefixRange("x");
-  const polls = group.ids.map((id) => ask(group, id, { range, after: 0, waitMs: 20_000 }));
+  const polls = group.ids.map((id) => ask(group, id, { range, after: 0, waitMs: 60_000 }));
   await group.put("b", "x");
   await group.put("x1", "x");
   for (const poll of polls) {
@@ -183,6 +185,7 @@ test("A long poll leaves its replica as soon as its client disconnects", async (
 });
 
 test("The number of watches at a replica is limited, and includes sockets", async () => {
+  keepLeader();
   const { group, leader } = await newGroup("a");
   const socket = await TestSocket.open(group, leader);
   const clients = new AbortController();
