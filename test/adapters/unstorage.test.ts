@@ -3,6 +3,7 @@ import { describe, expect, test, vi } from "vitest";
 import quorumkvDriver from "../../src/adapters/unstorage.ts";
 import { ClientUnderTest } from "../client/client-under-test.ts";
 import { onRealStores } from "../edge/store-under-test.ts";
+import { maxWaitMs } from "../support/eventually.ts";
 
 onRealStores();
 
@@ -84,9 +85,9 @@ describe.each(["", "app", "app:"])("The driver for unstorage with the base %j", 
     await vi.waitFor(async () => {
       await storage.setItem("b:c", "1");
       expect(seen).toContain("update b:c");
-    });
+    }, maxWaitMs);
     await storage.removeItem("b:c");
-    await vi.waitFor(() => expect(seen).toContain("remove b:c"));
+    await vi.waitFor(() => expect(seen).toContain("remove b:c"), maxWaitMs);
     await unwatch();
   });
 });

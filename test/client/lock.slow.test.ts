@@ -1,6 +1,8 @@
-import { expect, test } from "vitest";
+import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
+import { loadAllLazyCode } from "../../src/edge/lazy.ts";
 import { ClientUnderTest } from "./client-under-test.ts";
+import { inNoTime, pass } from "./virtual-time.ts";
 
 const after = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
@@ -10,13 +12,35 @@ const lossOf = (signal: AbortSignal, startMs: number): Promise<number> =>
     signal.addEventListener("abort", () => resolve(performance.now() - startMs)),
   );
 
+/** Runs the rest of a test in virtual time, because a late timer would lose a short lock. */
+function useVirtualTime(): void {
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date", "performance"] });
+  const digest = crypto.subtle.digest.bind(crypto.subtle);
+  const spy = vi
+    .spyOn(crypto.subtle, "digest")
+    .mockImplementation((...args) => inNoTime(digest(...args)));
+  const end = new AbortController();
+  const running = (async () => {
+    while (!end.signal.aborted) await pass(10);
+  })();
+  onTestFinished(async () => {
+    end.abort();
+    await running;
+    spy.mockRestore();
+    vi.useRealTimers();
+  });
+}
+
+// Virtual time would pass during an import.
+beforeAll(() => loadAllLazyCode());
+
 test("A lock excludes others until it is released", async () => {
   const { kv } = new ClientUnderTest();
   const lock = await kv.lock("job", { holder: "ann" });
   expect(await kv.get("job")).toBe("ann");
   const held = { code: "lock_held", revision: lock.token };
   await expect(kv.lock("job", { wait: 0 })).rejects.toMatchObject(held);
-  const waiting = kv.lock("job", { wait: "5s" });
+  const waiting = kv.lock("job", { wait: "50s" });
   await lock.release();
   expect(lock.signal.reason).toEqual(new Error("the lock was released"));
   const next = await waiting;
@@ -28,12 +52,19 @@ test("A lock excludes others until it is released", async () => {
   expect(await kv.has("job")).toBe(false);
 });
 
-test("A lock is renewed, and keeps no process alive", async () => {
+test("A lock keeps no process alive", async () => {
   const client = new ClientUnderTest();
   const before = process.getActiveResourcesInfo().filter((name) => name === "Timeout").length;
   const lock = await client.kv.lock("job", { ttl: 1 });
   const timers = process.getActiveResourcesInfo().filter((name) => name === "Timeout").length;
   expect(timers).toBeLessThanOrEqual(before);
+  await lock.release();
+});
+
+test("A lock is renewed until it is released", async () => {
+  useVirtualTime();
+  const client = new ClientUnderTest();
+  const lock = await client.kv.lock("job", { ttl: 1 });
   await after(1500);
   expect(lock.signal.aborted).toBe(false);
   expect(await client.kv.has("job")).toBe(true);
@@ -44,6 +75,7 @@ test("A lock is renewed, and keeps no process alive", async () => {
 });
 
 test("A renewal without a response does not end a lock", async () => {
+  useVirtualTime();
   const client = new ClientUnderTest();
   let renewals = 0;
   const fetch = (url: string, init?: RequestInit): Promise<Response> => {
@@ -63,6 +95,7 @@ test("A renewal without a response does not end a lock", async () => {
 });
 
 test("The signal aborts before a lock can end, while the store is unreachable", async () => {
+  useVirtualTime();
   const client = new ClientUnderTest();
   const startMs = performance.now();
   const lock = await client.kv.lock("job", { ttl: 1 });
@@ -76,6 +109,7 @@ test("The signal aborts before a lock can end, while the store is unreachable", 
 });
 
 test("The reason of a loss names why the store has refused the renewals", async () => {
+  useVirtualTime();
   const client = new ClientUnderTest();
   const lock = await client.kv.lock("job", { ttl: 1 });
   const problem = {
@@ -92,6 +126,7 @@ test("The reason of a loss names why the store has refused the renewals", async 
 });
 
 test("The signal aborts soon after another client has ended the lock", async () => {
+  useVirtualTime();
   const { kv } = new ClientUnderTest();
   const startMs = performance.now();
   const lock = await kv.lock("job", { ttl: "1.5s" });
@@ -101,6 +136,7 @@ test("The signal aborts soon after another client has ended the lock", async () 
 });
 
 test("A deleted lock passes to another client after the signal, once the holder releases it", async () => {
+  useVirtualTime();
   const { kv } = new ClientUnderTest();
   const lock = await kv.lock("job", { ttl: 2 });
   const events: string[] = [];
@@ -119,6 +155,7 @@ test("A deleted lock passes to another client after the signal, once the holder 
 });
 
 test("The signal aborts when the key of a lock is put again", async () => {
+  useVirtualTime();
   const { kv } = new ClientUnderTest();
   const lock = await kv.lock("job", { ttl: 1 });
   await kv.put("job", "data");
@@ -159,7 +196,7 @@ test("An interruption during the wait for a lock does not end the wait", async (
   };
   const { namespace } = client.store;
   const kv = new QuorumKV({ url: "http://store.test", namespace, fetch, retryMs: 200 });
-  const next = kv.lock("job", { wait: 5 });
+  const next = kv.lock("job", { wait: 50 });
   await after(500);
   await lock.release();
   await (await next).release();

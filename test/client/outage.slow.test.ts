@@ -2,6 +2,7 @@
 import { type AddressInfo, createServer } from "node:net";
 import { expect, test, vi } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
+import { maxWaitMs } from "../support/eventually.ts";
 
 const refuse = (): Promise<Response> => {
   const cause = Object.assign(new Error("connect ECONNREFUSED"), { code: "ECONNREFUSED" });
@@ -35,12 +36,12 @@ test("An outage is reported once, and before the request fails", async () => {
   };
   const reads = [1, 2].map(() => new QuorumKV(url, options).get("a"));
   const message = `no response from ${url}: connect ECONNREFUSED; trying again`;
-  await vi.waitFor(() => expect(messages).toEqual([message]), { timeout: 10_000 });
+  await vi.waitFor(() => expect(messages).toEqual([message]), maxWaitMs);
   isRunning = true;
   expect(await Promise.all(reads)).toEqual(["x", "x"]);
   isRunning = false;
   const next = new QuorumKV(url, options).get("a");
-  await vi.waitFor(() => expect(messages).toEqual([message, message]), { timeout: 10_000 });
+  await vi.waitFor(() => expect(messages).toEqual([message, message]), maxWaitMs);
   isRunning = true;
   expect(await next).toBe("x");
 });
@@ -50,7 +51,7 @@ test("By default, an outage is printed as a warning", async () => {
   let isRunning = false;
   const fetch = () => (isRunning ? Promise.resolve(found()) : refuse());
   const read = new QuorumKV("http://default.test", { fetch }).get("a");
-  await vi.waitFor(() => expect(warn).toHaveBeenCalled(), { timeout: 10_000 });
+  await vi.waitFor(() => expect(warn).toHaveBeenCalled(), maxWaitMs);
   isRunning = true;
   await read;
   expect(warn.mock.calls).toEqual([

@@ -13,7 +13,7 @@ const rounds = 180;
  * was first sent. Each request writes a key of its own, so a version above 1 is a second effect.
  */
 describe.each([1, 2])("Random duplicates, seed %i:", (seed) => {
-  test("no request takes effect twice, and restarts change no result", { timeout: 30_000 }, () => {
+  test("no request takes effect twice, and restarts change no result", () => {
     const random = new Random(seed);
     const steady = new StateMachineHarness();
     const restarted = new StateMachineHarness();

@@ -192,10 +192,10 @@ test("etcd#13577: a watch continues after its token has ended", async () => {
   const response = await store.send("GET", "/watch?prefix=own/", { token });
   expect(response.status).toBe(200);
   expect((await store.fetch("DELETE", `/v1/tokens/${id}`)).status).toBe(204);
-  const text = response.text();
+  let hasEnded = false;
+  void response.text().then(() => (hasEnded = true));
   // The watch checks its token at intervals.
-  const ended = await Promise.race([text, new Promise((resolve) => setTimeout(resolve, 4000))]);
-  expect(ended).not.toBeUndefined();
+  await expect.poll(() => hasEnded).toBe(true);
   expect((await store.send("GET", "/watch?prefix=own/", { token })).status).toBe(401);
 });
 

@@ -15,6 +15,7 @@ import { onRealStores, startMs } from "../store-under-test.ts";
 import { errorIn } from "../workers-kv/kv-under-test.ts";
 import { GuardedStore } from "./guarded-store.ts";
 import { readOperations, workersKvPath, workersKvSamples } from "./sample-requests.ts";
+import { maxWaitMs } from "../../support/eventually.ts";
 
 onRealStores();
 
@@ -69,7 +70,7 @@ test.each([
   expect([client.closed, replica.closed]).toEqual([null, null]);
   vi.setSystemTime(Date.now() + 3_600_000);
   // The token is checked every 1.5 s.
-  await vi.waitFor(() => expect([client.closed, replica.closed]).toEqual([code, 1000]), 4000);
+  await vi.waitFor(() => expect([client.closed, replica.closed]).toEqual([code, 1000]), maxWaitMs);
 });
 
 /** A body whose last byte arrives an hour after the others. */
@@ -181,7 +182,7 @@ test("A client whose token expires while it waits does not get the lock", async 
   const { token } = await store.createToken(scope);
   store.calls.length = 0;
   const waiting = store.send("POST", "/locks/job?ttl=1h&wait=30s", { token });
-  await vi.waitFor(() => expect(store.calls.length).toBeGreaterThan(1));
+  await vi.waitFor(() => expect(store.calls.length).toBeGreaterThan(1), maxWaitMs);
   vi.setSystemTime(startMs + 2000);
   expect((await store.send("DELETE", `/locks/job?token=${holder}`)).status).toBe(204);
   expect((await problemIn(await waiting)).code).toBe("unauthorized");

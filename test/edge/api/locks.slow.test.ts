@@ -3,6 +3,7 @@ import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { fromBytes } from "../../../src/protocol/codec.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { StoreUnderTest, jsonIn, lineOf, onRealStores } from "../store-under-test.ts";
+import { maxWaitMs } from "../../support/eventually.ts";
 
 onRealStores();
 
@@ -23,7 +24,7 @@ const renew = (store: StoreUnderTest, token: number): Promise<Response> =>
   store.send("PUT", `/locks/jobs/nightly?token=${token}`);
 
 const waitForWatch = (store: StoreUnderTest): Promise<unknown> =>
-  vi.waitFor(() => expect(store.store.watches.counts.poll).toBe(1));
+  vi.waitFor(() => expect(store.store.watches.counts.poll).toBe(1), maxWaitMs);
 
 /** Keys are deleted and put by others than the holder of the lock. */
 describe("A key that is to be locked", () => {
@@ -279,9 +280,9 @@ describe.each([
     const client = new AbortController();
     const path = "/locks/jobs/nightly?ttl=10s&wait=60s";
     const waiter = store.send("POST", path, { body: "gone", signal: client.signal });
-    await vi.waitFor(() => expect(store.store.watches.counts.poll).toBe(1));
+    await vi.waitFor(() => expect(store.store.watches.counts.poll).toBe(1), maxWaitMs);
     client.abort();
-    await vi.waitFor(() => expect(store.store.watches.counts.poll).toBe(0));
+    await vi.waitFor(() => expect(store.store.watches.counts.poll).toBe(0), maxWaitMs);
     expect(await lineOf(await waiter)).toBe("409 lock_held");
     await unlock(store, token);
     expect(await store.valueOf("jobs/nightly")).toBeNull();
@@ -307,7 +308,7 @@ describe.each([
     const { token } = await jsonIn<Lock>(await lock(store));
     const calls = recordCalls(store);
     const waiter = lock(store, "ttl=10s&wait=10s");
-    await vi.waitFor(() => expect(calls).toContain(replicaPaths.watch));
+    await vi.waitFor(() => expect(calls).toContain(replicaPaths.watch), maxWaitMs);
     await unlock(store, token);
     expect((await waiter).status).toBe(200);
     expect(calls.filter((path) => path !== replicaPaths.client)).toEqual([replicaPaths.watch]);

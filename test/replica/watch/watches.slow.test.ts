@@ -8,6 +8,7 @@ import { WatchReader } from "../../../src/protocol/watch/reader.ts";
 import { respondToWatch } from "../../../src/protocol/watch/response.ts";
 import { Watches } from "../../../src/replica/watch/watches.ts";
 import { put } from "../../support/driver-harness.ts";
+import { maxWaitMs } from "../../support/eventually.ts";
 import { stateWithSockets } from "../../support/memory-sockets.ts";
 import { RealStore } from "../../support/real-store.ts";
 
@@ -94,7 +95,7 @@ test("A WebSocket of an edge that still has a replaced secret ends", async () =>
     socket.addEventListener("close", ({ code }) => (closed[i] = code));
     socket.accept();
   }
-  await vi.waitFor(() => expect(vi.getTimerCount()).toBe(1));
+  await vi.waitFor(() => expect(vi.getTimerCount()).toBe(1), maxWaitMs);
   // Until then, the object may be the one that still has the older secrets.
   await vi.advanceTimersByTimeAsync(300_000);
   expect(closed).toEqual([null, null]);

@@ -6,6 +6,7 @@ import type {
   TransactionOperation,
 } from "../../../src/kv/command.ts";
 import { DriverHarness, put } from "../../support/driver-harness.ts";
+import { maxWaitMs } from "../../support/eventually.ts";
 
 const begin: BeginPieceCommand = {
   type: "beginPiece",
@@ -117,7 +118,7 @@ test("A new leader learns the versions with an entry that all members know", asy
   expect(bench.driver.raft.log.last.index, "the noop and a tick").toBe(2);
   versions["2"] = 4;
   bench.accept("2", 2);
-  await vi.waitFor(() => expect(bench.driver.raft.log.last.index).toBe(3), { timeout: 5000 });
+  await vi.waitFor(() => expect(bench.driver.raft.log.last.index).toBe(3), maxWaitMs);
   bench.accept("2", 3);
   expect(await results).toMatchObject([{ type: "pieceBegun" }]);
 });
@@ -138,7 +139,7 @@ test("A member that is out of reach delays the first command of a restore only",
   await bench.settle();
   bench.accept("2", 2);
   const last = (): number => bench.driver.raft.log.last.index;
-  await vi.waitFor(() => expect(last()).toBe(3), { timeout: 5000 });
+  await vi.waitFor(() => expect(last()).toBe(3), maxWaitMs);
   bench.accept("2", 3);
   expect(await results).toMatchObject([{ type: "pieceBegun" }]);
   void bench.driver.writes.write([{ ...begin, requestId: "again" }]);
