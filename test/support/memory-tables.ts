@@ -1,4 +1,4 @@
-import { type KeyRange, compareKeys, isInRange } from "../../src/kv/key-range.ts";
+import { type KeyRange, compareKeys } from "../../src/kv/key-range.ts";
 import type {
   HistoryTable,
   ReplacedRowInfo,
@@ -77,21 +77,51 @@ export function keysIn(tables: Tables, write: Write): KvTable {
   };
 }
 
+/** The keys of each map at its last query, in the map's order and sorted. */
+const keyOrders = new WeakMap<object, { readonly keys: string[]; readonly sorted: string[] }>();
+
+/** Sorts only if the keys have changed, because a list of 100,000 keys makes hundreds of queries. */
+function sortedKeys(rows: ReadonlyMap<string, Row>): readonly string[] {
+  const keys = [...rows.keys()];
+  const last = keyOrders.get(rows);
+  if (last?.keys.length === keys.length && last.keys.every((key, i) => key === keys[i]))
+    return last.sorted;
+  const sorted = keys.toSorted(compareKeys);
+  keyOrders.set(rows, { keys, sorted });
+  return sorted;
+}
+
+function countBefore(sorted: readonly string[], key: string): number {
+  let [low, high] = [0, sorted.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (compareKeys(sorted[middle]!, key) < 0) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
 function lookingAt(rows: () => ReadonlyMap<string, Row>): TableAtRevision {
-  // Sorting takes longer than filtering.
-  const keysWithin = (range: KeyRange) => [...rows()].filter(([key]) => isInRange(key, range));
-  const within = (range: KeyRange) => sortedEntries(keysWithin(range));
+  const within = ({ from, to }: KeyRange, map = rows()): string[] => {
+    const sorted = sortedKeys(map);
+    return sorted.slice(
+      countBefore(sorted, from),
+      to === null ? undefined : countBefore(sorted, to),
+    );
+  };
   return {
     get: (key) => rows().get(key) ?? null,
     scan: (range, order, limit) => {
-      const all = within(range);
-      if (order === "descending") all.reverse();
-      return all.slice(0, limit).map(([key, { value, ...rest }]) => {
+      const map = rows();
+      const keys = within(range, map);
+      if (order === "descending") keys.reverse();
+      return keys.slice(0, limit).map((key) => {
+        const { value, ...rest } = map.get(key)!;
         return [key, { ...rest, size: rest.large?.size ?? value.byteLength }] as const;
       });
     },
-    count: (range, limit) => Math.min(keysWithin(range).length, limit),
-    keyAt: (range, offset) => within(range)[offset]?.[0] ?? null,
+    count: (range, limit) => Math.min(within(range).length, limit),
+    keyAt: (range, offset) => within(range)[offset] ?? null,
   };
 }
 
