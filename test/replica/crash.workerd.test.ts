@@ -5,7 +5,7 @@ import type { PeerResponse } from "../../src/protocol/peer.ts";
 import { eventually } from "../support/eventually.ts";
 import { type ClientOperation, type Request, checkHistory } from "../support/history.ts";
 import { evict } from "./evict.ts";
-import { GroupUnderTest, putRequest, within, sleepSoon } from "./group-under-test.ts";
+import { GroupUnderTest, keepAwake, putRequest, within, sleepSoon } from "./group-under-test.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
 
 sleepSoon();
@@ -67,6 +67,7 @@ describe.each(Object.entries(losses))("When a replica is %s", (_, lose) => {
   });
 
   test("it restarts as a follower and never resumes the leadership of its term", async () => {
+    keepAwake();
     const group = new GroupUnderTest();
     const { id, term } = await group.settled();
     await lose(group, id);

@@ -30,11 +30,24 @@ export function sleepSoon(): void {
   beforeAll(() => void Object.assign(env, { SLEEP_AFTER_MS: "1000" }));
 }
 
+/**
+ * Lets the watches of this file outlast a slow election. A replica ends its watches after a few election timeouts
+ * without a leader.
+ */
+export function keepWatches(): void {
+  beforeAll(() => void Object.assign(env, { ELECTION_MIN_MS: "2000", ELECTION_MAX_MS: "4000" }));
+}
+
 /** Lets the groups that the current test creates keep their leader, however busy the machine is. */
-export function keepLeader(): void {
-  const { ELECTION_MIN_MS, ELECTION_MAX_MS } = env;
-  Object.assign(env, steadyTimers);
-  onTestFinished(() => void Object.assign(env, { ELECTION_MIN_MS, ELECTION_MAX_MS }));
+export const keepLeader = (): void => setDuringTest(steadyTimers);
+
+/** Keeps the groups that the current test creates from falling asleep between two slow steps. */
+export const keepAwake = (): void => setDuringTest({ SLEEP_AFTER_MS: "0" });
+
+function setDuringTest(vars: object): void {
+  const before = { ...env };
+  Object.assign(env, vars);
+  onTestFinished(() => void Object.assign(env, before));
 }
 
 /**

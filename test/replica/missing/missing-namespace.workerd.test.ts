@@ -6,7 +6,9 @@ import { operations } from "../../../src/edge/openapi/operations.ts";
 import worker from "../../../src/worker.ts";
 import { eventually } from "../../support/eventually.ts";
 import { evict } from "../evict.ts";
-import { GroupUnderTest } from "../group-under-test.ts";
+import { GroupUnderTest, keepWatches } from "../group-under-test.ts";
+
+keepWatches();
 
 afterEach(() => reset());
 
@@ -214,7 +216,7 @@ describe("A watch of a namespace that does not exist receives its first change",
 
   test("by a long poll", async () => {
     const group = new GroupUnderTest();
-    const polling = request(group, watch, { query: "?wait=20s" });
+    const polling = request(group, watch, { query: "?wait=60s" });
     await eventually("the poll waits", () =>
       group.inside("1", (_, state) => state.getWebSockets().length === 1),
     );
@@ -246,7 +248,12 @@ test("A bootstrap replica that has lost its storage refers reads to the group th
   await group.settled();
   await group.inside("1", (_, { storage }) => storage.deleteAll());
   await group.crash("1");
-  expect((await request(group, "/v1/ns/{namespace}/keys/a", {})).status).toBe(200);
+  // The election of the next leader can take longer than a request.
+  const { status } = await eventually("a final response", async () => {
+    const response = await request(group, "/v1/ns/{namespace}/keys/a", {});
+    return response.status !== 503 && response;
+  });
+  expect(status).toBe(200);
 });
 
 test("A write that may have been sent before founds the group, which records its result", async () => {

@@ -7,10 +7,17 @@ import { maxKeyBytes, watchWindowBytes, watchWindowEvents } from "../../../src/p
 import { Replica } from "../../../src/replica/replica.ts";
 import { eventually } from "../../support/eventually.ts";
 import { evict } from "../evict.ts";
-import { GroupUnderTest, keepLeader, putRequest, sleepSoon } from "../group-under-test.ts";
+import {
+  GroupUnderTest,
+  keepLeader,
+  keepWatches,
+  putRequest,
+  sleepSoon,
+} from "../group-under-test.ts";
 import { TestSocket } from "../watch-under-test.ts";
 
 sleepSoon();
+keepWatches();
 
 // Otherwise the groups would send heartbeats for ever.
 afterEach(() => reset());

@@ -7,7 +7,13 @@ import { toBytes } from "../../../src/protocol/codec.ts";
 import { maxWatchers, watchWindowBytes } from "../../../src/protocol/limits.ts";
 import { eventually } from "../../support/eventually.ts";
 import { evict } from "../evict.ts";
-import { GroupUnderTest, keepLeader, putRequest, sleepSoon } from "../group-under-test.ts";
+import {
+  GroupUnderTest,
+  keepLeader,
+  keepWatches,
+  putRequest,
+  sleepSoon,
+} from "../group-under-test.ts";
 import {
   TestSocket,
   type WatchMessage,
@@ -17,6 +23,7 @@ import {
 } from "../watch-under-test.ts";
 
 sleepSoon();
+keepWatches();
 
 // Otherwise the groups would send heartbeats for ever.
 afterEach(() => reset());
