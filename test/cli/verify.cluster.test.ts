@@ -34,14 +34,15 @@ function before(count: number, run: () => Promise<void>): () => Promise<void> {
 }
 
 test("The calculated price is about that of all operations of the cluster", async () => {
-  /** Waits until all namespaces are asleep. */
+  /** Waits until the counts are constant. The scrapes of `asleep` would add to the price. */
   const dollars = async (previous = -1): Promise<number> => {
-    const { requests, rows, time } = dollarsOf(await asleep(cluster));
+    const { requests, rows, time } = dollarsOf(await cluster.counts());
     const sum = (requests + rows + time) / 1e6;
     if (sum === previous) return sum;
     await new Promise((resolve) => setTimeout(resolve, 1500));
     return dollars(sum);
   };
+  await asleep(cluster);
   const spent = await dollars();
   const { code, stdout } = await verify(fetch, ...unhurried, "--json");
   const result = JSON.parse(stdout) as { requests: number; calculated_dollars: number };

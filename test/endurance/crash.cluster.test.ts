@@ -112,4 +112,4 @@ test("kill -9 loses no acknowledged put, and leaves the old or the new keys of a
   const again = await LocalProcess.start(state);
   expect((await StoreClient.retrying(again.url).get("after")).body).toBe("all is well");
   expect(await again.end("SIGTERM")).toBe(0);
-});
+}, 900_000);

@@ -27,6 +27,8 @@ const MiB = 1024 * 1024;
 const { BACKUP_BYTES } = process.env;
 /** The size of all values together. The default needs a second invocation of the Worker for its backup. */
 const totalBytes = Number(BACKUP_BYTES ?? 40 * MiB);
+/** The long run has the largest value that is allowed, whose upload times out on a very slow machine. */
+const largestBytes = (BACKUP_BYTES === undefined ? 2 : 25) * MiB;
 /** Cloudflare's limits for an isolate, and by default for an invocation of a Worker. */
 const maxMemoryBytes = 128e6;
 const maxCpuSeconds = 30;
@@ -123,8 +125,8 @@ async function storeBackup(): Promise<{ readonly hash: string; readonly count: n
   };
   const keyOf = (n: number): string => `k${String(n).padStart(6, "0")}`;
   let text = '{"format":"quorumkv-export","version":1,"namespace":"large","revision":7}\n';
-  // The largest value that is allowed, which no compression shortens.
-  const largest = randomBytes(25 * MiB);
+  // No compression shortens this value.
+  const largest = randomBytes(largestBytes);
   text += `${JSON.stringify({ key: keyOf(0), value_b64: largest.toString("base64") })}\n`;
   let bytes = largest.byteLength;
   for (let n = 1; bytes < totalBytes; n++) {

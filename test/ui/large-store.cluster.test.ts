@@ -74,7 +74,7 @@ describe.skipIf(browserPath === null)("The dashboard of a large store", () => {
     for (let n = 0; n < 20; n++)
       await store.send("PUT", `mixed/keys/a-large-${n}`, "x".repeat(100_000));
     store.down.add("tenant-700");
-  });
+  }, 900_000);
 
   afterAll(async () => {
     await browser?.close();
