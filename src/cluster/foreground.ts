@@ -77,8 +77,14 @@ function readSecrets(): AccessVars {
 /**
  * Wakes the namespace `default`, or creates it, so that its replicas can be shown. Revokes a lease
  * that does not exist: that changes nothing, but the result has to be stored.
+ *
+ * @param attempts more than one, since a busy machine can need longer for a first write than the store waits.
  */
-export async function warmUp(cluster: Cluster, token: string | null): Promise<ClusterStatus> {
+export async function warmUp(
+  cluster: Cluster,
+  token: string | null,
+  attempts = 4,
+): Promise<ClusterStatus> {
   const response = await fetch(`${cluster.url}/v1/ns/default/leases/none`, {
     method: "DELETE",
     headers: { "Idempotency-Key": "npm start", ...authorize(token) },
@@ -87,6 +93,7 @@ export async function warmUp(cluster: Cluster, token: string | null): Promise<Cl
   // An existing namespace can be shown although it cannot store anything.
   return cluster.status().catch((cause: unknown) => {
     if (response.status < 500) throw cause;
+    if (attempts > 1) return warmUp(cluster, token, attempts - 1);
     const { detail } = JSON.parse(text) as { readonly detail: string };
     const message = `the cluster cannot store data (${detail}): the lines above may name the reason, such as a full disk`;
     throw new Error(message, { cause });
