@@ -52,14 +52,11 @@ export function fetchFinal(
 
 /** A `StoreClient` that sends its requests with `fetchFinal`. */
 export class PatientClient extends StoreClient {
-  /** A client of the same edge and namespace that makes a single attempt. */
-  readonly once: StoreClient;
   readonly #base: string;
   readonly #namespace: string;
 
   constructor(url: string, namespace = "default") {
     super(url, namespace);
-    this.once = new StoreClient(url, namespace);
     this.#base = `${url}/v1/ns/${namespace}`;
     this.#namespace = namespace;
   }
