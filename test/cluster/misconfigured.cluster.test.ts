@@ -2,7 +2,7 @@
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { beforeAll, expect, test } from "vitest";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
-import { withRetries } from "../support/retrying-fetch.ts";
+import { type Fetch, withRetries } from "../support/retrying-fetch.ts";
 import { bundleWorker } from "../support/worker-bundle.ts";
 
 let worker = "";
@@ -35,7 +35,9 @@ async function request(
       ...configuration,
     } as unknown as Parameters<typeof convertV4MiniflareOptions>[0]),
   );
-  const dispatch = withRetries((url, init) => miniflare.dispatchFetch(url, init as never) as never);
+  const once: Fetch = (url, init) => miniflare.dispatchFetch(url, init as never) as never;
+  // With wrong objects, the 503 of /readyz is the expected response.
+  const dispatch = configuration.durableObjects === undefined ? withRetries(once) : once;
   try {
     const responses: string[] = [];
     for (const [method, path] of requests) {
