@@ -64,6 +64,10 @@ class Shop {
       `/keys?prefix=${prefix}&limit=1`,
       `/keys?prefix=${prefix}&limit=1&reverse`,
     ]);
+    // A sleeping group keeps up to 256 expired keys, which its next list has to delete (X5).
+    await this.world.pause(20_000);
+    const first = await this.world.count(() => this.#send("GET", paths[0]!));
+    expect(first.rowsRead).toBeLessThan(first.rows > 0 ? 150 + 256 : 150);
     for (const path of [...paths, "/keys?prefix=sessions/&count", "/keys?prefix=hot/&limit=5"]) {
       await this.world.pause(20_000);
       const { rowsRead } = await this.world.count(() => this.#send("GET", path));
