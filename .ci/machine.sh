@@ -22,5 +22,5 @@ install_programs() {
 }
 
 tree_is_unchanged() {
-  diff <(echo "$changes_at_start") <(git status --porcelain)
+  diff <(echo "$changes_at_start") <(echo "$(git status --porcelain)")
 }

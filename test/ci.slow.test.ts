@@ -34,16 +34,16 @@ test("Every test file belongs to exactly one project", () => {
   expect(listed.map(({ path }) => path).toSorted()).toEqual(testFiles.toSorted());
 });
 
-test("Every project runs in exactly one stage, apart from the sample of mutants", () => {
+test("Every project runs in exactly one stage, apart from the samples of mutants and walks", () => {
   const projects = new Set(listed.map(({ project }) => project));
   const staged = [".ci/run", ".ci/soak"].flatMap(projectsOf);
-  expect(staged.toSorted()).toEqual([...projects, "mutants"].toSorted());
+  expect(staged.toSorted()).toEqual([...projects, "mutants", "walks"].toSorted());
 });
 
 test("Every test that reads WALKS gets it", () => {
   const readers = listed.filter(({ path }) => /env\["WALKS"\]/.test(read(path)));
   expect(readers).toEqual(listed.filter(({ project }) => project === "walks"));
-  expect(read(".ci/run")).toMatch(/ WALKS=300 npx vitest run --project walks$/m);
+  expect(read(".ci/soak")).toMatch(/ WALKS=300 npx vitest run --project walks$/m);
 });
 
 test(".ci/soak runs every benchmark", () => {

@@ -6,7 +6,7 @@ import { type Sent, StoreUnderTest, onRealStores, startMs } from "./store-under-
 
 onRealStores();
 
-/** CI runs WALKS=300, so 30 of these long walks. */
+/** .ci/soak runs WALKS=300, so 30 of these long walks. */
 const seeds = Math.ceil(Number(process.env["WALKS"] ?? 40) / 10);
 const requestsPerSeed = 400;
 

@@ -1,5 +1,5 @@
 /**
- * A short random search for unknown errors. SEED=17 repeats one walk. CI runs WALKS=300.
+ * A short random search for unknown errors. SEED=17 repeats one walk. .ci/soak runs WALKS=300.
  */
 import { expect, test } from "vitest";
 import { RandomWalk } from "../support/random-walk.ts";

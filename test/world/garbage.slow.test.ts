@@ -129,7 +129,7 @@ class Shop {
   }
 }
 
-/** CI runs more of them. */
+/** .ci/soak runs more of them. */
 const seeds = Array.from(
   { length: Math.ceil(Number(process.env["WALKS"] ?? 30) / 30) },
   (_, i) => i + 1,

@@ -4,7 +4,7 @@ import { type FakeBehavior, FakeTable } from "../../support/fake-group.ts";
 import { EdgeUnderTest, problemIn } from "../edge-under-test.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 
-/** CI runs WALKS=300. */
+/** .ci/soak runs WALKS=300. */
 const seeds = Number(process.env["WALKS"] ?? 60);
 const clients = 3;
 const writesPerClient = 4;

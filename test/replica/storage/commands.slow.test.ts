@@ -606,7 +606,7 @@ afterAll(() => {
   Object.assign(checkpointLimits, limits[1]);
 });
 
-/** CI runs more of them. */
+/** .ci/soak runs more of them. */
 const seeds = Math.ceil(Number(process.env["WALKS"] ?? 40) / 10);
 
 /** In ms: a slow machine needs minutes. */
