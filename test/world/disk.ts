@@ -34,6 +34,8 @@ const empty = (): Contents => ({ database: new MemoryDatabase(), alarmMs: null }
 export class Disk {
   /** Added to the duration of each flush, in ms. */
   slowMs = 0;
+  /** Returns the time that a fault of the region adds to a flush, in ms. */
+  regionalDelayMs = (): number => 0;
   /** While this is true, no write becomes durable. */
   isFailing = false;
   readonly #agenda: Scheduler;
@@ -126,7 +128,7 @@ export class Disk {
     const { nowMs } = this.#agenda;
     if (this.#lastWriteMs === nowMs) return this.#durableMs;
     this.#lastWriteMs = nowMs;
-    const takesMs = this.#random.between(...flushMs) + this.slowMs;
+    const takesMs = this.#random.between(...flushMs) + this.slowMs + this.regionalDelayMs();
     if (this.isFailing) this.#failure ??= this.#agenda.after(takesMs, this.#onFailure);
     this.#durableMs = this.isFailing ? Infinity : Math.max(this.#durableMs, nowMs + takesMs);
     return this.#durableMs;

@@ -2,6 +2,7 @@ import type { Region } from "../../src/edge/group/regions.ts";
 import { fromBytes } from "../../src/protocol/codec.ts";
 import { replicaOrigin } from "../../src/protocol/replica-call.ts";
 import { costsMs } from "./capacity.ts";
+import type { Degradation } from "./degradation.ts";
 import { lightRequest } from "./light-bodies.ts";
 import type { Instance, SimulatedObject } from "./object.ts";
 import { socketOf } from "./socket.ts";
@@ -54,6 +55,7 @@ const nameOf = ({ region, instance }: Caller): string => instance?.object.name ?
 export class Network {
   /** The keys are "caller callee", with the name of an object or the region of an edge. */
   readonly faults = new Map<string, LinkFault>();
+  readonly degradations = new Map<Region, Degradation>();
   onCall: ((call: ObservedCall) => void) | null = null;
   readonly #links: NetworkLinks;
   readonly #hasLightBodies: boolean;
@@ -89,10 +91,12 @@ export class Network {
     caller.instance?.object.thread?.spend(costsMs.outgoingCall);
     await this.#links.travel(caller.region, object.region);
     if (fault() === "request") return never();
+    const degradation = this.#degradationBetween(caller, object);
+    const failure = degradation && (await degradation.delayCall());
     const outcome =
       object.fate === "dead" || fault() === "error"
         ? new Error(`${object.name} is unreachable`)
-        : await this.#deliver(object, depth, url, init).catch(remoteError);
+        : (failure ?? (await this.#deliver(object, depth, url, init).catch(remoteError)));
     observe(outcome);
     const socket = outcome instanceof Error ? null : socketOf(outcome.response);
     socket?.connect({
@@ -122,6 +126,14 @@ export class Network {
     const request = this.#hasLightBodies ? lightRequest(url, init) : new Request(url, init);
     const response = await object.handle(depth, (replica) => replica.fetch(request), costMs);
     return { response, body: response.status === 101 ? null : await response.arrayBuffer() };
+  }
+
+  #degradationBetween(
+    { region, instance }: Caller,
+    object: SimulatedObject,
+  ): Degradation | undefined {
+    const own = instance === null ? undefined : this.degradations.get(region);
+    return this.degradations.get(object.region) ?? (own?.options.isTwoWay ? own : undefined);
   }
 
   #faultBetween(caller: Caller, object: SimulatedObject): LinkFault | undefined {

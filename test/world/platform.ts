@@ -111,6 +111,8 @@ export class Platform {
       errors,
       envOf: (instance) => this.envOf({ region, instance }),
     });
+    object.disk.regionalDelayMs = () =>
+      this.#options.network.degradations.get(region)?.delayFlush() ?? 0;
     object.coldStartMs = coldStartMs;
     object.thread = this.#newThread();
     if (objectClass !== null) object.replicaClass = objectClass;
