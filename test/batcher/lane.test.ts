@@ -15,7 +15,7 @@ function add(count: number, { kib = 0, holdMs = 60_000 } = {}): HeldRequest[] {
   const value = new Uint8Array(1024 * kib);
   return Array.from({ length: count }, (_, n) => {
     const held = new HeldRequest(
-      { type: "put", key: "k", value, requestId: `${n}`, floor: 0 },
+      { type: "put", key: "k", value, contentType: null, requestId: `${n}`, floor: 0 },
       holdMs,
     );
     lane.add(held);

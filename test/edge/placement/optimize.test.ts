@@ -63,16 +63,12 @@ test("the requests that a replaced replica has counted are reported to another",
   for (const id of ["1", "2", "3"]) placed.clients.set(id, [["apac-ne", [Number(id), 0.4, 200]]]);
   const { next } = (await (await placed.optimize()).json()) as { next: Step };
   expect(next.type).toBe("replace");
-  const reported = await vi.waitFor(
-    async () => {
-      await placed.fetch("GET", "/keys/a");
-      const found = placed.group.counts.flatMap(({ clients = [] }) => clients);
-      expect(found).not.toEqual([]);
-      return found;
-    },
-    5000,
-    maxWaitMs,
-  );
+  const reported = await vi.waitFor(async () => {
+    await placed.fetch("GET", "/keys/a");
+    const found = placed.group.counts.flatMap(({ clients = [] }) => clients);
+    expect(found).not.toEqual([]);
+    return found;
+  }, maxWaitMs);
   expect(reported).toEqual([["apac-ne", [Number(next.replica), 0, 200]]]);
 });
 
