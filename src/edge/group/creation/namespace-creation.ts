@@ -104,7 +104,10 @@ export class NamespaceCreation {
     const progress = this.#progress;
     const creator = group.namespace === systemNamespace ? createRegistry : group.creator;
     const mayBeApplied = wasDeleted && progress.isAmbiguous;
-    if (creator === null || mayBeApplied || !progress.hasTime()) return false;
+    if (creator === null || mayBeApplied) return false;
+    // A write that only runs out of time must get a retryable error.
+    this.#failure = "not_created";
+    if (!progress.hasTime()) return false;
     await progress.checkClient();
     const failure = await creator(group, wasDeleted, progress.deadline);
     this.#failure = failure ?? this.#failure;
