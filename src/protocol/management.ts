@@ -85,6 +85,8 @@ export interface ReplicaStatus {
   readonly absent?: readonly string[];
   /** See ClientBatchResult. */
   readonly demand?: number;
+  /** See ClientBatchResult. */
+  readonly isLoaded?: boolean;
   /** Left out in the response to a leader check, and by release 0.4. */
   readonly load?: ReplicaLoad;
   /** The open watches. Left out if there are none, and wherever `load` is. */
@@ -127,6 +129,8 @@ export interface LeadershipTransferRequest {
   readonly version: typeof clientProtocolVersion;
   /** The id of the new leader. */
   readonly to: string;
+  /** True to refuse a degraded replica as `notReady`. Ignored by release 0.5 and earlier ones. */
+  readonly ifHealthy?: boolean;
 }
 
 export type LeadershipTransferResult =

@@ -226,7 +226,7 @@ export class ActiveMember implements MembershipState {
 
   receive(request: PeerRequest): PeerResponse | Response {
     const { version, namespace, from, to, members, epoch = 1, messages } = request;
-    const { identity, driver, peers, storages, absentReplicas } = this.runtime;
+    const { identity, driver, peers, storages, absentReplicas, examination } = this.runtime;
     if (!isSameGroup(identity.members, members))
       return refuse(409, `${namespace} was founded with other members`);
     const { configuration } = driver.raft.log;
@@ -244,13 +244,15 @@ export class ActiveMember implements MembershipState {
     peers.heard(request);
     if (messages.length > 0) this.runtime.lostContact.heardPeer();
     this.runtime.compaction.erasure.received(request);
-    const response = driver.receiveRequest(from, messages);
+    const opinion = examination.received(request);
+    const response = examination.ignores(from) ? [] : driver.receiveRequest(from, messages);
     absentReplicas.received(request);
     const sendable = response.filter((message) => canApply(version, message));
     return {
       version,
       wallMs: this.#host.wallMs(),
       ...(messages.length === 0 ? { term: driver.raft.term } : {}),
+      ...opinion,
       storage: storages.own,
       messages: sendable,
     };

@@ -63,6 +63,8 @@ export interface MembershipPorts {
   readonly instance: Instance;
   readonly counts: MutableUsageCounts;
   readonly counters: DriverCounters;
+  /** See RuntimePorts. */
+  readonly isLoaded: () => boolean;
   readonly callPeer: (to: string, call: ReplicaCall) => Promise<Response>;
   /** Ends this instance and discards the writes of the current event. */
   readonly abort: (reason: string) => void;
@@ -220,6 +222,7 @@ export class Membership {
       storage,
       watches,
       counters,
+      isLoaded: this.#ports.isLoaded,
       callPeer: (to, call) => {
         counts.peerRequests++;
         return this.#ports.callPeer(to, call);

@@ -45,6 +45,7 @@ function start(id: string): ReplicaRuntime {
     counters: createDriverCounters(),
     watches: { hasWatchers: false, isWatched: false },
     callPeer,
+    isLoaded: () => false,
     scheduleAlarm: () => {},
     onOutdated: () => {},
     onRemoved: () => {},

@@ -45,12 +45,14 @@ export class DeferredReplication {
   }
 
   #areOthersEnough(node: NodeId): boolean {
-    const { config, log } = this.#context;
+    const { config, log, degradedPeers } = this.#context;
     const { configuration, configurationIndex, commitIndex } = log;
     const isChanging = isJoint(configuration) || configurationIndex > commitIndex;
     if (isChanging || !includesMember(configuration.voters, node)) return false;
     const getsEntries = (voter: NodeId): boolean =>
-      this.#fastest.includes(voter) && this.#followers.get(voter)?.state === "replicate";
+      this.#fastest.includes(voter) &&
+      (!degradedPeers.includes(voter) || degradedPeers.includes(node)) &&
+      this.#followers.get(voter)?.state === "replicate";
     return isQuorum(configuration, (voter) => voter === config.id || getsEntries(voter));
   }
 

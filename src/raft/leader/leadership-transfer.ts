@@ -104,31 +104,47 @@ export class LeadershipTransfer {
     this.#hasCheckedPreference = false;
   }
 
-  /** True if no voter is preferred, or a transfer to it has been tried. */
-  get isPreferenceSettled(): boolean {
-    return this.#hasCheckedPreference || !this.#hasPreferredTransferee;
+  /**
+   * True if no voter is preferred, or a transfer to it has been tried. A degraded voter gets the time to recover and a
+   * further check, since a quiescent leader would never yield to it.
+   *
+   * @param idleMs the time since the last activity.
+   */
+  isPreferenceSettled(idleMs: number): boolean {
+    if (this.#hasCheckedPreference || idleMs > 2 * this.#context.config.peerTimeoutMs) return true;
+    return !this.#transferees.some((node) => this.#isPreferred(node));
   }
 
   #checkPreference(): void {
     this.postponePreferenceCheck();
-    this.#hasCheckedPreference = true;
-    if (this.#hasPreferredTransferee) this.begin();
+    const preferred = this.#transferees.filter((node) => this.#isPreferred(node));
+    const healthy = preferred.find((node) => this.#isHealthy(node));
+    this.#hasCheckedPreference =
+      healthy !== undefined || !this.#context.degradedPeers.some((node) => this.#isPreferred(node));
+    if (healthy !== undefined) this.begin(healthy);
   }
 
-  /** True if an eligible voter is in a better region than this leader. */
-  get #hasPreferredTransferee(): boolean {
-    const best = this.#bestTransferee;
-    return best !== null && this.#rankOf(best) < this.#rankOf(this.#context.config.id);
+  /** True if a voter is in a better region than this leader. */
+  #isPreferred(node: NodeId): boolean {
+    return this.#rankOf(node) < this.#rankOf(this.#context.config.id);
   }
 
-  /** The voter in the best region among those that have all committed entries. */
+  #isHealthy(node: NodeId): boolean {
+    return !this.#context.degradedPeers.includes(node);
+  }
+
   get #bestTransferee(): NodeId | null {
+    const transferees = this.#transferees;
+    return transferees.find((node) => this.#isHealthy(node)) ?? transferees[0] ?? null;
+  }
+
+  /** The eligible voters that have all committed entries, the best region first. */
+  get #transferees(): NodeId[] {
     const { commitIndex } = this.#context.log;
-    const [best] = [...this.#followers]
+    return [...this.#followers]
       .filter(([node, { matchIndex }]) => this.#isEligible(node) && matchIndex >= commitIndex)
       .map(([node]) => node)
       .sort((a, b) => this.#rankOf(a) - this.#rankOf(b));
-    return best ?? null;
   }
 
   /**

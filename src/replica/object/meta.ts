@@ -35,6 +35,8 @@ const stateMeta = [
   "past_restores",
   /** The restore in progress, in the tables of an earlier release. */
   "restore",
+  /** The time of the last probe that has asked for a write. Nothing reads it. */
+  "probed",
   /** The progress of converting the tables of an earlier release. */
   "converted",
   "converted_indexes",

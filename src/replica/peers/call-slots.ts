@@ -41,8 +41,8 @@ export class CallSlots {
   }
 
   /** Takes a slot for a call. Returns null if the call must not be made. */
-  take(peer: NodeId, isHeartbeat: boolean): CallSlot | null {
-    if (this.#callsTo(peer) >= this.#limitOf(peer)) return null;
+  take(peer: NodeId, isHeartbeat: boolean, maxCalls = Infinity): CallSlot | null {
+    if (this.#callsTo(peer) >= Math.min(maxCalls, this.#limitOf(peer))) return null;
     const isShort = this.#withFullTimeout.has(peer) && (isHeartbeat || this.#hanging.has(peer));
     if (!isShort) this.#withFullTimeout.add(peer);
     this.#inFlight.set(peer, this.#callsTo(peer) + 1);

@@ -1,0 +1,236 @@
+/**
+ * Replaces a leader that is _degraded_: its heartbeats arrive, but calls to it are slow or fail (docs/internals/raft-rules.md,
+ * G1 to G5).
+ *
+ * A leader check makes a follower probe its leader for a moment. If a probe fails, the follower continues, and probes the
+ * other voters for comparison. These probes and their responses tell whether their sender _suspects_ the leader. A follower
+ * that finds a healthy majority with that suspicion _ejects_ the leader: it discards the leader's messages, and reports it to
+ * the core as down. The usual election follows.
+ *
+ * The core sees only lost messages, so a wrong ejection costs an election and nothing else.
+ */
+import type { PeerRequest, PeerResponse, Probe } from "../../protocol/peer.ts";
+import { probableLeader } from "../../raft/follower/leader-contact.ts";
+import { votersOf } from "../../raft/membership.ts";
+import { isQuorum } from "../../raft/quorum.ts";
+import type { NodeId } from "../../raft/types.ts";
+import type { Driver } from "../driver.ts";
+import { writeMeta } from "../object/meta.ts";
+import type { Clock, SqlDatabase } from "../ports.ts";
+import type { FetchTransport } from "../peers/transport.ts";
+
+/** Durations as multiples of `contactTimeoutMs`, which is 500 ms by default. */
+const durations = {
+  /** The least time between two rounds of probes. */
+  round: 0.4,
+  /** Probes continue for this long after a leader check, unless the group becomes quiescent. */
+  afterCheck: 2,
+  /** Probes continue for this long after a failed one. */
+  afterFailure: 8,
+  /** No probe is sent later than this after the last leader check, since no client waits any more. */
+  max: 20,
+  /** Failures must spread over this time. A cold start, a restart or a large value takes less. */
+  suspicion: 5,
+  /** A leader's report of high load counts for this long. */
+  load: 4,
+  /** For this long, each ejection doubles `suspicion`. A load that leaders do not report would otherwise make them rotate. */
+  backoff: 1200,
+} as const;
+
+const minFailures = 3;
+
+/** A voter is healthy if the leader has failed at least this many times as often. */
+const minFailureRatio = 4;
+
+export interface ExaminationPorts {
+  readonly sql: SqlDatabase;
+  readonly clock: Clock;
+  readonly driver: Driver;
+  readonly peers: Pick<FetchTransport, "probe" | "canProbe">;
+  readonly onEjected: (leader: NodeId) => void;
+  readonly warn: (line: string) => void;
+}
+
+/** The findings about the leader of one term. */
+interface Findings {
+  readonly leader: NodeId;
+  readonly term: number;
+  /** The time over which the failures must spread. */
+  readonly suspicionMs: number;
+  /** The times at which the failed probes of the leader were sent. */
+  readonly failuresMs: number[];
+  /** The number of failed probes of each other voter. */
+  readonly voterFailures: Map<NodeId, number>;
+  /** The voters whose last probe or response has shown that they suspect the leader. */
+  readonly suspecting: Set<NodeId>;
+}
+
+export class LeaderExamination {
+  readonly #ports: ExaminationPorts;
+  /** Null unless probes are running. */
+  #findings: Findings | null = null;
+  #lastCheckMs = 0;
+  /** The last time at which a leader has reported high load. */
+  #loadedMs = -Infinity;
+  #ejected: { readonly leader: NodeId; readonly untilMs: number } | null = null;
+  /** The times of the recent ejections. */
+  #ejectionsMs: readonly number[] = [];
+
+  constructor(ports: ExaminationPorts) {
+    this.#ports = ports;
+  }
+
+  get isLeaderLoaded(): boolean {
+    return this.#ports.clock.nowMs() - this.#loadedMs < this.#ms("load");
+  }
+
+  /** To be called for each leader check. */
+  begin(): void {
+    const { clock, driver } = this.#ports;
+    const { raft } = driver;
+    const leader = raft.leader ?? probableLeader(raft);
+    this.#lastCheckMs = clock.nowMs();
+    if (this.#findings !== null || leader === null || this.#otherVoters(leader).length === 0)
+      return;
+    this.#ejectionsMs = this.#ejectionsMs.filter((ms) => clock.nowMs() - ms < this.#ms("backoff"));
+    const findings: Findings = {
+      leader,
+      term: raft.term,
+      suspicionMs: this.#ms("suspicion") * 2 ** this.#ejectionsMs.length,
+      failuresMs: [],
+      voterFailures: new Map(),
+      suspecting: new Set(),
+    };
+    this.#run(findings).catch(driver.abort);
+  }
+
+  /** True if the messages of a peer must not reach the core. The ejection ends with the election, or if none succeeds. */
+  ignores(peer: NodeId): boolean {
+    const { clock, driver } = this.#ports;
+    if (this.#ejected?.leader !== peer) return false;
+    return clock.nowMs() < this.#ejected.untilMs && (driver.raft.leader ?? peer) === peer;
+  }
+
+  /** To be called for each request of a peer. Returns fields for the response. */
+  received({ from, probe, isLoaded }: PeerRequest): Pick<PeerResponse, "suspectedTerm"> {
+    const { sql, clock } = this.#ports;
+    if (isLoaded === true) this.#loadedMs = clock.nowMs();
+    if (probe?.writes === true) writeMeta(sql, "probed", clock.nowMs());
+    if (probe === undefined || this.#findings === null) return {};
+    this.#noteOpinion(this.#findings, from, probe.suspectedTerm);
+    return this.#opinion(this.#findings);
+  }
+
+  async #run(findings: Findings): Promise<void> {
+    const { clock } = this.#ports;
+    this.#findings = findings;
+    // A slow disk fails every probe that writes, so one that has succeeded need not be repeated.
+    for (let writes = true; this.#continues(findings);) {
+      const nextMs = clock.nowMs() + this.#ms("round");
+      writes = !(await this.#probeAll(findings, writes));
+      await new Promise((resolve) => setTimeout(resolve, Math.max(0, nextMs - clock.nowMs())));
+    }
+    this.#findings = null;
+  }
+
+  #continues(findings: Findings): boolean {
+    const nowMs = this.#ports.clock.nowMs();
+    const sinceCheckMs = nowMs - this.#lastCheckMs;
+    const sinceFailureMs = nowMs - (findings.failuresMs.at(-1) ?? -Infinity);
+    if (!this.#applies(findings) || sinceCheckMs >= this.#ms("max")) return false;
+    // Isolated failures must not add up, however long the leader checks continue.
+    if (findings.failuresMs.length > 0) return sinceFailureMs < this.#ms("afterFailure");
+    return sinceCheckMs < this.#ms("afterCheck") && !this.#ports.driver.raft.isInactive;
+  }
+
+  /** False once the leader has changed, and while its own load explains its delays: another leader would get that load too. */
+  #applies({ term }: Findings): boolean {
+    const { raft, isStopped } = this.#ports.driver;
+    if (isStopped || this.isLeaderLoaded) return false;
+    return raft.term === term && raft.role !== "leader" && raft.isPromotable;
+  }
+
+  /** Sends one round of probes. Returns false if the leader has failed its probe. */
+  async #probeAll(findings: Findings, writes: boolean): Promise<boolean> {
+    const { clock, driver, peers } = this.#ports;
+    const { leader, failuresMs, voterFailures } = findings;
+    const hasFailed = failuresMs.length > 0;
+    // The heartbeats and alarms of an active group end the chain of calls that probes between followers build.
+    if (hasFailed && driver.raft.isInactive) driver.wakeGroup();
+    if (!peers.canProbe) return !writes;
+    const sentMs = clock.nowMs();
+    const probe: Probe = { writes, ...this.#opinion(findings) };
+    const probeVoter = async (voter: NodeId): Promise<void> => {
+      const response = await peers.probe(voter, probe);
+      if (response === null) voterFailures.set(voter, (voterFailures.get(voter) ?? 0) + 1);
+      this.#noteOpinion(findings, voter, response?.suspectedTerm);
+    };
+    const voters = hasFailed ? this.#otherVoters(leader) : [];
+    const [response] = await Promise.all([
+      peers.probe(leader, { writes }),
+      ...voters.map(probeVoter),
+    ]);
+    if (response === null) failuresMs.push(sentMs);
+    return response !== null;
+  }
+
+  #noteOpinion(findings: Findings, voter: NodeId, suspectedTerm: number | undefined): void {
+    if (suspectedTerm === findings.term) findings.suspecting.add(voter);
+    else findings.suspecting.delete(voter);
+    if (this.#suspects(findings) && this.#isHealthyQuorum(findings, findings.suspecting))
+      this.#eject(findings);
+  }
+
+  #opinion(findings: Findings): Pick<Probe, "suspectedTerm"> {
+    return this.#suspects(findings) ? { suspectedTerm: findings.term } : {};
+  }
+
+  /** True if the leader has failed for a while, and a majority without it has done much better. */
+  #suspects(findings: Findings): boolean {
+    const { leader, failuresMs } = findings;
+    if (failuresMs.length < minFailures || !this.#applies(findings)) return false;
+    if (failuresMs.at(-1)! - failuresMs[0]! < findings.suspicionMs) return false;
+    return this.#isHealthyQuorum(findings, new Set(this.#otherVoters(leader)));
+  }
+
+  /** True if this replica and the healthy ones among these voters are a majority. */
+  #isHealthyQuorum({ failuresMs, voterFailures }: Findings, voters: ReadonlySet<NodeId>): boolean {
+    const { config, log } = this.#ports.driver.raft;
+    const isHealthy = (voter: NodeId): boolean =>
+      minFailureRatio * (voterFailures.get(voter) ?? 0) <= failuresMs.length;
+    return isQuorum(
+      log.configuration,
+      (id) => id === config.id || (voters.has(id) && isHealthy(id)),
+    );
+  }
+
+  #eject({ leader, term, failuresMs }: Findings): void {
+    const { clock, driver, onEjected, warn } = this.#ports;
+    if (this.ignores(leader)) return;
+    const nowMs = clock.nowMs();
+    this.#ejectionsMs = [...this.#ejectionsMs, nowMs];
+    this.#ejected = { leader, untilMs: nowMs + driver.raft.config.electionMaxMs };
+    warn(
+      `replica ${leader} is degraded, so a majority replaces it as the leader of term ${term}: ` +
+        `${failuresMs.length} probes were late or failed in ${Math.round(nowMs - failuresMs[0]!)} ms`,
+    );
+    onEjected(leader);
+    driver.wakeGroup();
+    // The other voters ignore a pre-vote until they have ejected the leader too.
+    setTimeout(
+      () => this.ignores(leader) && driver.peerUnreachable(leader, [], true),
+      this.#ms("round"),
+    );
+  }
+
+  #otherVoters(leader: NodeId): NodeId[] {
+    const { config, log } = this.#ports.driver.raft;
+    return votersOf(log.configuration)
+      .map(({ id }) => id)
+      .filter((id) => id !== leader && id !== config.id);
+  }
+
+  #ms(name: keyof typeof durations): number {
+    return durations[name] * this.#ports.driver.raft.config.contactTimeoutMs;
+  }
+}
