@@ -28,6 +28,7 @@ import {
   type WorkerContext,
 } from "../edge/group/client.ts";
 import type { RequestDraft } from "../edge/group/draft.ts";
+import { maxDelayMs } from "../edge/group/calls/hedged-call.ts";
 import { KnownGroup } from "../edge/group/known-group.ts";
 import type { Region } from "../edge/group/regions.ts";
 import { reportIntervalMs } from "../edge/group/request-counts.ts";
@@ -51,6 +52,9 @@ const maxFloorLag = dedupWindowSize / 2;
 
 /** So many requests cost a replica twice as much as their call. Smaller batches would hardly relieve it. */
 const minBatchRequests = { writes: 14, reads: 64 };
+
+/** The time in which a new batcher works off the calls that have waited for its start, in ms. */
+const startupMs = 3000;
 
 export const isBatcherCall = ({ url }: Request): boolean =>
   url === `${replicaOrigin}${batcherPath}`;
@@ -87,6 +91,7 @@ class Batcher {
   readonly #region: Region;
   /** Not shared with the edges in this isolate, which follow other rules under load. */
   readonly #known: KnownGroup;
+  readonly #startMs = Date.now();
   readonly #scaling = new Scaling();
   readonly #lanes: Readonly<Record<RequestKind, Lane>> = {
     write: new Lane(minBatchRequests.writes),
@@ -111,12 +116,14 @@ class Batcher {
   async serve(call: BatcherRequest): Promise<BatcherResponse> {
     const known = this.#known;
     this.#scaling.noteCall(call.batcher, call.sentMs);
+    const isDelayed = this.#isDelayed(call);
     const attempt = await this.#attempt(call);
     if (call.report !== undefined && hasResponse(attempt)) this.#addReport(call.report);
     const advice = this.#advise(call.batcher, attempt);
     const { isPlacementDue } = known;
     known.isPlacementDue = false;
-    const isCutOff = !hasResponse(attempt) && this.#isCutOff;
+    const isRefused = ["expired", "overloaded", "shed"].includes(attempt.result.type);
+    const isCutOff = !hasResponse(attempt) && ((isDelayed && !isRefused) || this.#isCutOff);
     const isOverloadLasting = call.request !== null && this.#laneOf(call.request).isOverloadLasting;
     return {
       attempt,
@@ -135,6 +142,17 @@ class Batcher {
       return { count: this.#scaling.countFor(batcher), demand: Math.max(demand, calmDemand) };
     // Only a replica's response shows that the load has ended.
     return hasResponse(attempt) ? { count: 0, demand } : null;
+  }
+
+  /** True if a request has arrived late, and neither the start nor a queue of this object explains that. */
+  #isDelayed({ request, sentMs }: BatcherRequest): boolean {
+    const isStarting = sentMs < this.#startMs + startupMs;
+    return (
+      request !== null &&
+      Date.now() - sentMs > maxDelayMs &&
+      !isStarting &&
+      !this.#scaling.isSaturated
+    );
   }
 
   /** Overloaded replicas do not respond either, but direct calls would only add to their load. */

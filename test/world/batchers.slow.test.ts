@@ -690,6 +690,10 @@ describe("[N7] The platform's error for an overloaded object", () => {
   describe.each(Object.entries(setups))("%s", (setup, run) => {
     test.each(requests)("ends $name", ({ method, query, isolate, maxCalls, problem }) =>
       run(async (world) => {
+        // The leader reports its load to isolate 0, or to its batcher.
+        await Promise.all(Array.from({ length: 500 }, () => world.describe(world.replica("1"))));
+        await put(world, "1");
+        await world.pause(1000);
         const called: string[] = [];
         const checked: string[] = [];
         world.observeCalls(({ to, path }) => {
@@ -712,7 +716,8 @@ describe("[N7] The platform's error for an overloaded object", () => {
         expect(called.length).toBeLessThanOrEqual(maxCalls);
         for (const names of [called, checked]) expect(names).toEqual([...new Set(names)]);
         // The leader is beside the edge, so a write that waits for any other replica takes longer.
-        if (method === "PUT") expect(response.ms).toBeLessThan(50);
+        // A new isolate knows of no load, so it needs the refusal of a second replica (N8).
+        if (method === "PUT") expect(response.ms).toBeLessThan(isUnsent ? 450 : 50);
       }),
     );
   });
@@ -720,17 +725,26 @@ describe("[N7] The platform's error for an overloaded object", () => {
   test.each([
     ["GET", read],
     ["PUT", write],
-  ])("ends a %s at an overloaded batcher", (method, problem) =>
-    withBatchers(async (world) => {
-      const seen = observe(world);
-      const { replica } = world.replica("batcher-enam-0").instance;
-      vi.spyOn(replica, "fetch").mockRejectedValue(overloaded());
-      const body = method === "PUT" ? "2" : null;
-      const response = await world.ask("enam", method, "/keys/a", { body });
-      expect(problemOf(response)).toMatchObject(problem);
-      expect(Number(response.headers.get("Retry-After"))).toBeGreaterThan(0);
-      expect([seen.atBatchers.length, seen.direct]).toEqual([1, []]);
-    }),
+  ])(
+    "[N8] sends a %s to the batchers of another region, and ends it if they refuse too",
+    (method, problem) =>
+      withBatchers(async (world) => {
+        const seen = observe(world);
+        const refuseIn = (region: Region) =>
+          vi
+            .spyOn(world.replica(`batcher-${region}-0`).instance.replica, "fetch")
+            .mockRejectedValue(overloaded());
+        const body = method === "PUT" ? "2" : null;
+        await put(world, "1", "enam", 1);
+        refuseIn("enam");
+        await world.succeed("enam", method, "/keys/a", { body, isolate: 1 });
+        refuseIn("wnam");
+        seen.atBatchers.length = 0;
+        const response = await world.ask("enam", method, "/keys/a", { body });
+        expect(problemOf(response)).toMatchObject(problem);
+        expect(Number(response.headers.get("Retry-After"))).toBeGreaterThan(0);
+        expect([seen.atBatchers.length, seen.direct]).toEqual([2, []]);
+      }),
   );
 });
 

@@ -1,5 +1,5 @@
 import type { Member } from "../../raft/types.ts";
-import type { ReplicaStatus } from "../../protocol/management.ts";
+import type { LeadershipTransferRequest, ReplicaStatus } from "../../protocol/management.ts";
 import type { Deadline } from "../deadline.ts";
 import { Problem } from "../problem.ts";
 import type { ReplicaGroupClient } from "../group/client.ts";
@@ -13,10 +13,13 @@ import {
 /** The requested leader: one replica, or any replica of a region. */
 export type LeadershipTarget = { readonly replica: string } | { readonly region: string };
 
+type TransferOptions = Pick<LeadershipTransferRequest, "ifHealthy">;
+
 /**
  * Transfers the leadership of a group, and waits until the new leader leads. Does nothing if the
  * leader already matches the target.
  *
+ * @param ifHealthy true to refuse a degraded replica.
  * @returns the status of the new leader.
  * @throws Problem if there is no leader or no candidate, or if the transfer does not complete in
  * time. It may still complete later.
@@ -25,13 +28,14 @@ export async function transferLeadership(
   group: ReplicaGroupClient,
   target: LeadershipTarget,
   deadline: Deadline,
+  { ifHealthy = false }: TransferOptions = {},
 ): Promise<ReplicaStatus> {
   // At most half the time: an unreachable replica must leave time for the transfer.
   const statusMs = Math.min(statusTimeoutMs, deadline.leftMs / 2);
   const { leader, members } = await waitForLeader(group, statusMs, deadline);
   const candidates = findCandidates(members, target, group.namespace);
   if (candidates.some(({ member }) => member.id === leader.id)) return leader;
-  const successor = await transferToBestCandidate(group, leader, candidates, deadline);
+  const successor = await transferToBestCandidate(group, leader, candidates, deadline, ifHealthy);
   const status = await waitForLeadership(group, successor, leader.term, deadline);
   if (status !== null) return status;
   throw new Problem(
@@ -61,6 +65,7 @@ async function transferToBestCandidate(
   leader: ReplicaStatus,
   candidates: readonly MemberWithStatus[],
   deadline: Deadline,
+  ifHealthy: boolean,
 ): Promise<string> {
   const reachable = mostAdvancedFirst(candidates);
   // A leader that has just woken from its storage has yet to hear from its followers.
@@ -73,12 +78,15 @@ async function transferToBestCandidate(
         const detail = "the request timed out before the transfer began; nothing was changed";
         throw new Problem("unavailable", detail);
       }
-      if (await requestTransfer(group, leader.id, id, deadline)) return id;
+      const request = { to: id, ...(ifHealthy && { ifHealthy }) };
+      if (await requestTransfer(group, leader.id, request, deadline)) return id;
     }
   }
   const ids = candidates.map(({ member }) => member.id).join(", ");
   const reason =
-    reachable.length === 0 ? "does not respond" : "is behind or out of the leader's reach";
+    reachable.length === 0
+      ? "does not respond"
+      : `is ${ifHealthy ? "degraded, " : ""}behind or out of the leader's reach`;
   throw new Problem(
     "not_ready",
     `replica ${ids} ${reason}, so it cannot lead; nothing was changed`,
@@ -98,10 +106,10 @@ const mostAdvancedFirst = (candidates: readonly MemberWithStatus[]): ReplicaStat
 async function requestTransfer(
   group: ReplicaGroupClient,
   leader: string,
-  to: string,
+  request: Omit<LeadershipTransferRequest, "version">,
   deadline: Deadline,
 ): Promise<boolean> {
-  const result = await group.transferLeadership(leader, to, deadline).catch(() => null);
+  const result = await group.transferLeadership(leader, request, deadline).catch(() => null);
   switch (result?.type) {
     case "started":
       return true;

@@ -10,6 +10,8 @@ export type NoResponse =
   | "batcherLost"
   /** The platform has refused the call, because its object is overloaded. A write may have been applied. */
   | "shed"
+  /** Like `shed`, but the platform has refused the call to a batcher. */
+  | "batcherShed"
   /** A batcher leaves the request to its edge. */
   | "declined"
   /** The request that has sent the batch was cancelled. A write may have been applied. */
@@ -34,6 +36,7 @@ const ambiguousTypes: ReadonlySet<Attempt["result"]["type"]> = new Set([
   "lost",
   "batcherLost",
   "shed",
+  "batcherShed",
   "senderCancelled",
 ]);
 
@@ -76,6 +79,7 @@ export function isFinalResult(
     case "lost":
     case "batcherLost":
     case "shed":
+    case "batcherShed":
     case "declined":
     case "senderCancelled":
     case "notSent":

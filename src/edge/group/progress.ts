@@ -21,6 +21,7 @@ const refusals: Partial<Record<Attempt["result"]["type"], FailureReason>> = {
   expired: "overloaded",
   overloaded: "overloaded",
   shed: "overloaded",
+  batcherShed: "overloaded",
   callerLimit: "caller_limit",
   inFlight: "in_flight",
   clockSkew: "clock_skew",

@@ -35,7 +35,7 @@ export async function takeStep(
   deadline: Deadline,
 ): Promise<StepProgress> {
   if (step.type === "lead") {
-    await transferLeadership(group, { replica: step.id }, deadline);
+    await transferLeadership(group, { replica: step.id }, deadline, { ifHealthy: true });
     return { added: null, isDone: true, complete: null };
   }
   const progress = await changeMembers(group, changeOf(step), deadline, members);
@@ -65,7 +65,7 @@ async function completeStep(
     : await waitForMembers(group, changeOf(step), progress, deadline);
   if (!isComplete || deadline.isOver) return false;
   try {
-    await transferLeadership(group, { region: step.leaderRegion }, deadline);
+    await transferLeadership(group, { region: step.leaderRegion }, deadline, { ifHealthy: true });
     return true;
   } catch (error) {
     if (error instanceof Problem) return false;

@@ -23,6 +23,9 @@ import { kindOf } from "./request-kind.ts";
 /** The number of regions whose batchers a request tries. */
 const maxRegions = 2;
 
+/** The isolate skips a region for this long after the platform has refused a call to its batcher, in ms. */
+const shedPauseMs = 400;
+
 const maxBackoffMs = 250;
 
 /** With less time, in ms, a request keeps none for a second attempt. A batcher needs time to collect and retry. */
@@ -72,23 +75,28 @@ export async function sendThroughBatchers(
   const regions = regionsOf(group).filter((region) => !batchers.avoids(region));
   let lacksFloor = kind === "write" && !isClientRetry(draft) && group.known.sequence === null;
   let retries = 0;
+  // The platform's refusal in the last region ends the request, since the replicas may be overloaded too.
+  const isRegionalFailure = ({ result }: Attempt): boolean =>
+    result.type === "batcherLost" || (result.type === "batcherShed" && regions.length > 1);
   const next = async (failed: Attempt | null): Promise<Target | null> => {
     if (failed !== null) {
       const { type } = failed.result;
+      const isRegional = isRegionalFailure(failed);
       // Without a leader, the nearest replica can still serve a `near` read.
-      const isNear = kind === "near" && type !== "batcherLost";
+      const isNear = kind === "near" && !isRegional;
       if (type === "declined" || type === "missing" || isNear) return null;
-      if (progress.isRefusal(failed)) return null;
-      if (type === "batcherLost" || batchers.avoids(regions[0]!)) regions.shift();
+      if (!isRegional && progress.isRefusal(failed)) return null;
+      if (type === "batcherShed") batchers.avoid(regions[0]!, shedPauseMs);
+      if (isRegional || batchers.avoids(regions[0]!)) regions.shift();
       else await progress.deadline.backOff(retries++, maxBackoffMs);
     }
     const [region] = regions;
     if (region === undefined) return null;
     const batcher = batchers.chooseIn(region);
-    if (lacksFloor && !(await fetchFloor(group, batcher, progress))) {
-      regions.shift();
-      return next(null);
-    }
+    const asked = lacksFloor ? await fetchFloor(group, batcher, progress) : null;
+    if (asked !== null && isRegionalFailure(asked)) return next(asked);
+    // No write was sent, so an overload leaves its outcome certain.
+    progress.throwIfRefused(asked);
     lacksFloor = false;
     const isShort = progress.deadline.leftMs < minSplitMs;
     return { batcher, accepts, ...(isShort && { timeoutMs: Infinity }) };
@@ -99,7 +107,7 @@ export async function sendThroughBatchers(
   if (level?.type === "session" && (completed?.servedBy.epoch ?? Infinity) < level.epoch)
     return null;
   if (completed !== null) return level === undefined ? completed : atLevel(completed, level);
-  if (last?.result.type === "overloaded" || last?.result.type === "shed") refusals.note(kind);
+  if (["overloaded", "shed", "batcherShed"].includes(last?.result.type ?? "")) refusals.note(kind);
   progress.throwIfRefused(last);
   if (progress.hasTime()) return null;
   throw progress.problem(last?.result.type === "batcherLost" ? "unavailable" : "no_leader");
@@ -107,19 +115,17 @@ export async function sendThroughBatchers(
 
 /**
  * Asks a batcher for a sequence number, before the first write of an isolate. With the floor 0, a retry after a failed batcher
- * would be refused as too old, and leave the outcome unknown. Returns false if the batcher has failed.
+ * would be refused as too old, and leave the outcome unknown.
  */
 async function fetchFloor(
   group: ReplicaGroupClient,
   batcher: BatcherAddress,
   progress: RequestProgress,
-): Promise<boolean> {
+): Promise<Attempt> {
   const deadline = progress.deadline.within(progress.attemptMs);
   const attempt = await callBatcher(group, batcher, null, { deadline, isFirstAttempt: true });
-  // No write was sent, so an overload leaves its outcome certain.
-  progress.throwIfRefused(attempt);
   if (attempt.sequence > 0) group.known.noteSequence(attempt.sequence, group.known.epoch);
-  return attempt.result.type !== "batcherLost";
+  return attempt;
 }
 
 /** Expresses a consistency level as a bounded read, which can share a batch. */

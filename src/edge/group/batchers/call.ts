@@ -66,7 +66,7 @@ export async function callBatcher(
     if (!isSent && isCallerLimit(error)) return withoutResponse("callerLimit");
     if (isOverloaded(error)) {
       known.batchers.noteOverload(batcher);
-      return withoutResponse("shed");
+      return withoutResponse("batcherShed");
     }
     // A short timeout is weak evidence that the batcher hangs.
     const timeoutMs = avoidMs.timeout * (holdMs / maxHoldMs);

@@ -27,7 +27,7 @@ export interface BatcherResponse {
   readonly attempt: Attempt;
   /** Left out if the batcher knows nothing about the load. */
   readonly advice?: BatcherAdvice;
-  /** Set if the batcher reaches no voter. The edge may reach them on another way. */
+  /** Set if the batcher reaches no voter, or has got the call too late for a result. The edge may reach the voters on another way. */
   readonly isCutOff?: true;
   /** See ClientBatchResult. */
   readonly isPlacementDue?: true;

@@ -33,11 +33,18 @@ export async function probe(
  * Loads the voters that may have been evicted.
  *
  * @param called the replicas that this request calls anyway.
+ * @param responses receives the response of each call, by replica.
  */
-export function preloadVoters(group: ReplicaGroupClient, called: readonly string[]): void {
+export function preloadVoters(
+  group: ReplicaGroupClient,
+  called: readonly string[],
+  responses?: Map<string, Promise<ClientBatchResult>>,
+): void {
   for (const { id } of group.voters) {
     const isNeeded = mayBeEvicted(group, id) && group.known.loaded.beginPreload(id);
     if (!isNeeded || called.includes(id)) continue;
-    group.waitUntil(probe(group, id, new Deadline(2 * maxColdStartMs)).catch(() => null));
+    const response = probe(group, id, new Deadline(2 * maxColdStartMs));
+    responses?.set(id, response);
+    group.waitUntil(response.catch(() => null));
   }
 }

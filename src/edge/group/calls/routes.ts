@@ -14,6 +14,7 @@ const directProbeMs = 10_000;
 
 export class Routes {
   readonly #unreachableUntilMs = new Map<string, number>();
+  readonly #lateUntilMs = new Map<string, number>();
   readonly #relays = new Map<string, { readonly relay: string; probeAtMs: number }>();
 
   /** True if a replica has just failed to respond, so that no step should wait for it again. */
@@ -24,6 +25,16 @@ export class Routes {
 
   noteUnreachable(id: string): void {
     this.#unreachableUntilMs.set(id, Date.now() + unreachableMs);
+  }
+
+  /** True if a replica should be asked only after the others. */
+  isAvoided(id: string): boolean {
+    return this.isUnreachable(id) || Date.now() < (this.#lateUntilMs.get(id) ?? 0);
+  }
+
+  /** Records that a replica was late while another one was not. Its response does not undo that. */
+  noteLate(id: string): void {
+    this.#lateUntilMs.set(id, Date.now() + unreachableMs);
   }
 
   /** Records that a replica has responded to a direct call. */

@@ -1,21 +1,20 @@
 /**
  * Finds the leader for the first attempt of a request, without waking the group.
  *
- * The edge asks the nearest replica, and the next ones while they are quiescent and know no leader. A search
+ * The edge asks the nearest replica, and the next ones while they are late, or quiescent without a known leader. A search
  * (leader-search.ts) would wake the group, which a rare write can otherwise leave quiescent. The response is
  * only a hint: if it is outdated, the attempt fails and the search follows.
  */
 import { isCallerLimit, isOverloaded } from "../../../protocol/platform-errors.ts";
 import type { ClientBatchResult } from "../../../protocol/client.ts";
 import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
+import { ExpectedError } from "../../../protocol/error-log.ts";
 import type { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "../client.ts";
+import { askNearest, maxDelayMs, roundTripTo } from "../calls/hedged-call.ts";
 import { isLate } from "../calls/late-response.ts";
 import { mayBeEvicted, preloadVoters, probe, startingMs } from "../calls/preload.ts";
-import { roundTripMs, sortByLatency } from "../regions.ts";
-
-/** The time for the response of a replica in memory beyond the round trip, in ms. */
-const maxDelayMs = 300;
+import { sortByLatency } from "../regions.ts";
 
 /**
  * Returns the leader that the nearest replicas name; null if it has to be searched for.
@@ -26,48 +25,73 @@ export async function askForLeader(
   group: ReplicaGroupClient,
   deadline: Deadline,
 ): Promise<string | null> {
-  const { clientRegion, known } = group;
-  const asked = new Set<string>();
-  let { voters } = group;
-  let order = sortByLatency(voters, clientRegion, null);
-  for (;;) {
-    const id = known.load.overloadedLast(order).find((each) => !asked.has(each));
-    if (id === undefined || group.routes.isUnreachable(id)) return null;
-    asked.add(id);
-    const { region } = voters.find((voter) => voter.id === id)!;
-    const expectedMs = roundTripMs(clientRegion ?? region, region);
-    let batch: ClientBatchResult;
-    try {
-      batch = await ask(group, id, expectedMs, deadline);
-    } catch (error) {
-      if (isOverloaded(error)) throw error;
-      // A search would fail too, but only at its deadline. An attempt at any replica reports the limit.
-      return isCallerLimit(error) ? id : null;
-    }
-    known.noteSequence(batch.sequence, batch.servedBy.epoch);
-    if (batch.leader !== undefined) return batch.leader;
-    // A member of a new group has term 0 too, but names the log index of its members.
-    const { term, members, membersIndex } = batch.servedBy;
-    const isRemoved = term === 0 && members !== undefined && membersIndex === undefined;
-    if (batch.last === undefined && !isRemoved) return null;
-    if (!isRemoved) continue;
-    // A removed replica has named other voters.
-    ({ voters } = group);
-    order = sortByLatency(voters, clientRegion, null);
+  const options = { from: group.clientRegion, canHedge: true };
+  // An unreachable replica may have led, and only a search makes the others replace it.
+  if (group.routes.isUnreachable(sortByLatency(group.voters, options.from, null)[0]!)) return null;
+  const preloads: Preloads = new Map();
+  const hint = await askNearest(group, options, async (id, overtaken) => {
+    const found = await hintOf(group, id, preloads, deadline);
+    // A late replica may be starting. A search would then wake its group, and if it leads, only its own response shows that it runs.
+    const isAwaited = (each: string): boolean => (found?.leader ?? each) === each;
+    return overtaken().some(isAwaited) ? null : found;
+  });
+  return hint?.leader ?? null;
+}
+
+/** The leader that a replica names; null for a search. */
+interface Hint {
+  readonly leader: string | null;
+}
+
+/** The probes with which this request has started other voters. Their responses name the leader too. */
+type Preloads = Map<string, Promise<ClientBatchResult>>;
+
+const search: Hint = { leader: null };
+
+/** Returns null if the next replica should be asked. */
+async function hintOf(
+  group: ReplicaGroupClient,
+  id: string,
+  preloads: Preloads,
+  deadline: Deadline,
+): Promise<Hint | null> {
+  const { known, routes } = group;
+  if (routes.isUnreachable(id)) return search;
+  let batch: ClientBatchResult;
+  try {
+    batch = await ask(group, id, preloads, deadline);
+  } catch (error) {
+    if (isOverloaded(error)) throw error;
+    // A search would fail too, but only at its deadline. An attempt at any replica reports the limit.
+    return isCallerLimit(error) ? { leader: id } : search;
   }
+  known.noteSequence(batch.sequence, batch.servedBy.epoch);
+  const { leader } = batch;
+  if (leader !== undefined) return routes.isUnreachable(leader) ? search : { leader };
+  // A member of a new group has term 0 too, but names the log index of its members.
+  const { term, members, membersIndex } = batch.servedBy;
+  const isRemoved = term === 0 && members !== undefined && membersIndex === undefined;
+  return batch.last === undefined && !isRemoved ? search : null;
 }
 
 /** Probes a replica. If it seems to be starting, the other voters are started at the same time. */
 async function ask(
   group: ReplicaGroupClient,
   id: string,
-  expectedMs: number,
+  preloads: Preloads,
   deadline: Deadline,
 ): Promise<ClientBatchResult> {
+  const expectedMs = roundTripTo(group, id, group.clientRegion);
+  const preload = preloads.get(id);
+  if (preload !== undefined) {
+    if (!(await isLate(preload, Math.min(expectedMs + maxColdStartMs, deadline.leftMs))))
+      return preload;
+    throw new ExpectedError(`replica ${id} has not started in time`);
+  }
   const timeout = new AbortController();
   const response = probe(group, id, deadline.until(timeout.signal));
   if (!(await isLate(response, expectedMs + startingMs))) return response;
-  preloadVoters(group, [id]);
+  preloadVoters(group, [id], preloads);
   if (!(await isLate(response, maxDelayMs - startingMs))) return response;
   if (!mayBeEvicted(group, id) || (await isLate(response, maxColdStartMs))) {
     group.routes.noteUnreachable(id);

@@ -39,6 +39,8 @@ export class LeaderRoute {
   readonly #creation: Creation;
   readonly #isHandedOver: () => boolean;
   readonly #isConfirmable: boolean;
+  /** The replica whose refusal has counted as a failure, and has led to the search; null without one. */
+  #refusing: string | null = null;
   readonly #search: LeaderSearch;
   /** The replica of the last attempt, and the term of the known leader when that attempt began. */
   #asked = { replica: "", term: 0 };
@@ -52,7 +54,13 @@ export class LeaderRoute {
     this.#creation = options.creation;
     this.#isConfirmable = options.isConfirmable;
     this.#isHandedOver = options.isHandedOver ?? (() => false);
-    this.#search = new LeaderSearch(group, execution.progress.deadline, this.#isHandedOver);
+    const isEnded = (): boolean => this.#isHandedOver() || this.#hasFoundOverload;
+    this.#search = new LeaderSearch(group, execution.progress.deadline, isEnded);
+  }
+
+  /** True if a refusal that has counted as a failure turns out to be an overload. The search would then add to that. */
+  get #hasFoundOverload(): boolean {
+    return this.#refusing !== null && this.#group.isOverloadedAt(this.#refusing);
   }
 
   /**
@@ -61,7 +69,7 @@ export class LeaderRoute {
    * @throws Problem if the request has no result in time.
    */
   async send(): Promise<Completed | null> {
-    const { leader } = this.#group.known;
+    const { leader, load, refusals } = this.#group.known;
     const last = await this.#execution.run(async (failed) => {
       const target = await (failed === null ? this.#first() : this.#after(failed));
       if (target !== null) this.#asked = { replica: target.replica, term: leader.term };
@@ -70,6 +78,10 @@ export class LeaderRoute {
     const completed = ifCompleted(last);
     if (completed === null) {
       this.#progress.throwIfRefused(last);
+      if (this.#hasFoundOverload) {
+        load.noteOverload();
+        refusals.note("direct");
+      }
       if (this.#isHandedOver() && this.#progress.hasTime()) return null;
       throw this.#problemAfter(last);
     }
@@ -132,7 +144,8 @@ export class LeaderRoute {
       if (canRepeat) return { replica };
       hint = leader.server;
     }
-    leader.forget(replica);
+    if (result.type === "lost") this.#group.known.noteLostCall(replica);
+    else leader.forget(replica);
     if (result.type === "notLeader" || result.type === "missing")
       this.#search.noteTerm(servedBy.term);
     this.#search.ruleOut(replica);
@@ -151,6 +164,10 @@ export class LeaderRoute {
 
   /** Searches for the leader, or for any replica if the namespace has no group. */
   async #find({ acceptsMajority = true } = {}): Promise<Target | null> {
+    const group = this.#group;
+    const isStray = (id: string): boolean =>
+      group.known.load.isOverloaded(id) && !group.isOverloadedAt(id);
+    this.#refusing ??= group.voters.find(({ id }) => isStray(id))?.id ?? null;
     const found = await this.#search.find({ acceptsMajority }).catch((error: unknown) => {
       throw isCallerLimit(error) ? this.#progress.problem("caller_limit") : error;
     });
@@ -173,7 +190,9 @@ export class LeaderRoute {
 
   #problemAfter(last: Attempt | null): Error {
     const progress = this.#progress;
-    if (last?.result.type === "dropped") return progress.problem("overloaded");
+    const isRefusing = this.#group.known.load.isOverloaded(this.#asked.replica);
+    if (last?.result.type === "dropped" || isRefusing || this.#hasFoundOverload)
+      return progress.problem("overloaded");
     if (this.#search.survey.isProbablyMissing(this.#group.members) && !this.#search.hasFound)
       return progress.problem("no_members");
     return progress.problem(this.#search.hasAnyResponse ? "no_leader" : "unavailable");

@@ -117,8 +117,10 @@ export class LeaderSearch {
       if (group.routes.isUnreachable(id)) this.ruleOut(id);
       const beganMs = Date.now();
       for await (const _ of deadline.attempts(maxSearchBackoffMs, firstAttempt)) {
-        if (group.known.load.isCrowded && !this.#isHandedOver())
-          await pause(2 * Math.random() * crowdedCheckMs, deadline.signal);
+        const { load } = group.known;
+        const meanPauseMs = load.isCrowded ? crowdedCheckMs : maxSearchBackoffMs;
+        if ((load.isCrowded || load.isOverloaded(id)) && !this.#isHandedOver())
+          await pause(2 * Math.random() * meanPauseMs, deadline.signal);
         if (this.#isHandedOver()) return resolve(null);
         if (deadline.isOver) return;
         const status = await checkLeaderShared(group, id, deadline);

@@ -2,6 +2,7 @@
  * The knowledge of an isolate about the load of a namespace's replicas. An isolate sees few requests, so it
  * learns of the load only from responses. A wrong belief costs time or calls, and never affects a result.
  */
+import type { ClientBatchResult } from "../../../protocol/client.ts";
 import { DemandMeter } from "../../../protocol/load.ts";
 import type { BatcherAdvice } from "../batchers/address.ts";
 
@@ -28,6 +29,8 @@ export class KnownReplicaLoad {
   hasMetOverload = false;
   /** The last demand that a replica has named, in calls a second. Valid only while `isBusy`. */
   #demand = 0;
+  /** The last time at which a replica has reported high load, even if this isolate alone causes it. */
+  #loadedAtMs = -Infinity;
   /** The time until which each replica counts as overloaded. */
   readonly #overloadedUntilMs = new Map<string, number>();
   /** The time of the first call since the last response; null without one. */
@@ -75,8 +78,9 @@ export class KnownReplicaLoad {
       this.#waitingSinceMs = Date.now();
   }
 
-  /** Records the response of a replica, with its field `demand`. */
-  noteResponse(demand: number | undefined): void {
+  /** Records the response of a replica. */
+  noteResponse({ demand, isLoaded }: Pick<ClientBatchResult, "demand" | "isLoaded">): void {
+    if (demand !== undefined || isLoaded === true) this.#loadedAtMs = Date.now();
     const { isStalled } = this;
     this.#waitingSinceMs = null;
     if (demand === undefined || this.#isLargePartOf(demand)) return;
@@ -90,15 +94,34 @@ export class KnownReplicaLoad {
     this.#waitingSinceMs = null;
   }
 
+  /** True if a replica has just reported high load. */
+  get isLoadReported(): boolean {
+    return Date.now() < this.#loadedAtMs + busyMs;
+  }
+
+  /** True if so many voters refuse calls that the others are no majority. */
+  areMostOverloaded(voterCount: number): boolean {
+    const refusing = [...this.#overloadedUntilMs.keys()].filter((id) => this.isOverloaded(id));
+    return refusing.length >= voterCount / 2;
+  }
+
   /** Records that the platform has refused a call to a replica. */
-  noteOverload(id: string): void {
+  noteRefusal(id: string): void {
+    // The responses that report the load are still in the queues.
+    if (this.isStalled) this.#loadedAtMs = Date.now();
     this.#overloadedUntilMs.set(id, Date.now() + busyMs);
+  }
+
+  /** Records that the namespace's own load is the probable cause of a refusal. */
+  noteOverload(): void {
     this.hasMetOverload = true;
     this.busyAtMs = Date.now();
   }
 
   /** Records what the advice of a batcher shows about the replicas. */
   noteAdvice({ count, demand }: BatcherAdvice): void {
+    // An infinite demand stands for a refused call to the batcher, which says nothing about the replicas.
+    if (count > 0 && Number.isFinite(demand)) this.#loadedAtMs = Date.now();
     this.hasMetOverload &&= count > 0;
     this.busyAtMs = count > 0 && !this.#isLargePartOf(demand) ? Date.now() : -Infinity;
   }

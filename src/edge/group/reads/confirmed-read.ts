@@ -34,6 +34,7 @@ import type { ClientBatchResult, ReadClaim, StateRead } from "../../../protocol/
 import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
 import { ExpectedError, logErrorOf } from "../../../protocol/error-log.ts";
 import { Deadline } from "../../deadline.ts";
+import { isDelayExplained, nearestVoters } from "../calls/hedged-call.ts";
 import { isLate } from "../calls/late-response.ts";
 import { unlessReplaced } from "../discovery/late-writes.ts";
 import { mayBeEvicted, startingMs } from "../calls/preload.ts";
@@ -127,8 +128,8 @@ export class ConfirmedRead {
 
   /** Reads at the known leader or reader, and at all voters if that fails. */
   async #atKnownReplica(id: string, canConfirm: boolean): Promise<ClientBatchResult> {
-    const { leader } = this.#group.known;
-    const isLeader = leader.id === id;
+    const { known } = this.#group;
+    const isLeader = known.leader.id === id;
     if (isLeader && this.#isSparing) return this.#atBusyLeader(id, canConfirm);
     const others = this.#votersExcept(id);
     const response = this.#ask(id, this.#deadline, { canConfirm });
@@ -137,9 +138,9 @@ export class ConfirmedRead {
     const accepted = isSilent ? null : await this.#accept(response);
     if (accepted !== null) return accepted;
     if (this.#refusal !== null) return this.#fail();
-    if (!isSilent) leader.forget(id);
+    if (!isSilent) known.noteLostCall(id);
     // The next reads go to a silent replica again, unless its late call fails in the end.
-    else this.#group.waitUntil(response.then((late) => void (late ?? leader.forget(id))));
+    else this.#group.waitUntil(response.then((late) => void (late ?? known.noteLostCall(id))));
     const batch = await this.#readAt([id, ...others]);
     if (batch !== null) return batch;
     // The last leader can wake its group for the reads.
@@ -149,19 +150,29 @@ export class ConfirmedRead {
 
   /** Asks only as many voters as a majority needs, and sends the reads to no other replica if the leader is late. */
   async #atBusyLeader(id: string, canConfirm: boolean): Promise<ClientBatchResult> {
-    const { voters, routes, known, clientRegion } = this.#group;
+    const { voters, routes, clientRegion } = this.#group;
+    const startMs = Date.now();
+    const leftMs = (voter: string): number =>
+      Math.max(0, startMs + this.#expectedMs(voter) + maxDelayMs - Date.now());
     const response = this.#ask(id, this.#deadline, { canConfirm });
-    const others = known.load
-      .overloadedLast(sortByLatency(voters, clientRegion, null))
-      .filter((voter) => voter !== id && !routes.isUnreachable(voter));
-    for (const voter of canConfirm ? others.slice(0, Math.floor(voters.length / 2)) : []) {
+    const others = nearestVoters(this.#group, clientRegion).filter(
+      (voter) => voter !== id && !routes.isUnreachable(voter),
+    );
+    const asked = canConfirm ? others.splice(0, Math.floor(voters.length / 2)) : [];
+    const confirmations = asked.map(async (voter) => {
       // Without a confirmation the leader confirms these reads, and the next ones ask another voter.
-      void this.#askForConfirmation(voter).then((delayMs) => {
-        if (delayMs === null && this.#refusal === null && !this.#deadline.isOver)
-          routes.noteUnreachable(voter);
-      });
+      const delayMs = await this.#askForConfirmation(voter);
+      if (delayMs === null && this.#refusal === null && !this.#deadline.isOver)
+        routes.noteUnreachable(voter);
+    });
+    const batch = await unlessReplaced(this.#group, id, response);
+    // The leader has the most load. If it is on time, a late voter has a fault of its own.
+    const canHedge = batch?.claim !== undefined && leftMs(id) > 0 && !isDelayExplained(this.#group);
+    for (const [i, voter] of canHedge ? asked.entries() : []) {
+      if (others.length === 0 || !(await isLate(confirmations[i]!, leftMs(voter)))) continue;
+      routes.noteLate(voter);
+      void this.#askForConfirmation(others.shift()!);
     }
-    await unlessReplaced(this.#group, id, response);
     return (await this.#accept(response)) ?? this.#fail();
   }
 
@@ -320,7 +331,7 @@ export class ConfirmedRead {
       // Only the leader can remove an expired key, so the read must notice a hanging one as a write does.
       const waiting = unlessReplaced(this.#group, result.leader!, leading);
       const isLost = (await waiting.catch(logErrorOf("a read"))) === null;
-      if (isLost) this.#group.known.leader.forget(result.leader!);
+      if (isLost) this.#group.known.noteLostCall(result.leader!);
       return isLost ? { ...batch, results: results.map(() => leaderless) } : null;
     }
     // The replica has left its group during the reads.

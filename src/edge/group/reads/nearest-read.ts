@@ -7,12 +7,13 @@
  * continues with a linearizable one, which satisfies every consistency level.
  */
 import type { AcceptedState, ConsistencyLevel } from "../../../protocol/client.ts";
-import { ExpectedError, logError } from "../../../protocol/error-log.ts";
-import { type Attempt, ifCompleted } from "../attempt.ts";
+import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
+import { ifCompleted } from "../attempt.ts";
+import { askNearest, nearestVoters } from "../calls/hedged-call.ts";
 import type { ReplicaGroupClient } from "../client.ts";
-import { type Attempts, onlyTo, type ReplicaTarget } from "../execution.ts";
+import { type Attempts, onlyTo } from "../execution.ts";
 import type { KnownGroup } from "../known-group.ts";
-import { type Region, sortByLatency } from "../regions.ts";
+import type { Region } from "../regions.ts";
 import type { Completed } from "../result.ts";
 
 interface NearestRead {
@@ -24,34 +25,26 @@ interface NearestRead {
 }
 
 /** Asks the voters in order of their distance. Returns null if none serves the read in time. */
-export async function readAtNearest(
+export function readAtNearest(
   group: ReplicaGroupClient,
   execution: Attempts,
   { level, from, canHedge }: NearestRead,
 ): Promise<Completed | null> {
   const { attemptMs, deadline } = execution.progress;
-  const leader = group.known.leader.server;
-  const [nearest] = sortByLatency(group.voters, from, leader);
-  const mayAskBoth = leader !== null && nearest !== leader && canHedge;
-  if (mayAskBoth && !isKnownToServe(group.known, nearest!, level)) {
-    const both = [nearest!, leader].map((replica) => ({ replica, level }));
-    const first = await hedgedRead(execution, both);
-    if (first !== null) return first;
-  }
-  const asked = new Set<string>();
-  const nextNearest = (failed: Attempt | null): ReplicaTarget | null => {
-    if (failed?.result.type === "shed") execution.progress.throwIfRefused(failed);
-    // The voters are sorted again, since a removed replica names others.
-    const replica = group.known.load
-      .overloadedLast(sortByLatency(group.voters, from, leader))
-      .find((id) => !asked.has(id));
-    if (replica === undefined) return null;
-    asked.add(replica);
+  const [nearest] = nearestVoters(group, from);
+  const also =
+    canHedge && !isKnownToServe(group.known, nearest!, level) ? group.known.leader.server : null;
+  return askNearest(group, { from, canHedge, also }, async (replica) => {
     // An attempt gets at most half of the remaining time, so that any number of hanging replicas
     // leaves time for the next.
-    return { replica, level, timeoutMs: Math.min(attemptMs, deadline.leftMs / 2) };
-  };
-  return ifCompleted(await execution.run(nextNearest));
+    const timeoutMs = Math.min(attemptMs, deadline.leftMs / 2);
+    const startMs = Date.now();
+    const attempt = await execution.run(onlyTo({ replica, level, timeoutMs }));
+    if (attempt?.result.type === "lost" && Date.now() - startMs > maxColdStartMs)
+      group.routes.noteUnreachable(replica);
+    if (attempt?.result.type === "shed") execution.progress.throwIfRefused(attempt);
+    return ifCompleted(attempt);
+  });
 }
 
 /**
@@ -61,15 +54,14 @@ export async function readAtNearest(
  * @throws Problem if another attempt would not succeed either.
  */
 export async function readBoundedAtNearest(
-  { voters, known, routes }: ReplicaGroupClient,
+  group: ReplicaGroupClient,
   execution: Attempts,
   accepts: AcceptedState,
   from: Region | null,
 ): Promise<Completed | null> {
   // Only one replica serves a namespace that does not exist.
-  if (known.leader.presence === "missing") return null;
-  const ids = known.load.overloadedLast(sortByLatency(voters, from, known.leader.id));
-  const replica = ids.find((id) => !routes.isUnreachable(id)) ?? ids[0]!;
+  if (group.known.leader.presence === "missing") return null;
+  const replica = nearestVoters(group, from)[0]!;
   const attempt = await execution.run(onlyTo({ replica, accepts }));
   execution.progress.throwIfRefused(attempt);
   return ifCompleted(attempt);
@@ -83,20 +75,4 @@ function isKnownToServe(known: KnownGroup, id: string, level: ConsistencyLevel):
   if (level.type !== "session") return true;
   const shown = known.shownStates.get(id);
   return shown !== undefined && shown.epoch === level.epoch && shown.revision >= level.revision;
-}
-
-/** Sends a read to several replicas at once and returns the first definite result; null if there is none. */
-function hedgedRead(
-  execution: Attempts,
-  targets: readonly ReplicaTarget[],
-): Promise<Completed | null> {
-  const definite = targets.map(async (target) => {
-    const completed = ifCompleted(await execution.run(onlyTo(target)));
-    if (completed !== null) return completed;
-    throw new ExpectedError(`replica ${target.replica} has no definite result`);
-  });
-  return Promise.any(definite).catch((all: unknown) => {
-    for (const error of (all as AggregateError).errors) logError("a hedged read", error);
-    return null;
-  });
 }

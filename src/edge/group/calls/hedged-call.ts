@@ -1,0 +1,90 @@
+/**
+ * Asks the voters in order of their distance, so that no request waits for one replica alone. The next voter is asked as
+ * soon as one has no result or is late, and the first result counts. The isolate remembers a late voter that another one
+ * has overtaken, and asks it last.
+ */
+import type { ReplicaGroupClient } from "../client.ts";
+import { type Region, roundTripMs, sortByLatency } from "../regions.ts";
+import { isLate } from "./late-response.ts";
+
+/** A replica in memory is late if its response takes this much longer than the round trip, in ms. */
+export const maxDelayMs = 300;
+
+interface HedgeOptions {
+  /** The region from which distances are measured; null if it is unknown. */
+  readonly from: Region | null;
+  /** False if two calls must not be in flight at once. */
+  readonly canHedge: boolean;
+  /** A replica that is asked at the same time as the nearest one. */
+  readonly also?: string | null;
+}
+
+/** The voters by distance, but those that have just failed last. */
+export function nearestVoters(
+  { voters, known, routes }: ReplicaGroupClient,
+  from: Region | null,
+): string[] {
+  const ids = sortByLatency(voters, from, known.leader.server);
+  return known.load.overloadedLast(
+    ids.sort((a, b) => Number(routes.isAvoided(a)) - Number(routes.isAvoided(b))),
+  );
+}
+
+/** The round trip to a voter, in ms; 0 if it is unknown. */
+export function roundTripTo(
+  { voters }: ReplicaGroupClient,
+  id: string,
+  from: Region | null,
+): number {
+  const region = voters.find((voter) => voter.id === id)?.region ?? "";
+  return roundTripMs(from ?? region, region);
+}
+
+/** A busy replica is late for all requests at once, and their further calls would overload the next one. Batchers make few calls. */
+export const isDelayExplained = ({ known: { load } }: ReplicaGroupClient): boolean =>
+  load.batcher === null && (load.isBusy || load.isLoadReported);
+
+/**
+ * Returns the first result that is not null, or null if no voter has one.
+ *
+ * @param ask gets a voter, and a function that returns the voters which were asked before it and are still late. Its error
+ * is passed on, unless a call in flight still has a result.
+ */
+export function askNearest<T>(
+  group: ReplicaGroupClient,
+  { from, canHedge, also = null }: HedgeOptions,
+  ask: (id: string, overtaken: () => readonly string[]) => Promise<T | null>,
+): Promise<T | null> {
+  const { promise, resolve, reject } = Promise.withResolvers<T | null>();
+  const asked = new Set<string>();
+  const late = new Set<string>();
+  const errors: unknown[] = [];
+  let hasResult = false;
+  const call = async (id: string): Promise<void> => {
+    const earlier = [...late];
+    const overtaken = (): string[] => earlier.filter((each) => late.has(each));
+    const result = await ask(id, overtaken).finally(() => late.delete(id));
+    if (result === null || hasResult) return;
+    hasResult = true;
+    for (const each of overtaken()) group.routes.noteLate(each);
+    resolve(result);
+  };
+  // The voters are sorted again each time, since a removed replica names others.
+  const askFrom = async (
+    id = nearestVoters(group, from).find((each) => !asked.has(each)),
+  ): Promise<void> => {
+    if (id === undefined || hasResult || errors.length > 0) return;
+    asked.add(id);
+    const calling = call(id).catch((error: unknown) => errors.push(error));
+    const isOverdue =
+      canHedge && (await isLate(calling, roundTripTo(group, id, from) + maxDelayMs));
+    if (isOverdue && !isDelayExplained(group)) late.add(id);
+    else await calling;
+    await Promise.all([calling, askFrom()]);
+  };
+  const first = askFrom();
+  void Promise.all([first, also === null || asked.has(also) ? null : askFrom(also)]).then(() =>
+    errors.length > 0 ? reject(errors[0]) : resolve(null),
+  );
+  return promise;
+}
