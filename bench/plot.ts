@@ -9,14 +9,15 @@ export interface Chart {
   readonly lines: readonly { readonly name: string; readonly values: readonly number[] }[];
 }
 
-/** Draws charts side by side as SVG. */
-export function drawCharts(charts: readonly Chart[]): string {
-  const drawn = charts.map(
-    (chart, i) =>
-      `<g transform="translate(${i * width},0)">${drawChart(chart)}${legend(chart)}</g>`,
-  );
-  const rows = Math.max(...charts.map(({ lines }) => Math.ceil(lines.length / 2)));
-  const box = `viewBox="0 0 ${charts.length * width} ${height + 10 + rows * legendHeight}"`;
+/** Draws charts as SVG, by default all side by side. */
+export function drawCharts(charts: readonly Chart[], columns = charts.length): string {
+  const legendRows = Math.max(...charts.map(({ lines }) => Math.ceil(lines.length / 2)));
+  const rowHeight = height + 10 + legendRows * legendHeight;
+  const drawn = charts.map((chart, i) => {
+    const [x, y] = [(i % columns) * width, Math.floor(i / columns) * rowHeight];
+    return `<g transform="translate(${x},${y})">${drawChart(chart)}${legend(chart)}</g>`;
+  });
+  const box = `viewBox="0 0 ${columns * width} ${Math.ceil(charts.length / columns) * rowHeight}"`;
   const style = 'font-family="sans-serif" font-size="12" fill="#333"';
   return `<svg xmlns="http://www.w3.org/2000/svg" ${box} ${style}><rect width="100%" height="100%" fill="#fff"/>${drawn.join("")}</svg>\n`;
 }

@@ -2,6 +2,7 @@ import { batcherMutants } from "./batcher-mutants.ts";
 import { cacheMutants } from "./cache-mutants.ts";
 import { compactionMutants } from "./compaction-mutants.ts";
 import { creationMutants } from "./creation-mutants.ts";
+import { degradedMutants } from "./degraded-mutants.ts";
 import { lazyExpiryPlatformMutants } from "./lazy-expiry-mutants.ts";
 import { outcomeMutants } from "./outcome-mutants.ts";
 import { type PlatformMutant, platformMutants } from "./platform-mutants.ts";
@@ -21,5 +22,6 @@ export const testedMutants: readonly PlatformMutant[] = [
   ...rareMutants,
   ...outcomeMutants,
   ...batcherMutants,
+  ...degradedMutants,
   ...creationMutants,
 ];

@@ -1,0 +1,274 @@
+/** A region fails in part: its heartbeats arrive, but its calls are slow or fail. */
+import { describe, expect, test } from "vitest";
+import type { PeerRequest } from "../../src/protocol/peer.ts";
+import { systemNamespace } from "../../src/protocol/limits.ts";
+import { whileWorking } from "./clients.ts";
+import type { DegradationOptions } from "./degradation.ts";
+import { leadershipOf, runDegraded } from "./degraded-traffic.ts";
+import { replicas } from "./in-world.ts";
+import { runTraffic } from "./traffic.ts";
+import { GeographySimulation, type WorldOptions } from "./world.ts";
+
+/** The lines of the log about ejections in the present world. */
+let ejections: string[];
+
+/** A world restores the console when it ends. */
+function recordEjections(): void {
+  ejections = [];
+  console.warn = (line) => String(line).includes("is degraded") && ejections.push(line);
+}
+
+const faults = [
+  { kind: "latency", degree: 700 },
+  { kind: "flush", degree: 1200 },
+  { kind: "loss", degree: 0.6 },
+  { kind: "errors", degree: 0.5 },
+  { kind: "overloaded", degree: 0.5 },
+  { kind: "flapping", degree: 7000 },
+] as const;
+
+const slowLeader: DegradationOptions = { region: "enam", kind: "latency", degree: 700 };
+
+/** Runs a test with a sleeping group, which replica 1 in enam leads. */
+function asleep(
+  options: Partial<WorldOptions>,
+  work: (world: GeographySimulation) => Promise<void>,
+): Promise<void> {
+  const vars = { SLEEP_AFTER_MS: "1000", ...options.vars };
+  const world = new GeographySimulation({ regions: replicas, ...options, vars });
+  return world.run(async () => {
+    await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
+    await world.pause(60_000);
+    recordEjections();
+    await work(world);
+    expect(world.errors).toEqual([]);
+  });
+}
+
+/** Sends the replicas a leader check each second, as edges do that fail to reach the leader. */
+async function checkLeader(
+  world: GeographySimulation,
+  seconds: number,
+  ids = ["2", "3"],
+): Promise<void> {
+  for (let i = 0; i < seconds; i++) {
+    for (const id of ids)
+      void world.callObject(`shop/${id}`, "/poke", { method: "POST" }).catch(() => null);
+    await world.pause(1000);
+  }
+}
+
+describe("[G1] [G2] [G4] A degraded leader is replaced, and no call fails afterwards", () => {
+  test.each(
+    faults.flatMap((fault) => [4, 0.2].map((perSecond) => Object.assign({ perSecond }, fault))),
+  )("$kind of $degree, $perSecond calls a second", async ({ perSecond, ...fault }) => {
+    const calls = perSecond > 1 ? 60 : 12;
+    const result = await runDegraded({
+      faults: [{ ...fault, region: "enam" }],
+      perSecond,
+      calls,
+    });
+    expect(result).toMatchObject({
+      failures: [],
+      newTerms: 1,
+      leader: expect.stringMatching(/[23]/),
+    });
+  });
+
+  test("among five replicas", async () => {
+    const result = await runDegraded({
+      faults: [{ ...slowLeader, isTwoWay: true }],
+      replicas: 5,
+      calls: 30,
+    });
+    expect(result).toMatchObject({ failures: [], leader: expect.stringMatching(/[2-5]/) });
+  });
+
+  test("in the registry", () =>
+    asleep({}, async (world) => {
+      world.degrade(slowLeader);
+      for (let i = 0; i < 3; i++) await world.ask("weur", "PUT", `/v1/ns/new-${i}`);
+      await world.pause(5000);
+      expect((await leadershipOf(world, systemNamespace)).leader).toMatch(/[23]/);
+    }));
+});
+
+test.each(faults)("[G7] No call fails beside a follower with $kind of $degree", async (fault) => {
+  const result = await runDegraded({ faults: [{ ...fault, region: "wnam" }], calls: 60 });
+  expect(result).toMatchObject({ failures: [], newTerms: 0 });
+});
+
+describe("The leader stays", () => {
+  const first = { term: 1, leader: "1" };
+
+  test("[G2] after a short stall", () =>
+    asleep({ vars: { SLEEP_AFTER_MS: "0" } }, async (world) => {
+      const fault = world.degrade(slowLeader);
+      await checkLeader(world, 2);
+      world.recover("enam");
+      await checkLeader(world, 5);
+      expect(fault.hits).toBeGreaterThan(5);
+      expect(await leadershipOf(world)).toEqual(first);
+    }));
+
+  test("[G2] if all regions are slow", async () => {
+    const everywhere = replicas.map((region) => ({ ...slowLeader, region }));
+    await runDegraded({ faults: everywhere, calls: 60, onFault: recordEjections });
+    expect(ejections).toEqual([]);
+  });
+
+  test("[G2] if all regions refuse some calls", () =>
+    asleep({ vars: { SLEEP_AFTER_MS: "0" } }, async (world) => {
+      const all = replicas.map((region) =>
+        world.degrade({ region, kind: "overloaded", degree: 0.2 }),
+      );
+      await checkLeader(world, 30);
+      expect(Math.min(...all.map(({ hits }) => hits))).toBeGreaterThan(10);
+      expect(await leadershipOf(world)).toEqual(first);
+    }));
+
+  test("[G4] if only one follower cannot call it", () =>
+    asleep({ vars: { SLEEP_AFTER_MS: "0" } }, async (world) => {
+      let suspicions = 0;
+      world.observeCalls(
+        ({ request }) => (suspicions += (request as PeerRequest | null)?.probe?.suspectedTerm ?? 0),
+      );
+      world.links.set("shop/2 shop/1", "request");
+      await checkLeader(world, 15);
+      expect(suspicions).toBeGreaterThan(0);
+      expect(ejections).toEqual([]);
+      expect(await leadershipOf(world)).toEqual(first);
+    }));
+
+  test("[G3] under its own overload", async () => {
+    const { phases } = await runTraffic({
+      load: "puts",
+      isolates: 100,
+      slowdown: 5,
+      vars: { BATCHERS: "off" },
+      hasRetries: false,
+      phases: [{ perSecond: 300, seconds: 8 }],
+    });
+    expect(phases[0]!.failedShare).toBeGreaterThan(0.1);
+    expect(phases[0]!.newTerms).toBe(0);
+  });
+
+  test("with rare requests and cold starts of 700 ms", () =>
+    asleep({}, async (world) => {
+      for (const object of world.objects.values()) object.coldStartMs = 700;
+      for (let i = 0; i < 30; i++) {
+        await world.ask(i % 2 === 0 ? "oc" : "weur", "PUT", "/keys/a?timeout=1600ms", {
+          body: "1",
+        });
+        await world.pause(8000 + 500 * i);
+      }
+      expect(await leadershipOf(world)).toEqual(first);
+    }));
+});
+
+test("[G1] Probes end after the last leader check, although they still fail", () =>
+  asleep({}, async (world) => {
+    world.links.set("shop/2 shop/1", "request");
+    await checkLeader(world, 3, ["1", "2", "3"]);
+    await world.pause(60_000);
+    expect(await world.count(() => world.pause(60_000))).toMatchObject({ requests: 0, rows: 0 });
+    expect(world.replicas().filter(({ isInMemory }) => isInMemory)).toEqual([]);
+  }));
+
+test("[G5] An ejected leader takes part again if another replica dies", () =>
+  asleep({ vars: { SLEEP_AFTER_MS: "0" } }, async (world) => {
+    world.degrade(slowLeader);
+    const checking = checkLeader(world, 6);
+    while (ejections.length === 0 && world.agenda.nowMs < 80_000) await world.pause(1);
+    const [, ejector] = /shop\/(.): replica 1 is degraded, .* \d+ probes were late or failed/.exec(
+      ejections.join(),
+    )!;
+    world.strike(ejector === "2" ? "3" : "2", "dead");
+    await checking;
+    await world.pause(15_000);
+    expect((await world.ask("weur", "PUT", "/keys/a", { body: "2" })).status).toBe(200);
+  }));
+
+describe("[G6] The leader does not move to a degraded region", () => {
+  test.each(faults.slice(0, 3))("for LEADER_REGIONS, until $kind of $degree has ended", (fault) =>
+    asleep({ vars: { LEADER_REGIONS: "enam" } }, async (world) => {
+      world.degrade({ ...fault, region: "enam" });
+      await checkLeader(world, 10);
+      const replaced = await leadershipOf(world);
+      expect(replaced.leader).toMatch(/[23]/);
+      await checkLeader(world, 100, [replaced.leader!]);
+      expect(await leadershipOf(world)).toEqual(replaced);
+      world.recover("enam");
+      await world.pause(120_000);
+      expect([(await leadershipOf(world)).leader, world.alarms]).toEqual(["1", []]);
+    }),
+  );
+
+  test("for a better placement", () =>
+    asleep({ regions: ["enam", "weur", "eeur"] }, async (world) => {
+      await whileWorking(world, ["weur"], () => world.pause(100_000));
+      await world.pause(60_000);
+      const optimize = async () =>
+        JSON.parse((await world.ask("weur", "POST", "/cluster/optimize")).text);
+      world.degrade({ region: "weur", kind: "flush", degree: 600 });
+      expect(await optimize()).toMatchObject({
+        code: "not_ready",
+        detail: expect.stringContaining("degraded"),
+      });
+      expect((await leadershipOf(world)).leader).toBe("1");
+      world.recover("weur");
+      await world.pause(60_000);
+      await optimize();
+      expect((await leadershipOf(world)).leader).toBe("2");
+    }));
+});
+
+describe("Beside a hanging region, long after the failover", () => {
+  const duringOutage = (work: (world: GeographySimulation) => Promise<void>): Promise<void> =>
+    asleep({}, async (world) => {
+      world.strikeRegion("enam", "silent");
+      await world.ask("weur", "PUT", "/keys/a", { body: "2" });
+      await world.pause(300_000);
+      world.forget();
+      await work(world);
+    });
+
+  test.each([
+    ["PUT", ""],
+    ["GET", ""],
+    ["GET", "?consistency=session"],
+    ["GET", "?consistency=any"],
+    ["GET", "?consistency=bounded&max_staleness=1s"],
+  ])(
+    "a new isolate's %s /keys/a%s takes at most 1.3 s, and the next one avoids that region",
+    (method, query) =>
+      duringOutage(async (world) => {
+        const send = () =>
+          world.succeed("enam", method, `/keys/a${query}`, method === "PUT" ? { body: "3" } : {});
+        expect((await send()).ms).toBeLessThanOrEqual(1300);
+        expect((await send()).ms).toBeLessThan(300);
+      }),
+  );
+
+  test("a weak read finds a missing namespace empty", () =>
+    duringOutage(async (world) => {
+      expect((await world.ask("enam", "GET", "/v1/ns/new/keys/a?consistency=any")).status).toBe(
+        404,
+      );
+    }));
+});
+
+test("A first write that runs out of time gets a retryable error", () =>
+  asleep({}, async (world) => {
+    const statuses = new Set<number>();
+    for (let ms = 300; ms <= 1100; ms += 40) {
+      await world.pause(30_000);
+      world.forget();
+      const init = { body: "1", headers: { "If-None-Match": "*" } };
+      statuses.add(
+        (await world.ask("enam", "PUT", `/v1/ns/new-${ms}/keys/a?timeout=${ms}ms`, init)).status,
+      );
+    }
+    expect(statuses).toContain(503);
+    expect(statuses).not.toContain(404);
+  }));
