@@ -1,4 +1,4 @@
-import { isOk, mayBeApplied } from "../history.ts";
+import { type Attempt, isOk, mayBeApplied } from "../history.ts";
 import { expand } from "../markers.ts";
 import type { Place, Scene } from "../scene.ts";
 import { second } from "../time.ts";
@@ -68,20 +68,20 @@ export class Leases {
       return void history.leases.get(lease)!.renewals.push(call);
     }
     const txn = { if: [{ key, create_revision: token }], then: [{ op: "delete", key } as const] };
+    const attempts: Attempt[] = [];
     await this.#writer.send(at, {
       ...request,
       method: "DELETE",
       txn,
       toAnswer: (call) => answerWith(call, 1, true),
       protections: [null, "Idempotency-Key"],
+      // A named holder revokes its lease even if the token no longer matches. The outcome is then not `not_applied`.
+      onAttempt: (call) => {
+        if (isOk(call) || !mayBeApplied(call)) return;
+        if (attempts.push({ call, answer: "unknown" }) === 1)
+          history.writes.push({ txn: { if: [], then: [{ op: "revoke", lease }] }, attempts });
+      },
     });
-    // A named holder revokes its lease even if the token no longer matches. The outcome is then not `not_applied`.
-    const attempts = history.writes
-      .findLast((write) => write.txn === txn)!
-      .attempts.filter(({ call }) => !isOk(call) && mayBeApplied(call))
-      .map(({ call }) => ({ call, answer: "unknown" as const }));
-    if (attempts.length > 0)
-      history.writes.push({ txn: { if: [], then: [{ op: "revoke", lease }] }, attempts });
   }
 
   async #acquireLock(at: Place, key: string): Promise<void> {

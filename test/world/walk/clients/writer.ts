@@ -14,6 +14,8 @@ export interface WriteRequest extends ApiRequest {
   readonly txn: Transaction;
   /** Gets a successful response. */
   readonly toAnswer: (call: Call) => Answer;
+  /** Gets each attempt, also a replay long after `send` has returned. */
+  readonly onAttempt?: (call: Call) => void;
   /** The write has one of these. */
   readonly protections?: readonly Protection[];
 }
@@ -108,6 +110,7 @@ export class Writer {
       ...(hasTimeout && { timeout: dice.pick([50, 120, 300, 900]) }),
     };
     const call = await this.#http.send(at, { ...write, query });
+    write.onAttempt?.(call);
     this.noteStored(write, write.txn, call);
     return { call, answer: isOk(call) ? write.toAnswer(call) : answerOfFailure(call) };
   }
