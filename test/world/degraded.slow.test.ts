@@ -272,3 +272,10 @@ test("A first write that runs out of time gets a retryable error", () =>
     expect(statuses).toContain(503);
     expect(statuses).not.toContain(404);
   }));
+
+test("The first write of a store succeeds through a batcher, with cold starts of 700 ms", async () => {
+  const vars = { BATCHERS: "on", SLEEP_AFTER_MS: "1000" };
+  const world = new GeographySimulation({ regions: replicas, coldStartMs: 700, vars });
+  const init = { body: "1", headers: { "If-None-Match": "*" } };
+  expect((await world.run(() => world.ask("apac", "PUT", "/keys/a", init))).status).toBe(201);
+});

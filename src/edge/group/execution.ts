@@ -145,7 +145,9 @@ export class Execution {
     if (isAmbiguous(attempt)) progress.noteUnknownOutcome();
     if (attempt.result.type === "shed" && "replica" in target) this.#noteShed(target.replica);
     if (!hasResponse(attempt)) return attempt;
-    progress.noteLatency(Date.now() - startMs);
+    // A batcher's search for a missing group does not predict the time of the direct call that follows.
+    if ("replica" in target || attempt.result.type !== "missing")
+      progress.noteLatency(Date.now() - startMs);
     known.noteSequence(sequence, servedBy.epoch);
     known.noteState(servedBy.replica, { epoch: servedBy.epoch, revision });
     return attempt;

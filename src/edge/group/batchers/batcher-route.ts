@@ -102,6 +102,9 @@ export async function sendThroughBatchers(
     return { batcher, accepts, ...(isShort && { timeoutMs: Infinity }) };
   };
   const last = await execution.run(next);
+  // The batcher has found that there is no group, so the edge need not search for one again.
+  if (last?.result.type === "missing")
+    group.known.leader.observeBatch({ ...last, results: [last.result] }, group.bootstrapReplicaId);
   const completed = ifCompleted(last);
   // Until the first write of a new epoch, a replica of the old one has the same revision.
   if (level?.type === "session" && (completed?.servedBy.epoch ?? Infinity) < level.epoch)

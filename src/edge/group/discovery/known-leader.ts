@@ -68,7 +68,10 @@ export class KnownLeader {
   }
 
   /** @param bootstrapReplicaId the replica that serves the namespace while it has no group. Others only stand in. */
-  observeBatch({ servedBy, results, leader }: ClientBatchResult, bootstrapReplicaId: string): void {
+  observeBatch(
+    { servedBy, results, leader }: Omit<ClientBatchResult, "version">,
+    bootstrapReplicaId: string,
+  ): void {
     const { replica, term } = servedBy;
     const [result] = results;
     if (result?.type === "notLeader") return this.#noteHint(leader ?? result.leader, term);
