@@ -77,7 +77,8 @@ export class Leases {
       protections: [null, "Idempotency-Key"],
       // A named holder revokes its lease even if the token no longer matches. The outcome is then not `not_applied`.
       onAttempt: (call) => {
-        if (isOk(call) || !mayBeApplied(call)) return;
+        // The outcome of a refused retry is that of the earlier attempts.
+        if (isOk(call) || !mayBeApplied(call) || call.json?.code === "retry_after_restore") return;
         if (attempts.push({ call, answer: "unknown" }) === 1)
           history.writes.push({ txn: { if: [], then: [{ op: "revoke", lease }] }, attempts });
       },
