@@ -46,6 +46,19 @@ test("A creation waits only once for a region that is down", () =>
     expect(trips(await create(world))).toBeLessThanOrEqual(11);
   }));
 
+test("A creation waits only once for the region of the registry's leader", () =>
+  inWorld({ vars: { SLEEP_AFTER_MS: "1000" } }, async (world) => {
+    await world.pause(3000);
+    world.forget();
+    world.strikeRegion("enam", "silent");
+    const calls: ObservedCall[] = [];
+    world.observeCalls((call) => void calls.push(call));
+    await world.ask("enam", "PUT", key, { body: "1" });
+    // A probe for the leader would wait for the silent replica, and start no election.
+    const first = calls.find(({ from, to }) => from === "enam" && to.startsWith("_quorumkv/"));
+    expect(first?.path).toBe(replicaPaths.reserve);
+  }));
+
 test("The bootstrap record includes a slow member", () =>
   inWorld({}, async (world) => {
     await world.ask("wnam", "GET", key);
