@@ -69,7 +69,7 @@ export class KnownLeader {
 
   /** @param bootstrapReplicaId the replica that serves the namespace while it has no group. Others only stand in. */
   observeBatch(
-    { servedBy, results, leader }: Omit<ClientBatchResult, "version">,
+    { servedBy, results, leader }: Pick<ClientBatchResult, "servedBy" | "results" | "leader">,
     bootstrapReplicaId: string,
   ): void {
     const { replica, term } = servedBy;
