@@ -23,8 +23,6 @@ export interface ReplicaCheck {
   readonly comparison: Comparison;
   /** The operations of each replica since it last started; null if one is unknown. */
   readonly counts: readonly UsageCounts[] | null;
-  /** The number of entries in the logs of all replicas. */
-  readonly entries: number;
   /** The number of requests that the comparison has taken. */
   readonly statusRequests: number;
 }
@@ -60,7 +58,6 @@ export async function checkReplicas(
         count: replicas.length,
         comparison,
         counts: areAllKnown ? counts : null,
-        entries: replicas.reduce((sum, each) => sum + (each.lastApplied ?? 0), 0),
         statusRequests,
       };
     }

@@ -48,7 +48,7 @@ export async function verifyStore(context: Context, limits: LoadLimits): Promise
 function withoutStatus(error: unknown): ReplicaCheck {
   if (!(error instanceof QuorumKVError)) throw error;
   const comparison = { type: "undecided", reason: error.message } as const;
-  return { count: 0, comparison, counts: null, entries: 0, statusRequests: 0 };
+  return { count: 0, comparison, counts: null, statusRequests: 0 };
 }
 
 /** Returns the seconds that the requests took. */
@@ -91,14 +91,9 @@ const unreported: UsageCounts = {
   rowsRead: 900,
 };
 
-function priceOf(
-  recording: Recording,
-  { counts, entries, statusRequests }: ReplicaCheck,
-): number | null {
+function priceOf(recording: Recording, { counts, statusRequests }: ReplicaCheck): number | null {
   if (counts === null) return null;
-  // The deletion of the namespace also deletes a row for each entry of a log.
-  const rowsWritten = unreported.rowsWritten + entries;
-  const all = [{ ...unreported, rowsWritten }, ...counts].map(dollarsOf);
+  const all = [unreported, ...counts].map(dollarsOf);
   const objects = all.reduce((sum, { requests, rows, time }) => sum + requests + rows + time, 0);
   // Two more requests create and delete the namespace.
   const requests = recording.size + statusRequests + 2;
