@@ -116,7 +116,7 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await dashboard.open("");
     await page.getByRole("link", { name: "default", exact: true }).click();
     await page.getByRole("treeitem", { name: "c/1" }).click();
-    await page.getByText("value", { exact: true }).waitFor();
+    await page.getByLabel("Value", { exact: true }).getByText("value", { exact: true }).waitFor();
     await page.getByText("needs the watch permission").waitFor();
     await page.getByRole("link", { name: "Replicas" }).click();
     await page.getByText("needs the admin or monitor permission").waitFor();
