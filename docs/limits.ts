@@ -3,7 +3,6 @@ import { maxTokenChars } from "../src/edge/request/token-body.ts";
 import { maxDeleteRangeKeys } from "../src/kv/command.ts";
 import { maxLeases } from "../src/kv/leases.ts";
 import { dedupWindowSize } from "../src/kv/dedup/dedup-window.ts";
-import { idempotencyLimits } from "../src/kv/dedup/idempotency.ts";
 import { uploadLimits } from "../src/kv/staging/uploads.ts";
 import * as api from "../src/protocol/limits.ts";
 import { maxLearners, maxVoters } from "../src/raft/membership.ts";
@@ -26,7 +25,7 @@ export const limits: readonly (readonly [name: string, value: string])[] = [
   ],
   [
     "idempotency key",
-    `${api.maxIdempotencyKeyBytes} printable ASCII characters; the last ${number(idempotencyLimits.count)} of a namespace are kept, up to ${miB(idempotencyLimits.bytes)}`,
+    `${api.maxIdempotencyKeyBytes} printable ASCII characters; kept for [24 hours](guarantees.md#how-long-an-idempotency-key-lasts)`,
   ],
   [
     "transaction",

@@ -41,7 +41,9 @@ test("The changelog begins with the version of the package", () => {
   const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
     version: string;
   };
-  expect(/^## (.+)$/m.exec(readFileSync(join(root, "CHANGELOG.md"), "utf8"))?.[1]).toBe(version);
+  expect(
+    /^## (?!Unreleased$)(.+)$/m.exec(readFileSync(join(root, "CHANGELOG.md"), "utf8"))?.[1],
+  ).toBe(version);
 });
 
 test("docs/reference/settings.md has a row for each environment variable and secret", () => {

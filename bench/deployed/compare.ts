@@ -2,10 +2,10 @@
  * Compares the working tree with a commit, in alternating runs: `npm run bench:compare -- COMMIT`. Prints the median
  * ratios of the leader's processor time and of the throughput.
  *
- * `--rounds N` (5), `--seconds S` per load (2).
+ * `--rounds N` (5), `--seconds S` per load (2), `--only TEXT` for the loads with that text in their name.
  */
 import { execFileSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
 import { parseArgs } from "node:util";
 import { type Load, measure } from "../load/measure.ts";
@@ -17,15 +17,37 @@ import { type Times, timesOf } from "./times.ts";
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { rounds: { type: "string", default: "5" }, seconds: { type: "string", default: "2" } },
+  options: {
+    rounds: { type: "string", default: "5" },
+    seconds: { type: "string", default: "2" },
+    only: { type: "string", default: "" },
+  },
 });
 const [commit] = positionals;
 if (commit === undefined) throw new Error("name the commit to compare with");
 const seconds = Number(values.seconds);
 
-const loads = [0, 1].flatMap((gets) =>
-  [1, 64].map((connections): Load => ({ connections, seconds, gets, valueBytes: 100, keys: 2000 })),
-);
+const loadOf = (gets: number, connections: number): Load => ({
+  connections,
+  seconds,
+  gets,
+  valueBytes: 100,
+  keys: 2000,
+});
+
+const comparisons = [
+  ...[loadOf(0, 1), loadOf(0, 64), loadOf(1, 1), loadOf(1, 64)].map((load) => ({
+    name: nameOf(load),
+    store: "quorumkv" as const,
+    load,
+  })),
+  {
+    name: `${nameOf(loadOf(1, 64))}, replicas 150 ms away`,
+    store: "distant" as const,
+    // This load makes few requests a second, and the kernel counts CPU time in steps of 10 ms.
+    load: { ...loadOf(1, 64), seconds: 4 * seconds },
+  },
+].filter(({ name }) => name.includes(values.only));
 
 const root = join(import.meta.dirname, "../..");
 // The source of the commit finds the installed packages from there.
@@ -33,25 +55,32 @@ const cache = join(root, "node_modules/.cache");
 mkdirSync(cache, { recursive: true });
 const folder = mkdtempSync(join(cache, "compared-"));
 const stores: SeparateStore[] = [];
-const rounds = loads.map((): Times[][] => []);
+const stopStores = () => Promise.all(stores.splice(0).map((store) => store.stop()));
+const rounds = new Map(comparisons.map(({ name }): [string, Times[][]] => [name, []]));
 try {
   const archive = join(folder, "source.tar");
   execFileSync("git", ["archive", "--output", archive, commit, "src", "bench"], { cwd: root });
   execFileSync("tar", ["-xf", archive], { cwd: folder });
-  stores.push(await startSeparately("quorumkv"));
-  stores.push(await startSeparately("quorumkv", { tree: relative(root, folder) }));
-  for (const store of stores) await measure(store, { ...loads[1]!, seconds: null });
-  // In the first round the runtime compiles the code, so it does not count.
-  for (let round = 0; round <= Number(values.rounds); round++) {
-    for (const [i, load] of loads.entries()) {
-      const times: Times[] = [];
-      for (const at of round % 2 === 0 ? [0, 1] : [1, 0])
-        times[at] = await timesOf(stores[at]!, load);
-      if (round > 0) rounds[i]!.push(times);
+  // Older commits lack this file.
+  const distant = "bench/deployed/distant-replica.ts";
+  copyFileSync(join(root, distant), join(folder, distant));
+  for (const [kind, loads] of Map.groupBy(comparisons, ({ store }) => store)) {
+    stores.push(await startSeparately(kind));
+    stores.push(await startSeparately(kind, { tree: relative(root, folder) }));
+    for (const store of stores) await measure(store, { ...loadOf(0, 64), seconds: null });
+    // In the first round the runtime compiles the code, so it does not count.
+    for (let round = 0; round <= Number(values.rounds); round++) {
+      for (const { name, load } of loads) {
+        const times: Times[] = [];
+        for (const at of round % 2 === 0 ? [0, 1] : [1, 0])
+          times[at] = await timesOf(stores[at]!, load);
+        if (round > 0) rounds.get(name)!.push(times);
+      }
     }
+    await stopStores();
   }
 } finally {
-  for (const store of stores) await store.stop();
+  await stopStores();
   rmSync(folder, { recursive: true });
 }
 
@@ -61,9 +90,9 @@ function compare(pairs: readonly Times[][], figure: keyof Times): string {
   return `${median(ratios).toFixed(2)} (${range})`;
 }
 
-const figures = ["perSecond", "deciding", "followers", "edge"] as const;
-const rows = loads.map((load, i) =>
-  [nameOf(load)].concat(figures.map((figure) => compare(rounds[i]!, figure))),
+const figures = ["perSecond", "deciding", "followers", "edge", "total"] as const;
+const rows = [...rounds].map(([name, pairs]) =>
+  [name].concat(figures.map((figure) => compare(pairs, figure))),
 );
 const head = [
   `÷ ${commit}`,
@@ -71,5 +100,6 @@ const head = [
   "time of the leader",
   "of a follower",
   "of the edge",
+  "of all",
 ];
 console.log(table(head, rows));

@@ -27,6 +27,12 @@ const stores = {
   plain: { object: "plain-object.ts", count: 1, edge: "plain-edge.ts", prefix: "/" },
   naive: { object: "naive-replicas.ts", count: 3, edge: "naive-edge.ts", prefix: "/" },
   quorumkv: { object: "replica.ts", count: 3, edge: "edge.ts", prefix: "/v1/ns/bench/keys/" },
+  distant: {
+    object: "distant-replica.ts",
+    count: 3,
+    edge: "edge.ts",
+    prefix: "/v1/ns/bench/keys/",
+  },
 } as const;
 
 interface StartOptions {

@@ -10,6 +10,8 @@ export interface Times {
   readonly deciding: number;
   /** The mean of the followers; 0 without any. */
   readonly followers: number;
+  /** The edge and all objects together. */
+  readonly total: number;
 }
 
 export async function timesOf(store: SeparateStore, load: Load): Promise<Times> {
@@ -17,7 +19,7 @@ export async function timesOf(store: SeparateStore, load: Load): Promise<Times> 
     const leader = await leaderOf(store);
     const pids = [store.edgePid, ...store.objectPids];
     const before = pids.map((pid) => cpuSeconds([pid]));
-    const { requests, failures, perSecond } = await measure(store, load);
+    const { requests, failures, perSecond, cpuUs } = await measure(store, load);
     const [edge, ...objects] = pids.map(
       (pid, i) => ((cpuSeconds([pid]) - before[i]!) / requests) * 1e6,
     );
@@ -25,7 +27,7 @@ export async function timesOf(store: SeparateStore, load: Load): Promise<Times> 
       const followers = objects.filter((_, i) => i !== leader);
       const sum = followers.reduce((total, each) => total + each, 0);
       const mean = sum / Math.max(1, followers.length);
-      return { perSecond, edge: edge!, deciding: objects[leader]!, followers: mean };
+      return { perSecond, edge: edge!, deciding: objects[leader]!, followers: mean, total: cpuUs };
     }
     console.log(`  once more: ${failures} requests failed, or the leader has changed`);
   }

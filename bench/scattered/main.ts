@@ -2,9 +2,10 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { type TrafficLoad, trafficLoads } from "../../test/world/traffic-loads.ts";
+import { applications, type TrafficLoad } from "../../test/world/applications.ts";
 import { trafficEvents } from "../../test/world/traffic.ts";
 import { docs, writeMeasured } from "../markdown.ts";
+import { applicationRows } from "./application-rows.ts";
 import { drawLoadCharts } from "./charts.ts";
 import { Pool } from "./pool.ts";
 import { measurePrices } from "./prices.ts";
@@ -27,6 +28,7 @@ const { values } = parseArgs({
     // One scenario.
     load: { type: "string", default: "mixed" },
     phases: { type: "string" },
+    gets: { type: "string" },
     event: { type: "string" },
     namespaces: { type: "string", default: "1" },
     tokens: { type: "string" },
@@ -78,7 +80,8 @@ function parseScenario(phases: string): Scenario {
   const event =
     values.event === undefined ? undefined : oneOf("event", values.event, trafficEvents);
   return {
-    load: oneOf("load", values.load, Object.keys(trafficLoads) as TrafficLoad[]),
+    load: oneOf("load", values.load, Object.keys(applications) as TrafficLoad[]),
+    gets: values.gets === undefined ? 0 : positive("gets", values.gets),
     phases: phases.split(",").map((phase, i, all) => {
       const [perSecond, seconds] = phase.split("x");
       return {
@@ -111,7 +114,7 @@ async function runScenario(scenario: Scenario): Promise<void> {
 
 async function runRows(): Promise<void> {
   const { only } = values;
-  const all = [...rows, ...registryRows, ...tokenPriceRows];
+  const all = [...rows, ...applicationRows, ...registryRows, ...tokenPriceRows];
   const chosen = all.filter(
     ({ id }) => only?.some((name) => `${id}-`.startsWith(`${name}-`)) ?? true,
   );
@@ -140,6 +143,12 @@ async function runRows(): Promise<void> {
     const image = "![Goodput and latency by offered load, and goodput around a failure](load.svg)";
     const conditions = `Simulated with ${isolates.toLocaleString("en-US")} isolates; ${seeds === 1 ? "one seed" : `the worst of ${seeds} seeds`}.`;
     writeMeasured("reference/load.md", `${image}\n\n${conditions}\n\n${measured}`);
+    const options = { slowdown: null, isolates: null, seconds, seeds: 3 };
+    writeMeasured(
+      "reference/load.md",
+      await measureRows(applicationRows, run, options),
+      "applications",
+    );
     writeMeasured("internals/load-simulation.md", await measure(registryRows), "registry");
     writeMeasured("reference/cost.md", await measurePrices(run), "scattered");
     writeMeasured("reference/cost.md", await measure(tokenPriceRows), "tokens");

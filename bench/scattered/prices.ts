@@ -1,5 +1,5 @@
 /** The prices of traffic that is too low for batchers, but spread over many isolates. */
-import type { TrafficLoad } from "../../test/world/traffic-loads.ts";
+import type { TrafficLoad } from "../../test/world/applications.ts";
 import { table } from "../markdown.ts";
 import type { Run } from "./scenario.ts";
 

@@ -29,6 +29,7 @@ export function printPhases({ phases }: Traffic, result: TrafficResult): void {
       `${perSecond} a second for ${seconds} s${typeof event === "string" ? `, after ${event}` : ""}`,
       `calls: ${list(phase.codes)}; HTTP responses: ${list(phase.responses)}`,
       `within 1 s ${percent(phase.timelyShare, 2)}, failed ${percent(phase.failedShare, 2)}, goodput ${Math.round(phase.goodput)}/s, p50 ${phase.p50Ms} ms, p99 ${phase.p99Ms} ms`,
+      `gets within 1 s ${percent(phase.gets.timelyShare, 2)}, failed ${percent(phase.gets.failedShare, 2)}`,
       `longest gap ${phase.gapMs} ms (${list(phase.gapMsByRegion)}), new terms ${phase.newTerms}, $${phase.dollars.toFixed(3)} a million`,
       ...Object.entries(phase.replicas).map(
         ([id, load]) =>

@@ -1,5 +1,5 @@
 /** The goals of docs/reference/load.md, each with the scenarios that measure it. */
-import type { TrafficLoad } from "../../test/world/traffic-loads.ts";
+import type { TrafficLoad } from "../../test/world/applications.ts";
 import { sum } from "../../test/world/traffic-results.ts";
 import type { PhaseResult, TrafficEvent } from "../../test/world/traffic.ts";
 import type { Run } from "./scenario.ts";

@@ -2,7 +2,7 @@
  * The scenarios that the table and the charts share. Their rates hold for objects that need 1 ms for a call. A slowdown
  * divides the rates, so that the objects are equally full and the run needs fewer requests.
  */
-import type { TrafficLoad } from "../../test/world/traffic-loads.ts";
+import type { TrafficLoad } from "../../test/world/applications.ts";
 import type { Phase, TrafficEvent } from "../../test/world/traffic.ts";
 import type { Scenario } from "./scenario.ts";
 

@@ -1,5 +1,5 @@
 /** The goals for access tokens and idle watchers, each with the scenarios that measure it. */
-import type { TrafficLoad } from "../../test/world/traffic-loads.ts";
+import type { TrafficLoad } from "../../test/world/applications.ts";
 import { type IntervalResult, sum } from "../../test/world/traffic-results.ts";
 import { revocationMs } from "../../test/world/traffic-tokens.ts";
 import type { PhaseResult, TrafficEvent, TrafficResult } from "../../test/world/traffic.ts";
@@ -134,7 +134,7 @@ const idleWatchers = (kind: "scoped" | "root"): Row => ({
   title: `1,000 idle watchers in 300 isolates, with ${kind === "root" ? "the root" : "a scoped"} token`,
   slowdown: 1,
   isolates: 300,
-  // Without token checks, the price is that of waking the namespace every ten minutes.
+  // Without token checks, the price is that of the checks of H5, of which the rarest comes every ten minutes.
   measure: async (run, conditions, seconds = kind === "root" ? 600 : 120) => {
     const { phases, lostWatchers } = await run({
       load: "gets",

@@ -10,6 +10,8 @@
  * - No batch is marked as a first attempt, and none creates a namespace.
  */
 import { type ClientBatchResult, type ClientRequest, isBoundedRead } from "../protocol/client.ts";
+import { maxColdStartMs } from "../protocol/cold-starts.ts";
+import { costOf, extraCallsOf, isScan } from "../protocol/cost.ts";
 import { defaultTimeoutMs } from "../protocol/limits.ts";
 import { isCallerLimit } from "../protocol/platform-errors.ts";
 import { isRefusedBatch } from "../edge/compat/refusals.ts";
@@ -22,6 +24,9 @@ import {
   withoutResponse,
 } from "../edge/group/attempt.ts";
 import { deliver, failedAttempt } from "../edge/group/calls/deliver.ts";
+import { mayBeEvicted, startingMs } from "../edge/group/calls/preload.ts";
+import { maxDelayMs } from "../edge/group/calls/hedged-call.ts";
+import { isLate } from "../edge/group/calls/late-response.ts";
 import type { ReplicaGroupClient } from "../edge/group/client.ts";
 import { checkOtherVoters } from "../edge/group/discovery/late-writes.ts";
 import { LeaderRoute } from "../edge/group/discovery/leader-route.ts";
@@ -29,7 +34,7 @@ import type { ReplicaTarget, Route } from "../edge/group/execution.ts";
 import { RequestProgress } from "../edge/group/progress.ts";
 import { readBoundedAtNearest } from "../edge/group/reads/nearest-read.ts";
 import { writeMsViaLeader } from "../edge/group/writes/fastest-follower.ts";
-import type { HeldRequest } from "./held-request.ts";
+import { type HeldRequest, weightOf } from "./held-request.ts";
 import type { Pace } from "./pace.ts";
 import { kindOf } from "../edge/group/batchers/request-kind.ts";
 import { changesAskedBy, changesFor, mergeChangesRequests } from "./shared-changes.ts";
@@ -100,45 +105,86 @@ class BatchExecution {
     let last: Attempt | null = null;
     // A call can outlast its requests. The route must still learn of its loss, or the next batch would call the same replica.
     while (!this.isComplete || last?.result.type === "lost") {
+      const startMs = Date.now();
       const target: ReplicaTarget | null = await route(last);
       if (last !== null && last.result.type !== "dropped") this.#pace.noteFailover();
+      if (target !== null) this.#returnLateWrites(target.replica, Date.now() - startMs);
       if (target === null || this.isComplete || !this.progress.hasTime()) break;
-      // A replica drops the requests whose results would make its response too large.
-      for (let before = Infinity; this.#open.length < before && this.progress.hasTime();) {
-        before = this.#open.length;
-        last = await this.#attempt(target);
-        if (last.result.type !== "dropped" || this.isComplete) break;
-      }
+      last = await this.#attemptUntilServed(target);
     }
     return last;
   }
 
-  async #attempt(target: ReplicaTarget): Promise<Attempt> {
+  /**
+   * Returns the writes whose hold time would end during a further cold start, which would make them ambiguous. Their edges
+   * send them again with a new hold time, and the leader is known by then.
+   *
+   * @param searchMs the time in which the leader was found, as an estimate of a cold start.
+   */
+  #returnLateWrites(leader: string, searchMs: number): void {
+    const group = this.#group;
+    const { voters, clientRegion, known } = group;
+    if (searchMs <= startingMs || known.leader.presence !== "group") return;
+    const isReady = (id: string): boolean => !mayBeEvicted(group, id);
+    if (isReady(leader) && voters.filter(({ id }) => isReady(id)).length > voters.length / 2)
+      return;
+    const callMs =
+      Math.min(searchMs, maxColdStartMs) + writeMsViaLeader(voters, leader, clientRegion);
+    for (const held of this.#open) {
+      const canBecomeAmbiguous = "requestId" in held.request && !held.mayBeApplied;
+      if (canBecomeAmbiguous && held.endMs < Date.now() + callMs)
+        held.end(withoutResponse("notSent"));
+    }
+  }
+
+  /** Repeats a late call that a later one has overtaken. It is lost, since a queue delays calls in their order. */
+  async #attemptUntilServed(target: ReplicaTarget): Promise<Attempt> {
+    const startMs = Date.now();
+    // A call that was given up must not keep one of the object's six connections.
+    const ended = new AbortController();
+    const sending = this.#attempt(target, ended.signal);
+    for (let ms = this.#pace.callMs + maxDelayMs; await isLate(sending, ms); ms = maxDelayMs / 3)
+      if (this.#pace.hasServedCallAfter(startMs)) ended.abort();
+    const attempt = await sending;
+    const isOvertaken = ended.signal.aborted && attempt.result.type === "lost";
+    ended.abort();
+    return isOvertaken && !this.isComplete ? this.#attemptUntilServed(target) : attempt;
+  }
+
+  async #attempt(target: ReplicaTarget, signal: AbortSignal): Promise<Attempt> {
     const open = this.#open;
     const wereAmbiguous = open.map(({ mayBeApplied }) => mayBeApplied);
     for (const held of open) held.mayBeApplied = true;
     const attempts = await this.#send(
       target,
       open.map(({ request }) => request),
+      signal,
     );
+    const isServed = attempts.some(({ result }) => isFinalResult(result));
     for (const [i, held] of open.entries()) {
       const attempt = attempts[i]!;
       held.mayBeApplied = wereAmbiguous[i]! || isAmbiguous(attempt);
       if (!retriedTypes.has(attempt.result.type)) held.end(attempt);
+      // The replica has had no room for its result.
+      else if (isServed && attempt.result.type === "dropped") held.turnAway(this.#pace);
     }
     return (
-      attempts.find(({ result }) => retriedTypes.has(result.type)) ??
+      attempts.find(
+        ({ result }, i) => retriedTypes.has(result.type) && !(isServed && open[i]!.hasEnded),
+      ) ??
       attempts.find(({ result }) => isFinalResult(result)) ??
       attempts[0]!
     );
   }
 
-  async #send(target: ReplicaTarget, requests: readonly ClientRequest[]): Promise<Attempt[]> {
+  async #send(
+    target: ReplicaTarget,
+    requests: readonly ClientRequest[],
+    signal: AbortSignal,
+  ): Promise<Attempt[]> {
     const group = this.#group;
     const { replica, isMissing = false } = target;
-    // A call that was given up must not keep one of the object's six connections.
-    const ended = new AbortController();
-    const deadline = this.progress.deadline.within(this.progress.attemptMs).until(ended.signal);
+    const deadline = this.progress.deadline.within(this.progress.attemptMs).until(signal);
     const sent = toBatch(requests, target);
     // The report of a follower would need a further connection, and confirmations only serve reads.
     const options = { deadline, isFirstAttempt: false, isFast: !("requestId" in sent[0]!) };
@@ -149,9 +195,9 @@ class BatchExecution {
         : deliver(group, replica, sent, options));
       const { results, sequence, servedBy } = batch;
       // The sequence number also falls, if the group is created again after a loss of its storage.
-      if (servedBy.role === "leader") group.known.sequence = sequence;
+      if (servedBy.role === "leader") group.known.setSequence(sequence);
       else group.known.sequence ??= sequence;
-      if (results.some(isFinalResult)) this.#noteCall(servedBy.replica, startMs, sent.length);
+      if (results.some(isFinalResult)) this.#noteCall(batch, startMs, sent);
       return requests.map((request, i) => attemptOf(request, batch, i));
     } catch (error) {
       // Alone, most requests pass a replica of an earlier release. A limit of this object does not apply to the edges.
@@ -164,19 +210,28 @@ class BatchExecution {
         checkOtherVoters(group, replica);
       }
       return requests.map(() => attempt);
-    } finally {
-      ended.abort();
     }
   }
 
-  #noteCall(replica: string, startMs: number, requests: number): void {
-    const { voters, clientRegion, known, routes, settings } = this.#group;
+  #noteCall(batch: ClientBatchResult, startMs: number, sent: readonly ClientRequest[]): void {
+    const { servedBy, results, work } = batch;
+    let requests = 0;
+    for (const [i, request] of sent.entries()) {
+      const cost = costOf(request, results[i]);
+      requests += weightOf(request, cost);
+      if (isScan(request) && isFinalResult(results[i]!)) this.#pace.noteScan(cost);
+    }
+    // A write waits for the followers, whose queues count too.
+    const waitedMs = "requestId" in sent[0]! ? 0 : batch.waitedMs;
+    const extraCalls = extraCallsOf(sent, results);
+    const { replica } = servedBy;
+    const { voters, clientRegion, known, routes } = this.#group;
     const ms = Date.now() - startMs;
-    // The call has probably waited for a voter that hangs, and not in a queue.
-    if (ms >= 2 * settings.heartbeatMs && voters.some(({ id }) => routes.isUnreachable(id))) return;
+    // The call has probably waited for a voter that is degraded, and not in a queue.
+    if (routes.hasFailureSince(startMs)) return;
     const distanceMs = writeMsViaLeader(voters, replica, clientRegion) || unknownDistanceMs;
     const expectedMs = known.load.isBusy ? distanceMs + maxServiceMs : Infinity;
-    this.#pace.noteCall({ replica, ms, expectedMs, requests });
+    this.#pace.noteCall({ replica, ms, expectedMs, requests, extraCalls, waitedMs, work });
   }
 }
 

@@ -32,7 +32,7 @@ import { maxDelayMs } from "../edge/group/calls/hedged-call.ts";
 import { KnownGroup } from "../edge/group/known-group.ts";
 import type { Region } from "../edge/group/regions.ts";
 import { reportIntervalMs } from "../edge/group/request-counts.ts";
-import type { BatcherAddress, BatcherAdvice } from "../edge/group/batchers/address.ts";
+import type { BatcherAdvice } from "../edge/group/batchers/address.ts";
 import { sendBatch } from "./batch-execution.ts";
 import { HeldRequest } from "./held-request.ts";
 import { Lane } from "./lane.ts";
@@ -50,11 +50,17 @@ const maxBatches = 5;
 /** A first attempt needs a floor within half of the window of retries, or a retry could expire. */
 const maxFloorLag = dedupWindowSize / 2;
 
-/** So many requests cost a replica twice as much as their call. Smaller batches would hardly relieve it. */
-const minBatchRequests = { writes: 14, reads: 64 };
+/**
+ * The range of a batch's limit, in small requests. The smallest batch costs a replica twice as much as its call, so a smaller
+ * one would hardly relieve it. The largest costs about 40 calls. Gets cost so little that a batch always takes 160.
+ */
+const batchLimits = { writes: [14, 256], reads: [64, 1280, 160] } as const;
 
 /** The time in which a new batcher works off the calls that have waited for its start, in ms. */
 const startupMs = 3000;
+
+/** After a deployment, so many calls a second from the new isolates of one region are a sign of a busy namespace. */
+const crowdCalls = 10;
 
 export const isBatcherCall = ({ url }: Request): boolean =>
   url === `${replicaOrigin}${batcherPath}`;
@@ -94,10 +100,10 @@ class Batcher {
   readonly #startMs = Date.now();
   readonly #scaling = new Scaling();
   readonly #lanes: Readonly<Record<RequestKind, Lane>> = {
-    write: new Lane(minBatchRequests.writes),
-    read: new Lane(minBatchRequests.reads),
-    bounded: new Lane(minBatchRequests.reads),
-    near: new Lane(minBatchRequests.reads),
+    write: new Lane(...batchLimits.writes),
+    read: new Lane(...batchLimits.reads),
+    bounded: new Lane(...batchLimits.reads),
+    near: new Lane(...batchLimits.reads),
   };
   /** Sends the next batch that is due, in any lane. */
   #timer: ReturnType<typeof setTimeout> | null = null;
@@ -116,10 +122,11 @@ class Batcher {
   async serve(call: BatcherRequest): Promise<BatcherResponse> {
     const known = this.#known;
     this.#scaling.noteCall(call.batcher, call.sentMs);
+    if (call.leader !== undefined && known.leader.presence === "unknown") this.#adopt(call.leader);
     const isDelayed = this.#isDelayed(call);
     const attempt = await this.#attempt(call);
     if (call.report !== undefined && hasResponse(attempt)) this.#addReport(call.report);
-    const advice = this.#advise(call.batcher, attempt);
+    const advice = this.#advise(call, attempt);
     const { isPlacementDue } = known;
     known.isPlacementDue = false;
     const isRefused = ["expired", "overloaded", "shed"].includes(attempt.result.type);
@@ -134,11 +141,20 @@ class Batcher {
     };
   }
 
-  #advise(batcher: BatcherAddress, attempt: Attempt): BatcherAdvice | null {
+  /** Begins with the knowledge of an edge, since each call of a search would wait in the queue of a busy replica. */
+  #adopt({ id, term }: NonNullable<BatcherRequest["leader"]>): void {
+    if (!this.#openGroup().voters.some((voter) => voter.id === id)) return;
+    this.#known.leader.observeHint(id, term);
+    this.#known.load.noteAdvice({ count: 1, demand: calmDemand });
+  }
+
+  #advise({ batcher, request }: BatcherRequest, attempt: Attempt): BatcherAdvice | null {
     const { load } = this.#known;
     const demand = Math.round(Math.max(load.demand, this.#scaling.regionCalls));
     // A replica of an earlier release names no demand, and neither does one that has just started.
-    if (load.isBusy || demand >= calmDemand)
+    const isCrowd =
+      request === null && demand >= crowdCalls && Date.now() < this.#startMs + startupMs;
+    if (load.isBusy || demand >= calmDemand || isCrowd)
       return { count: this.#scaling.countFor(batcher), demand: Math.max(demand, calmDemand) };
     // Only a replica's response shows that the load has ended.
     return hasResponse(attempt) ? { count: 0, demand } : null;
@@ -172,8 +188,9 @@ class Batcher {
       return withoutResponse(this.#scaling.isSaturated ? "overloaded" : "declined");
     if (isClientCommand(request) && isFirstAttempt && sequence - request.floor > maxFloorLag)
       return { ...withoutResponse("notSent"), result: { type: "expired" }, sequence };
-    const held = new HeldRequest(request, holdMs);
-    this.#laneOf(request).add(held);
+    const lane = this.#laneOf(request);
+    const held = new HeldRequest(request, holdMs, lane.pace.scanCost);
+    lane.add(held);
     this.#sendDueBatches();
     return held.ended;
   }

@@ -1,6 +1,11 @@
 import type { ClientRequest } from "../protocol/client.ts";
+import { costOf, isExpensive, isScan, smallCostOf } from "../protocol/cost.ts";
 import { type Attempt, withoutResponse } from "../edge/group/attempt.ts";
 import { requestBytes } from "../edge/group/calls/batchable.ts";
+
+/** Expresses a cost as a whole number of small requests. */
+export const weightOf = (request: ClientRequest, cost: number): number =>
+  Math.max(1, Math.round(cost / smallCostOf(request)));
 
 /**
  * A request that a batcher holds until it has a result, or its time is over.
@@ -10,6 +15,9 @@ import { requestBytes } from "../edge/group/calls/batchable.ts";
 export class HeldRequest {
   readonly request: ClientRequest;
   readonly bytes: number;
+  /** The estimated cost, as a number of small requests. */
+  readonly weight: number;
+  readonly isExpensive: boolean;
   readonly arrivedMs = Date.now();
   /** The end of the hold time, at which the request ends without a result. */
   readonly endMs: number;
@@ -20,10 +28,14 @@ export class HeldRequest {
   readonly #resolve: (attempt: Attempt) => void;
   readonly #timer: ReturnType<typeof setTimeout>;
 
-  constructor(request: ClientRequest, holdMs: number) {
+  /** @param scanCost the usual cost of a list or count, most of which meet far fewer keys than they could. */
+  constructor(request: ClientRequest, holdMs: number, scanCost = Infinity) {
     const { promise, resolve } = Promise.withResolvers<Attempt>();
     this.request = request;
     this.bytes = requestBytes(request);
+    const cost = Math.min(costOf(request), isScan(request) ? scanCost : Infinity);
+    this.weight = weightOf(request, cost);
+    this.isExpensive = isExpensive(request, cost);
     this.endMs = this.arrivedMs + holdMs;
     this.ended = promise;
     this.#resolve = resolve;
@@ -32,6 +44,20 @@ export class HeldRequest {
 
   get hasEnded(): boolean {
     return this.#hasEnded;
+  }
+
+  /** Ends the request with `overloaded`. */
+  refuse(isForCost = this.isExpensive): void {
+    this.end({ ...withoutResponse("overloaded"), ...(isForCost && { isExpensive: true }) });
+  }
+
+  /**
+   * Ends a request that is too large to share a batch. If the replica has room, the edge calls it directly, so that the
+   * requests behind this one need not wait.
+   */
+  turnAway({ hasLongQueue }: { readonly hasLongQueue: boolean }): void {
+    if (hasLongQueue) this.refuse(true);
+    else this.end(withoutResponse("declined"));
   }
 
   /** Ends the request, unless it has ended already. */

@@ -34,13 +34,18 @@ export interface Health {
   readonly summary: string;
 }
 
+/** Returns the ids of the replicas with a warning of this code. */
+export const replicasWith = (
+  code: string,
+  warnings: readonly ClusterWarning[] = [],
+): ReadonlySet<string> =>
+  new Set(warnings.flatMap((each) => (each.code === code ? each.replicas : [])));
+
 export function healthOf({ leader, asleep = false, replicas, warnings = [] }: GroupState): Health {
   const voters = replicas.filter(({ membership }) => (membership ?? "voter") === "voter");
   const responding = voters.filter(({ role }) => role !== null);
   const present = responding.filter(({ role }) => role !== "none");
-  const behind = new Set(
-    warnings.flatMap((each) => (each.code === "missing_copy" ? each.replicas : [])),
-  );
+  const behind = replicasWith("missing_copy", warnings);
   const current = present.filter(
     ({ id, role, diverged }) =>
       (role === "leader" || role === "follower") && diverged !== true && !behind.has(id),
@@ -62,7 +67,8 @@ export function healthOf({ leader, asleep = false, replicas, warnings = [] }: Gr
   const spare = countSpareReplicas(voters.length, current.length);
   const working = current.length < present.length ? count(current, "are up to date") : respond;
   if (spare > 0) {
-    const verdict = current.length === voters.length ? "Healthy" : "Writes work";
+    const isDegraded = replicasWith("degraded_replica", warnings).size > 0;
+    const verdict = current.length === voters.length && !isDegraded ? "Healthy" : "Writes work";
     const summary = `${verdict}: ${working}, and the namespace survives the loss of ${spare}.`;
     const caveat = asleep
       ? " It is asleep, so the links between its replicas were not checked."

@@ -6,6 +6,7 @@ import {
   type Health,
   healthOf,
   type ReplicaState,
+  replicasWith,
 } from "./cluster-health.ts";
 import type { Context } from "./context.ts";
 import { exitCodes } from "./failure.ts";
@@ -14,6 +15,7 @@ import { escapeControls } from "./io.ts";
 
 interface JsonReplica extends ReplicaState {
   readonly region: string;
+  readonly regionUncertain?: true;
   readonly lastApplied: number | null;
   readonly revision: number | null;
   /** Null or left out if the replica or the Worker runs release 0.4 or an earlier one. */
@@ -42,7 +44,10 @@ export async function showStatus(context: Context, check: boolean): Promise<void
   const { state, summary } = healthOf(status);
   if (check) context.exitCode = checkedExitCodes[state];
   if (context.json) return context.printJson({ ...status, health: state, summary });
-  await context.print(summary, formatReplicas(status.replicas));
+  await context.print(
+    summary,
+    formatReplicas(status.replicas, replicasWith("degraded_replica", status.warnings)),
+  );
   for (const { id, lastError } of status.replicas) {
     if (lastError === undefined) continue;
     await context.tell(`replica ${id}, last error: ${escapeControls(lastError.message)}`);
@@ -82,17 +87,22 @@ function describeWarning({ code, replicas, detail }: ClusterWarning, status: Gro
   return `replica ${silent.id} does not respond; it catches up by itself when it is back`;
 }
 
-const formatReplicas = (replicas: readonly JsonReplica[]): string =>
+export const formatRegion = (member: Pick<JsonReplica, "region" | "regionUncertain">): string =>
+  member.regionUncertain === true ? `${member.region} (uncertain)` : member.region;
+
+const formatReplicas = (replicas: readonly JsonReplica[], degraded: ReadonlySet<string>): string =>
   formatTable([
     ["id", "region", "role", "applied", "revision", "storage", "calls/s", ""],
-    ...replicas.map(({ id, region, role, lastApplied, revision, storageBytes, load, diverged }) => [
-      id,
-      region,
-      role ?? "unreachable",
-      String(lastApplied ?? "-"),
-      String(revision ?? "-"),
-      storageBytes === null ? "-" : `${(storageBytes / 1e6).toFixed(1)} MB`,
-      String(load?.callsPerSecond ?? "-"),
-      diverged === true ? "diverged" : "",
-    ]),
+    ...replicas.map(
+      ({ id, role, lastApplied, revision, storageBytes, load, diverged, ...member }) => [
+        id,
+        formatRegion(member),
+        role ?? "unreachable",
+        String(lastApplied ?? "-"),
+        String(revision ?? "-"),
+        storageBytes === null ? "-" : `${(storageBytes / 1e6).toFixed(1)} MB`,
+        String(load?.callsPerSecond ?? "-"),
+        diverged === true ? "diverged" : degraded.has(id) ? "degraded" : "",
+      ],
+    ),
   ]);

@@ -26,6 +26,8 @@ export class Context {
   readonly presence: NamespacePresence;
   readonly #options: () => StoreOptions;
   #foundStore: ConnectionOptions | null = null;
+  /** Null if `tell` prints its messages at once. */
+  #held: string[] | null = null;
 
   /** @param options returns the options, once they are parsed. */
   constructor(
@@ -79,7 +81,9 @@ export class Context {
 
   /** Returns a context whose results go to another output. */
   withOutput(stdout: Output): Context {
-    return new Context({ ...this.io, stdout }, this.args, this.#options, this.presence);
+    const context = new Context({ ...this.io, stdout }, this.args, this.#options, this.presence);
+    context.#held = this.#held;
+    return context;
   }
 
   /** Rejects options without an effect, for a command that uses no store. */
@@ -104,7 +108,19 @@ export class Context {
 
   /** Writes a message for people. */
   async tell(message: string): Promise<void> {
-    await this.io.stderr.write(`quorumkv: ${escapeLines(message)}\n`);
+    if (this.#held !== null) this.#held.push(message);
+    else await this.io.stderr.write(`quorumkv: ${escapeLines(message)}\n`);
+  }
+
+  /** Makes `tell` keep its messages until `takeMessages`. */
+  holdMessages(): void {
+    this.#held = [];
+  }
+
+  takeMessages(): readonly string[] {
+    const messages = this.#held ?? [];
+    this.#held = null;
+    return messages;
   }
 
   /** Shared by all clients of a run, since it remembers whether the store has responded. */

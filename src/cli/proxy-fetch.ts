@@ -50,15 +50,31 @@ export function createProxyFetch(settings: ProxySettings): Io["fetch"] {
   const dispatcher = new EnvHttpProxyAgent(options);
   return async (url, init) => {
     try {
-      // The types of Node describe another version of undici.
-      const request = { ...(init as unknown as RequestInit), dispatcher };
-      const response: unknown = await fetch(url, request);
-      return response as Response;
+      return await fetchWith(dispatcher, url, init);
     } catch (error) {
       throw directHosts.has(new URL(url).host) ? error : nameProxy(error, name);
     }
   };
 }
+
+/** Returns a `fetch` that reaches the hosts of `NO_PROXY`, and throws an error for all others. */
+export function createDirectFetch(noProxy: string, error: ProxyError): Io["fetch"] {
+  // The agent needs the URL of a proxy. Its tunnels fail before they connect to anything.
+  const origin = "http://proxy.invalid";
+  const options: EnvHttpProxyAgent.Options & Partial<ProxyAgent.Options> = {
+    httpProxy: origin,
+    httpsProxy: origin,
+    noProxy,
+    proxyTunnel: true,
+    clientFactory: () => Object.assign(new Pool(origin), { connect: () => Promise.reject(error) }),
+  };
+  const dispatcher = new EnvHttpProxyAgent(options);
+  return (url, init) => fetchWith(dispatcher, url, init);
+}
+
+/** The types of Node describe another version of undici. */
+const fetchWith = (dispatcher: Dispatcher, url: string, init: unknown): Promise<Response> =>
+  fetch(url, { ...(init as RequestInit), dispatcher }) as Promise<unknown> as Promise<Response>;
 
 /** Returns the connections for CONNECT requests, whose failures mean that no request was sent. */
 function createTunnelPool(url: URL, options: object, name: string): Dispatcher {

@@ -35,6 +35,10 @@ export class Replacement {
   readonly #options: SafetyOptions;
   #needsBackup = false;
   #backupId: string | null = null;
+  /** The retention time of the history before the replacement, in seconds; null for none. */
+  #history: number | null | "unknown" = "unknown";
+  /** The command that restores that time, if the replacement has changed it. A restore never shortens a history. */
+  #historyUndo: string | undefined;
 
   private constructor(context: Context, namespace: string, source: Source, options: SafetyOptions) {
     this.#context = context;
@@ -78,7 +82,7 @@ export class Replacement {
   get json(): object {
     return this.#backupId === null
       ? {}
-      : { safety_backup: this.#backupId, undo: this.#undoCommand };
+      : { safety_backup: this.#backupId, undo: this.#undoCommand, undo_history: this.#historyUndo };
   }
 
   /** Asks on a terminal. */
@@ -100,10 +104,13 @@ export class Replacement {
     send: (beforeLastPiece: () => Promise<void>) => Promise<Result>,
   ): Promise<Result> {
     try {
-      return await send(() => this.#backUp(progress));
+      const result = await send(() => this.#backUp(progress));
+      await this.#compareHistory();
+      return result;
     } catch (error) {
       if (error instanceof QuorumKVError && error.outcome === "unknown") {
         await progress.end();
+        await this.#compareHistory();
         await this.tellUndo("the keys may have been replaced; to undo that");
       }
       throw this.#withAdvice(error);
@@ -120,7 +127,25 @@ export class Replacement {
   }
 
   async tellUndo(purpose = "to undo this"): Promise<void> {
-    if (this.#backupId !== null) await this.#context.tell(`${purpose}, run: ${this.#undoCommand}`);
+    if (this.#backupId === null) return;
+    await this.#context.tell(`${purpose}, run: ${this.#undoCommand}`);
+    if (this.#historyUndo === undefined) return;
+    await this.#context.tell(
+      `the namespace now keeps a longer history; to undo that too, run: ${this.#historyUndo}`,
+    );
+  }
+
+  async #compareHistory(): Promise<void> {
+    const before = this.#history;
+    if (this.#backupId === null || before === "unknown") return;
+    const after = await tryToRead(this.#context, this.#namespace, readHistory);
+    if (after === "unknown" || (after ?? 0) <= (before ?? 0)) return;
+    const args = [this.#namespace, "--history", before === null ? "none" : `${before}s`];
+    this.#historyUndo = [
+      "quorumkv ns create",
+      ...urlOptions(this.#context, this.#options),
+      ...args,
+    ].join(" ");
   }
 
   async #backUp(progress: Progress): Promise<void> {
@@ -148,6 +173,7 @@ export class Replacement {
   async #warn(obstacle: string | null): Promise<void> {
     const { kind, name } = this.#source;
     const history = await tryToRead(this.#context, this.#namespace, readHistory);
+    this.#history = history;
     const losses = [
       `${describeOwnKeys(this.#keys)}, with every write that the ${kind} lacks`,
       `its leases and locks, except those in the ${kind}`,

@@ -60,7 +60,8 @@ const randomUuid = /^[\da-f]{8}-[\da-f]{4}-4[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{
 async function identify(context: Context, text: string): Promise<Target> {
   const expiresMs = expiryInId(text);
   if (expiresMs !== null) return { id: text, expiresMs, doubt: null };
-  const claims = claimsOf(text);
+  // An id can have two dots, but is shorter than any signed token.
+  const claims = tokenIdPattern.test(text) ? null : claimsOf(text);
   const refusal = await tryAsToken(context, text, claims !== null);
   if (claims !== null) return identifyByClaims(context, claims, refusal);
   if (!tokenIdPattern.test(text)) {

@@ -28,6 +28,17 @@ import { refuseKeptOptions } from "./kept-options.ts";
 import { blameMissingNamespace } from "./missing-namespace.ts";
 import { withProxy } from "./proxy.ts";
 
+/** The commands whose messages cannot wait for their end. */
+const longRunning: ReadonlySet<string> = new Set([
+  "demo",
+  "deploy",
+  "dev",
+  "lock",
+  "migrate",
+  "verify",
+  "watch",
+]);
+
 /** Runs the command line, and returns its exit code. */
 export async function run(args: readonly string[], io: Io): Promise<number> {
   const program = new Command("quorumkv");
@@ -51,6 +62,9 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
     .configureOutput({ writeOut: write, writeErr: write, outputError: () => {} })
     .hook("preAction", (_, command) => {
       options = givenOptions(command);
+      // A script parses the standard error of a failure as one JSON object, so no text may come before it.
+      const isLongRunning = command.parent === program && longRunning.has(command.name());
+      if (context.json && !io.stderr.isTerminal && !isLongRunning) context.holdMessages();
       refuseKeptOptions(command, context);
     })
     .exitOverride();
@@ -86,14 +100,20 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
     .action((shell: Shell) => io.stdout.write(completionScript(program, shell)));
   try {
     await program.parseAsync(args, { from: "user" });
+    await tellHeld(context);
     return context.exitCode;
   } catch (error) {
     if (help === "") return report(error, context, options);
+    await tellHeld(context);
     // Without a command, the help is an error.
     const { exitCode } = error as CommanderError;
     await (exitCode === 0 ? io.stdout : io.stderr).write(help);
     return exitCode === 0 ? 0 : exitCodes.usage;
   }
+}
+
+async function tellHeld(context: Context): Promise<void> {
+  for (const message of context.takeMessages()) await context.tell(message);
 }
 
 /** The options of a command that have a value, like `--ttl`. */
@@ -110,7 +130,9 @@ async function report(
   const explained = await blameMissingNamespace(context, error);
   const { exitCode, message, problem } = describeError(explained, options);
   const { stderr } = context.io;
-  if (context.json) await stderr.write(`${formatJson(stderr, problem)}\n`);
+  const messages = context.takeMessages();
+  const json = messages.length > 0 ? { ...problem, messages } : problem;
+  if (context.json) await stderr.write(`${formatJson(stderr, json)}\n`);
   else await context.tell(message);
   return exitCode;
 }

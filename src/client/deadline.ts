@@ -3,7 +3,7 @@
  * signal to all its requests, which find the deadline by it, so they share one timeout without a further parameter.
  */
 import { afterUnknownAttempt, invalidCall, type Outcome, QuorumKVError } from "./error.ts";
-import { either, stop, toMs, until } from "./time.ts";
+import { abortWith, stop, toMs, until } from "./time.ts";
 import { maxTimerMs } from "./timeouts.ts";
 
 /** The options that every method accepts. */
@@ -19,6 +19,8 @@ export interface CallOptions {
 /** The state that all requests of a call share. */
 export interface Deadline {
   readonly endMs: number;
+  /** The signal of the application. The signal of the call follows it only until the call ends. */
+  readonly given: AbortSignal | undefined;
   /** The outcome that the call would report if it failed now. connection/retry.ts updates it. */
   outcome: Outcome;
   /** The error of the last attempt. */
@@ -54,9 +56,11 @@ export async function withDeadline<Result>(
 ): Promise<Result> {
   if (deadlineOf(given)) return run(given!);
   const controller = new AbortController();
-  const signal = either(given, controller);
+  const { signal } = controller;
+  const detach = abortWith(given, controller);
   const deadline: Deadline = {
     endMs: Date.now() + ms,
+    given,
     outcome: "not_applied",
     expire() {
       const { cause, outcome } = deadline;
@@ -73,5 +77,27 @@ export async function withDeadline<Result>(
   };
   deadlines.set(signal, deadline);
   const timer = ms > maxTimerMs ? null : setTimeout(() => deadline.expire(), ms);
-  return until(signal, run(signal)).finally(() => stop(timer));
+  try {
+    return await until(signal, run(signal));
+  } finally {
+    stop(timer);
+    detach();
+  }
+}
+
+/**
+ * Returns the signal for a `fetch`, which aborts with its call or its attempt.
+ *
+ * @param isStreamed true if the response outlives the call. Only the runtime knows when it ends, so it gets the
+ *   application's signal too.
+ */
+export function signalOfAttempt(
+  call: AbortSignal,
+  attempt: AbortSignal,
+  isStreamed?: boolean,
+): AbortSignal {
+  const { given } = deadlineOf(call)!;
+  if (!isStreamed || !given) return AbortSignal.any([call, attempt]);
+  // The property keeps `given` alive: Node 22.12 would collect a signal of `AbortSignal.timeout`, which then never aborts.
+  return Object.assign(AbortSignal.any([call, attempt, given]), { given });
 }

@@ -41,6 +41,8 @@ export type StoreCode =
   | "precondition_failed"
   | "rate_limited"
   | "replica_not_found"
+  | "restore_in_progress"
+  | "response_discarded"
   | "restore_lost"
   | "retry_after_restore"
   | "revisions_exhausted"

@@ -70,7 +70,10 @@ export const withoutCredentials = (text: string): string =>
 
 /** Corrects the message of an attempt that was refused, if an earlier one may have been applied. */
 export const afterUnknownAttempt = (message: string): string =>
-  message.replace(/nothing was changed.*/, "an earlier attempt may have been applied");
+  message.replace(
+    /nothing was changed.*?(?= \(from http|$)/,
+    "an earlier attempt may have been applied",
+  );
 
 /** Shows the client's option in an advice that has the HTTP parameter `wait`. */
 export const withWaitOption = (message: string): string =>

@@ -23,7 +23,7 @@ export interface ConfigureOptions extends CallOptions {
 
 /** The settings of a new namespace. The store's settings supply those that are left out. */
 export interface CreateOptions extends ConfigureOptions {
-  /** The location hints of replicas 1, 2, 3 …, in turn. */
+  /** The location hints of the replicas, in turn. */
   readonly regions?: readonly string[] | undefined;
   readonly replicas?: 1 | 3 | 5 | 7 | undefined;
 }

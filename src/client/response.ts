@@ -50,26 +50,33 @@ export function toError(
   // The header can also contain a date.
   const retryAfterMs = Number(headers.get("Retry-After")) * 1000 || 0;
   const problem = parseJson(text) as ProblemBody | undefined;
+  const afterRedirect = `${withoutCredentials(url)} after a redirect`;
   if (
     !ok &&
     problem?.code &&
     "detail" in problem &&
     /^(not_)?applied$|^unknown$/.test(problem.outcome)
-  )
-    return new QuorumKVError(problem.detail, { ...problem, status, retryAfterMs }, problem);
+  ) {
+    const note = redirected
+      ? ` (from ${afterRedirect}, which can drop the token or change the method)`
+      : "";
+    return new QuorumKVError(problem.detail + note, { ...problem, status, retryAfterMs }, problem);
+  }
   // A proxy may have lost or replaced the response of the store. With 4xx, it has refused the request.
   const outcome =
     isWrite && (status < 400 || status >= 500 || redirected) ? "unknown" : "not_applied";
   const retryable = status >= 500 || status === 429;
-  const origin = redirected ? `${withoutCredentials(url)} after a redirect` : address;
-  const hint =
-    !retryable && !redirected && address.includes("/")
+  // A custom `fetch` may not follow redirects. The query of a relative target can have a token too.
+  const target = status >= 300 && status < 400 && headers.get("Location")?.split("?")[0];
+  const origin = redirected ? afterRedirect : address;
+  const hint = target
+    ? `; it is a redirect to ${withoutCredentials(target)}`
+    : !retryable && !redirected && address.includes("/")
       ? "; does the URL lack a base path, like /kv?"
       : "";
+  const message = `the response is not from a quorumkv store: ${status} ${text.slice(0, 200)} (from ${origin})${hint}`;
   // Terminals and logs would interpret control characters.
-  const quote = text.slice(0, 200).replaceAll(/\p{C}/gu, " ");
-  const message = `the response is not from a quorumkv store: ${status} ${quote} (from ${origin})${hint}`;
-  return new QuorumKVError(message, {
+  return new QuorumKVError(message.replaceAll(/\p{C}/gu, " "), {
     code: "bad_response",
     outcome,
     status,

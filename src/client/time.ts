@@ -7,26 +7,52 @@ export function stop(timer: Timer): void {
   if (timer !== null) clearTimeout(timer);
 }
 
+/** The callbacks that wait for a signal, and their one listener: Node warns of many listeners on a signal. */
+const waiting = new WeakMap<AbortSignal, { callbacks: Set<() => void>; listener: () => void }>();
+
+/** Calls a function when a signal aborts, or at once if it has aborted. Returns a function that detaches it. */
+function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
+  if (signal?.aborted) callback();
+  if (!signal || signal.aborted) return ignore;
+  const { callbacks, listener } = waiting.get(signal) ?? {
+    callbacks: new Set(),
+    listener: (): void => callbacks.forEach((each) => each()),
+  };
+  signal.addEventListener("abort", listener);
+  waiting.set(signal, { callbacks: callbacks.add(callback), listener });
+  return () => {
+    callbacks.delete(callback);
+    // Node keeps a signal of `AbortSignal.any` or `AbortSignal.timeout` alive while it has a listener.
+    if (callbacks.size === 0) signal.removeEventListener("abort", listener);
+  };
+}
+
+/**
+ * Aborts a controller with a signal, until the returned function is called. Use it instead of `AbortSignal.any` for a signal
+ * that can outlive a call: Node and Deno keep memory on such a signal for each result of `AbortSignal.any`.
+ */
+export const abortWith = (
+  signal: AbortSignal | undefined,
+  controller: AbortController,
+): (() => void) => onAbort(signal, () => controller.abort(signal!.reason));
+
 /** Waits for a promise, or throws the reason of the signal when it aborts. */
 export function until<Result>(
   signal: AbortSignal | undefined,
   promise: Promise<Result>,
 ): Promise<Result> {
-  let abort!: () => void;
+  let detach = ignore;
   return new Promise<Result>((resolve, reject) => {
-    abort = () => reject(signal!.reason as Error);
-    signal?.addEventListener("abort", abort);
-    if (signal?.aborted) abort();
+    detach = onAbort(signal, () => reject(signal!.reason as Error));
     promise.then(resolve, reject);
-  }).finally(() => signal?.removeEventListener("abort", abort));
+  }).finally(detach);
 }
 
 /** Waits, or throws the reason of the signal when it aborts. */
 export function pause(ms: number, signal?: AbortSignal): Promise<void> {
   let timer: Timer = null;
   const end = new Promise<void>((resolve) => (timer = setTimeout(resolve, ms)));
-  // A signal of its own, since Node warns of many listeners on the one that parallel requests share.
-  return until(signal && AbortSignal.any([signal]), end).finally(() => stop(timer));
+  return until(signal, end).finally(() => stop(timer));
 }
 
 /**
@@ -45,13 +71,6 @@ export const backoffMs = (
   );
 
 export const ignore = (): void => {};
-
-/** Returns a signal that aborts with the given one, and with the controller. */
-export function either(given: AbortSignal | undefined, { signal }: AbortController): AbortSignal {
-  // Node 22.12 collects a signal of `AbortSignal.timeout` that has no listener, which then never aborts.
-  given?.addEventListener("abort", ignore);
-  return given ? AbortSignal.any([given, signal]) : signal;
-}
 
 const unitsMs = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 

@@ -1,6 +1,6 @@
 /**
  * Injects faults into a local store. The ids of replicas are "1", "2", "3" …; a fault applies to the replica
- * of that id in every namespace. `kill`, `restart`, `pause` and `resume` also take "batchers", for all batchers.
+ * of that id in every namespace. `kill`, `restart`, `pause`, `slow` and `resume` also take "batchers", for all batchers.
  */
 export interface FaultMethods {
   /** Discards the replica's memory but not its storage. It is unreachable until restarted. */
@@ -8,6 +8,8 @@ export interface FaultMethods {
   restart(id: string): Promise<void>;
   /** Suspends the replica with its memory, as SIGSTOP does to a process, until resumed. */
   pause(id: string): Promise<void>;
+  /** Delays each call to the replica by `ms`, by default 700, until resumed. Its own calls, such as heartbeats, stay fast. */
+  slow(id: string, ms?: number): Promise<void>;
   resume(id: string): Promise<void>;
   /** Lets replicas reach each other only within their group. Clients still reach all replicas. */
   partition(groups: readonly (readonly string[])[]): Promise<void>;
@@ -35,6 +37,10 @@ export class FaultClient implements FaultMethods {
 
   pause(id: string): Promise<void> {
     return this.#act(id, "pause");
+  }
+
+  slow(id: string, ms?: number): Promise<void> {
+    return this.#act(id, ms === undefined ? "slow" : `slow?ms=${encodeURIComponent(ms)}`);
   }
 
   resume(id: string): Promise<void> {

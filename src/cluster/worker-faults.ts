@@ -11,7 +11,7 @@ export interface Faults extends FaultMethods {
    * @throws Error if the namespace does not exist, or has no leader in time.
    */
   leader(namespace?: string, options?: CallOptions): Promise<string>;
-  /** Removes all faults: restarts killed replicas, resumes paused ones, and heals a partition. The data stays. */
+  /** Removes all faults: restarts killed replicas, resumes paused and slow ones, and heals a partition. The data stays. */
   reset(): Promise<void>;
 }
 
@@ -38,6 +38,7 @@ export function faultsOf(store: StoreExport): Faults {
 interface ActiveFaults {
   readonly killed: readonly string[];
   readonly paused: readonly string[];
+  readonly slow?: Readonly<Record<string, number>>;
 }
 
 class WorkerFaults extends FaultClient implements Faults {
@@ -56,6 +57,11 @@ class WorkerFaults extends FaultClient implements Faults {
   override async pause(id: string): Promise<void> {
     await this.#checkNotKilled(id, "pause");
     await super.pause(id);
+  }
+
+  override async slow(id: string, ms?: number): Promise<void> {
+    await this.#checkNotKilled(id, "slow");
+    await super.slow(id, ms);
   }
 
   override async resume(id: string): Promise<void> {
@@ -83,9 +89,9 @@ class WorkerFaults extends FaultClient implements Faults {
   }
 
   async reset(): Promise<void> {
-    const { killed, paused } = await readFaults(this.#store);
+    const { killed, paused, slow = {} } = await readFaults(this.#store);
     await this.heal();
-    for (const id of paused) await super.resume(id);
+    for (const id of [...paused, ...Object.keys(slow)]) await super.resume(id);
     for (const id of killed) await this.restart(id);
   }
 

@@ -14,6 +14,8 @@ export interface EdgeBindings extends SettingsVars {
   readonly REPLICA: DurableObjectNamespace;
   /** Cloudflare's rate limiting (developers.cloudflare.com, workers/runtime-apis/bindings/rate-limit). */
   readonly RATE_LIMIT?: RateLimit;
+  /** Names the time of the deployment (developers.cloudflare.com, workers/runtime-apis/bindings/version-metadata). */
+  readonly CF_VERSION_METADATA?: { readonly timestamp?: string };
   /** The R2 bucket for backups. */
   readonly BACKUPS?: R2Bucket;
   /** The buckets for backups of namespaces in a jurisdiction, whose data must not leave it. */
@@ -85,6 +87,13 @@ export function checkJurisdiction(env: EdgeBindings, namespace: string): void {
     );
   }
 }
+
+/** A deployment replaces all isolates within this time after the upload of its version, in ms. */
+const rolloutMs = 60_000;
+
+/** False without the binding, and for a version that was uploaded earlier, as in a rollback. */
+export const isJustDeployed = (env: EdgeBindings): boolean =>
+  Math.abs(Date.now() - Date.parse(env.CF_VERSION_METADATA?.timestamp ?? "")) < rolloutMs;
 
 const ownUrls = new WeakMap<EdgeBindings, string>();
 

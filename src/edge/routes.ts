@@ -130,6 +130,10 @@ export const routes: readonly Route[] = [
     async () => (await import("./api/meta.ts")).healthOperations,
   ),
   operationRoutes(["/v1/status"], async () => [(await import("./api/status.ts")).getStoreStatus]),
+  operationRoutes(
+    below("/v1/left-regions", "", "/:region"),
+    async () => (await import("./api/left-regions.ts")).leftRegionOperations,
+  ),
   operationRoutes(["/metrics"], async () => [(await import("./api/metrics.ts")).getMetrics]),
   operationRoutes(
     ["/openapi.json", "/docs", "/problems/:name"],

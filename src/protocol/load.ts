@@ -8,21 +8,24 @@ import { RateMeter } from "./rate-meter.ts";
 export const busyDemand = 140;
 export const calmDemand = 120;
 
+/** From this work on, expressed in small calls a second, the slowest objects have a queue. */
+export const loadedWork = 200;
+
 /** The time over which rates are averaged, in ms. */
 export const averageMs = 5000;
 
 /** A rate that rises within a second, and falls only with the longer average. */
 export class DemandMeter {
-  readonly average = new RateMeter(averageMs);
+  readonly #average = new RateMeter(averageMs);
   readonly #recent = new RateMeter(1000);
 
   add(calls: number): void {
-    this.average.add(calls);
+    this.#average.add(calls);
     this.#recent.add(calls);
   }
 
   get perSecond(): number {
-    return Math.max(this.#recent.perSecond, this.average.perSecond);
+    return Math.max(this.#recent.perSecond, this.#average.perSecond);
   }
 }
 
@@ -37,6 +40,8 @@ export interface ReplicaLoad {
   readonly writesPerSecond: number;
   /** The writes with an Idempotency-Key, as an average over about a minute, to one decimal place. */
   readonly idempotentWritesPerSecond: number;
+  /** The time for which an idempotency key lasts at that rate, or less after keys were forgotten. Left out without such writes, and by release 0.5. */
+  readonly idempotencyWindowSeconds?: number;
   /** The ids of the batchers that have called this replica, like `batcher-weur-0`. */
   readonly batchers: readonly string[];
 }

@@ -21,19 +21,28 @@ export type StatusResult =
       readonly type: "uninitialised";
       /** The storage id of the object. Present in the response to a reservation. */
       readonly storage?: StorageId;
+      /** Set in the response to a reservation, except by release 0.5 and earlier ones. */
+      readonly acceptsPlacedIds?: true;
       /**
        * Set if the group may be smaller than the settings say. Only replica 1 can then rule out
        * that it exists.
        */
       readonly isFenced?: true;
+      /** See ForgetRequest. */
+      readonly lastUsedId?: number;
     }
-  /** This object was removed from the group. `members` are those that it last knew. */
+  /** This object was removed from the group, or only has a referral. `members` are those that it last knew. */
   | {
       readonly type: "left";
       readonly id: string;
       readonly members: readonly Member[];
       /** Set if `members` are those of a `Referral`. Release 0.4 and earlier ones store none. */
       readonly hasReferral?: true;
+      /** Set if the object has never been a member. The group exists only if one of `members` knows it. */
+      readonly isNoMember?: true;
+      /** As in `uninitialised`. */
+      readonly storage?: StorageId;
+      readonly acceptsPlacedIds?: true;
     }
   | ({ readonly type: "status" } & ReplicaStatus);
 
@@ -83,6 +92,8 @@ export interface ReplicaStatus {
    * are none.
    */
   readonly absent?: readonly string[];
+  /** The followers that this leader finds degraded. Left out if there are none, and by release 0.5 and earlier ones. */
+  readonly degraded?: readonly string[];
   /** See ClientBatchResult. */
   readonly demand?: number;
   /** See ClientBatchResult. */
@@ -177,7 +188,9 @@ export interface LegacyBootstrapRequest {
 }
 
 /** The identity of a group, which the registry stores before the group starts. */
-export interface BootstrapRecord extends Pick<LegacyBootstrapRequest, "members"> {
+export interface BootstrapRecord {
+  /** An odd number up to 7. Each has its position as its id, or a placed id: see member-ids.ts. */
+  readonly members: readonly Member[];
   /** The storage ids of the members that had responded to the reservation, which are a majority. */
   readonly storages: readonly ReplicaStorage[];
 }
@@ -220,11 +233,23 @@ export interface RetireRequest {
    * one. Ignored by release 0.3 and earlier ones.
    */
   readonly nextId?: number;
-  /** Replaces an older referral of a replica that has left. Ignored by release 0.4 and earlier ones. */
+  /**
+   * Replaces an older referral of an object that is no member. Ignored by release 0.4 and earlier ones, and by objects of
+   * release 0.5 that never had a group.
+   */
   readonly referral?: Referral;
 }
 
-/** The voters of a committed configuration, to which a removed replica refers edges. The other fields show its age. */
+/** Tells an object without a group that the group of its namespace is lost, and that the name is free again. */
+export interface ForgetRequest {
+  readonly version: typeof clientProtocolVersion;
+  /** The object discards a referral of at least this age, in ms. A newer one may be that of a creation in progress. */
+  readonly minAgeMs: number;
+  /** The highest id that the lost group may have used. The members that its successor adds get higher ones. */
+  readonly lastUsedId: number;
+}
+
+/** The voters of a committed configuration, to which other objects refer edges. The other fields show its age. */
 export interface Referral {
   readonly voters: readonly Member[];
   readonly epoch: number;

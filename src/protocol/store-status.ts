@@ -10,6 +10,7 @@ export const attentionReasons = {
   unknown: "could not be checked",
   no_tolerance: "survives no further failure",
   missing_copy: "a copy is missing",
+  degraded_replica: "a replica is degraded",
   nearly_full: "nearly full",
   high_load: "near its load limit",
   old_backup: "old backup",
@@ -40,9 +41,23 @@ export interface NamespaceStatus {
   readonly requests_per_second: number | null;
   readonly asleep: boolean;
   /** Empty if no replica has named the members. */
-  readonly replicas: readonly (MemberStatus & { readonly reachable: boolean })[];
+  readonly replicas: readonly (MemberStatus & {
+    readonly reachable: boolean;
+    readonly region_uncertain?: true;
+  })[];
   /** Empty if the namespace is healthy. The worst reason is first. */
   readonly attention: readonly Attention[];
+  /** Only with `deleted=true`: true if the replicas report that the namespace is deleted. */
+  readonly deleted?: boolean;
+  /** Only with `deleted=true`. */
+  readonly removed?: readonly RemovedReplica[];
+}
+
+/** A removed replica that has not deleted its data, or has not confirmed that. */
+export interface RemovedReplica {
+  readonly id: string;
+  /** Null if the replica does not respond. */
+  readonly region: string | null;
 }
 
 export interface StatusPage {

@@ -11,7 +11,13 @@
 import type { Configuration, Learner, Member, NodeId, RemovalNotice } from "./types.ts";
 
 export type MembershipChange =
-  | { readonly type: "add"; readonly region: string; readonly replaces: NodeId | null }
+  | {
+      readonly type: "add";
+      readonly region: string;
+      readonly replaces: NodeId | null;
+      /** The lowest id that the new member may get. */
+      readonly minId?: number;
+    }
   | { readonly type: "remove"; readonly id: NodeId };
 
 /** The reason why a change is invalid, independent of the leader's current state. */
@@ -58,13 +64,20 @@ export function rebuildConfiguration(
   const member = membersOf(configuration).find((each) => each.id === id);
   if (member === undefined) return null;
   return {
-    voters: [{ id, region: member.region }],
+    voters: [toMember(member)],
     outgoing: [],
     learners: [],
     nextId: configuration.nextId + rebuildIdIncrement,
     epoch: configuration.epoch + 1,
   };
 }
+
+/** Leaves out the fields of a learner. */
+export const toMember = ({ id, region, isRegionUncertain }: Member): Member => ({
+  id,
+  region,
+  ...(isRegionUncertain && { isRegionUncertain }),
+});
 
 export const isJoint = ({ outgoing }: Configuration): boolean => outgoing.length > 0;
 
@@ -106,9 +119,9 @@ export function beginMembershipChange(
   configuration: Configuration,
   change: MembershipChange,
 ): Configuration | MembershipChangeError {
-  return change.type === "add"
-    ? add(configuration, change.region, change.replaces)
-    : remove(configuration, change.id);
+  if (change.type === "remove") return remove(configuration, change.id);
+  const nextId = Math.max(configuration.nextId, change.minId ?? 0);
+  return add({ ...configuration, nextId }, change.region, change.replaces);
 }
 
 /** Makes a learner a voter, in place of the one that it replaces. */

@@ -96,7 +96,13 @@ export class Erasure {
 
   /** To be called after each event. */
   plan(): void {
-    const { clock, storage } = this.#ports;
+    const { clock, storage, driver } = this.#ports;
+    const { snapshots } = storage.state;
+    if (snapshots.isReceiving && driver().raft.incomingSnapshot.index === null) {
+      // The follower has caught up without the snapshot, whose chunks can have values that were deleted long ago.
+      snapshots.abandon();
+      this.#planNoLaterThan(clock.wallMs() + catchUpMs);
+    }
     if (this.#knownSnapshots < storage.installedSnapshots) {
       // The changes and the history of a snapshot can have values that were deleted long ago.
       this.#knownSnapshots = storage.installedSnapshots;

@@ -101,7 +101,15 @@ export class Instance {
     const alarmMs = await objectStorage.getAlarm();
     if (alarmMs === null || alarmMs > clock.wallMs() + settings.electionMaxMs) return false;
     const runtime = this.#ports.runtime();
+    if (runtime !== null && this.#awaitsExpiry(runtime, alarmMs)) return false;
     return runtime === null || !isForSlowTask(runtime, alarmMs);
+  }
+
+  /** True if an expiry explains an alarm that is about to fire. That alarm decides about the boot. */
+  #awaitsExpiry({ driver }: ReplicaRuntime, alarmMs: number): boolean {
+    const { clock, settings } = this.#ports;
+    if (alarmMs < clock.wallMs() || driver.mayHaveBeenActive) return false;
+    return (driver.bootDeadlineMs() ?? Infinity) <= clock.nowMs() + settings.electionMaxMs;
   }
 
   /**

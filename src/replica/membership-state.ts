@@ -31,7 +31,7 @@ import {
   type StorageId,
 } from "../protocol/peer.ts";
 import { leaderHint } from "../raft/follower/leader-contact.ts";
-import { isMember, membersOf } from "../raft/membership.ts";
+import { includesMember, isMember, membersOf } from "../raft/membership.ts";
 import type { Member } from "../raft/types.ts";
 import { areServedLocally, executeBatch, serveAtOnce } from "./client-batch.ts";
 import type { BootOptions } from "./driver.ts";
@@ -68,18 +68,22 @@ export interface EmptyReplicaHost {
   /** The storage id that the object has reserved; null if it has none. */
   readonly reservedStorage: () => StorageId | null;
   readonly isFenced: () => boolean;
+  /** See protocol/member-ids.ts. */
+  readonly choosesIds: boolean;
+  /** See ForgetRequest; null if the name had no earlier group. */
+  readonly lastUsedId: () => number | null;
+  /** The voters of the stored referral; null without one. */
+  readonly referredVoters: () => readonly Member[] | null;
   /** Makes the replica a member of the group that began with these members. */
   readonly join: (members: readonly Member[]) => MembershipState;
   /** Creates the group for a write of an earlier release, unless it exists. Returns the membership state afterwards. */
   readonly bootstrap: () => MembershipState;
 }
 
-/** A replica that joins the group of its namespace by a bootstrap, or when a member contacts it. */
+/** A replica that joins the group of its namespace by a bootstrap, or when a member contacts it. A signpost never does. */
 export class WithoutGroup implements MembershipState {
   readonly runtime = null;
   readonly missing: MissingNamespace;
-  /** Only replica 1 lets watches wait for a group: any other may never become a member. */
-  readonly feed: ChangeFeed | null;
   readonly #id: string;
   readonly #host: EmptyReplicaHost;
 
@@ -87,14 +91,38 @@ export class WithoutGroup implements MembershipState {
     this.#id = id;
     this.#host = host;
     this.missing = missing;
-    this.feed = id === bootstrapReplicaId ? missing.feed : null;
   }
 
-  get status(): StatusResult & { readonly type: "uninitialised" } {
-    return { type: "uninitialised", ...(this.#host.isFenced() ? { isFenced: true } : {}) };
+  /** For watches that no edge monitors. Only replica 1 lets them wait for a group: any other may never become a member. */
+  get feed(): ChangeFeed | null {
+    return this.#id === bootstrapReplicaId ? this.monitoredFeed : null;
+  }
+
+  get monitoredFeed(): ChangeFeed | null {
+    return this.#host.referredVoters() === null ? this.missing.feed : null;
+  }
+
+  /** True if another object may belong to a group, so that this one must not create a second. */
+  get mayHaveGroup(): boolean {
+    return this.missing.hasGroup || this.#host.referredVoters() !== null;
+  }
+
+  /** With a referral, the object looks like a removed replica to edges of earlier releases. */
+  get status(): Exclude<StatusResult, { readonly type: "status" }> {
+    const members = this.#host.referredVoters();
+    if (members !== null)
+      return { type: "left", id: this.#id, members, hasReferral: true, isNoMember: true };
+    const lastUsedId = this.#host.lastUsedId();
+    return {
+      type: "uninitialised",
+      ...(this.#host.isFenced() ? { isFenced: true } : {}),
+      ...(lastUsedId !== null && { lastUsedId }),
+    };
   }
 
   async execute(batch: ClientBatch, beganMs: number): Promise<ServedBatch> {
+    const voters = batch.isMissing === true ? null : this.#host.referredVoters();
+    if (voters !== null) return referToMembers(this.#id, batch, voters);
     if (this.#id !== bootstrapReplicaId && batch.isMissing !== true)
       return refer(this.#id, batch, bootstrapReplicaId);
     // An empty batch only asks what this replica is, which must not create a group.
@@ -106,10 +134,16 @@ export class WithoutGroup implements MembershipState {
   }
 
   lossShownBy(request: PeerRequest): Departure | null {
-    return departureIfLost(request, this.#host.reservedStorage());
+    const reserved = this.#host.reservedStorage();
+    // A failed creation has placed this object, so it may not be in the region of the added member with its id (B7).
+    const isMisplaced =
+      reserved !== null && this.#host.choosesIds && !includesMember(request.members, this.#id);
+    return isMisplaced ? departureFrom(request) : departureIfLost(request, reserved);
   }
 
   receive(request: PeerRequest): PeerResponse | Response {
+    // With the first configuration and no log, a removed replica that has lost its storage would campaign (M13).
+    if (request.isToFormerMember === true) return { version: request.version, messages: [] };
     return this.#host.join(request.members).receive(request);
   }
 }
@@ -125,7 +159,9 @@ export class ActiveMember implements MembershipState {
   }
 
   get status(): StatusResult {
-    const { identity, driver, absentReplicas } = this.runtime;
+    const { identity, driver, absentReplicas, followerHealth } = this.runtime;
+    // Only the end of a call updates the degraded followers, and a quiescent leader makes none.
+    followerHealth.noteCall(identity.id, false);
     return describeStatus(identity.id, driver, this.#host.counts, absentReplicas.ids);
   }
 
@@ -293,9 +329,7 @@ export class FormerMember implements MembershipState {
   }
 
   execute(batch: ClientBatch): Promise<ServedBatch> {
-    const served = refer(this.#id, batch, null);
-    if (batch.configuration === undefined) return Promise.resolve(served);
-    return Promise.resolve({ ...served, servedBy: { ...served.servedBy, members: this.#members } });
+    return Promise.resolve(referToMembers(this.#id, batch, this.#members));
   }
 
   /** A lost replica has no log, so only its peers can tell it of newer members. */
@@ -325,6 +359,12 @@ const refer = (id: string, { requests }: ClientBatch, leader: string | null): Se
   sequence: 0,
   revision: 0,
 });
+
+function referToMembers(id: string, batch: ClientBatch, members: readonly Member[]): ServedBatch {
+  const served = refer(id, batch, null);
+  if (batch.configuration === undefined) return served;
+  return { ...served, servedBy: { ...served.servedBy, members } };
+}
 
 const referAll = (requests: readonly ClientRequest[], leader: string | null): ClientResult[] =>
   requests.map(() => ({ type: "notLeader", leader }));

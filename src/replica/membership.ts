@@ -13,12 +13,14 @@ import { assert } from "../assert.ts";
 import type {
   BootstrapRequest,
   BootstrapResult,
+  ForgetRequest,
   RetireRequest,
   StatusResult,
 } from "../protocol/management.ts";
+import { choosesIds } from "../protocol/member-ids.ts";
 import { durableObjectName, type ReplicaCall } from "../protocol/replica-call.ts";
 import { anyRegion, type Settings } from "../protocol/settings.ts";
-import { includesMember, initialConfiguration, memberRegion } from "../raft/membership.ts";
+import { includesMember, memberRegion } from "../raft/membership.ts";
 import type { Member } from "../raft/types.ts";
 import { LegacyBootstrap } from "./compat/legacy-bootstrap.ts";
 import type { Instance } from "./instance.ts";
@@ -29,7 +31,16 @@ import {
   WithoutGroup,
 } from "./membership-state.ts";
 import { MissingNamespace } from "./missing/missing-namespace.ts";
-import { fence, isFenced, loadReservedStorage, reserveStorage } from "./missing/reservation.ts";
+import {
+  fence,
+  forgetGroup,
+  isFenced,
+  loadLastUsedId,
+  loadReferral,
+  loadReservedStorage,
+  reserveStorage,
+  saveReferral,
+} from "./missing/reservation.ts";
 import type { DriverCounters } from "./object/counters.ts";
 import {
   loadIdentity,
@@ -65,6 +76,8 @@ export interface MembershipPorts {
   readonly counters: DriverCounters;
   /** See RuntimePorts. */
   readonly isLoaded: () => boolean;
+  /** See LoadMeter. */
+  readonly isBusy: () => boolean;
   readonly callPeer: (to: string, call: ReplicaCall) => Promise<Response>;
   /** Ends this instance and discards the writes of the current event. */
   readonly abort: (reason: string) => void;
@@ -107,10 +120,9 @@ export class Membership {
 
   /** The region in which a call creates the object of a peer, if that does not exist yet. */
   regionOf(id: string): string {
-    const configuration =
-      this.#state.runtime?.driver.raft.log.configuration ??
-      initialConfiguration(this.legacyBootstrap.plannedMembers);
-    return memberRegion(configuration, id) ?? anyRegion;
+    const configuration = this.#state.runtime?.driver.raft.log.configuration;
+    const planned = this.legacyBootstrap.plannedMembers.find((member) => member.id === id);
+    return (configuration && memberRegion(configuration, id)) ?? planned?.region ?? anyRegion;
   }
 
   /** Stores a fence, if the object has no group (missing/reservation.ts). */
@@ -118,11 +130,17 @@ export class Membership {
     if (this.#state instanceof WithoutGroup) fence(this.#ports.objectStorage.sql);
   }
 
+  forget(request: ForgetRequest): void {
+    const { objectStorage, clock } = this.#ports;
+    if (this.#state instanceof WithoutGroup)
+      forgetGroup(objectStorage.sql, this.name.id, request, clock.wallMs());
+  }
+
   /** Reserves a storage id for a new group, and returns the status with it. Returns null if the object has had a group. */
   reserve(): StatusResult | null {
     if (!(this.#state instanceof WithoutGroup)) return null;
     const storage = reserveStorage(this.#ports.objectStorage.sql);
-    return { ...this.#state.status, storage };
+    return { ...this.#state.status, storage, acceptsPlacedIds: true };
   }
 
   /**
@@ -151,12 +169,19 @@ export class Membership {
     else if (own !== undefined && epoch > own.epoch) this.leave({ members, nextId: own.nextId });
   }
 
-  /** Stores the referral of a request, if this replica has left its group and knows no newer one. */
+  /** Stores the referral of a request, if this object is no member and knows no newer one. */
   acceptReferral({ referral }: RetireRequest): void {
-    const former = this.#state;
-    if (!(former instanceof FormerMember) || referral === undefined) return;
-    const notice = withReferral(former.notice, referral);
-    if (notice !== null) this.leave(notice);
+    const { objectStorage, clock, watches } = this.#ports;
+    const state = this.#state;
+    if (referral === undefined) return;
+    if (state instanceof WithoutGroup) {
+      saveReferral(objectStorage.sql, referral, clock.wallMs());
+      // They wait for a group that has begun elsewhere.
+      watches.closeAll();
+    } else if (state instanceof FormerMember) {
+      const notice = withReferral(state.notice, referral);
+      if (notice !== null) this.leave(notice);
+    }
   }
 
   /**
@@ -188,6 +213,9 @@ export class Membership {
     return new WithoutGroup(this.name.id, new MissingNamespace(settings, callPeer, this.name), {
       reservedStorage: () => loadReservedStorage(objectStorage.sql),
       isFenced: () => isFenced(objectStorage.sql),
+      choosesIds: choosesIds(this.name.namespace, settings),
+      lastUsedId: () => loadLastUsedId(objectStorage.sql),
+      referredVoters: () => loadReferral(objectStorage.sql)?.voters ?? null,
       join: (members) => this.#join(members),
       bootstrap: () => this.legacyBootstrap.createForWrite(),
     });
@@ -223,6 +251,7 @@ export class Membership {
       watches,
       counters,
       isLoaded: this.#ports.isLoaded,
+      isBusy: this.#ports.isBusy,
       callPeer: (to, call) => {
         counts.peerRequests++;
         return this.#ports.callPeer(to, call);

@@ -3,17 +3,17 @@ import type { ClientBatch, ServedBy } from "../protocol/client.ts";
 import type { MemberStatus, StatusResult, UsageCounts } from "../protocol/management.ts";
 import { anyRegion } from "../protocol/settings.ts";
 import type { RaftLog } from "../raft/log.ts";
-import { includesMember, memberRegion, votersOf } from "../raft/membership.ts";
+import { includesMember, memberRegion, toMember, votersOf } from "../raft/membership.ts";
 import type { Driver } from "./driver.ts";
-import type { Configuration } from "../raft/types.ts";
+import type { Configuration, Member } from "../raft/types.ts";
 
 export function describeStatus(
   id: string,
-  { raft, machine, storage, maxStorageBytes }: Driver,
+  { raft, machine, storage, maxStorageBytes, nextMemberId }: Driver,
   counts: UsageCounts | null = null,
   absent: readonly string[] = [],
 ): StatusResult {
-  const { log, role, term, leader, vote } = raft;
+  const { log, role, term, leader, vote, degradedPeers: degraded } = raft;
   const { configuration } = log;
   return {
     type: "status",
@@ -34,7 +34,7 @@ export function describeStatus(
     members: describeMembers(configuration),
     outgoing: configuration.outgoing.map((member) => member.id),
     membersIndex: log.configurationIndex,
-    nextId: String(configuration.nextId),
+    nextId: String(nextMemberId),
     epoch: configuration.epoch,
     deleted: isDeleted(machine.state),
     lastLogTerm: log.last.term,
@@ -42,6 +42,7 @@ export function describeStatus(
     storageBytes: storage.usedBytes,
     maxStorageBytes,
     ...(absent.length > 0 ? { absent } : {}),
+    ...(role === "leader" && degraded.length > 0 ? { degraded } : {}),
   };
 }
 
@@ -88,14 +89,18 @@ export function nameNewVoters(
 function describeMembers(configuration: Configuration): MemberStatus[] {
   const { voters, outgoing, learners } = configuration;
   const leaving = outgoing.filter(({ id }) => !includesMember(voters, id));
+  const describe = (
+    member: Member,
+    role: MemberStatus["role"],
+    replaces: string | null = null,
+  ): MemberStatus => ({
+    ...toMember(member),
+    role,
+    replaces,
+  });
   return [
-    ...voters.map(({ id, region }) => ({ id, region, role: "voter" as const, replaces: null })),
-    ...leaving.map(({ id, region }) => ({ id, region, role: "leaving" as const, replaces: null })),
-    ...learners.map(({ id, region, replaces }) => ({
-      id,
-      region,
-      role: "learner" as const,
-      replaces,
-    })),
+    ...voters.map((each) => describe(each, "voter")),
+    ...leaving.map((each) => describe(each, "leaving")),
+    ...learners.map((each) => describe(each, "learner", each.replaces)),
   ];
 }

@@ -8,6 +8,8 @@ let lane: Lane;
 beforeEach(() => {
   vi.useFakeTimers();
   lane = new Lane(10);
+  // A new lane is settling.
+  vi.advanceTimersByTime(3000);
 });
 afterEach(() => void vi.useRealTimers());
 
@@ -33,8 +35,8 @@ const dueInMs = (): number | null => (lane.dueMs === null ? null : lane.dueMs - 
 
 test.each([
   { count: 45, kib: 0, sizes: [20, 20, 5] },
-  { count: 9, kib: 64, sizes: [8, 1] },
-  { count: 2, kib: 600, sizes: [1, 1] },
+  // Each of these costs as much as five small ones.
+  { count: 9, kib: 11, sizes: [4, 4, 1] },
 ])("$count requests of $kib KiB leave in order, in batches of $sizes", ({ count, kib, sizes }) => {
   const added = add(count, { kib });
   const batches = sizes.map(() => lane.takeBatch()!.requests);
@@ -114,12 +116,78 @@ test.each([
   { refusalsMs: [9000, 10_000], nowMs: 10_000, isLasting: false },
   { refusalsMs: [7000, 7700], nowMs: 7700, isLasting: false },
 ])("After refusals at $refusalsMs ms, isOverloadLasting at $nowMs ms is $isLasting", (row) => {
-  const startMs = Date.now();
-  add(128, { kib: 64 });
+  const startMs = Date.now() - 3000;
+  add(2048);
   for (const atMs of row.refusalsMs) {
     vi.setSystemTime(startMs + atMs);
     add(1);
   }
   vi.setSystemTime(startMs + row.nowMs);
   expect(lane.isOverloadLasting).toBe(row.isLasting);
+});
+
+const states = (all: readonly HeldRequest[]): Promise<string[]> => Promise.all(all.map(stateOf));
+
+test("Cheap requests overtake expensive ones, which fill the rest of the batch", () => {
+  const [expensive, cheap] = [add(4, { kib: 11 }), add(12)];
+  expect(lane.takeBatch()!.requests).toEqual([...cheap, ...expensive.slice(0, 2)]);
+});
+
+test("A lane with a minimum of cheap requests takes those beyond its limit, and no expensive one", () => {
+  lane = new Lane(10, 256, 30);
+  vi.advanceTimersByTime(3000);
+  congest();
+  add(1, { kib: 11 });
+  const cheap = add(30);
+  expect(lane.takeBatch()!.requests).toEqual(cheap);
+});
+
+test("A congested lane that is full of expensive requests still takes cheap ones", async () => {
+  congest();
+  const [, , refused] = add(3, { kib: 11 });
+  expect(await refused!.ended).toMatchObject({ result: { type: "overloaded" }, isExpensive: true });
+  const cheap = add(11);
+  expect(await states(cheap.slice(-2))).toEqual(["open", "overloaded"]);
+  expect(await cheap[10]!.ended).not.toHaveProperty("isExpensive");
+});
+
+test.each([
+  { kib: 63, laterMs: 62, sent: [false, true] },
+  { kib: 63, laterMs: 64, sent: [true, true] },
+  { kib: 1000, laterMs: 1199, sent: [false, true] },
+  { kib: 1000, laterMs: 1200, sent: [true, true] },
+])(
+  "$laterMs ms after a put of $kib KiB to a replica with a queue, [another, a small one] leave: $sent",
+  ({ kib, laterMs, sent }) => {
+    const [, second] = add(2, { kib });
+    congest();
+    lane.takeBatch();
+    vi.advanceTimersByTime(laterMs);
+    const [small] = add(1, { kib: 0 });
+    const left = new Set(
+      [lane.takeBatch(), lane.takeBatch()].flatMap((batch) => batch?.requests ?? []),
+    );
+    expect([second!, small!].map((held) => left.has(held))).toEqual(sent);
+  },
+);
+
+test.each([
+  [false, "declined"],
+  [true, "open"],
+])(
+  "If the replica has a queue: %s, a large put without room in a batch is %s",
+  async (has, state) => {
+    const large = add(2, { kib: 600 });
+    if (has) congest();
+    expect(lane.takeBatch()!.requests).toEqual([large[0]]);
+    expect(await states(large)).toEqual(["open", state]);
+  },
+);
+
+test("Requests that have ended take no place in a batch", () => {
+  add(1);
+  add(30, { holdMs: 200 });
+  add(30);
+  vi.advanceTimersByTime(300);
+  expect(lane.takeBatch()!.requests.filter(({ hasEnded }) => !hasEnded)).toHaveLength(20);
 });

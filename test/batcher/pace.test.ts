@@ -13,8 +13,12 @@ function serve(pace: Pace, durationsMs: readonly number[], call: Partial<ServedC
   return pace;
 }
 
-const after = (durationsMs: readonly number[], call?: Partial<ServedCall>): Pace =>
-  serve(new Pace(minBatchRequests), durationsMs, call);
+/** Returns the pace of a lane that has settled, after these calls. */
+function after(durationsMs: readonly number[], call?: Partial<ServedCall>): Pace {
+  const pace = new Pace(minBatchRequests);
+  vi.advanceTimersByTime(3000);
+  return serve(pace, durationsMs, call);
+}
 
 // After a call of 80 ms, the time beyond 100 ms is a queueing delay.
 test.each([
@@ -86,14 +90,15 @@ test("One refusal of the platform makes a lane congested", () => {
 });
 
 test.each([
-  ["start", 0, { isCongested: true, isRecovering: true }],
+  ["start", 2999, { isCongested: false, isRecovering: true }],
+  ["start", 3000, { isCongested: true, isRecovering: true }],
   ["start", 8000, { isCongested: true, isRecovering: false }],
   ["failover", 2999, { isCongested: false, isRecovering: true }],
   ["failover", 3000, { isCongested: true, isRecovering: true }],
   ["failover", 7999, { isCongested: true, isRecovering: true }],
   ["failover", 8000, { isCongested: true, isRecovering: false }],
 ])("Slow calls that follow a %s by %i ms give %j", (event, laterMs, state) => {
-  const pace = after([80]);
+  const pace = serve(new Pace(minBatchRequests), [80]);
   if (event === "failover") {
     vi.advanceTimersByTime(10_000);
     pace.noteFailover();
@@ -101,6 +106,25 @@ test.each([
   vi.advanceTimersByTime(laterMs);
   const { isCongested, isRecovering } = serve(pace, [900, 900]);
   expect({ isCongested, isRecovering }).toEqual(state);
+});
+
+test("Slow calls of a settling lane neither shrink its batches, nor count afterwards", () => {
+  const pace = serve(new Pace(minBatchRequests), [80]);
+  vi.advanceTimersByTime(2900);
+  serve(pace, [900, 900, 900]);
+  expect([pace.batchLimit, pace.intervalMs(0)]).toEqual([40, 400]);
+  vi.advanceTimersByTime(100);
+  expect(pace.isCongested).toBe(false);
+});
+
+test("The time for which reads wait in the replica is no queueing delay", () => {
+  const pace = serve(after([80]), [500, 500], { waitedMs: 420 });
+  expect([pace.hasQueue, pace.intervalMs(500), pace.callMs]).toEqual([false, 40, 520]);
+});
+
+test("A call that the replica has confirmed itself does not make the others look slow", () => {
+  const pace = serve(after([80], { waitedMs: 70 }), [80, 80]);
+  expect([pace.hasQueue, pace.intervalMs(0)]).toEqual([false, 40]);
 });
 
 test.each([
@@ -136,3 +160,15 @@ test.each([
   const durationsMs = Array.from({ length }, () => 400);
   expect(after(durationsMs, { expectedMs: 80 }).intervalMs(0)).toBe(ms);
 });
+
+test.each([
+  [100, { intervalMs: 120, isCongested: false }],
+  [150, { intervalMs: 480, isCongested: false }],
+  [200, { intervalMs: 1000, isCongested: true }],
+])(
+  "[N9] Delays of 200 ms at a replica with the work of %i calls a second give %j",
+  (work, expected) => {
+    const pace = after([80, 300, 300], { work });
+    expect({ intervalMs: pace.intervalMs(0), isCongested: pace.isCongested }).toEqual(expected);
+  },
+);

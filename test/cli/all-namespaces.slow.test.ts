@@ -35,6 +35,26 @@ test("backup verify --all goes on after a failure, and reports namespaces withou
   });
 });
 
+test("backup verify --all passes backups that together would fill a temporary namespace", () =>
+  new Tenants({ backups: new MemoryBucket().binding, vars: { STORAGE_BYTES: "1000000" } }).run(
+    [],
+    async (store) => {
+      for (let i = 0; i < 16; i++) {
+        await store.send("PUT", `/v1/ns/t${i}`, '{"replicas":1,"history":"24h"}');
+        for (const key of "abc")
+          await store.send("PUT", `/v1/ns/t${i}/keys/${key}`, "x".repeat(100_000));
+      }
+      await store.backUp();
+      // A leader measures its storage once a second.
+      const fetch = (url: string, init?: RequestInit): Promise<Response> =>
+        store.world.pause(url.includes("/import") ? 1100 : 0).then(() => store.fetch(url, init));
+      const { code, stdout, stderr } = await store.cli("backup verify --all", { fetch });
+      expect([code, stdout]).toEqual([0, ""]);
+      expect(stderr).toContain("16 of 16 namespaces have an intact backup: compared 48 keys");
+      expect((await store.page()).namespaces).toHaveLength(16);
+    },
+  ));
+
 test("backup verify --all does not count the backup of a deleted namespace of the same name", () =>
   new Tenants({ backups: new MemoryBucket().binding }).run(["a"], async (store) => {
     await store.backUp();

@@ -149,6 +149,8 @@ describe("token revoke", () => {
       const { id, token } = await createToken(world);
       for (const wrong of [
         "oops",
+        // The middle is the JSON {} in Base64, as in a token.
+        "user.e30.1",
         id.slice(0, -1) + (id.endsWith("0") ? "1" : "0"),
         id.slice(0, -1),
       ]) {

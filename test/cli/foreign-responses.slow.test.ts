@@ -48,6 +48,8 @@ const readingJson = [
   "cluster status",
   "cluster status --all",
   "cluster replace-region weur --to eeur --yes",
+  "cluster left-regions",
+  "cluster allow-region weur",
   "cluster members",
   "cluster add --region weur",
   "cluster remove 1",

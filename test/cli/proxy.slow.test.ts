@@ -142,3 +142,20 @@ test.each(["http://ann:12#secret@proxy.test", "http://ann:secret/@proxy.test", "
     expect(stderr).not.toMatch(/ann:|secret/);
   },
 );
+
+test.each(["*", "other.test,.store.test"])(
+  "NO_PROXY=%s also exempts a store from a SOCKS proxy",
+  async (NO_PROXY) => {
+    const cli = new CliUnderTest();
+    const env = {
+      QUORUMKV_URL: `http://kv.store.test:${await listen(serverOf(cli))}`,
+      HTTP_PROXY: `socks5://${(await startProxy(cli)).address}`,
+    };
+    await cli.output(["put", "a", "1"], { env: { ...env, NO_PROXY }, fetch });
+    const refused = await cli.run(["get", "a"], { env: { ...env, NO_PROXY: "other.test" }, fetch });
+    expect(refused).toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(/HTTP_PROXY must be a URL like .* add its name to NO_PROXY/),
+    });
+  },
+);

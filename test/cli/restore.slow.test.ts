@@ -217,6 +217,34 @@ describe("Leases", () => {
   });
 });
 
+describe.each([[[]], [["--include-leased", "--include-extended"]]])("With %j", (options) => {
+  const states = ["deleted", "", "?ttl=1h", "?ttl=30d", "?lease="];
+
+  test.each(states)("the undo restores a key exactly that was put with %j", async (last) => {
+    const cli = await RestoreUnderTest.open();
+    const granted = await cli.send("POST", "/leases?ttl=1h");
+    const { lease: id } = await granted.json<{ lease: string }>();
+    const put = (key: string, state: string, value: string): Promise<Response> =>
+      state === "deleted"
+        ? cli.send("POST", "/txn", JSON.stringify({ then: [{ op: "delete", key }] }))
+        : cli.send("PUT", `/keys/${key}${state.replace(/lease=/, `$&${id}`)}`, value);
+    for (const [i, first] of states.entries())
+      for (const key of ["same", "other"]) await put(`${key}${i}`, first, "1");
+    await cli.send("PUT", "/keys/plain", "1");
+    const revision = await cli.revision();
+    await cli.send("PUT", "/keys/plain", "2");
+    for (const i of states.keys()) {
+      await put(`same${i}`, last, "1");
+      await put(`other${i}`, last, "2");
+    }
+    const contents = await cli.contents();
+    const restored = await cli.restore(revision, options);
+    expect(await cli.contents()).not.toBe(contents);
+    await cli.output([...commandAfter("to undo this", restored), "--yes"]);
+    expect(await cli.contents()).toBe(contents);
+  });
+});
+
 describe("After the preview", () => {
   test.each(["changed", "created", "deleted"])("a write of the key %s is kept", async (key) => {
     const { cli, good } = await withMistake();

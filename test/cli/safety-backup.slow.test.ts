@@ -108,6 +108,29 @@ quorumkv: to undo this, run: quorumkv backup restore --url http://store.test -n 
     expect(await cli.keys()).toBe("early");
   });
 
+  test.each(["none", "1h"])("prints a command that sets the history back to %s", async (keep) => {
+    const { cli, namespace } = await open();
+    await cli.output(["ns", "create", namespace, "--history", keep]);
+    const history = async (): Promise<unknown> =>
+      JSON.parse(await cli.output(["ns", "show", namespace, "--json"])).history;
+    const before = await history();
+    const restored = await cli.restore("--json");
+    expect(await history()).toBe(86_400);
+    const undoHistory = commandAfter("to undo that too", restored);
+    expect(JSON.parse(restored.stdout).undo_history).toBe(`quorumkv ${undoHistory.join(" ")}`);
+    await cli.output(commandAfter("to undo this", restored));
+    await cli.output(undoHistory);
+    expect([await cli.keys(), await history()]).toEqual(["early,late", before]);
+  });
+
+  test("undoes a restore with the exact expiration, also of the year 2038", async () => {
+    vi.setSystemTime(Date.UTC(2030, 0, 1));
+    const { cli } = await open();
+    await cli.guarded.send("PUT", "/keys/late?expires=2147483648.002", { body: "1" });
+    await cli.output(commandAfter("to undo this", await cli.restore()));
+    expect(await cli.output(["ls", "--json"])).toContain('"expires":2147483648.002');
+  });
+
   test("takes the same backup in a second run, as download does", async () => {
     const { cli, id } = await open();
     await cli.restore();

@@ -59,6 +59,23 @@ test("A write that a redirect turns into a read has not succeeded", async () => 
   expect(await kv.get("a")).toBe("1");
 });
 
+test("An error of the store names the redirect that has led to it", async () => {
+  const { kv, origin, options } = await startProxy(301);
+  const target = `${origin}/v1/ns/${options.namespace}/txn`;
+  await expect(kv.increment("a")).rejects.toMatchObject({
+    status: 405,
+    message: expect.stringContaining(`(from ${target} after a redirect, which can `),
+  });
+});
+
+test("The error names the target of a redirect that fetch has not followed", async () => {
+  const { origin, options } = await startProxy(301, "/login?ticket=secret");
+  const manual = (url: string, init?: RequestInit) => fetch(url, { ...init, redirect: "manual" });
+  await expect(new QuorumKV({ ...options, fetch: manual }).get("a")).rejects.toThrow(
+    new RegExp(`: 301  \\(from ${origin}/old\\); it is a redirect to /login$`),
+  );
+});
+
 test("The error names the address after a redirect, without its query", async () => {
   const { kv, origin } = await startProxy(302, "/login?ticket=secret");
   await expect(kv.get("a")).rejects.toThrow(

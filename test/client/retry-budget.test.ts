@@ -85,6 +85,33 @@ test("All clients of a namespace share its budget", async () => {
   expect(await store.refuse(20, () => kv.namespace("other").get("a"))).toEqual([]);
 });
 
+// The bindings of a Worker have one `fetch` method, and `ctx.exports.Store()` returns a new binding each time.
+test("The bindings of an isolate share a budget for each namespace", async () => {
+  const store = new Store();
+  const get = (options = {}) => new QuorumKV({ fetch: store.fetch }, options).get("a");
+  expect(await store.refuse(30, get)).toHaveLength(10);
+  for (let i = 0; i < 20; i++) await get();
+  expect(await store.refuse(10, get)).toHaveLength(7);
+  expect(await store.refuse(20, () => get({ namespace: "other" }))).toEqual([]);
+  const elsewhere = new Store();
+  expect(await elsewhere.refuse(20, () => elsewhere.client().get("a"))).toEqual([]);
+});
+
+test("A write does not retry with the sequence number of another binding, which may lead to another namespace", async () => {
+  const store = new Store();
+  await store.client().get("a");
+  store.respond = problem(500, "outcome_unknown", "unknown");
+  const other = new QuorumKV({ fetch: store.fetch });
+  expect(await store.failureOf(() => other.put("a", "1"))).toMatchObject({ retries: 0 });
+});
+
+test("The clients of a URL share their budget, and those of another URL do not", async () => {
+  const store = new Store();
+  const get = (url: string) => () => new QuorumKV(url, { fetch: store.fetch }).get("a");
+  expect(await store.refuse(30, get("https://one.example"))).toHaveLength(10);
+  expect(await store.refuse(20, get("https://two.example"))).toEqual([]);
+});
+
 test.each<[string, () => Response]>([
   ["a failover", problem(503, "no_leader", "not_applied", retryAfter)],
   ["a write without a result", problem(500, "outcome_unknown", "unknown")],

@@ -48,12 +48,17 @@ async function runLine(
   return cli.output(inTemporaryFolder, { env, fetch });
 }
 
-/** Runs the first commands of a section, as they are written there. */
-async function follow(page: string, section: string, env?: Environment): Promise<string> {
+/** Runs the first commands of a section, as they are written there unless `adapt` changes them. */
+async function follow(
+  page: string,
+  section: string,
+  env?: Environment,
+  adapt = (line: string) => line,
+): Promise<string> {
   const text = await readFile(join(docs, page), "utf8");
   const [, commands = ""] = new RegExp(`## ${section}\n[^]*?\`\`\`sh\n([^]*?)\`\`\``).exec(text)!;
   let output = "";
-  for (const line of commands.trim().split("\n")) output += await runLine(line, env);
+  for (const line of commands.trim().split("\n")) output += await runLine(adapt(line), env);
   return output;
 }
 
@@ -88,12 +93,14 @@ test("A backup of the cron trigger is restored as in the manual, also after loss
     "",
   ]);
 
-  // The region of replicas 1 and 2.
+  // The first two replicas.
   await shop.put("a", "3");
   await settled({ status: () => cluster.status("shop") });
-  await cluster.kill("1");
-  await cluster.kill("2");
-  await follow("troubleshooting.md", "The quorum is lost permanently");
+  const [first, second, third] = (await cluster.status("shop")).replicas.map(({ id }) => id);
+  for (const id of [first!, second!]) await cluster.kill(id);
+  await follow("troubleshooting.md", "The quorum is lost permanently", undefined, (line) =>
+    line.replace("--survivor 3 --lost 1,2", `--survivor ${third} --lost ${first},${second}`),
+  );
   expect(await valuesOf("shop")).toEqual(["a=1", "b=1"]);
   const reachableReplicas = async () =>
     (await cluster.status("shop")).replicas.filter(({ reachable }) => reachable);

@@ -92,8 +92,8 @@ test("a batcher is no replica, stores nothing and logs no error", async () => {
       const query = "SELECT name FROM sqlite_master WHERE name NOT GLOB '_*'";
       return database.prepare(query).all().length;
     });
-  // The namespace and the registry have three replicas each.
-  expect(tableCounts.filter((count) => count > 0)).toHaveLength(6);
-  expect(tableCounts.length).toBeGreaterThan(6);
+  // The namespace and the registry have three replicas each, and the registry has two signposts.
+  expect(tableCounts.filter((count) => count > 0)).toHaveLength(8);
+  expect(tableCounts.length).toBeGreaterThan(8);
   expect(log.filter((line) => line.startsWith("error"))).toEqual([]);
 });

@@ -597,6 +597,8 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   "local: POST /_local/replicas/{id}/restart": () => injectFault("replicas/3/restart", noFaults),
   "local: POST /_local/replicas/{id}/pause": () =>
     injectFault("replicas/3/pause", { paused: ["3"] }),
+  "local: POST /_local/replicas/{id}/slow": () =>
+    injectFault("replicas/3/slow?ms=20", { paused: ["3"], slow: { 3: 20 } }),
   "local: POST /_local/replicas/{id}/resume": () => injectFault("replicas/3/resume", noFaults),
   "local: POST /_local/partition": async () => {
     const groups = [["1"], ["2", "3"]];
@@ -1014,6 +1016,8 @@ const elsewhere: Readonly<Record<string, string>> = {
   "errors: not_ready": "test/edge/cluster/transfer-leadership.slow.test.ts",
   "errors: overloaded": "test/edge/group/outcomes.test.ts",
   "errors: backup_damaged": "test/edge/backups/restore.test.ts",
+  "errors: response_discarded": "test/world/idempotency-window.slow.test.ts",
+  "errors: restore_in_progress": "test/edge/export/restore.test.ts",
   "errors: restore_lost": "test/edge/export/restore.test.ts",
   "errors: revisions_exhausted": "test/edge/high-revisions.test.ts",
   "errors: wrong_piece": "test/edge/export/restore.test.ts",
@@ -1055,6 +1059,12 @@ const elsewhere: Readonly<Record<string, string>> = {
   "parameters of /watch: lastEventId": "test/edge/api/watch.test.ts",
   "parameters of /watch: token": "test/edge/access/tokens.slow.test.ts",
   "parameters of /watch: prefix": "parameters of /watch: key",
+  "endpoints: /v1/left-regions": "test/world/left-regions.slow.test.ts",
+  "endpoints: /v1/left-regions/{region}": "test/world/left-regions.slow.test.ts",
+  "parameters of /v1/status: deleted": "test/world/left-regions.slow.test.ts",
+  "parameters of /cluster/members: deleted": "test/world/left-regions.slow.test.ts",
+  "parameters of /cluster/members/{id}: deleted": "test/world/left-regions.slow.test.ts",
+  "parameters of /cluster/rebuild: deleted": "test/world/left-regions.slow.test.ts",
   "rights: read": "test/edge/access/routes.slow.test.ts",
   "rights: write": "test/edge/access/routes.slow.test.ts",
   "rights: watch": "test/edge/access/routes.slow.test.ts",

@@ -40,7 +40,14 @@ const combined = `
       return new Response(await kv.put("plan", "pro").then(() => "ok", (error) => error.code));
     },
   };
-  const examples = { index, localhost: api, live, probe, stock, token, tenant };
+  const methods = new Set();
+  const method = {
+    fetch(request, env, ctx) {
+      methods.add(ctx.exports.Store({ props: { namespace: "default" } }).fetch);
+      return new Response(String(methods.size));
+    },
+  };
+  const examples = { method, index, localhost: api, live, probe, stock, token, tenant };
   export default { fetch: (request, env, ctx) => examples[new URL(request.url).hostname].fetch(request, env, ctx) };`;
 
 async function bundle(contents: string, worker = "worker.ts") {
@@ -251,4 +258,8 @@ test("with quorumkv/dev-worker, a new namespace survives one killed replica, but
   const url = "http://localhost/dev/v1/ns/tenant/keys/a?timeout=200";
   const refusal = await miniflare.dispatchFetch(url, { headers });
   expect(refusal.status, await refusal.text()).toBe(503);
+});
+
+test("The bindings of all requests have the same fetch method, by which clients find their retry budget", async () => {
+  expect([await textOf("method/"), await textOf("method/")]).toEqual(["1", "1"]);
 });

@@ -67,6 +67,8 @@ const membersOf: Partial<Record<ProblemCode, readonly (readonly string[])[]>> = 
   bad_body: [[], ["imported"]],
   bad_key: [[], ["imported"]],
   forbidden: [[], ["right"]],
+  response_discarded: [["succeeded", "revision"]],
+  restore_in_progress: [["imported"]],
   restore_lost: [["imported"]],
   revisions_exhausted: [[], ["imported"]],
   backup_damaged: [[], ["imported"]],
@@ -164,7 +166,12 @@ export async function problemIn(response: Response): Promise<ProblemBody> {
   });
   const hasRetryAfter = status === 503 || (retryable && status < 500);
   // Random, so that requests refused together are not repeated together.
-  const seconds = { overloaded: /^[123]$/, rate_limited: /^10$/ }[code as string] ?? /^1$/;
+  const special = {
+    overloaded: /^[123]$/,
+    rate_limited: /^10$/,
+    restore_in_progress: /^[1-9]\d?$/,
+  };
+  const seconds = special[code as keyof typeof special] ?? /^1$/;
   const isShedWrite = code === "outcome_unknown" && problem.detail.includes("is overloaded");
   const expected = isShedWrite ? /^[123]$/ : hasRetryAfter ? seconds : /^$/;
   expect(response.headers.get("Retry-After") ?? "").toMatch(expected);

@@ -70,6 +70,15 @@ export const compactionMutants: readonly PlatformMutant[] = [
     named: "before it applies the deletion",
   },
   {
+    name: "unfinished-snapshot-stays",
+    what: "a follower that has caught up keeps the chunks of an unfinished snapshot",
+    in: "Erasure.plan",
+    find: "snapshots.abandon();",
+    replace: "",
+    caughtBy: erasure,
+    named: "a delayed message has made unnecessary",
+  },
+  {
     name: "erasure-wakes-the-group",
     what: "a replica takes the alarm of its erasure for a timer",
     in: "isForSlowTask",

@@ -163,8 +163,8 @@ export const coreMutants: readonly Mutant[] = [
     name: "active-leader-not-protected",
     what: "followers of an active leader grant votes to others",
     in: "Raft.#receive",
-    find: "if (isVote && this.#hasRecentLeader() && !this.#mayReplaceLeader(message)) return;",
-    replace: "",
+    find: "isVote && this.#hasRecentLeader() && !this.#mayReplaceLeader(message)",
+    replace: "false",
   },
   {
     name: "truncated-entries-count-as-durable",

@@ -1,6 +1,7 @@
 import type { PlatformMutant } from "./platform-mutants.ts";
 
 const history = "test/world/default-history.slow.test.ts";
+const hanging = "test/world/hanging-region.slow.test.ts";
 const routes = "test/world/bootstrap-routes.slow.test.ts";
 
 /** Errors in the creation of a namespace: its default history, and the replicas that the edge avoids. */
@@ -85,5 +86,68 @@ export const creationMutants: readonly PlatformMutant[] = [
     replace: "",
     caughtBy: routes,
     named: "one probe",
+  },
+  {
+    name: "statuses-wait-for-late-member",
+    what: "a change of a namespace waits for a replica that hangs",
+    in: "fetchMemberStatuses",
+    find: 'needed !== "all"',
+    replace: "false",
+    caughtBy: hanging,
+    named: "With 3 replicas",
+  },
+  {
+    name: "statuses-wait-again",
+    what: "a creation waits twice for a replica that hangs",
+    in: "waitUnlessLate",
+    find: "routes.isAvoided(id)",
+    replace: "false",
+    caughtBy: hanging,
+    named: "With 3 replicas",
+  },
+  {
+    name: "statuses-end-without-group",
+    what: "empty replicas count as a majority that has the newest state",
+    in: "showNewestState",
+    find: "return false",
+    replace: "return true",
+    caughtBy: hanging,
+    named: "only copy",
+  },
+  {
+    name: "backup-at-silent-follower",
+    what: "a backup opens its view at a follower that has not responded",
+    in: "openView",
+    find: "!silent.has(id)",
+    replace: "true",
+    caughtBy: hanging,
+    named: "With 3 replicas",
+  },
+  {
+    name: "missing-needs-first-replica",
+    what: "only replica 1 can show that a namespace is missing",
+    in: "summarisePlacement",
+    find: "mustExist: true",
+    replace: "mustExist: false",
+    caughtBy: hanging,
+    named: "is dead, only",
+  },
+  {
+    name: "missing-read-waits-again",
+    what: "a read of a missing namespace waits twice for a replica that hangs",
+    in: "ConfirmedRead.#noteTimeout",
+    find: "deadline.hasTimedOut",
+    replace: "false",
+    caughtBy: hanging,
+    named: "is silent, only",
+  },
+  {
+    name: "registry-reads-unshared",
+    what: "each read of a missing namespace calls the replicas of the registry",
+    in: "readShared",
+    find: "!canShare",
+    replace: "true",
+    caughtBy: hanging,
+    named: "share their calls",
   },
 ];

@@ -102,8 +102,8 @@ export const lazyExpiryPlatformMutants: readonly PlatformMutant[] = [
     in: "decideBoot",
     find: "if (event.hasWatchers)",
     replace: "if (event.hasWatchers && !event.isLeader)",
-    caughtBy: lazyExpiry,
-    named: "[H5]",
+    caughtBy: "test/world/stale-watches.slow.test.ts",
+    named: "an older edge",
   },
   {
     name: "no-hourly-sweep",

@@ -5,6 +5,7 @@ const bootstrap = "test/world/bootstrap.slow.test.ts";
 const healing = "test/world/healing.slow.test.ts";
 const referrals = "test/world/referrals.slow.test.ts";
 const relay = "test/world/relay.slow.test.ts";
+const staleWatches = "test/world/stale-watches.slow.test.ts";
 
 /** Errors in the bootstrap, healing and relays (docs/internals/raft-rules.md, B1 to B6, H1 to H7, F1, Q1 and Q2). */
 export const recoveryMutants: readonly PlatformMutant[] = [
@@ -199,12 +200,57 @@ export const recoveryMutants: readonly PlatformMutant[] = [
   },
   {
     name: "polls-check-nothing",
-    what: "long polls never make a quiescent replica check its connection",
-    in: "Replica.#openWatch",
-    find: "this.#runtime?.isolationCheck.runIfDue();",
+    what: "the poll of a new isolate waits at a follower that is behind",
+    in: "findExpectedReplica",
+    find: "wouldMiss(request, status, leader.revision)",
+    replace: "false",
+    caughtBy: staleWatches,
+    named: "has just missed",
+  },
+  {
+    name: "stuck-replica-keeps-watches",
+    what: "a watch stays at a replica that applies no changes",
+    in: "compareRevisions",
+    find: "&& !isStuck",
     replace: "",
-    caughtBy: healing,
-    named: "[H5]",
+    caughtBy: staleWatches,
+    named: "on a WebSocket",
+  },
+  {
+    name: "minority-keeps-watches",
+    what: "a minority can show that a watch is current",
+    in: "compareRevisions",
+    find: "hasMajority &&",
+    replace: "",
+    caughtBy: staleWatches,
+    named: "reaches no majority",
+  },
+  {
+    name: "stale-replica-sleeps-on",
+    what: "a stale replica is not woken, and keeps the watches of other isolates",
+    in: "WatchCheck.monitor",
+    find: "this.#wake(group, id);",
+    replace: "",
+    caughtBy: staleWatches,
+    named: "watches of others",
+  },
+  {
+    name: "watch-check-not-shared",
+    what: "each watch runs its own check",
+    in: "WatchCheck.monitor",
+    find: "this.#running?.isOverdueBy(0)",
+    replace: "null",
+    caughtBy: staleWatches,
+    named: "share the check",
+  },
+  {
+    name: "late-socket-stays-open",
+    what: "the socket of an overtaken replica is not closed",
+    in: "openSocket",
+    find: "return discard(response);",
+    replace: "return null;",
+    caughtBy: staleWatches,
+    named: "leaves no socket",
   },
   {
     name: "dead-learner-keeps-awake",

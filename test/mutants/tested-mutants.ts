@@ -3,8 +3,13 @@ import { cacheMutants } from "./cache-mutants.ts";
 import { compactionMutants } from "./compaction-mutants.ts";
 import { creationMutants } from "./creation-mutants.ts";
 import { degradedMutants } from "./degraded-mutants.ts";
+import { failoverMutants } from "./failover-mutants.ts";
+import { idempotencyMutants } from "./idempotency-mutants.ts";
+import { loadMutants } from "./load-mutants.ts";
 import { lazyExpiryPlatformMutants } from "./lazy-expiry-mutants.ts";
+import { lockQueueMutants } from "./lock-queue-mutants.ts";
 import { outcomeMutants } from "./outcome-mutants.ts";
+import { placementMutants } from "./placement-mutants.ts";
 import { type PlatformMutant, platformMutants } from "./platform-mutants.ts";
 import { restoreMutants, revocationMutants } from "./promise-mutants.ts";
 import { rareMutants } from "./rare-mutants.ts";
@@ -21,7 +26,12 @@ export const testedMutants: readonly PlatformMutant[] = [
   ...restoreMutants,
   ...rareMutants,
   ...outcomeMutants,
+  ...lockQueueMutants,
   ...batcherMutants,
+  ...loadMutants,
+  ...failoverMutants,
   ...degradedMutants,
   ...creationMutants,
+  ...placementMutants,
+  ...idempotencyMutants,
 ];

@@ -37,8 +37,9 @@ const table = `
 | 98 puts, each while the group is asleep in memory | 294 | 196 | 404 | 355 | 0 | 0 | 155778 |
 | 98 puts, each after eviction from memory | 490 | 196 | 404 | 19067 | 0 | 0 | 208786 |
 | 49 of them from an edge that knows no leader | 294 | 98 | 202 | 9538 | 0 | 0 | 113631 |
-| 1 put with an \`Idempotency-Key\` after eviction | 5 | 2 | 4 | 136 | 0 | 0 | 2306 |
+| 1 put with an \`Idempotency-Key\` after eviction | 5 | 2 | 4 | 136 | 0 | 0 | 2416 |
 | 49 of them with \`ttl\` | 245 | 98 | 199 | 10618 | 0 | 0 | 116605 |
+| 1 put after eviction, from an isolate that was idle for over a minute | 6 | 2 | 4 | 292 | 0 | 0 | 2432 |
 | the same, with \`SLEEP_AFTER_MS\` at 10000 | 46 | 44 | 2 | 93 | 31 | 26 | 17682 |
 | 15 seconds awake without requests | 60 | 60 | 0 | 0 | 40 | 40 | 23040 |
 | 32 puts in a batch | 2 | 1 | 2 | 2 | 0 | 0 | 12862 |
@@ -116,18 +117,24 @@ beforeAll(async () => {
   await count(group, asleepPuts, async () => {
     for (let n = 0; n < rareRepetitions; n++) await thenSleep(rarePut)();
   });
-  await countCold(coldPuts, () => group.putFromEdge(puts(1)[0]!, true), rareRepetitions);
-  await countCold(coldEdgePuts, () => group.putFromEdge(puts(1)[0]!, false), rareRepetitions / 2);
+  await countCold(coldPuts, () => group.putFromEdge(puts(1)[0]!, "floor"), rareRepetitions);
+  await countCold(
+    coldEdgePuts,
+    () => group.putFromEdge(puts(1)[0]!, "nothing"),
+    rareRepetitions / 2,
+  );
   const idempotency = { name: "once", fingerprint: "f" };
   await countCold(coldIdempotentPut, () =>
-    group.putFromEdge({ ...puts(1)[0]!, idempotency }, true),
+    group.putFromEdge({ ...puts(1)[0]!, idempotency }, "floor"),
   );
   await thenSleep(() => group.send("1", puts(1, aMonth)))();
   await countCold(
     coldExpiringPuts,
-    () => group.putFromEdge(puts(1, aMonth)[0]!, true),
+    () => group.putFromEdge(puts(1, aMonth)[0]!, "floor"),
     rareRepetitions / 2,
   );
+  await group.pass(minuteMs);
+  await countCold(idleEdgePut, () => group.putFromEdge(puts(1)[0]!, "leader"));
   const patient = await QuietGroup.found({ ...deployed, SLEEP_AFTER_MS: "10000" });
   read = written;
   await patient.send("1", puts(1));
@@ -179,6 +186,7 @@ const coldPuts = `${rareRepetitions} puts, each after eviction from memory`;
 const coldEdgePuts = `${rareRepetitions / 2} of them from an edge that knows no leader`;
 const coldExpiringPuts = `${rareRepetitions / 2} of them with \`ttl\``;
 const coldIdempotentPut = "1 put with an `Idempotency-Key` after eviction";
+const idleEdgePut = "1 put after eviction, from an isolate that was idle for over a minute";
 const aMonth: Expiry = { type: "ttl", ttlMs: 30 * 24 * 60 * minuteMs };
 const mixed = "32 puts and 32 gets in a batch";
 
@@ -229,6 +237,7 @@ test("docs/reference/cost.md has the operations that users count most", () => {
     oneByOne,
     batched,
     coldPuts,
+    idleEdgePut,
     singleDeletes,
     rangeDeletes,
     erasure,

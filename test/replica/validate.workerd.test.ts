@@ -227,7 +227,7 @@ describe("An unknown version", () => {
     [replicaPaths.peer, "peer", [...peerVersions]],
   ])("of a body to %s is refused with the known ones", async (path, protocol, known) => {
     const group = new GroupUnderTest();
-    for (const version of [0, 9, "1", null]) {
+    for (const version of [0, 99, "1", null]) {
       const body = { ...callIn(group), requests: [], to: "2", version };
       const response = await group.fetch("2", "POST", path, toBytes(body));
       expect(response.status).toBe(400);
@@ -268,9 +268,9 @@ describe("An unknown version", () => {
       chunk: 0,
       isLast: true,
     };
-    const newer = toBytes({ format: 8, state: null, turns: [], rows: [] });
+    const newer = toBytes({ format: 9, state: null, turns: [], rows: [] });
     for (const [data, why] of [
-      [newer, "snapshot format 8; this code knows 2, 3, 4, 5, 6, 7"],
+      [newer, "snapshot format 9; this code knows 2, 3, 4, 5, 6, 7, 8"],
       ["text", "a chunk must be bytes"],
     ] as const) {
       const call = { ...callIn(group), messages: [{ ...chunk, data }] };

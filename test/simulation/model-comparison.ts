@@ -1,6 +1,6 @@
 import { expect } from "vitest";
 import type { Command } from "../../src/kv/command.ts";
-import { IdempotencyRecords, idempotencyLimits } from "../../src/kv/dedup/idempotency.ts";
+import { IdempotencyRecords } from "../../src/kv/dedup/idempotency.ts";
 import { DedupWindow } from "../../src/kv/dedup/dedup-window.ts";
 import type { CommandResult } from "../../src/kv/result.ts";
 import { StateMachine } from "../../src/kv/state-machine.ts";
@@ -29,7 +29,7 @@ export class ModelComparison {
     const { state } = this.#storage;
     const { table, leases, uploads, history, restores, machine } = state;
     this.#window = new DedupWindow(() => machine.requestRecords(), windowSize);
-    const idempotency = new IdempotencyRecords(state.idempotencyRecords, idempotencyLimits);
+    const idempotency = new IdempotencyRecords(state.idempotencyRecords);
     const dedupWindow = this.#window;
     const deleteState = (): void => state.deleteAll();
     const stores = { table, leases, uploads, history, restores, dedupWindow, idempotency };

@@ -285,6 +285,8 @@ export class FakeGroup {
     const REPLICA = {
       idFromName: (name: string) => name,
       get: (name: string, options?: DurableObjectNamespaceGetDurableObjectOptions) => {
+        if (name.includes("/signpost-"))
+          return { fetch: async () => new Response(toBytes({ type: "uninitialised" })) };
         const { locationHint, retry } = options ?? {};
         this.got.push({ name, locationHint, maxRetries: retry?.maxRetries });
         return { fetch: (url: string, init: RequestInit) => this.#fetch(name, url, init) };

@@ -143,6 +143,7 @@ export class MemoryState implements StateStorage {
   readonly machine: StoredMachine;
   readonly hasChanges = false;
   readonly hasLeftovers = false;
+  readonly garbageBytes = 0;
   readonly #content: State;
   readonly #write: WriteState;
   readonly #chunkBytes: number;
@@ -165,6 +166,10 @@ export class MemoryState implements StateStorage {
   settle(): void {}
 
   freeSpace(): void {}
+
+  get isExporting(): boolean {
+    return this.#openViews.size > 0;
+  }
 
   openExport(state: MachineState): SnapshotExport {
     return new ChunkedSnapshotExport(state, this.#open(this.#content, state), this.#chunkBytes);

@@ -249,11 +249,30 @@ export function uploadsIn(tables: Tables, write: Write, isHeld: () => boolean): 
 
 /** @param isHeld whether an open view prevents deletions. */
 export function outcomesIn(tables: Tables, write: Write, isHeld: () => boolean): IdempotencyTable {
+  const sizeOf = ({ result, responseBytes = 0 }: IdempotencyRecord): number =>
+    result.type === "transaction" && result.results.length > 0 ? responseBytes : 0;
+  const responseBytes = (): number => tables.outcomes.reduce((sum, each) => sum + sizeOf(each), 0);
   return {
+    responseBytes,
+    discardResponses: (maxBytes) => {
+      const surplus = responseBytes() - maxBytes;
+      if (surplus <= 0 || isHeld()) return;
+      write((each) => {
+        let left = surplus;
+        each.outcomes = each.outcomes.map((record) => {
+          if (left <= 0 || sizeOf(record) === 0) return record;
+          left -= sizeOf(record);
+          return { ...record, result: { ...record.result, results: [] } };
+        });
+      });
+    },
     find: (name, before = Number.POSITIVE_INFINITY) =>
       tables.outcomes.findLast((each) => each.name === name && each.ordinal < before) ?? null,
     newest: () => tables.outcomes.at(-1) ?? null,
-    oldest: (limit) => tables.outcomes.slice(0, limit),
+    oldest: (limit, from = 0) => {
+      const skipped = Math.max(0, from - (tables.outcomes[0]?.ordinal ?? 0));
+      return tables.outcomes.slice(skipped, skipped + limit);
+    },
     add: (outcome) => write(({ outcomes }) => outcomes.push(outcome)),
     deleteUpTo: (upTo) => {
       if (isHeld()) return;

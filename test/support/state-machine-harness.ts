@@ -1,5 +1,5 @@
 import type { ClientCommand, Command } from "../../src/kv/command.ts";
-import { IdempotencyRecords, idempotencyLimits } from "../../src/kv/dedup/idempotency.ts";
+import { IdempotencyRecords } from "../../src/kv/dedup/idempotency.ts";
 import { DedupWindow, dedupWindowSize } from "../../src/kv/dedup/dedup-window.ts";
 import type { CommandResult } from "../../src/kv/result.ts";
 import { type MachineState, StateMachine } from "../../src/kv/state-machine.ts";
@@ -104,7 +104,7 @@ export class StateMachineHarness {
     const { state } = this.#storage;
     const { table, leases, uploads, history, restores, machine } = state;
     this.#window = new DedupWindow(() => machine.requestRecords(), dedupWindowSize);
-    const idempotency = new IdempotencyRecords(state.idempotencyRecords, idempotencyLimits);
+    const idempotency = new IdempotencyRecords(state.idempotencyRecords);
     this.#machine = new StateMachine(
       {
         table,

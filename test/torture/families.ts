@@ -9,6 +9,7 @@ import {
   majorityAlone,
   minorityAlone,
   rareRequests,
+  slowOne,
   stopOne,
 } from "./faults.ts";
 import type { FaultPlan } from "./nemesis.ts";
@@ -19,6 +20,7 @@ export const families = {
   simple: { faults: [] },
   unreliable: { faults: [lossyLinks] },
   crash: { faults: [killOne] },
+  slow: { faults: [slowOne] },
   partition: { faults: [majorityAlone, minorityAlone] },
   deposed: { faults: depositions },
   outage: { faults: outages },

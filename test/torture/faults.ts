@@ -181,6 +181,22 @@ export const slowLinks: Fault = {
   },
 };
 
+/** The victim's heartbeats still arrive in time. The fault lasts long enough for the ejection of a leader. */
+export const slowOne: Fault = {
+  name: "one slow replica",
+  async strike({ cluster, victim, random, log }) {
+    const slow = { home: victim, ms: random.between(550, 1200), hits: 0 };
+    const ms = random.between(5000, 8000);
+    const before = await cluster.leader();
+    log(`calls to replica ${victim} are ${slow.ms} ms late, for ${ms} ms`);
+    cluster.links.slow = slow;
+    await pause(ms);
+    if (cluster.links.slow === slow) cluster.links.slow = null;
+    const after = await cluster.leader();
+    log(`${slow.hits} calls were late; the leader was ${before?.id}, and is ${after?.id}`);
+  },
+};
+
 type IsCut = (from: string, to: string) => boolean;
 
 /** Cuts links for some time. Each edge is on the side of a random replica. */
@@ -293,7 +309,7 @@ const partitions: readonly Fault[] = [
 export function faultsFor(replicas: number): readonly Fault[] {
   if (replicas === 1) return faultsOfOne;
   const possible = replicas > 3 ? partitions : partitions.filter((fault) => fault !== ring);
-  return [...faultsOfOne, ...possible];
+  return [...faultsOfOne, ...possible, slowOne, slowOne];
 }
 
 const faultsOfOne: readonly Fault[] = [

@@ -10,6 +10,7 @@ import type { AddressInfo } from "node:net";
 import type { Duplex } from "node:stream";
 import type { Random } from "../../src/raft/random.ts";
 import { call, readMessage } from "./http.ts";
+import { pause } from "./pause.ts";
 
 /** The faults of all links. Probabilities in thousandths, times in ms. */
 export interface LinkFaults {
@@ -56,6 +57,8 @@ export class FaultyLinks {
   readonly #cuts = new Set<Cut>();
   readonly #streams = new Set<Stream>();
   faults: LinkFaults = noLinkFaults;
+  /** A process whose incoming calls are late, and the number of these calls. */
+  slow: { readonly home: string; readonly ms: number; hits: number } | null = null;
   /** Calls between replicas, and how many were lost or duplicated. */
   readonly counts = { messages: 0, lost: 0, doubled: 0 };
 
@@ -122,6 +125,7 @@ export class FaultyLinks {
   heal(): void {
     this.mend();
     this.faults = noLinkFaults;
+    this.slow = null;
   }
 
   async #pass(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
@@ -141,6 +145,10 @@ export class FaultyLinks {
     if (this.#isLost(from, home, this.faults.lostRequests))
       return this.#lose(outgoing, isPeer, this.#isSilent(from, home));
     await this.#delay();
+    if (this.slow?.home === home) {
+      this.slow.hits++;
+      await pause(this.slow.ms);
+    }
     if (isPeer && this.#chance(this.faults.duplicatedRequests)) {
       this.counts.doubled++;
       void this.#delay()

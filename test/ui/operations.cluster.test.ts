@@ -219,6 +219,26 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     expect(await files.get("later")).toBe("1");
   });
 
+  test("creates a namespace without history, and leaves an existing one as it is", async () => {
+    const { page } = dashboard;
+    await send("PUT", "kept", '{"history":"24h"}');
+    await dashboard.open("");
+    await editMode();
+    const bodies: unknown[] = [];
+    page.on("request", (request) => {
+      if (request.method() === "PUT") bodies.push(request.postData());
+    });
+    for (const name of ["kept", "people"]) {
+      await button("New namespace").click();
+      await page.getByRole("dialog").getByLabel("Name", { exact: true }).fill(name);
+      await page.getByLabel("Keep replaced values for").selectOption({ label: "no time" });
+      await confirm();
+    }
+    expect(new Set(bodies)).toEqual(new Set(['{"history":null}']));
+    expect(await (await send("GET", "kept")).json()).toMatchObject({ history: 86_400 });
+    for (const name of ["kept", "people"]) await send("DELETE", `${name}?confirm=${name}`);
+  });
+
   test("creates and revokes a token, only in edit mode", async () => {
     const { page, cluster } = dashboard;
     await dashboard.open("#tokens");

@@ -74,7 +74,10 @@ describe.each(["knows the leader", "is new"])("At a limit, an isolate that %s", 
         await world.pause(300);
         expect(count, name).toBeLessThanOrEqual(9);
         calls.mockRestore();
-        expect((await put(world)).status, `after ${name}`).toBe(200);
+        // The leader may have stepped down, and an election can outlast one request.
+        const first = await put(world);
+        const after = first.text.includes('"no_leader"') ? await put(world) : first;
+        expect(after.status, `after ${name}`).toBe(200);
       }
     });
   });

@@ -48,3 +48,18 @@ test.each(["request", "response", "error"] as const)(
       expect((await world.succeed("enam", "GET", "/keys/a")).text).toBe("2");
     }),
 );
+
+test.each([350, 700, 1200])(
+  "[N10] A new isolate writes beside a batcher whose calls take %i ms longer",
+  (degree) =>
+    inWorld({ coldStartMs: 0, vars: { BATCHERS: "on" } }, async (world) => {
+      const fault = world.degrade({ region: "enam", kind: "latency", degree, isTwoWay: true });
+      for (let n = 0; n < 5; n++) {
+        await world.ask("weur", "PUT", "/keys/a", { body: "1" });
+        await world.pause(4000);
+      }
+      await world.pause(15_000);
+      await world.succeed("enam", "PUT", "/keys/a?timeout=3s", { body: "2", isolate: 5 });
+      expect(fault.hits).toBeGreaterThan(0);
+    }),
+);

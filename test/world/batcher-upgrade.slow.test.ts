@@ -113,7 +113,8 @@ describe.each(releasesSince("0.5"))("Beside release %s, which has batchers", asy
         async (world) => {
           // Starts the batchers of all regions.
           await useStore(world);
-          for (const batcher of world.batchers()) {
+          const nearest = world.batchers();
+          for (const batcher of nearest) {
             batcher.replicaClass = builds[batchers].Replica;
             batcher.restart();
           }
@@ -122,8 +123,10 @@ describe.each(releasesSince("0.5"))("Beside release %s, which has batchers", asy
           await useStore(world);
           expect(seen).toEqual({ statuses: new Set([200]), directRequests: 0 });
           world.strike("1", "dead");
+          // Old replicas can split their votes, and then need longer than the timeout of one request.
+          if (objects === "old") await world.ask("enam", "PUT", "/keys/a", { body: "2" });
           await useStore(world);
-          for (const { replicaClass } of world.batchers())
+          for (const { replicaClass } of nearest)
             expect(replicaClass).toBe(builds[batchers].Replica);
         },
       ),

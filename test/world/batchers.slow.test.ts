@@ -209,9 +209,12 @@ describe("Reads", () => {
       );
       expect(isRight).not.toContain(false);
       const sizes = seen.batches.map(({ requests }) => requests.length);
-      // The replica has dropped some requests, and the batcher has sent them again.
-      expect(sizes.reduce((sum, size) => sum + size)).toBeGreaterThan(61);
-      expect([seen.atBatchers.length, seen.direct]).toEqual([61, []]);
+      // The replica has dropped the values beyond 1 MiB, and their edges have fetched them.
+      expect(sizes).toEqual([1, 60]);
+      const declined = seen.atBatchers.filter(
+        ({ response }) => response.attempt.result.type === "declined",
+      );
+      expect([seen.atBatchers.length, declined.length]).toEqual([61, 49]);
     }));
 
   test("A scoped token gets only its own results from a shared batch", () =>

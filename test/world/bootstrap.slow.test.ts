@@ -94,10 +94,10 @@ describe.each(outages)("While %s is %s, in a %s store,", (region, fate, store) =
       expect(streamed).toEqual({ done: true, count: 0, revision: 0 });
     }));
 
-  test("a watch needs replica 1 until the namespace exists", () =>
+  test("a watch opens before and after the namespace exists", () =>
     duringOutage(async (world) => {
       const poll = async () => (await world.ask("sam", "GET", "/watch?wait=0")).status;
-      expect(await poll()).toBe(region === regions[0] ? 503 : 200);
+      expect(await poll()).toBe(200);
       expect(await put(world, "a")).toBe(201);
       expect(await poll()).toBe(200);
     }));
@@ -222,7 +222,7 @@ describe("A creation that was interrupted after its record was stored", () => {
       await interrupt(world);
       expect((await world.ask("weur", "DELETE", "?confirm=shop")).status).toBe(404);
       expect((await world.ask("weur", "PUT", "", { body: '{"replicas":1}' })).status).toBe(201);
-      expect(await states(world)).toEqual(["status", "uninitialised", "uninitialised"]);
+      expect(await states(world)).toEqual(["status", "left", "left"]);
     }));
 });
 
@@ -320,6 +320,8 @@ describe("[B4] A namespace with one replica that an earlier release has deleted"
     await world.succeed("enam", "DELETE", "?confirm=shop");
     await deleteRecord(world);
     await world.pause(2 * minuteMs);
+    // That release has stored no referrals.
+    for (const id of ["2", "3"]) world.wipe(id);
   }
 
   test.each([0, 15])("gives way to a group that began without it, after %i minutes", (minutes) =>
@@ -373,10 +375,11 @@ test.each([true, false])(
   (isRecorded) =>
     inNewWorld(
       async (world) => {
-        await world.succeed("enam", "PUT", "", { body: JSON.stringify({ replicas: 3, regions }) });
         await put(world, "a");
         if (!isRecorded) await deleteRecord(world);
         await world.pause(2 * minuteMs);
+        // The group gets no request with these settings, so it has no signposts, like one of an earlier release.
+        world.deploy({ REPLICAS: "1" });
         world.wipe("1");
         world.forget();
         expect((await world.ask("oc", "DELETE", "?confirm=shop")).status).toBe(503);
@@ -385,7 +388,7 @@ test.each([true, false])(
         world.forget();
         expect(await get(world, "a")).toBe(200);
       },
-      { regions: ["enam"] },
+      { vars: { SLEEP_AFTER_MS: "1000" } },
     ),
 );
 
@@ -407,6 +410,8 @@ test("[B2] A namespace that has grown from one replica is not forgotten after th
           body: JSON.stringify({ region }),
         });
       await world.pause(2 * minuteMs);
+      // A group of an earlier release has no signposts.
+      for (const signpost of world.signposts()) signpost.wipe();
       world.wipe("1");
       world.forget();
       expect((await world.ask("oc", "DELETE", "?confirm=shop")).status).toBe(503);

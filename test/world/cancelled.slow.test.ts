@@ -1,12 +1,15 @@
 /** A request that the runtime ends, or whose client disconnects, harms no other request of its isolate. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { bearer, createToken, withAccessControl } from "./access-control.ts";
 import { inWorld } from "./in-world.ts";
-import type { PlannedFault, RequestFault } from "./worker-request.ts";
+import { currentRequest, type PlannedFault, type RequestFault } from "./worker-request.ts";
 import type { GeographySimulation, RunningRequest, TimedResponse } from "./world.ts";
 
 /** The longest time until a request notices that another one was cancelled, in ms. */
 const noticeMs = 300;
+
+/** The longest time until a request notices that the first four requests of its batch were cancelled, in ms. */
+const standbyNoticeMs = 800;
 
 /** The random durations of disk writes change the latency of a request by up to this, in ms. */
 const diskMs = 30;
@@ -96,6 +99,8 @@ describe("A cancelled request in the queue", () => {
       "delays the others briefly at most: %s",
       (_name, send, position, count, bytes) =>
         inCalmWorld(async (world) => {
+          // A crowd takes several flushes, whose random durations could add up to more than `diskMs`.
+          for (const { disk } of world.replicas()) disk.flushMs = [9, 9];
           let usualMs = 0;
           let usualCost: Cost | undefined;
           await atEachStep(type, async (fault) => {
@@ -181,6 +186,33 @@ describe("A cancelled request in the queue", () => {
     }),
   );
 
+  // Request 0 is sent alone, and request 1 sends the next batch. With large values, request 9 sends the third call.
+  test.each([
+    { cancelled: [1, 2, 3], bytes: 1, maxMs: noticeMs },
+    { cancelled: [1, 2, 3, 4], bytes: 1, maxMs: standbyNoticeMs },
+    { cancelled: [9, 10, 11], bytes: 60 * 1024, maxMs: noticeMs },
+  ])(
+    "is noticed within $maxMs ms if the requests $cancelled end during their call",
+    ({ cancelled, bytes, maxMs }) =>
+      inCalmWorld(async (world) => {
+        const usualMs = (await create(world, bytes).response)!.ms;
+        await world.pause(100);
+        // The world reports a call when its replica responds.
+        const callsMs: number[] = [];
+        world.observeCalls(({ from, to }) => {
+          if (from === "enam" && to === "shop/1") callsMs.push(world.agenda.nowMs);
+        });
+        const all = Array.from({ length: 15 }, () => create(world, bytes));
+        const callCount = bytes === 1 ? 2 : 3;
+        while (callsMs.length < callCount) await world.pause(1);
+        for (const i of cancelled) all[i]!.cancel();
+        const responses = await Promise.all(all.map(({ response }) => response));
+        const statuses = responses.flatMap((response) => response?.status ?? []);
+        expect(statuses).toEqual(Array(all.length - cancelled.length).fill(201));
+        expect(callsMs[callCount]! - callsMs[callCount - 1]!).toBeLessThanOrEqual(maxMs + usualMs);
+      }),
+  );
+
   test("is not confused with one that waits for a slow replica", () =>
     inCalmWorld(async (world) => {
       for (const replica of world.replicas()) replica.disk.slowMs = 800;
@@ -195,6 +227,37 @@ describe("A cancelled request in the queue", () => {
       expect(writes).toBe(4);
     }));
 });
+
+// Each timer event costs CPU time.
+test.each([
+  { from: "eeur", minMs: 100, maxEvents: 0.1 },
+  { from: "apac", minMs: 200, maxEvents: 0.25 },
+] as const)(
+  "64 concurrent gets from $from have at most $maxEvents timer events each while they wait",
+  ({ from, minMs, maxEvents }) =>
+    inCalmWorld(async (world) => {
+      const get = () => world.begin(from, "GET", "/keys/a").response;
+      await get();
+      let [gets, events] = [0, 0];
+      const worldTimeout = setTimeout;
+      using _ = vi.spyOn(globalThis, "setTimeout").mockImplementation((callback, ms) =>
+        worldTimeout(() => {
+          if (currentRequest() !== null) events++;
+          callback();
+        }, ms),
+      );
+      const client = async (): Promise<void> => {
+        for (let i = 0; i < 5; i++, gets++) {
+          const { status, ms } = (await get())!;
+          expect(status).toBe(200);
+          expect(ms).toBeGreaterThanOrEqual(minMs);
+        }
+      };
+      await Promise.all(Array.from({ length: 64 }, client));
+      expect(events).toBeGreaterThan(0);
+      expect(events / gets).toBeLessThanOrEqual(maxEvents);
+    }),
+);
 
 test("A request that is cancelled during its search for the leader delays the other searches briefly at most", async () => {
   let usualMs = 0;

@@ -4,7 +4,7 @@ import { QuorumKVError } from "../../src/client/index.ts";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
 import { Scheduler } from "../simulation/scheduler.ts";
-import { type Capacity, Thread } from "./capacity.ts";
+import { type Capacity, costOfResponse, Thread } from "./capacity.ts";
 import { withLightBodies } from "./light-bodies.ts";
 import { WriteLedger } from "./traffic-loads.ts";
 import { GeographySimulation } from "./world.ts";
@@ -77,12 +77,27 @@ test("a failure of a region's batchers also hits later ones, and no replica", ()
 
 test("a batch costs more for each further request, and a follower pays for each write", () => {
   const thread = new Thread(new Scheduler(), {});
-  const [get, put] = [{ type: "get" }, { type: "put", requestId: "r" }];
+  const [get, put] = [{ type: "get" }, { type: "put", requestId: "r", value: new Uint8Array(100) }];
   const batch = toBytes({ requests: [put, put, put, get] });
   expect(thread.admit(replicaPaths.client, batch)).toBeCloseTo(1 + 2 * 0.15 + 0.03, 5);
   const entries = [{ type: "command", data: toBytes([{ type: "tick" }, put, put]) }];
   const append = toBytes({ messages: [{ type: "appendEntriesRequest", entries }] });
   expect(thread.admit(replicaPaths.peer, append)).toBeCloseTo(1 + 2 * 0.07, 5);
+});
+
+test("operations, keys and bytes cost extra", () => {
+  const thread = new Thread(new Scheduler(), {});
+  const put = { type: "put", value: new Uint8Array(10 * 1024) };
+  const transaction = { type: "transaction", requestId: "r", if: [{}], then: [put, put] };
+  const cost = thread.admit(replicaPaths.client, toBytes({ requests: [transaction] }));
+  expect(cost).toBeCloseTo(1 + 0.1 + 0.018 + 20 * 0.055, 5);
+  const results = [
+    { type: "listed", items: Array.from({ length: 100 }, () => 0) },
+    { type: "counted", count: 10_000 },
+    { type: "value", value: put.value },
+  ];
+  const response = toBytes({ results }).slice().buffer;
+  expect(costOfResponse(replicaPaths.client, response)).toBeCloseTo(0.3 + 1.1 + 6 + 10 * 0.006, 5);
 });
 
 test("a light response keeps a copy of its bytes, however they are read", async () => {

@@ -3,8 +3,8 @@
  *
  * Only calls wait in the queue. Timers, alarms and the responses to an object's own calls run at once, and cost nothing.
  */
-import { type Command, isClientCommand } from "../../src/kv/command.ts";
-import type { ClientBatch } from "../../src/protocol/client.ts";
+import { type ClientCommand, type Command, isClientCommand } from "../../src/kv/command.ts";
+import type { ClientBatch, ClientBatchResult } from "../../src/protocol/client.ts";
 import { fromBytes } from "../../src/protocol/codec.ts";
 import type { PeerRequest } from "../../src/protocol/peer.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
@@ -26,6 +26,16 @@ export const costsMs = {
   outgoingCall: 0.3,
   /** A write in the entries that a follower receives. */
   appendedWrite: 0.07,
+  /** Beyond those costs: each further write of a transaction or lock, and each further get or condition. */
+  operation: 0.1,
+  lookup: 0.018,
+  idempotencyKey: 0.25,
+  /** A list or count, and each of its keys. */
+  scan: 0.15,
+  listedKey: 0.011,
+  countedKey: 0.0006,
+  readKiB: 0.006,
+  writtenKiB: 0.055,
 } as const;
 
 export interface ThreadCounts {
@@ -71,6 +81,13 @@ export class Thread {
     return new Promise((resolve) => this.#agenda.after(waitMs, resolve));
   }
 
+  /** Spends the cost of a response, and resolves when that is over. The calls that wait in the queue get no later for it. */
+  finish(costMs: number): Promise<void> | undefined {
+    this.spend(costMs);
+    const ms = Math.floor(costMs * this.#slowdown);
+    return ms === 0 ? undefined : new Promise((resolve) => this.#agenda.after(ms, resolve));
+  }
+
   /** Adds work that delays the calls which arrive later. */
   spend(costMs: number): void {
     this.counts.cpuMs += costMs * this.#slowdown;
@@ -92,17 +109,50 @@ function costOfBody(path: string, body: Uint8Array): number {
   let ms = 0;
   if (path === replicaPaths.client) {
     // The requests of a batch that only asks for a description are null.
-    for (const request of fromBytes<Partial<ClientBatch>>(body).requests?.slice(1) ?? [])
-      ms += isClientCommand(request) ? costsMs.furtherWrite : costsMs.furtherRead;
+    for (const [i, request] of (fromBytes<Partial<ClientBatch>>(body).requests ?? []).entries()) {
+      if (i > 0) ms += isClientCommand(request) ? costsMs.furtherWrite : costsMs.furtherRead;
+      if (isClientCommand(request)) ms += extraCostOf(request);
+    }
   } else if (path === replicaPaths.peer) {
     for (const message of fromBytes<PeerRequest>(body).messages) {
       if (message.type !== "appendEntriesRequest") continue;
       for (const entry of message.entries) {
         if (entry.type !== "command") continue;
         const writes = fromBytes<Command[]>(entry.data).filter(isClientCommand);
-        ms += writes.length * costsMs.appendedWrite;
+        const share = costsMs.appendedWrite / costsMs.furtherWrite;
+        for (const write of writes) ms += costsMs.appendedWrite + share * extraCostOf(write);
       }
     }
+  }
+  return ms;
+}
+
+/** The cost of a write beyond that of a small put. */
+function extraCostOf(write: ClientCommand): number {
+  const operations = write.type === "transaction" ? write.then : [write];
+  const gets = operations.filter(({ type }) => type === "get").length;
+  const conditions = write.type === "transaction" ? write.if.length : 0;
+  // A lock is a key and a lease.
+  const writes = /^(acquire|release)Lock$/.test(write.type) ? 2 : operations.length - gets;
+  let bytes = 0;
+  for (const each of operations) if (each.type === "put") bytes += each.value.byteLength;
+  return (
+    Math.max(0, writes - 1) * costsMs.operation +
+    conditions * costsMs.lookup +
+    Math.floor(bytes / 1024) * costsMs.writtenKiB +
+    (write.idempotency === undefined ? 0 : costsMs.idempotencyKey)
+  );
+}
+
+/** The cost of the keys and values that a replica has read for a batch. */
+export function costOfResponse(path: string, body: ArrayBuffer): number {
+  if (path !== replicaPaths.client) return 0;
+  let ms = Math.floor(body.byteLength / 1024) * costsMs.readKiB;
+  for (const result of fromBytes<Partial<ClientBatchResult>>(body).results ?? []) {
+    if (result.type === "listed") ms += costsMs.scan + result.items.length * costsMs.listedKey;
+    if (result.type === "counted") ms += costsMs.scan + result.count * costsMs.countedKey;
+    if (result.type === "transaction")
+      ms += result.results.filter(({ type }) => type === "get").slice(1).length * costsMs.lookup;
   }
   return ms;
 }

@@ -70,9 +70,10 @@ describe("[G1] [G2] [G4] A degraded leader is replaced, and no call fails afterw
     });
     expect(result).toMatchObject({
       failures: [],
-      newTerms: 1,
       leader: expect.stringMatching(/[23]/),
     });
+    // A failed call looks like a crash, so the degraded replica can win an election before its ejection.
+    expect(result.newTerms).toBeLessThanOrEqual(fault.kind === "errors" ? 3 : 1);
   });
 
   test("among five replicas", async () => {
@@ -96,6 +97,55 @@ describe("[G1] [G2] [G4] A degraded leader is replaced, and no call fails afterw
 test.each(faults)("[G7] No call fails beside a follower with $kind of $degree", async (fault) => {
   const result = await runDegraded({ faults: [{ ...fault, region: "wnam" }], calls: 60 });
   expect(result).toMatchObject({ failures: [], newTerms: 0 });
+});
+
+// These requests have no client, whose retry would hide a refusal.
+test.each([
+  ["PUT", ""],
+  ["GET", ""],
+  ["GET", "?consistency=any"],
+])("[N8] %s /keys/a%s goes elsewhere if a follower without load refuses it", (method, query) =>
+  asleep({}, async (world) => {
+    const fault = world.degrade({ region: "wnam", kind: "overloaded", degree: 1 });
+    let refusals = 0;
+    world.observeCalls(({ from, to }) => void (from === "wnam" && to === "shop/2" && refusals++));
+    const init = method === "PUT" ? { body: "2" } : {};
+    const { status, text } = await world.ask("wnam", method, `/keys/a${query}`, init);
+    expect(status, text).toBe(200);
+    expect(Math.min(refusals, fault.hits)).toBeGreaterThan(0);
+  }),
+);
+
+describe("Behind batchers, no call fails", () => {
+  const batched = { vars: { BATCHERS: "on" }, perSecond: 30, calls: 120 };
+
+  test("[N9] beside a leader that is slow, but not slow enough to be replaced", async () => {
+    const result = await runDegraded({ ...batched, faults: [{ ...slowLeader, degree: 300 }] });
+    expect(result).toMatchObject({ failures: [], newTerms: 0 });
+  });
+
+  test("[G1] after a leader whose flushes are slow, although its probes are on time", async () => {
+    const result = await runDegraded({
+      ...batched,
+      faults: [{ region: "enam", kind: "flush", degree: 350 }],
+    });
+    expect(result).toMatchObject({ failures: [], newTerms: 1 });
+  });
+
+  test("[N9] if both batches in flight are lost", () =>
+    asleep({ vars: { BATCHERS: "on", SLEEP_AFTER_MS: "0" } }, async (world) => {
+      const put = () => world.succeed("weur", "PUT", "/keys/a", { body: "2" });
+      for (let i = 0; i < 3; i++) await put();
+      const fault = world.degrade({ region: "enam", kind: "loss", degree: 1 });
+      const first = put();
+      await world.pause(110);
+      const second = put();
+      await world.pause(110);
+      world.recover("enam");
+      await put();
+      expect(fault.hits).toBe(2);
+      expect(Math.max((await first).ms, (await second).ms)).toBeLessThan(1200);
+    }));
 });
 
 describe("The leader stays", () => {
@@ -173,6 +223,18 @@ test("[G1] Probes end after the last leader check, although they still fail", ()
     await world.pause(60_000);
     expect(await world.count(() => world.pause(60_000))).toMatchObject({ requests: 0, rows: 0 });
     expect(world.replicas().filter(({ isInMemory }) => isInMemory)).toEqual([]);
+  }));
+
+test("[G2] A degraded replica that leads again is ejected as fast as before", () =>
+  asleep({ vars: { SLEEP_AFTER_MS: "0" } }, async (world) => {
+    for (let round = 0; round < 3; round++) {
+      await world.succeed("enam", "POST", "/cluster/leader", { body: '{"replica":"1"}' });
+      world.degrade(slowLeader);
+      await checkLeader(world, 6);
+      expect((await leadershipOf(world)).leader).toMatch(/[23]/);
+      world.recover("enam");
+      await world.pause(20_000);
+    }
   }));
 
 test("[G5] An ejected leader takes part again if another replica dies", () =>
@@ -271,6 +333,20 @@ test("A first write that runs out of time gets a retryable error", () =>
     }
     expect(statuses).toContain(503);
     expect(statuses).not.toContain(404);
+  }));
+
+test("A write gets a retryable error if it has no time left to create its deleted namespace again", () =>
+  asleep({}, async (world) => {
+    await world.succeed("apac", "DELETE", "/v1/ns/shop?confirm=shop");
+    await world.pause(30_000);
+    const { ms, text } = await world.ask("apac", "PUT", "/keys/a?timeout=850ms", { body: "1" });
+    expect(JSON.parse(text)).toMatchObject({
+      status: 503,
+      retryable: true,
+      outcome: "not_applied",
+    });
+    // The replica has responded in time, but another attempt would take longer than the rest.
+    expect(ms).toBeLessThan(800);
   }));
 
 test("The first write of a store succeeds through a batcher, with cold starts of 700 ms", async () => {

@@ -32,6 +32,7 @@ const empty = (): Contents => ({ database: new MemoryDatabase(), alarmMs: null }
 
 /** The database and the alarm time of an object. A write is visible at once, and durable later. */
 export class Disk {
+  flushMs: readonly [least: number, most: number] = flushMs;
   /** Added to the duration of each flush, in ms. */
   slowMs = 0;
   /** Returns the time that a fault of the region adds to a flush, in ms. */
@@ -128,7 +129,7 @@ export class Disk {
     const { nowMs } = this.#agenda;
     if (this.#lastWriteMs === nowMs) return this.#durableMs;
     this.#lastWriteMs = nowMs;
-    const takesMs = this.#random.between(...flushMs) + this.slowMs + this.regionalDelayMs();
+    const takesMs = this.#random.between(...this.flushMs) + this.slowMs + this.regionalDelayMs();
     if (this.isFailing) this.#failure ??= this.#agenda.after(takesMs, this.#onFailure);
     this.#durableMs = this.isFailing ? Infinity : Math.max(this.#durableMs, nowMs + takesMs);
     return this.#durableMs;

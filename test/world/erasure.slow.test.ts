@@ -1,7 +1,11 @@
 /** Deleted values leave all rows within a day, and a full namespace recovers, without a further request. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { toBytes } from "../../src/protocol/codec.ts";
+import type { PeerRequest } from "../../src/protocol/peer.ts";
+import { replicaPaths } from "../../src/protocol/replica-call.ts";
 import { SnapshotRoom } from "../../src/replica/storage/snapshots/room.ts";
-import { replicas } from "./in-world.ts";
+import { StoredState } from "../../src/replica/storage/state.ts";
+import { inWorld, replicas } from "./in-world.ts";
 import { findInRows } from "./stored-text.ts";
 import { GeographySimulation, type WorldOptions } from "./world.ts";
 
@@ -58,6 +62,16 @@ async function restartLongHistory(world: GeographySimulation): Promise<void> {
   await putAndDelete(world);
   await send(world, "DELETE", "/history");
   await send(world, "PUT", "/history?keep=720h");
+}
+
+/** Requests an erasure, and polls once a second. Returns whether all replicas have finished it. */
+async function compact(world: GeographySimulation, maxPolls: number): Promise<boolean> {
+  let progress = JSON.parse((await send(world, "POST", "/compact")).text);
+  for (let polls = 0; polls < maxPolls && !progress.done; polls++) {
+    await world.pause(1000);
+    progress = JSON.parse((await send(world, "POST", `/compact?index=${progress.index}`)).text);
+  }
+  return progress.done;
 }
 
 const terms = (world: GeographySimulation): Promise<unknown[]> =>
@@ -209,12 +223,7 @@ test("A history that is turned on during its deletion loses its old values, and 
 test("A compaction covers a history that was turned on during its deletion", () =>
   asleep(async (world) => {
     await restartLongHistory(world);
-    let progress = JSON.parse((await send(world, "POST", "/compact")).text);
-    for (let polls = 0; polls < 60 && !progress.done; polls++) {
-      await world.pause(1000);
-      progress = JSON.parse((await send(world, "POST", `/compact?index=${progress.index}`)).text);
-    }
-    expect(progress.done).toBe(true);
+    expect(await compact(world, 60)).toBe(true);
     expect(holders(world)).toEqual([]);
   }));
 
@@ -232,6 +241,41 @@ test("A follower without room for a snapshot does not keep its leader from erasi
     await put(world, "kept", "3");
     // The erasure begins after 18 hours, and keeps the log for the follower for two more.
     await world.pause(2.5 * hourMs);
+    expect(holders(world)).toEqual([]);
+  }));
+
+test("A follower erases the chunks of a snapshot that a delayed message has made unnecessary", () =>
+  inWorld({}, async (world) => {
+    const follower = world.replica("3");
+    await put(world, "secret", secret);
+    // These keys follow the secret, and fill further chunks.
+    for (const key of ["x", "y"]) await put(world, key, "x".repeat(600_000));
+    await world.pause(1000);
+    const delayed: PeerRequest[] = [];
+    world.strike("3", "dead");
+    world.observeCalls(({ to, path, request }) => {
+      if (to === follower.name && path === replicaPaths.peer) delayed.push(request as PeerRequest);
+    });
+    await put(world, "missed", "1");
+    await compact(world, 10);
+    world.observeCalls(null);
+    const lastChunk = Promise.withResolvers<void>();
+    const accepts = vi.spyOn(SnapshotRoom.prototype, "accepts").mockImplementation((message) => {
+      const isLast = "isLast" in message && message.isLast;
+      if (isLast) lastChunk.resolve();
+      return !isLast;
+    });
+    const install = vi.spyOn(StoredState.prototype, "installSnapshot");
+    world.strike("3", null);
+    await lastChunk.promise;
+    const hasEntries = ({ messages }: PeerRequest): boolean =>
+      messages.some((each) => "entries" in each && each.entries.length > 0);
+    const body = toBytes(delayed.findLast(hasEntries));
+    await world.callObject(follower.name, replicaPaths.peer, { method: "POST", body });
+    accepts.mockRestore();
+    await send(world, "DELETE", "/keys/secret");
+    expect(await compact(world, 30)).toBe(true);
+    expect(install).not.toHaveBeenCalled();
     expect(holders(world)).toEqual([]);
   }));
 

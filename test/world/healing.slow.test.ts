@@ -408,7 +408,7 @@ test("[H5] Long polls notice that their replica is cut off from the others", () 
     for (let i = 0; i < 5; i++) await poll();
     for (const id of ["1", "2"]) world.cut(id, "3");
     await put(world, "new");
-    const endMs = world.agenda.nowMs + 11 * minuteMs;
+    const endMs = world.agenda.nowMs + 45_000;
     let events = 0;
     while (events === 0 && world.agenda.nowMs < endMs) events = await poll();
     expect(events).toBe(1);

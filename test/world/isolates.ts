@@ -1,4 +1,4 @@
-/** The short-lived isolates of a Worker that is used all over the world, each with its own client. */
+/** The short-lived isolates of a Worker that is used all over the world. */
 import { QuorumKV } from "../../src/client/index.ts";
 import type { Region } from "../../src/edge/group/regions.ts";
 import type { GeographySimulation } from "./world.ts";
@@ -36,6 +36,7 @@ export interface Isolate {
   readonly number: number;
   readonly region: Region;
   readonly namespace: string;
+  /** A client as a project of `quorumkv init` creates it for each request: with a new binding, and a timeout of 5 s. */
   readonly kv: QuorumKV;
   /** Sends an HTTP request with a token, as `kv` does. */
   readonly fetch: (url: string, init?: RequestInit) => Promise<Response>;
@@ -100,13 +101,16 @@ export class Isolates {
       onResponse(/"code": ?"(\w+)"/.exec(text)?.[1] ?? String(response.status));
       return new Response(text, response);
     };
-    const options = { namespace, warn: () => {}, retryMs: hasRetries ? undefined : 0 };
+    const retryMs = hasRetries ? undefined : 0;
+    const options = { namespace, warn: () => {}, retryMs, timeout: "5s" };
     const endMs = world.agenda.nowMs - Math.log(draw()) * lifetimeMs;
     return {
       number: isolate,
       region,
       namespace,
-      kv: new QuorumKV({ fetch }, options),
+      get kv() {
+        return new QuorumKV({ fetch }, options);
+      },
       fetch,
       endMs,
     };

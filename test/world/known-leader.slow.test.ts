@@ -27,8 +27,9 @@ test("A write has a recent floor although only a status has named the leader", (
     expect(await writesDuring(world, put)).toEqual([{ to: "shop/1", floor: 3 }]);
   }));
 
+// With the default seed, the two followers draw almost the same election timeout three times in a row.
 test("A write avoids the leader whose call a read has lost", () =>
-  inWorld({ vars: { SLEEP_AFTER_MS: "1000" }, coldStartMs: 0 }, async (world) => {
+  inWorld({ seed: 2, vars: { SLEEP_AFTER_MS: "1000" }, coldStartMs: 0 }, async (world) => {
     await world.succeed("weur", "POST", "/cluster/leader", { body: '{"replica":"2"}' });
     await world.succeed("weur", "PUT", "/keys/b?ttl=60s", { body: "1" });
     await world.pause(70_000);

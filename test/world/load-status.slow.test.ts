@@ -28,7 +28,7 @@ test("The status warns about many calls without batchers, until the load has end
   }));
 
 test("Only writes with an idempotency key shorten the time for which idempotency keys are kept", () =>
-  inWorld({}, async (world) => {
+  inWorld({ vars: { STORAGE_BYTES: "10000000" } }, async (world) => {
     const write = (headersOf: (i: number) => HeadersInit) =>
       Promise.all(
         Array.from({ length: 100 }, (_, i) =>

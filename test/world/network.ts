@@ -1,7 +1,7 @@
 import type { Region } from "../../src/edge/group/regions.ts";
 import { fromBytes } from "../../src/protocol/codec.ts";
 import { replicaOrigin } from "../../src/protocol/replica-call.ts";
-import { costsMs } from "./capacity.ts";
+import { costOfResponse, costsMs } from "./capacity.ts";
 import type { Degradation } from "./degradation.ts";
 import { lightRequest } from "./light-bodies.ts";
 import type { Instance, SimulatedObject } from "./object.ts";
@@ -121,11 +121,15 @@ export class Network {
     url: string,
     init: RequestInit,
   ): Promise<Reply> {
-    const costMs = object.thread?.admit(url.slice(replicaOrigin.length), init.body);
+    const path = url.slice(replicaOrigin.length);
+    const costMs = object.thread?.admit(path, init.body);
     object.counts.requests++;
     const request = this.#hasLightBodies ? lightRequest(url, init) : new Request(url, init);
     const response = await object.handle(depth, (replica) => replica.fetch(request), costMs);
-    return { response, body: response.status === 101 ? null : await response.arrayBuffer() };
+    const body = response.status === 101 ? null : await response.arrayBuffer();
+    if (object.thread && body !== null && response.status === 200)
+      await object.thread.finish(costOfResponse(path, body));
+    return { response, body };
   }
 
   #degradationBetween(

@@ -31,6 +31,12 @@ test("Batchers start above 140 requests a second, and stop again at 90", async (
   expect([quiet!, busy!, after!].map(batcherCount)).toEqual([0, 5, 0]);
 });
 
+test("100 requests a second from 1,000 isolates start no batcher", async () => {
+  const phases = [3, 10].map((seconds) => ({ perSecond: 100, seconds }));
+  const results = await run({ slowdown: 1, isolates: 1000, phases });
+  expect(results.map(batcherCount)).toEqual([0, 0]);
+});
+
 test("One isolate batches by itself", async () => {
   const [phase] = await run({ slowdown: 1, isolates: 1, phases: [{ perSecond: 600, seconds: 3 }] });
   expect([batcherCount(phase!), phase!.failedShare]).toEqual([0, 0]);
@@ -71,8 +77,7 @@ describe("At twice the rate that a replica takes", () => {
   test("the new isolates of a deployment find the batchers", async () => {
     const phases = [before, { ...before, seconds: 3, event: "deployment" }, before] as const;
     const [, deployment, after] = await run({ phases });
-    expect(deployment!.failedShare).toBeLessThan(0.01);
-    expect(after!.failedShare).toBe(0);
+    expect([deployment!.failedShare, after!.failedShare]).toEqual([0, 0]);
     expect(mostCalls(after!)).toBeLessThan(250);
   });
 
@@ -84,8 +89,7 @@ describe("At twice the rate that a replica takes", () => {
     ];
     const results = await run({ phases, hasRetries: false, vars: { BATCHERS: "off" } });
     expect(sum(results.map(({ newTerms }) => newTerms))).toBe(0);
-    // Half of the calls that a replica takes. A collapse leaves almost none.
-    expect(results[2]!.goodput).toBeGreaterThan(125);
+    expect(results[2]!.goodput).toBeGreaterThan(150);
     expect(mostCalls(results[2]!)).toBeLessThan(500);
   });
 });

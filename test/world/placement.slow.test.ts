@@ -61,6 +61,8 @@ test("A namespace that a client in Japan creates is near it from the second requ
   const world = earth({ REGIONS: "auto" });
   const [second, times] = await world.run(async () => {
     await world.succeed("apac-ne", "PUT", "/keys/a", { body: "1" });
+    // The bound is that of a median, so this single put gets the mean time of a flush.
+    for (const { disk } of world.replicas()) disk.flushMs = [9, 9];
     const { ms } = await world.succeed("apac-ne", "PUT", "/keys/a", { body: "2" });
     return [ms, await timesFrom(world, "apac-ne")];
   });

@@ -20,11 +20,11 @@ export interface PlatformOptions extends Omit<ObjectEnvironment, "envOf"> {
   readonly coldStartMs: number;
   readonly backups: R2Bucket | null;
   /** Null for the classes of the store. */
-  readonly objectClass: SimulatedObject["replicaClass"] | null;
+  objectClass: SimulatedObject["replicaClass"] | null;
 }
 
 /** Finds out where Cloudflare creates an object for a location hint. */
-const homeNear = (hint: Region): Region =>
+export const homeNear = (hint: Region): Region =>
   homeRegions.reduce((a, b) => (roundTripMs(hint, b) < roundTripMs(hint, a) ? b : a));
 
 /** The objects of a world, and the binding through which edges and objects call them. */
@@ -54,6 +54,11 @@ export class Platform {
       if (object.isBatcher && object.region === region) object.strike(this.#fateOf(object));
   }
 
+  setObjectClass(objectClass: SimulatedObject["replicaClass"]): void {
+    this.#options.objectClass = objectClass;
+    for (const object of this.objects.values()) object.replicaClass = objectClass;
+  }
+
   setCapacity(capacity: Capacity | null): void {
     this.#capacity = capacity;
     for (const object of this.objects.values()) object.thread = this.#newThread();
@@ -67,6 +72,8 @@ export class Platform {
     const connections = new Connections(instance === null ? Infinity : this.#options.connections);
     const REPLICA = {
       idFromName: (name: string) => name,
+      // The objects of a jurisdiction are ordinary ones, which follow their hints.
+      jurisdiction: (): object => REPLICA,
       // Without a hint, Cloudflare creates the object near its caller.
       get: (
         name: string,

@@ -147,7 +147,10 @@ describe("[H7] With slow cold starts, a new isolate calls only entry replicas an
       ]) {
         await world.pause(minuteMs);
         const called = await calledBy(world, work, registry);
-        expect(["10", "11", "12"]).toEqual(expect.arrayContaining(called));
+        // A creation starts the main signposts early if the registry is this slow.
+        expect(["10", "11", "12", "signpost-enam", "signpost-weur"]).toEqual(
+          expect.arrayContaining(called),
+        );
       }
       expect((await world.succeed("weur", "GET", "/v1/ns")).text).toContain("shop");
     }));
@@ -170,13 +173,15 @@ test("[H7] Nothing is left to do after the replacements", () =>
     expect(await world.count(read)).toMatchObject({ requests: 6, rows: 0, alarmsSet: 0 });
   }));
 
-test("[H7] A group that has only grown sends no referrals", () =>
+test("[H7] A group that has only grown sends referrals only to signposts", () =>
   inWorld({ vars }, async (world) => {
-    const paths = new Set<string>();
-    world.observeCalls(({ path }) => paths.add(path));
+    const receivers = new Set<string>();
+    world.observeCalls(({ to, path }) => path === replicaPaths.retire && receivers.add(to));
     await world.succeed("enam", "POST", "/cluster/members", { body: '{"region":"eeur"}' });
     await world.pause(minuteMs);
-    expect(paths).not.toContain(replicaPaths.retire);
+    expect([...receivers].toSorted()).toEqual(
+      ["eeur", "enam", "weur"].map((region) => `shop/signpost-${region}`),
+    );
   }));
 
 describe("[H7] An entry replica that was down during replacements", () => {

@@ -1,5 +1,6 @@
 /** Retries of writes whose first attempt was before a restore. */
 import { describe, expect, test } from "vitest";
+import { MemoryBucket } from "../support/memory-bucket.ts";
 import { inWorld } from "./in-world.ts";
 import type { GeographySimulation as World } from "./world.ts";
 
@@ -151,6 +152,35 @@ describe.each<IdHeader>(["Idempotency-Key", "KV-Request-Id"])("A retry with its 
       expect(await grant("unused")).toBe(again);
     }));
 });
+
+test("A restore waits for the registry, so that it keeps its origin", () =>
+  inWorld({}, async (world) => {
+    const account = new Account(world, "Idempotency-Key");
+    const body = await account.export();
+    await account.pay("p");
+    for (const replica of world.replicas("_quorumkv")) replica.strike("dead");
+    const { text } = await world.ask("enam", "POST", "/import?replace", { body });
+    expect(JSON.parse(text)).toMatchObject({ code: "unavailable", outcome: "not_applied" });
+    world.heal();
+    await world.pause(10_000);
+    await account.restore(body);
+    expect(await account.pay("p")).toBe("200 100");
+  }));
+
+test("An export and a backup keep their origin while the registry has no majority", () =>
+  inWorld({ backups: new MemoryBucket().binding }, async (world) => {
+    const account = new Account(world, "Idempotency-Key");
+    for (const replica of world.replicas("_quorumkv").slice(0, 2)) replica.strike("dead");
+    const saved = await account.export();
+    const { id } = JSON.parse((await world.succeed("enam", "POST", "/backups")).text);
+    world.heal();
+    await world.pause(10_000);
+    await account.pay("p");
+    await account.restore(saved);
+    expect(await account.pay("p")).toBe("200 100");
+    await world.succeed("enam", "POST", `/import?replace&restore=r&piece=1&backup=shop/${id}`);
+    expect(await account.pay("p")).toBe("200 100");
+  }));
 
 test("An export works without the registry, and then does not identify its namespace", () =>
   inWorld({}, async (world) => {

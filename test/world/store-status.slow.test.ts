@@ -5,6 +5,7 @@ import type { EdgeBindings } from "../../src/edge/env.ts";
 import { ReplicaGroupClient } from "../../src/edge/group/client.ts";
 import { execute } from "../../src/edge/group/execute.ts";
 import { systemNamespace } from "../../src/protocol/limits.ts";
+import { mainSignpostsOf, signpostsOf } from "../../src/protocol/signposts.ts";
 import { MemoryBucket } from "../support/memory-bucket.ts";
 import { bearer, createToken, rootToken } from "./access-control.ts";
 import { Tenants } from "./tenants.ts";
@@ -152,15 +153,15 @@ async function addTenants(store: Tenants, count: number) {
       await execute(registry, draft, { deadline: new Deadline(5000) });
     }
   });
-  const state = { calls: 0, hangs: (_object: string): boolean => false };
+  const state = { calls: 0, signpostCalls: 0, hangs: (_object: string): boolean => false };
   const bodies = new Map<string, Promise<ArrayBuffer>>();
   let adapted: EdgeBindings | undefined;
   const adapt = ({ REPLICA, ...env }: EdgeBindings): EdgeBindings => {
     const get = (name: string, options: object) => ({
       async fetch(url: string, init: RequestInit) {
-        state.calls++;
+        state[name.includes("/signpost-") ? "signpostCalls" : "calls"]++;
         const call = (to: string) => REPLICA.get(to as never, options).fetch(url, init);
-        if (!name.startsWith("tenant-")) return call(name);
+        if (!/^tenant-.*\/\d/.test(name)) return call(name);
         if (state.hangs(name))
           await new Promise((_, reject) => init.signal!.addEventListener("abort", reject));
         const real = name.replace(/^[^/]+/, "shop");
@@ -216,6 +217,9 @@ test(
       });
       expect(Object.keys(metrics).length).toBeLessThan(20);
       expect(Math.max(...calls)).toBeLessThan(315);
+      // Only the namespace without a majority needs them, in each of its three examinations: the main ones, then all.
+      const asked = [mainSignpostsOf, signpostsOf].flatMap((of) => of(tenantName(9876)));
+      expect(state.signpostCalls).toBeLessThanOrEqual(3 * asked.length);
     }),
   120_000,
 );
@@ -265,6 +269,27 @@ test("The summary shows bad news at once, names 100 namespaces, and never hides 
     expect(await store.scrape()).toMatchObject({ store_scan_complete: 0 });
   }));
 
+test("The note of a summary leaves the registry a day after the last scrape", () =>
+  new Tenants().run(["shop"], async (store) => {
+    await addTenants(store, 150);
+    const hasNote = async (): Promise<boolean> => {
+      let type = "";
+      await store.atEdge(async (env, context) => {
+        const registry = new ReplicaGroupClient(env, systemNamespace, { context });
+        const draft = { type: "get", key: "summary/all", metadataOnly: true } as const;
+        ({ type } = (await execute(registry, draft, { deadline: new Deadline(5000) })).result);
+      });
+      return type === "value";
+    };
+    for (let scrape = 0; scrape < 2; scrape++) {
+      await store.scrape();
+      await store.world.pause(0.9 * dayMs);
+      expect(await hasNote()).toBe(true);
+    }
+    await store.world.pause(0.2 * dayMs);
+    expect(await hasNote()).toBe(false);
+  }));
+
 test("An access token sees only its namespaces, also in the totals", () =>
   new Tenants().run(["shop"], async (store) => {
     const state = await addTenants(store, 250);
@@ -303,7 +328,7 @@ test("An awake namespace whose replicas cannot reach each other has no leader", 
   }));
 
 test("A namespace with many idempotent writes has a high load", () =>
-  new Tenants().run(["shop", "idle"], async (store) => {
+  new Tenants({ vars: { STORAGE_BYTES: "10000000" } }).run(["shop", "idle"], async (store) => {
     const writes = Array.from({ length: 100 }, (_, i) => {
       const headers = { Authorization: `Bearer ${rootToken}`, "Idempotency-Key": `order-${i}` };
       return store.world.succeed("enam", "PUT", "/keys/a", { body: "1", headers });

@@ -75,8 +75,8 @@ export class Tenants {
   readonly fetch = (url: string, init: RequestInit = {}): Promise<Response> =>
     this.world.fetch("enam", init.method ?? "GET", url.replace("http://store.test", ""), init);
 
-  cli(line: string, { env, ...more }: Surroundings = {}) {
+  cli(line: string | readonly string[], { env, ...more }: Surroundings = {}) {
     const surroundings = { fetch: this.fetch, env: { QUORUMKV_TOKEN: rootToken, ...env }, ...more };
-    return cli.run(line.split(" "), surroundings);
+    return cli.run(typeof line === "string" ? line.split(" ") : line, surroundings);
   }
 }

@@ -76,7 +76,7 @@ test.each(["gets", "cached-gets", "puts"] as const)(
 
 // The goal is $15, which is the price of one call in 7.8 s from each isolate, without any call between replicas.
 test(
-  "Idle watchers with a scoped token in 300 isolates cost at most $22 a month",
+  "Idle watchers with a scoped token in 300 isolates cost at most $22 a month, and $12 for the checks of their replicas",
   async () => {
     const { phases, lostWatchers } = await run({
       load: "gets",
@@ -84,12 +84,13 @@ test(
       // The streams of an isolate share their checks, so more would cost the same.
       watchers: 450,
       access: { tokens: 1, revoked: 10 },
-      phases: [{ perSecond: 0, seconds: 16 }],
+      // One interval of the check of H5.
+      phases: [{ perSecond: 0, seconds: 30 }],
       lifetimeSeconds: 1e9,
       isWarm: false,
     });
     expect(lostWatchers).toBe(0);
-    expect(phases[0]!.objectDollarsAMonth).toBeLessThanOrEqual(22);
+    expect(phases[0]!.objectDollarsAMonth).toBeLessThanOrEqual(22 + 12);
   },
   timeoutMs,
 );

@@ -8,6 +8,8 @@ export interface Operation {
   /** The key that the operation writes; null for a read. */
   readonly written: string | null;
   readonly isLinearizable: boolean;
+  /** True for the get of a small value. */
+  readonly isGet?: boolean;
   readonly send: (kv: QuorumKV) => Promise<unknown>;
 }
 
@@ -25,6 +27,7 @@ const put = (key: string): Operation => ({
 const get = (key: number, maxStaleness?: string): Operation => ({
   written: null,
   isLinearizable: maxStaleness === undefined,
+  isGet: true,
   send: async (kv) => {
     const found = await (maxStaleness === undefined ? kv : kv.cached(maxStaleness)).get(`k${key}`);
     if (found !== value) throw new Error(`k${key} has the value ${found}`);
@@ -38,7 +41,9 @@ const limit = (name: string): Operation => ({
   send: (kv) => countHit(kv, { name, windowMs: 3_600_000 }, {}),
 });
 
-/** Each returns the operation with the number `n`. `draw` returns a random number between 0 and 1. */
+/** Returns the operation with the number `n`. `draw` returns a random number between 0 and 1. */
+export type Load = (n: number, draw: () => number, perSecond: number) => Operation;
+
 export const trafficLoads = {
   mixed: (n, draw) => (draw() < 0.1 ? put(`p${n}`) : get(anyKey(draw))),
   puts: (n) => put(`p${n}`),
@@ -47,9 +52,7 @@ export const trafficLoads = {
   cached: (n, draw, perSecond) =>
     n % Math.ceil(perSecond) === 0 ? put(`k${zipfKey(draw())}`) : get(zipfKey(draw()), "1s"),
   "cached-gets": (_, draw) => get(zipfKey(draw()), "1s"),
-} satisfies Record<string, (n: number, draw: () => number, perSecond: number) => Operation>;
-
-export type TrafficLoad = keyof typeof trafficLoads;
+} satisfies Record<string, Load>;
 
 interface ListPage {
   readonly keys: readonly { readonly name: string; readonly version: number }[];

@@ -9,6 +9,7 @@ import { difference, type ObjectCounts } from "./counts.ts";
 export interface ClientCall {
   readonly region: Region;
   readonly isLinearizable: boolean;
+  readonly isGet: boolean;
   readonly startMs: number;
   readonly endMs: number;
   /** The code of the error, or "ok". */
@@ -49,6 +50,8 @@ export interface IntervalResult {
   readonly failedShare: number;
   /** The share of the calls that have succeeded within 1 s. */
   readonly timelyShare: number;
+  /** The same two shares for the gets of small values alone. */
+  readonly gets: { readonly failedShare: number; readonly timelyShare: number };
   /** The calls a second that have succeeded in the interval, whenever they began. */
   readonly goodput: number;
   /** The latency of the successful calls; null without any. */
@@ -96,6 +99,9 @@ export function resultBetween(
       0,
     );
   };
+  const gets = begun.filter(({ isGet }) => isGet);
+  const shareOfGets = (counts: (call: ClientCall) => boolean): number =>
+    gets.filter(counts).length / Math.max(1, gets.length);
   const regions = [...new Set(begun.map(({ region }) => region))].toSorted();
   const divisor = Math.max(1, begun.length);
   const billed = difference(to.billed, from.billed);
@@ -108,6 +114,12 @@ export function resultBetween(
     responses: increases(from.responses, to.responses),
     failedShare: (begun.length - times.length) / divisor,
     timelyShare: times.filter((each) => each <= 1000).length / divisor,
+    gets: {
+      failedShare: shareOfGets(({ code }) => code !== "ok"),
+      timelyShare: shareOfGets(
+        ({ code, startMs, endMs }) => code === "ok" && endMs - startMs <= 1000,
+      ),
+    },
     goodput: (1000 * succeeded.length) / ms,
     p50Ms: times[Math.floor(0.5 * times.length)] ?? null,
     p99Ms: times[Math.floor(0.99 * times.length)] ?? null,

@@ -7,11 +7,12 @@ import { systemNamespace } from "../../src/protocol/limits.ts";
 import { busyDemand } from "../../src/protocol/load.ts";
 import { Random } from "../../src/raft/random.ts";
 import { bearer, rootToken } from "./access-control.ts";
+import { type Application, applications, type TrafficLoad } from "./applications.ts";
 import { countsOfAll } from "./bill.ts";
 import type { Capacity } from "./capacity.ts";
 import { Isolates } from "./isolates.ts";
 import type { FailureMode, SimulatedObject } from "./object.ts";
-import { type Operation, type TrafficLoad, trafficLoads, WriteLedger } from "./traffic-loads.ts";
+import { type Load, type Operation, trafficLoads, WriteLedger } from "./traffic-loads.ts";
 import {
   type ClientCall,
   type IntervalResult,
@@ -50,7 +51,9 @@ export interface Phase {
 }
 
 export interface Traffic extends Capacity {
-  readonly load: TrafficLoad;
+  readonly load: TrafficLoad | Application;
+  /** The gets of small values a second beside the load, in all phases. */
+  readonly gets?: number;
   readonly phases: readonly Phase[];
   /** The default is 1,000. */
   readonly isolates?: number;
@@ -158,6 +161,9 @@ class TrafficRun {
     const world = this.#world;
     return world.run(async () => {
       await this.#fill();
+      const ended = new AbortController();
+      const load = await this.#setUp(ended.signal);
+      const { phases, gets = 0 } = this.#traffic;
       await world.pause(2000);
       if (this.#traffic.isWarm !== false) await this.#warmUp();
       await this.#openWatches();
@@ -166,9 +172,15 @@ class TrafficRun {
       const [terms, revocations] = await Promise.all([
         this.#causeEvents(),
         this.#revokeTokens(),
-        this.#offer(),
+        this.#offer(load, phases),
+        gets > 0 &&
+          this.#offer(
+            trafficLoads.gets,
+            phases.map(() => ({ perSecond: gets })),
+          ),
         this.#takeSamples(),
       ]);
+      ended.abort();
       world.heal();
       world.setCapacity(null);
       // Writes with an unknown outcome can still be on their way.
@@ -196,15 +208,25 @@ class TrafficRun {
     return [0, ...this.#traffic.phases.map(({ seconds }) => (atMs += 1000 * seconds))];
   }
 
+  #adminOf(namespace: string): QuorumKV {
+    const fetch = (url: string, init?: RequestInit): Promise<Response> =>
+      this.#world.fetch("enam", "", url.slice(url.indexOf("/v1/")), { ...init, isolate: -1 });
+    const token = this.#traffic.access && rootToken;
+    return new QuorumKV({ fetch }, { namespace, token, warn: () => {} });
+  }
+
+  #setUp(ended: AbortSignal): Load | Promise<Load> {
+    const { load } = this.#traffic;
+    const application: Application = typeof load === "string" ? applications[load] : load;
+    const pause = (ms: number): Promise<void> => this.#world.pause(ms);
+    return application({ admin: this.#adminOf("shop"), pause, ended });
+  }
+
   /** Creates the namespaces, their keys and the tokens. */
   async #fill(): Promise<void> {
     const world = this.#world;
     const { access } = this.#traffic;
-    const fetch = (url: string, init?: RequestInit): Promise<Response> =>
-      world.fetch("enam", "", url.slice(url.indexOf("/v1/")), { ...init, isolate: -1 });
-    const token = access && rootToken;
-    for (const [namespace, ledger] of this.#ledgers)
-      await ledger.fill(new QuorumKV({ fetch }, { namespace, token, warn: () => {} }));
+    for (const [namespace, ledger] of this.#ledgers) await ledger.fill(this.#adminOf(namespace));
     for (let n = 0; n < (access?.tokens ?? 0); n++)
       this.#scopedTokens.push((await createScopedToken(world)).token);
     await fillRevoked(world, access?.revoked ?? 0, this.#drawForTokens);
@@ -247,7 +269,10 @@ class TrafficRun {
 
   async #warmUp(): Promise<void> {
     const gets: Promise<unknown>[] = [];
-    const perSecond = Math.min(this.#traffic.phases[0]!.perSecond, 1000);
+    const perSecond = Math.min(
+      this.#traffic.phases[0]!.perSecond + (this.#traffic.gets ?? 0),
+      1000,
+    );
     // The isolates of the first seconds get another response, since the replicas were not busy yet.
     const count = this.#isolates.count + (perSecond > busyDemand ? 500 : 0);
     for (let number = 0; number < count; number++) {
@@ -258,21 +283,20 @@ class TrafficRun {
   }
 
   /** Resolves when all calls have ended. */
-  async #offer(): Promise<void> {
-    const { load, phases } = this.#traffic;
+  async #offer(load: Load, phases: readonly Pick<Phase, "perSecond">[]): Promise<void> {
     const sent: Promise<void>[] = [];
     const bounds = this.#boundsMs;
     for (const [i, { perSecond }] of phases.entries()) {
       let atMs = bounds[i]!;
       while ((atMs -= (1000 * Math.log(this.#draw())) / perSecond) < bounds[i + 1]!) {
         if (atMs >= this.#nowMs + 1) await this.#world.pause(Math.floor(atMs) - this.#nowMs);
-        sent.push(this.#send(trafficLoads[load](sent.length, this.#draw, perSecond)));
+        sent.push(this.#send(load(sent.length, this.#draw, perSecond)));
       }
     }
     await Promise.all(sent);
   }
 
-  async #send({ written, isLinearizable, send }: Operation): Promise<void> {
+  async #send({ written, isLinearizable, isGet = false, send }: Operation): Promise<void> {
     const { region, namespace, kv } = this.#isolates.any();
     const startMs = this.#nowMs;
     let failure: QuorumKVError | null = null;
@@ -284,7 +308,7 @@ class TrafficRun {
     }
     if (written !== null) this.#ledgers.get(namespace)!.note(written, failure);
     const code = failure?.code ?? "ok";
-    this.#calls.push({ region, isLinearizable, startMs, endMs: this.#nowMs, code });
+    this.#calls.push({ region, isLinearizable, isGet, startMs, endMs: this.#nowMs, code });
   }
 
   /** Returns the term at the start of each phase, and at the end of the last one. */

@@ -65,7 +65,8 @@ test("Watches that begin now get only later writes at followers, also after an e
     const written: number[] = [];
     for (const key of ["k", "other", "k", "other", "other", "k"]) {
       await world.pause(20_000);
-      expect((await world.count(() => world.pause(30_000))).requests).toBe(0);
+      // Each of the six isolates checks the three replicas once.
+      expect((await world.count(() => world.pause(30_000))).requests).toBe(18);
       const { revision } = await put(world, key);
       if (key === "k") written.push(revision);
     }

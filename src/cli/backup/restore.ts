@@ -1,7 +1,7 @@
 import type { Connection } from "../../client/connection.ts";
 import type { StoreRequest } from "../../client/request.ts";
 import type { ImportResult } from "../../files/report/summary.ts";
-import { afterFirstPiece, type PieceResult } from "../import/send.ts";
+import { afterFirstPiece, cancelRestore, type PieceResult } from "../import/send.ts";
 import type { Progress } from "../progress.ts";
 import type { Manifest } from "./source.ts";
 
@@ -41,12 +41,14 @@ export async function restoreBackup(
       waitMs: maxWaitMs,
     };
     const isLast = i === files.length - 1;
-    if (isLast) await beforeLastPiece?.();
+    const cancel = async (error: unknown): Promise<never> => {
+      await cancelRestore(target, { restore, piece: i + 1 }, error);
+      throw error;
+    };
+    if (isLast) await beforeLastPiece?.().catch(cancel);
     const result = await target
       .json<PieceResult>(request, isLast ? "imported" : "received")
-      .catch((error: unknown) => {
-        throw i === 0 ? error : afterFirstPiece(error);
-      });
+      .catch((error: unknown) => cancel(i === 0 ? error : afterFirstPiece(error)));
     await progress.add(bytes);
     if (isLast) return result;
   }

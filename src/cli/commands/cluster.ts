@@ -2,10 +2,11 @@ import type { Command } from "commander";
 import type { JsonPlacementStep } from "../../client/placement.ts";
 import type { StoreRequest } from "../../client/request.ts";
 import { countSpareReplicas } from "../../protocol/tolerance.ts";
-import { readStatus, showStatus } from "../cluster-status.ts";
+import { formatRegion, readStatus, showStatus } from "../cluster-status.ts";
 import type { Context } from "../context.ts";
 import { describeError, usageError } from "../failure.ts";
 import { formatTable } from "../format.ts";
+import { addLeftRegionCommands } from "../overview/left-regions.ts";
 import { addReplaceRegionCommand } from "../overview/replace-region.ts";
 import { showStoreStatus } from "../overview/status.ts";
 import { parseList } from "../parse.ts";
@@ -19,6 +20,7 @@ interface JsonMembers {
   readonly members: readonly {
     readonly id: string;
     readonly region: string;
+    readonly regionUncertain?: true;
     readonly role: string;
     readonly replaces: string | null;
   }[];
@@ -28,6 +30,7 @@ interface StatusOptions {
   readonly check?: boolean;
   readonly all?: boolean;
   readonly prefix?: string;
+  readonly deleted?: true;
 }
 
 interface Target {
@@ -39,6 +42,7 @@ interface RebuildOptions {
   readonly survivor: string;
   readonly lost: readonly string[];
   readonly confirm: string;
+  readonly deleted?: boolean;
 }
 
 export function addClusterCommands(program: Command, context: Context): void {
@@ -58,9 +62,11 @@ export function addClusterCommands(program: Command, context: Context): void {
     )
     .option("--all", "check all namespaces, and print totals and those that need attention")
     .option("--prefix <text>", "with --all: only namespaces with this prefix")
+    .option("--deleted", "with --all: also check the replicas of deleted namespaces")
     .action((options: StatusOptions) => {
       if (options.all === true) return showStoreStatus(context, options);
       if (options.prefix !== undefined) throw usageError("--prefix needs --all");
+      if (options.deleted === true) throw usageError("--deleted needs --all");
       return showStatus(context, options.check === true);
     });
 
@@ -101,6 +107,7 @@ export function addClusterCommands(program: Command, context: Context): void {
     });
 
   addReplaceRegionCommand(cluster, context);
+  addLeftRegionCommands(cluster, context);
 
   cluster
     .command("transfer <target>")
@@ -139,8 +146,10 @@ export function addClusterCommands(program: Command, context: Context): void {
     .requiredOption("--survivor <id>", "the replica that remains")
     .requiredOption("--lost <ids>", "all other members, like 1,3", parseList)
     .requiredOption("--confirm <text>", '"I accept that acknowledged writes may be lost"')
-    .action(async (options: RebuildOptions) => {
-      const result = await request<JsonMembers>(context, "POST", "/rebuild", "members", options);
+    .option("--deleted", "accept a deleted namespace, which stays deleted")
+    .action(async ({ deleted = false, ...options }: RebuildOptions) => {
+      const path = deleted ? "/rebuild?deleted=true" : "/rebuild";
+      const result = await request<JsonMembers>(context, "POST", path, "members", options);
       await showMembers(context, result);
       await warnAboutTolerance(context, result);
     });
@@ -194,7 +203,12 @@ async function showMembers(context: Context, result: JsonMembers): Promise<void>
   await context.print(
     formatTable([
       ["id", "region", "role", "replaces"],
-      ...result.members.map(({ id, region, role, replaces }) => [id, region, role, replaces ?? ""]),
+      ...result.members.map((each) => [
+        each.id,
+        formatRegion(each),
+        each.role,
+        each.replaces ?? "",
+      ]),
     ]),
   );
 }

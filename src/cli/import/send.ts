@@ -101,18 +101,49 @@ export async function replaceKeys(
   beforeLastPiece: () => Promise<void>,
 ): Promise<ImportResult> {
   const restore = crypto.randomUUID();
-  let piece = 0;
-  for await (const { lines: batch, isLast } of batchesOf(lines)) {
-    if (isLast) await beforeLastPiece();
-    piece++;
-    const query = { replace: true, restore, piece };
-    const member = isLast ? "imported" : "received";
-    const result = await send(connection, query, member, batch).catch((error: unknown) => {
-      throw query.piece === 1 ? error : afterFirstPiece(error);
-    });
-    if (isLast) return result;
+  let piece = 1;
+  try {
+    for await (const { lines: batch, isLast } of batchesOf(lines)) {
+      if (isLast) await beforeLastPiece();
+      const query = { replace: true, restore, piece };
+      const member = isLast ? "imported" : "received";
+      const result = await send(connection, query, member, batch).catch((error: unknown) => {
+        throw query.piece === 1 ? error : afterFirstPiece(error);
+      });
+      if (isLast) return result;
+      piece++;
+    }
+  } catch (error) {
+    await cancelRestore(connection, { restore, piece }, error);
+    throw error;
   }
   throw new Error("the last batch is missing");
+}
+
+/**
+ * Makes the store discard a failed restore, which would hold up the next one for a minute. A last line with a wrong
+ * count does that, unless the store has staged a part of the piece.
+ *
+ * @param next the first piece that the store has not confirmed.
+ */
+export async function cancelRestore(
+  connection: Connection,
+  next: { readonly restore: string; readonly piece: number },
+  cause: unknown,
+): Promise<void> {
+  // After a retryable error, the store would not respond to this request either.
+  if (next.piece === 1 || (cause instanceof QuorumKVError && cause.retryable)) return;
+  const body = JSON.stringify({ done: true, count: Number.MAX_SAFE_INTEGER, revision: 0 });
+  await connection
+    .send({
+      method: "POST",
+      path: "/import",
+      query: { replace: true, ...next },
+      body,
+      isWrite: true,
+    })
+    // The request always fails, because of its count.
+    .catch(() => {});
 }
 
 /** The response to a piece of a restore. Only the last piece gets the result, and the others only `received`. */

@@ -88,6 +88,10 @@ class_name = "Replica"
 tag = "v1"
 new_sqlite_classes = ["Replica"]
 
+# Tells new isolates of a deployment, so that they do not all call the replicas of a busy namespace at once.
+[version_metadata]
+binding = "CF_VERSION_METADATA"
+
 # \`npm run deploy\` creates this token and prints it once. Without it, anyone could read and change all data, so
 # wrangler refuses to deploy. \`npm run dev\` uses another token, in .dev.vars.
 [secrets]

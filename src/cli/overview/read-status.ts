@@ -21,7 +21,11 @@ export const formatNamespaces = (count: number): string =>
 /** Reads the status of all namespaces that the token may see, and shows the progress. */
 export async function readStoreStatus(
   context: Context,
-  query: { readonly prefix?: string | undefined; readonly count?: boolean },
+  query: {
+    readonly prefix?: string | undefined;
+    readonly count?: boolean;
+    readonly deleted?: true;
+  },
 ): Promise<StoreStatus> {
   const progress = new Progress(context.io.stderr, null, (n) => `checked ${formatNamespaces(n)}`);
   const pages: StatusPage[] = [];

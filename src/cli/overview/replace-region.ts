@@ -1,8 +1,8 @@
 /** `cluster replace-region`: replaces the replicas of one region in all namespaces. */
-import { type Command, InvalidArgumentError } from "commander";
+import type { Command } from "commander";
 import { hasCode, QuorumKVError } from "../../client/error.ts";
-import { isVerification, jurisdictionOf } from "../../protocol/limits.ts";
-import { locationHints } from "../../protocol/settings.ts";
+import { jurisdictionOf } from "../../protocol/limits.ts";
+import { anyRegion } from "../../protocol/settings.ts";
 import type { NamespaceStatus } from "../../protocol/store-status.ts";
 import { confirm, type ConfirmOptions } from "../confirm.ts";
 import type { Context } from "../context.ts";
@@ -10,6 +10,7 @@ import { describeError, exitCodes, Failure, usageError } from "../failure.ts";
 import { escapeControls } from "../io.ts";
 import { parseList } from "../parse.ts";
 import { leaveRegion } from "./leave-region.ts";
+import { noteLeftRegion, parseRegion } from "./left-regions.ts";
 import {
   formatNamespaces,
   noNamespaces,
@@ -27,6 +28,7 @@ interface Options extends ConfirmOptions {
 
 interface Task extends Plan {
   readonly namespace: string;
+  readonly isDeleted: boolean;
   /** The reason why the members cannot be changed; null if they can. */
   readonly obstacle: string | null;
 }
@@ -36,12 +38,17 @@ type Result = "planned" | "done" | "continues" | "failed";
 /** Namespaces that are changed at the same time. */
 const parallel = 8;
 
+/** The time in which a reachable replica confirms its removal, in ms. */
+const removalMs = 5000;
+
+const whenReachable = "within 15 minutes after the other replicas can reach it";
+
 export function addReplaceRegionCommand(cluster: Command, context: Context): void {
   cluster
     .command("replace-region")
     .summary("replace the replicas of a region in all namespaces")
     .description(
-      "Replaces each replica in a region, dead or alive, in all namespaces and in the registry. On a terminal, asks first. To continue after an interruption or a failure, run the command again.",
+      "Replaces each replica in a region, dead or alive, in all namespaces, including deleted ones, and in the registry. Automatic placement then avoids the region. On a terminal, asks first. To continue after an interruption or a failure, run the command again.",
     )
     .argument("<region>", "the region to leave, like weur", parseRegion)
     .requiredOption(
@@ -59,11 +66,6 @@ export function addReplaceRegionCommand(cluster: Command, context: Context): voi
     });
 }
 
-function parseRegion(text: string): string {
-  if ((locationHints as readonly string[]).includes(text)) return text;
-  throw new InvalidArgumentError(`The regions are ${locationHints.join(", ")}.`);
-}
-
 async function replaceRegion(
   context: Context,
   from: string,
@@ -71,19 +73,18 @@ async function replaceRegion(
 ): Promise<void> {
   if (to.includes(from)) throw usageError(`--to must name other regions than ${from}`);
   const move = { from, to };
-  const status = await readStoreStatus(context, { prefix });
+  const { status, query } = await readGroups(context, prefix);
   if (status.namespaces.length === 0 && prefix !== undefined) throw noNamespaces(prefix);
-  const { registry } = status;
-  // The registry is first, because access tokens depend on it.
-  const examined = [...(registry && prefix === undefined ? [registry] : []), ...status.namespaces];
-  const tasks = examined
-    .filter(({ name }) => !isVerification(name))
-    .flatMap((each) => toTask(each, move) ?? []);
+  const examined = groupsIn(status, prefix);
+  const tasks = examined.flatMap((each) => toTask(each, move) ?? []);
   await warnAboutWeakRegions(context, tasks);
   const changes = tasks.filter(({ obstacle }) => obstacle === null).length;
   if (!dryRun && !yes && changes > 0)
     await confirm(context, `replace the replicas in ${from} of ${formatNamespaces(changes)}?`);
+  // This comes first, so that no daily review undoes a change.
+  const isNoted = dryRun || (await noteLeftRegion(context, from, prefix));
 
+  const unfinished = new Set<string>();
   const counts: Record<Result, number> = { planned: 0, done: 0, continues: 0, failed: 0 };
   // Changes that an earlier run has left unfinished may be stuck, and must not hold up the others.
   const isWaiting = ({ steps }: Task): number => Number(steps[0]?.type === "wait");
@@ -93,19 +94,29 @@ async function replaceRegion(
   );
   await list.run(dryRun ? 1 : parallel, async () => {
     for (let task; (task = list.take()) !== undefined;) {
-      const { result, detail, isOutage } = await runTask(context, task, move, dryRun);
-      const { namespace, steps } = task;
+      const { result, detail, isOutage } = await runTask(context, task, move, dryRun, query);
+      const { namespace, steps, isDeleted } = task;
       counts[result]++;
+      if (result !== "done") unfinished.add(namespace);
       await list.finish(
         context.json
-          ? { namespace, result, detail, steps }
-          : escapeControls(`${namespace}: ${detail}`),
+          ? { namespace, result, detail, steps, ...(isDeleted && { deleted: true }) }
+          : escapeControls(`${namespace}${isDeleted ? " (deleted)" : ""}: ${detail}`),
         isOutage,
       );
     }
   });
 
-  for (const note of describeRest(status, from, prefix)) await context.tell(note);
+  let last = status;
+  if (list.left === 0 && counts.done > 0) {
+    await new Promise((resolve) => setTimeout(resolve, removalMs));
+    last = await readStoreStatus(context, { prefix, ...query });
+  }
+  const remains = (list.left === 0 ? groupsIn(last, prefix) : [])
+    .filter(({ name }) => !unfinished.has(name))
+    .flatMap((each) => describeRemains(each, from) ?? []);
+  for (const line of remains) await context.tell(escapeControls(line));
+  for (const note of describeRest(last, from, prefix)) await context.tell(note);
   const good = dryRun
     ? `would change ${formatNamespaces(counts.planned)}; nothing was changed, since this is a dry run`
     : `${formatNamespaces(counts.done)} ${counts.done === 1 ? "has" : "have"} left ${from}`;
@@ -113,7 +124,11 @@ async function replaceRegion(
     counts.failed > 0 && `${formatNamespaces(counts.failed)} cannot be changed now`,
     counts.continues > 0 && `the change continues in ${formatNamespaces(counts.continues)}`,
     list.left > 0 && `${formatNamespaces(list.left)} were left out, since the changes keep failing`,
-    !status.isListConfirmed && "namespaces may be missing, since the registry had no leader",
+    remains.length > 0 && `a replica or its data may remain in ${formatNamespaces(remains.length)}`,
+    !last.isListConfirmed && "namespaces may be missing, since the registry had no leader",
+    !isNoted && `automatic placement can still use ${from}`,
+    query.deleted === undefined &&
+      "deleted namespaces may be left, since the store needs a release after 0.5 to show them",
   ].filter((each) => each !== false);
   if (bad.length > 0) {
     const message = `${bad.join(", and ")}; ${good}${dryRun ? "" : ". Run the command again to continue"}`;
@@ -122,9 +137,49 @@ async function replaceRegion(
   await context.tell(tasks.length > 0 ? good : describeNoTasks(examined, from));
 }
 
+/** Reads the status with the deleted namespaces if the store can show them. `query` has the parameter in that case. */
+async function readGroups(
+  context: Context,
+  prefix: string | undefined,
+): Promise<{ readonly status: StoreStatus; readonly query: { readonly deleted?: true } }> {
+  try {
+    const query = { deleted: true } as const;
+    return { status: await readStoreStatus(context, { prefix, ...query }), query };
+  } catch (error) {
+    if (!hasCode(error, "bad_parameter")) throw error;
+    return { status: await readStoreStatus(context, { prefix }), query: {} };
+  }
+}
+
+/** The registry is first, because access tokens depend on it. */
+const groupsIn = (
+  { registry, namespaces }: StoreStatus,
+  prefix: string | undefined,
+): readonly NamespaceStatus[] =>
+  registry && prefix === undefined ? [registry, ...namespaces] : namespaces;
+
+/** Describes what a namespace may still have in the region; null if it has nothing there. */
+function describeRemains(
+  { name, replicas, removed = [], attention: [worst] }: NamespaceStatus,
+  from: string,
+): string | null {
+  if (replicas.length === 0 && worst?.reason !== "not_found")
+    return `${name}: its members are unknown: ${worst?.detail}`;
+  const member = replicas.find(({ region }) => region === from);
+  if (member !== undefined) return `${name}: replica ${member.id} is in ${from}`;
+  // A replica that has received its removal no longer knows its region.
+  const kept = removed.find(({ region }) => region === from || region === anyRegion);
+  return kept === undefined
+    ? null
+    : `${name}: the removed replica ${kept.id} still has its data, and deletes it ${whenReachable}`;
+}
+
 /** Returns null if the namespace has no replica in the region. */
-function toTask({ name, replicas, attention }: NamespaceStatus, move: RegionMove): Task | null {
-  const task = { namespace: name, ...planMove(replicas, move), obstacle: null };
+function toTask(
+  { name, replicas, attention, deleted = false }: NamespaceStatus,
+  move: RegionMove,
+): Task | null {
+  const task = { namespace: name, isDeleted: deleted, ...planMove(replicas, move), obstacle: null };
   const [worst] = attention;
   if (worst?.reason === "not_found") return null;
   if (replicas.length === 0)
@@ -137,16 +192,18 @@ function toTask({ name, replicas, attention }: NamespaceStatus, move: RegionMove
 
 async function runTask(
   context: Context,
-  { namespace, steps, obstacle }: Task,
+  { namespace, steps, obstacle, isDeleted }: Task,
   move: RegionMove,
   isDryRun: boolean,
+  query: { readonly deleted?: true },
 ): Promise<{ readonly result: Result; readonly detail: string; readonly isOutage?: boolean }> {
   if (obstacle !== null) return { result: "failed", detail: obstacle };
   if (isDryRun) return { result: "planned", detail: steps.map(describeStep).join(", ") };
   try {
-    if (await leaveRegion(context.connect(namespace), namespace, move))
+    if (await leaveRegion(context.connect(namespace), namespace, move, query))
       return { result: "done", detail: `has left ${move.from}` };
-    const detail = `the new replica has not caught up yet; \`quorumkv cluster members -n ${namespace}\` shows it`;
+    const hint = isDeleted ? "" : `; \`quorumkv cluster members -n ${namespace}\` shows it`;
+    const detail = `the new replica has not caught up yet${hint}`;
     return { result: "continues", detail, isOutage: true };
   } catch (error) {
     // All other namespaces would fail in the same way.
@@ -169,13 +226,22 @@ async function warnAboutWeakRegions(context: Context, tasks: readonly Task[]): P
 
 /** Describes what the command does not change. */
 function describeRest(
-  { namespaces, registry }: StoreStatus,
+  status: StoreStatus,
   from: string,
   prefix: string | undefined,
 ): readonly string[] {
+  const { namespaces, registry } = status;
   const confined = namespaces.filter(
-    ({ name, replicas }) =>
-      jurisdictionOf(name) !== null && replicas.some((each) => !each.reachable),
+    ({ name, replicas, deleted }) =>
+      deleted !== true && jurisdictionOf(name) !== null && replicas.some((each) => !each.reachable),
+  );
+  const groups = groupsIn(status, prefix);
+  const uncertain = groups.filter(
+    ({ replicas, deleted }) =>
+      deleted !== true && replicas.some((each) => each.region_uncertain && each.region !== from),
+  );
+  const unconfirmed = groups.filter(({ removed }) =>
+    removed?.some(({ region }) => region === null),
   );
   const isRegistryLeftOut =
     registry === null
@@ -184,6 +250,10 @@ function describeRest(
   return [
     confined.length > 0 &&
       `warning: a replica does not respond in ${formatNamespaces(confined.length)} of a jurisdiction, where regions are unknown; replace it with \`quorumkv cluster add -n ${confined[0]!.name} --replaces ID\``,
+    uncertain.length > 0 &&
+      `warning: the region of a replica is uncertain in ${formatNamespaces(uncertain.length)}, so it may be in ${from}; replace it with \`quorumkv cluster add -n ${uncertain[0]!.name} --replaces ID --region REGION\``,
+    unconfirmed.length > 0 &&
+      `warning: a removed replica does not respond in ${formatNamespaces(unconfirmed.length)}, such as ${unconfirmed[0]!.name}; it deletes its data ${whenReachable}`,
     isRegistryLeftOut &&
       "the replicas of the registry are not included; that needs the root token, and no --prefix",
     `new namespaces can still get a replica in ${from}, unless REGIONS in wrangler.toml lists only other regions`,

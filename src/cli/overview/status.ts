@@ -20,6 +20,7 @@ import {
 interface Options {
   readonly check?: boolean;
   readonly prefix?: string;
+  readonly deleted?: true;
 }
 
 /** After the loss of a region, every namespace needs attention, and the summary would scroll away. */
@@ -27,9 +28,13 @@ const maxRows = 50;
 
 export async function showStoreStatus(
   context: Context,
-  { check = false, prefix }: Options,
+  { check = false, prefix, deleted }: Options,
 ): Promise<void> {
-  const status = await readStoreStatus(context, { prefix, count: true });
+  const status = await readStoreStatus(context, {
+    prefix,
+    count: true,
+    ...(deleted && { deleted }),
+  });
   const { namespaces, registry, isListConfirmed } = status;
   if (namespaces.length === 0 && isListConfirmed && (check || prefix !== undefined))
     throw noNamespaces(prefix);

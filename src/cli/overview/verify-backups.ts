@@ -1,5 +1,5 @@
 /** `backup verify --all`: verifies the newest backup of each namespace. */
-import { QuorumKVError } from "../../client/error.ts";
+import { hasCode, QuorumKVError } from "../../client/error.ts";
 import { isVerification, jurisdictionOf, maxListKeys } from "../../protocol/limits.ts";
 import { retryMs } from "../backup/restore.ts";
 import { type BackupEntry, listBackups, type Manifest, pathOf } from "../backup/source.ts";
@@ -106,7 +106,8 @@ class Verification {
 
   /**
    * Verifies backups until none is left. Each temporary namespace leaves a key in the registry for good, so one serves many
-   * backups: a restore replaces all its keys. It is replaced after a failure, which may have left it in any state.
+   * backups: a restore replaces all its keys. It is replaced after a failure, which may have left it in any state,
+   * and when earlier backups have filled its storage: a history keeps their keys.
    */
   async work(): Promise<void> {
     let next = await this.#findNext();
@@ -117,7 +118,9 @@ class Verification {
         let found: Found | null = first;
         let isUsable = true;
         while (isUsable && found && jurisdictionOf(found.namespace) === jurisdictionOf(like)) {
-          isUsable = await this.#verify(found, target, signal);
+          const result = await this.#verify(found, target, signal, found !== first);
+          if (result === "full") break;
+          isUsable = result === "intact";
           found = await this.#findNext(signal);
         }
         return found;
@@ -150,7 +153,13 @@ class Verification {
     return null;
   }
 
-  async #verify(found: Found, target: string, signal: AbortSignal): Promise<boolean> {
+  /** @returns "full" if the backup must be verified again in an empty namespace. */
+  async #verify(
+    found: Found,
+    target: string,
+    signal: AbortSignal,
+    isReused: boolean,
+  ): Promise<"intact" | "failed" | "full"> {
     const { namespace, manifest } = found;
     const verified = await restoreAndCompare(
       this.#context,
@@ -160,14 +169,15 @@ class Verification {
       noProgress,
     ).catch((error: unknown) => {
       signal.throwIfAborted();
+      if (isReused && hasCode(error, "storage_full")) return "full" as const;
       return this.#reportFailure(namespace, manifest.id, error);
     });
-    if (verified === undefined) return false;
+    if (verified === undefined || verified === "full") return verified ?? "failed";
     this.counts.intact++;
     this.counts.keys += verified.equal;
     const result = { namespace, result: "intact", backup: manifest.id, ...verified };
     await this.list.finish(this.#context.json ? result : null);
-    return true;
+    return "intact";
   }
 
   #reportMissing(namespace: string, detail: string): Promise<void> {

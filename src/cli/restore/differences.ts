@@ -62,6 +62,12 @@ function mayBeEqualOrExtended(pair: KeyPair): boolean {
   return earlier.expires === current.expires || expiresLater(pair);
 }
 
+/** True if writing the earlier value may do nothing but extend the expiration. */
+export const mayOnlyExtend = ({ name, earlier, current }: KeyPair): boolean => {
+  const reversed = { name, earlier: current, current: earlier };
+  return mayBeEqualOrExtended(reversed) && expiresLater(reversed);
+};
+
 /** False if the expiration was removed: no renewal does that, and the value would stay forever. */
 const expiresLater = ({ earlier, current }: KeyPair): boolean =>
   (current?.expires ?? 0) > (earlier?.expires ?? Number.POSITIVE_INFINITY);

@@ -3,7 +3,7 @@ import { QuorumKVError } from "../../client/error.ts";
 import { describeMissingHistory } from "../history.ts";
 import { exitCodes, Failure } from "../failure.ts";
 import type { KeyPair } from "./batches.ts";
-import { type Difference, findDifferences } from "./differences.ts";
+import { type Difference, findDifferences, mayOnlyExtend } from "./differences.ts";
 import { type ListedKey, Snapshot } from "./snapshot.ts";
 
 export type Action = "create" | "change" | "delete" | "skip";
@@ -39,6 +39,8 @@ export class Plan {
   readonly earlier: Snapshot;
   /** The state when the plan was made. A restore to its revision undoes the plan. */
   readonly current: Snapshot;
+  /** True if a step so far extends an expiration, which a restore undoes only with `includeExtended`. */
+  extendsExpiration = false;
   readonly #connection: Connection;
   /** The time when the plan was made, as Unix time in ms. */
   readonly #nowMs: number;
@@ -79,6 +81,7 @@ export class Plan {
     const first: Step[] = [];
     for await (const pair of findDifferences(this.earlier, this.current, signal)) {
       const step = await this.#decide(pair);
+      this.extendsExpiration ||= mayOnlyExtend(step);
       if (first.length <= maxKeptSteps) first.push(step);
       yield step;
     }

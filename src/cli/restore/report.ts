@@ -118,11 +118,11 @@ export class Report {
   }
 
   get #undoCommand(): string {
-    return this.#commandFor(this.#plan.current.revision);
+    return this.#commandFor(this.#plan.current.revision, this.#plan.extendsExpiration);
   }
 
   /** Leaves out the access token, which must not get into logs, and `--yes`, so that the command asks again. */
-  #commandFor(revision: number): string {
+  #commandFor(revision: number, needsExtended = false): string {
     const { namespace, prefix, includeLeased, includeExtended } = this.#plan.scope;
     return [
       "quorumkv restore",
@@ -131,7 +131,7 @@ export class Report {
       `--revision ${revision}`,
       ...(prefix === undefined ? [] : [quoteOption("--prefix", prefix)]),
       ...(includeLeased ? ["--include-leased"] : []),
-      ...(includeExtended ? ["--include-extended"] : []),
+      ...(includeExtended || needsExtended ? ["--include-extended"] : []),
     ].join(" ");
   }
 }

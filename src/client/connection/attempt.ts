@@ -4,10 +4,11 @@
  * A failed attempt returns a `QuorumKVError` whose outcome describes only this attempt. The store's errors state their
  * outcome. Without a complete response of the store, the outcome of a write is `unknown`.
  */
+import { signalOfAttempt } from "../deadline.ts";
 import { connectionError, invalidCall, QuorumKVError } from "../error.ts";
 import { type HeaderValues, isDataPath, type Query, type StoreRequest } from "../request.ts";
 import { isResult, toError } from "../response.ts";
-import { either, ignore, stop, type Timer, until } from "../time.ts";
+import { ignore, stop, type Timer, until } from "../time.ts";
 import { foreignBodyMs, silenceTimeoutMs } from "../timeouts.ts";
 import type { Endpoint } from "./endpoint.ts";
 
@@ -32,7 +33,7 @@ export async function sendOnce(
   onPart: (bytes: number) => void,
 ): Promise<Response | QuorumKVError> {
   const timeout = new AbortController();
-  const end = either(signal, timeout);
+  const end = signalOfAttempt(signal!, timeout.signal, isStreamed);
   let timer: Timer = null;
   const restartTimer = (ms: number): void => {
     stop(timer);

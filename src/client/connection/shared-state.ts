@@ -1,6 +1,13 @@
 /**
- * The state that all clients of a namespace share, because a Worker often creates a client for each request. With state
+ * The state that the clients of a namespace share, because a Worker often creates a client for each request. With state
  * of its own, such a client would know no sequence number, and would always have a full retry budget.
+ *
+ * A Worker also creates a binding for each request, and a client cannot see the store or the props of a binding. So the two
+ * parts of the state are shared differently:
+ *
+ * - The sequence number stays with its binding. With the number of another namespace, a retry could apply a write twice.
+ * - The retry budget belongs to the `fetch` method, which all bindings of an isolate have in common. Bindings to different
+ *   stores or namespaces therefore share a budget unless their clients name different namespaces. That can only cost a retry.
  */
 import { RetryBudget } from "./retry-budget.ts";
 
@@ -17,17 +24,20 @@ export interface SharedState {
 type States = Map<string | null, SharedState>;
 
 const statesByUrl = new Map<string, States>();
-const statesByBinding = new WeakMap<object, States>();
+const statesByObject = new WeakMap<object, States>();
 
-/** @param store its URL or its binding. */
+/** @param store its URL, its binding, or the `fetch` method of bindings. */
 export function sharedStateOf(store: string | object, namespace: string | null): SharedState {
-  const stores = (typeof store === "string" ? statesByUrl : statesByBinding) as Map<
-    unknown,
-    States
-  >;
+  const stores = (typeof store === "string" ? statesByUrl : statesByObject) as Map<unknown, States>;
   if (!stores.has(store)) stores.set(store, new Map());
   const states = stores.get(store)!;
   if (states.size > maxNamespaces) states.clear();
-  if (!states.has(namespace)) states.set(namespace, { retryBudget: new RetryBudget() });
+  if (!states.has(namespace)) states.set(namespace, { retryBudget: budgetOf(store, namespace) });
   return states.get(namespace)!;
+}
+
+function budgetOf(store: string | object, namespace: string | null): RetryBudget {
+  const { fetch } = store as { readonly fetch?: unknown };
+  const isBinding = typeof store === "object" && typeof fetch === "function";
+  return isBinding ? sharedStateOf(fetch, namespace).retryBudget : new RetryBudget();
 }

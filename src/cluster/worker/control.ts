@@ -65,6 +65,7 @@ const actions: ReadonlyMap<string, (c: LocalContext, id: string) => Promise<void
   ["restart", restart],
   ["pause", pause],
   ["resume", resume],
+  ["slow", slow],
 ]);
 
 async function kill(c: LocalContext, id: string): Promise<void> {
@@ -78,6 +79,7 @@ async function restart(c: LocalContext, id: string): Promise<void> {
   // A paused replica would not respond to the leader check.
   if (faults.paused.has(id)) await kill(c, id);
   faults.killed.delete(id);
+  faults.slow.delete(id);
   // The others wait for their alarm or a request. To wake all groups at once would overload the runtime.
   await callAll(c, faults.takeMissedAlarms(id), replicaPaths.checkLeader);
 }
@@ -86,8 +88,22 @@ async function pause(_c: LocalContext, id: string): Promise<void> {
   faults.paused.add(id);
 }
 
+/** The default fails every probe of a replica, but no request for its status. */
+const delaysMs = { default: 700, max: 60_000 };
+
+async function slow(c: LocalContext, id: string): Promise<void> {
+  const { ms = String(delaysMs.default), ...others } = c.req.query();
+  if (Object.keys(others).length > 0 || !/^[1-9]\d*$/.test(ms) || Number(ms) > delaysMs.max)
+    throw new Problem(
+      "bad_parameter",
+      `the only parameter is ms, a whole number from 1 to ${delaysMs.max}`,
+    );
+  faults.slow.set(id, Number(ms));
+}
+
 async function resume(c: LocalContext, id: string): Promise<void> {
   faults.paused.delete(id);
+  faults.slow.delete(id);
   await callAll(c, faults.inMemory(id), resumePath);
 }
 
@@ -124,7 +140,8 @@ function checkReplicas(c: LocalContext, ids: readonly string[]): void {
 
 function activeFaults(c: LocalContext): Response {
   const { killed, paused, groups } = faults;
-  return json(c, { killed: [...killed], paused: [...paused], groups });
+  const delays = faults.slow.size > 0 ? { slow: Object.fromEntries(faults.slow) } : {};
+  return json(c, { killed: [...killed], paused: [...paused], groups, ...delays });
 }
 
 const json = (c: LocalContext, body: object): Response =>

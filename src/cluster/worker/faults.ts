@@ -14,6 +14,8 @@ export function faultIdOf(name: string): string {
 export class Faults {
   readonly killed = new Set<string>();
   readonly paused = new Set<string>();
+  /** The delay of the calls to each slow replica, in ms. */
+  readonly slow = new Map<string, number>();
   /** The partitions; null without a partition. A replica in none of them is isolated. */
   groups: readonly (readonly string[])[] | null = null;
   /**

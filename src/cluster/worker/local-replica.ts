@@ -1,7 +1,7 @@
 import { isWriterCall, serveWriterCall } from "../../edge/backups/entry-points.ts";
 import { isBatcherCall, serveBatcherCall } from "../../batcher/batcher.ts";
 import { ExpectedError } from "../../protocol/error-log.ts";
-import { backupWriterId, type ReplicaCall } from "../../protocol/replica-call.ts";
+import { isReplicaId, type ReplicaCall } from "../../protocol/replica-call.ts";
 import { Replica, type ReplicaEnv } from "../../replica/replica.ts";
 import { allCounts } from "./counts.ts";
 import { allBatchers, faultIdOf, faults, killedStatus, killReason } from "./faults.ts";
@@ -12,10 +12,10 @@ export const abortPath = "/_local/abort";
 export const resumePath = "/_local/resume";
 
 /**
- * A replica that can be killed, paused and partitioned. It runs the deployed code; faults only
+ * A replica that can be killed, paused, slowed and partitioned. It runs the deployed code; faults only
  * affect the events that it receives and the calls that it sends.
  *
- * As a batcher, it can be killed and paused. Like the edge, a batcher reaches all replicas during a partition.
+ * As a batcher, it can be killed, paused and slowed. Like the edge, a batcher reaches all replicas during a partition.
  */
 export class LocalReplica extends Replica {
   readonly #id: string;
@@ -26,7 +26,8 @@ export class LocalReplica extends Replica {
     super(ctx, envOfReplica(ctx.id.name!, env));
     this.#id = faultIdOf(ctx.id.name!);
     if (this.#id !== allBatchers) allCounts.push(this.counts);
-    if (this.#id !== backupWriterId) faults.objects.set(ctx.id.name!, new WeakRef(this));
+    if (this.#id === allBatchers || isReplicaId(this.#id))
+      faults.objects.set(ctx.id.name!, new WeakRef(this));
   }
 
   override async fetch(request: Request): Promise<Response> {
@@ -40,6 +41,8 @@ export class LocalReplica extends Replica {
         for (const resume of this.#pausedEvents.splice(0)) resume();
         return new Response();
     }
+    const delayMs = faults.slow.get(this.#id);
+    if (delayMs !== undefined) await new Promise((resolve) => setTimeout(resolve, delayMs));
     await this.#waitWhilePaused();
     // The runtime would log an error that is thrown here. The caller's binding throws one instead.
     if (faults.killed.has(this.#id)) return new Response(null, { status: killedStatus });
@@ -75,7 +78,7 @@ export class LocalReplica extends Replica {
   }
 
   #assertReachable(to: string): void {
-    if (faults.isPartitioned(this.#id, to))
+    if (isReplicaId(to) && faults.isPartitioned(this.#id, to))
       throw new ExpectedError(`replica ${this.#id} cannot reach ${to}: they are partitioned`);
   }
 }

@@ -4,6 +4,7 @@ import type { EdgeBindings, EdgeEnv } from "../env.ts";
 import { readMetrics } from "../metrics/catalog.ts";
 import { fetchNamespaceState } from "../metrics/fetch-state.ts";
 import { fetchLastBackup, ofPresentLife } from "../metrics/last-backup.ts";
+import { recheckAlone } from "../metrics/recheck.ts";
 import type { NamespaceState } from "../metrics/state.ts";
 import { formatMetrics, type MetricFamily, metricsType } from "../metrics/text-format.ts";
 import { type ApiOperation, operation } from "../operation.ts";
@@ -80,9 +81,13 @@ async function fetchStates(
     ]);
     return { ...state, lastBackup: lastBackup && ofPresentLife(lastBackup, state) };
   };
+  const lastRecheck = new Deadline(timeoutMs);
   const states: NamespaceState[] = [];
   for (let i = 0; i < groups.length; i += maxConcurrency) {
     states.push(...(await Promise.all(groups.slice(i, i + maxConcurrency).map(fetchState))));
   }
-  return states;
+  if (groups.length === 1) return states;
+  const hasFailed = ({ replicas }: NamespaceState): boolean =>
+    replicas.some(({ isReachable }) => !isReachable);
+  return recheckAlone(states, hasFailed, (i) => fetchState(groups[i]!), lastRecheck);
 }

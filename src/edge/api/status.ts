@@ -18,19 +18,20 @@ export const getStoreStatus: ApiOperation = operation({
   needs: ["admin:all"],
   orNeeds: "monitor:all",
   example: 'curl "{url}/v1/status?count=true"',
-  query: ["prefix", "limit", "cursor", "count", "timeout"],
+  query: ["prefix", "limit", "cursor", "count", "deleted", "timeout"],
   responses: {
     200: jsonResponse(
       "up to 100 namespaces with the reasons why they need attention, and a cursor if there are more",
     ),
   },
   read: (c, names) => readQuery(c.req.url, names),
-  async handle(c, { prefix = "", limit, cursor, count, timeout }) {
+  async handle(c, { prefix = "", limit, cursor, count, deleted, timeout }) {
     const all = entryRange(checkKeyFragment(prefix));
     const options = {
       range: cursor === undefined ? all : intersection(all, parseCursor(cursor).range),
       limit: parseLimit(limit, maxPageNamespaces, maxListKeys),
       countsKeys: parseFlag(count),
+      includesDeleted: parseFlag(deleted),
       includesRegistry: cursor === undefined,
     };
     const timeoutMs = parseTimeout(timeout);

@@ -6,15 +6,17 @@ import { isTokenProtocol } from "../access/authenticate.ts";
 import { checkToken } from "../access/check-token.ts";
 import { openGroup } from "../access/group-access.ts";
 import { endWithToken } from "../access/token-end.ts";
+import { pause } from "../deadline.ts";
 import type { EdgeEnv } from "../env.ts";
 import { checkKey, checkKeyFragment } from "../request/target.ts";
 import { type ApiOperation, namespaceOperation } from "../operation.ts";
 import { clientRegionOf } from "../group/regions.ts";
 import { Problem } from "../problem.ts";
 import { parseRevision, parseWait } from "../request/query.ts";
-import { openWatch } from "../group/watch.ts";
+import { openWatch, type WatchOptions } from "../group/watch.ts";
 import { watchHeaders } from "../response/event-source.ts";
 import { servedByHeader } from "../response/headers.ts";
+import { type Closing, relaySocket } from "../../protocol/watch/relay.ts";
 
 /** A stream of server-sent events, a long poll if `wait` is given, or a WebSocket. */
 export const watchOperation: ApiOperation = namespaceOperation({
@@ -52,17 +54,20 @@ export const watchOperation: ApiOperation = namespaceOperation({
     const client = c.req.raw.signal;
     const options = { request, from: clientRegionOf(c.req.raw), client };
     if (isOnSocket) {
-      const respond = async (socket: WebSocket): Promise<Response> =>
-        upgrade(c, await endWithToken(c, socket));
+      const respond: WatchOptions["respond"] = async (socket, _leftMs, delayMs, stale) =>
+        upgrade(
+          c,
+          relaySocket(await endWithToken(c, socket), () => untilStale(stale, delayMs)),
+        );
       return (await openWatch(group, { ...options, respond })).response;
     }
     const { response, servedBy } = await openWatch(group, {
       ...options,
-      respond: async (socket, leftMs, delayMs) =>
+      respond: async (socket, leftMs, delayMs, stale) =>
         respondToWatch(
           leftMs === null ? await endWithToken(c, socket) : socket,
           leftMs,
-          client,
+          AbortSignal.any([client, stale]),
           delayMs,
         ),
     });
@@ -72,6 +77,12 @@ export const watchOperation: ApiOperation = namespaceOperation({
     return new Response(response.body, { headers: { ...headers, ...servedByHeader(servedBy) } });
   },
 });
+
+async function untilStale(stale: AbortSignal, reconnectDelayMs: number): Promise<Closing> {
+  if (!stale.aborted) await new Promise((resolve) => stale.addEventListener("abort", resolve));
+  await pause(reconnectDelayMs);
+  return { code: 1012, reason: "this replica may miss changes; connect again" };
+}
 
 function upgrade(c: Context<EdgeEnv>, webSocket: WebSocket): Response {
   const protocol = selectSubprotocol(c.req.header("Sec-WebSocket-Protocol"));

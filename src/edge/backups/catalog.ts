@@ -5,7 +5,7 @@ import { savedSettingsSchema } from "../namespaces/saved-settings.ts";
 import { withEffect } from "../effects.ts";
 import { describeCreation } from "../export/source.ts";
 import { Problem } from "../problem.ts";
-import { bucketOf, retrying } from "./bucket.ts";
+import { bucketOf, bucketsOf, retrying } from "./bucket.ts";
 
 /**
  * The objects of the backups in a bucket:
@@ -170,8 +170,18 @@ const readMetadata = ({
   isSafety: safety === "true",
 });
 
-/** Lists the namespaces that have objects in a bucket. */
-export async function listBackedUp(bucket: R2Bucket): Promise<string[]> {
+/** Lists the namespaces that have objects in their bucket, sorted by name. */
+export async function listBackedUp(env: EdgeBindings): Promise<string[]> {
+  const names = await Promise.all(
+    bucketsOf(env).map(async (bucket) =>
+      // A bucket can have several bindings.
+      (await listFolders(bucket)).filter((name) => bucketOf(env, name) === bucket),
+    ),
+  );
+  return names.flat().toSorted();
+}
+
+async function listFolders(bucket: R2Bucket): Promise<string[]> {
   const found: string[] = [];
   let cursor: string | undefined;
   do {

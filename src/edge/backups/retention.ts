@@ -27,7 +27,7 @@ type ListedBackup = Pick<
 >;
 
 /**
- * Returns the backups that may be deleted. The newest one is always kept.
+ * Returns the backups that may be deleted. The newest one that is no safety backup is always kept.
  *
  * Only periods with a backup count, since a namespace without changes gets none. So the state at the end
  * of each of the last periods is kept, and a wrong clock deletes nothing that it should not.
@@ -35,11 +35,13 @@ type ListedBackup = Pick<
  * A safety backup has a state that somebody has rejected, so it never takes the place of another backup.
  *
  * @param backups from the oldest to the newest.
+ * @param isDeleted true if the namespace was deleted. A safety backup is then not kept for being the newest.
  */
 export function findObsolete<Listed extends ListedBackup>(
   backups: readonly Listed[],
   rules: readonly KeepRule[],
   nowMs: number,
+  isDeleted = false,
 ): Listed[] {
   const newestFirst = backups.filter(({ isSafety }) => !isSafety).toReversed();
   const isProtected = (fromMs: number): boolean => fromMs > nowMs - protectedMs;
@@ -48,7 +50,7 @@ export function findObsolete<Listed extends ListedBackup>(
     ...rules.flatMap((rule) => findKept(newestFirst, rule)),
     ...findLastStates(recent),
     ...backups.filter(({ isManual, createdMs }) => isManual && isProtected(createdMs)),
-    ...backups.slice(-1),
+    ...(isDeleted ? [] : backups.slice(-1)),
     ...findLastOfLives(newestFirst, isProtected),
   ]);
   return backups.filter((backup) => !kept.has(backup));

@@ -10,18 +10,16 @@ import { anyRegion } from "../../protocol/settings.ts";
 import type { Deadline } from "../deadline.ts";
 import { Problem } from "../problem.ts";
 import type { ReplicaGroupClient } from "../group/client.ts";
-import {
-  fetchMemberStatusesOrThrow,
-  newestLeaderOrThrow,
-  statusTimeoutMs,
-  waitForLeader,
-} from "../group/discovery/members.ts";
+import { newestLeaderOrThrow, statusTimeoutMs } from "../group/discovery/members.ts";
+import { fetchGroupMembers, waitForGroupLeader } from "./deleted-group.ts";
 
 /** A requested change of the members of a group. */
-export type RequestedMemberChange =
+export type RequestedMemberChange = { readonly mayBeDeleted?: boolean } &
   /** `replaces` is the voter that the new replica replaces; null adds one. */
-  | { readonly type: "add"; readonly region: string | null; readonly replaces: string | null }
-  | { readonly type: "remove"; readonly id: string };
+  (
+    | { readonly type: "add"; readonly region: string | null; readonly replaces: string | null }
+    | { readonly type: "remove"; readonly id: string }
+  );
 
 /** A member as it was when a change was chosen. */
 export type KnownMember = Pick<MemberStatus, "id" | "role">;
@@ -42,7 +40,9 @@ const maxBackoffMs = 100;
 const fetchLeaderStatus = async (
   group: ReplicaGroupClient,
   statusMs: number,
-): Promise<ReplicaStatus> => newestLeaderOrThrow(await fetchMemberStatusesOrThrow(group, statusMs));
+  { mayBeDeleted = false }: RequestedMemberChange,
+): Promise<ReplicaStatus> =>
+  newestLeaderOrThrow(await fetchGroupMembers(group, statusMs, mayBeDeleted));
 
 /**
  * Changes the members of a group, and waits until the change completes or the time limit is
@@ -62,7 +62,12 @@ export async function changeMembers(
   let leaderId = "";
   for await (const _ of deadline.attempts(maxBackoffMs)) {
     // A leader that is to be removed first transfers its leadership.
-    const { leader } = await waitForLeader(group, statusMs, deadline);
+    const leader = await waitForGroupLeader(
+      group,
+      statusMs,
+      deadline,
+      requested.mayBeDeleted ?? false,
+    );
     if (chosenFor !== null && !areSame(chosenFor, leader.members)) throw haveMembersChanged(group);
     const change = {
       change: toMemberChange(requested, leader, group),
@@ -92,7 +97,7 @@ function toMemberChange(
   { members, nextId }: ReplicaStatus,
   { settings, namespace }: ReplicaGroupClient,
 ): MembershipChangeRequest["change"] {
-  if (requested.type === "remove") return requested;
+  if (requested.type === "remove") return { type: "remove", id: requested.id };
   const { replaces, region } = requested;
   if (region !== null && region !== anyRegion && jurisdictionOf(namespace) !== null) {
     const detail = `Cloudflare chooses the places within a jurisdiction: send "${anyRegion}" as the region, or only replaces`;
@@ -163,7 +168,7 @@ export async function waitForMembers(
   for await (const _ of deadline.attempts(maxBackoffMs)) {
     if (deadline.isOver) break;
     // The change itself can move the leadership, so there may be no leader for a moment.
-    const newest = await fetchLeaderStatus(group, statusMs).catch(
+    const newest = await fetchLeaderStatus(group, statusMs, requested).catch(
       logErrorOf("a change of the members"),
     );
     status = newest ?? status;

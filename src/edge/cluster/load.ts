@@ -1,12 +1,12 @@
 /** Sums up the load that the replicas of a namespace report, and warns before it reaches a limit. */
 import { dedupWindowSize } from "../../kv/dedup/dedup-window.ts";
-import { idempotencyLimits, idempotencyTtlMs } from "../../kv/dedup/idempotency.ts";
+import { fixedLimits, idempotencyTtlMs } from "../../kv/dedup/idempotency.ts";
 import type { ReplicaLoad } from "../../protocol/load.ts";
 import type { ReplicaStatus } from "../../protocol/management.ts";
 import type { ClusterWarning } from "./missing-copies.ts";
 
 type Reports = readonly Pick<ReplicaStatus, "id" | "load">[];
-type Rate = Exclude<keyof ReplicaLoad, "batchers">;
+type Rate = Exclude<keyof ReplicaLoad, "batchers" | "idempotencyWindowSeconds">;
 
 /**
  * The rates from which the status warns, as docs/monitoring/alerts.yml does. Each is 80 % of a limit: a slow object takes 200
@@ -18,7 +18,7 @@ const highRates = { directCalls: 160, requests: 8000, writes: 2400 } as const;
 /** A memory for a fixed number of writes, which lasts the shorter the more writes arrive. */
 interface WriteWindow {
   readonly name: "retry" | "watch" | "idempotency";
-  /** The number of writes that it holds, and the rate of those writes. */
+  /** The number of writes that it holds unless the replica reports its time, and the rate of those writes. */
   readonly size: number;
   readonly rate: Rate;
   /** The time that applications rely on. docs/monitoring/alerts.yml has the same times. */
@@ -49,7 +49,7 @@ const writeWindows: readonly WriteWindow[] = [
   },
   {
     name: "idempotency",
-    size: idempotencyLimits.count,
+    size: fixedLimits.count,
     rate: "idempotentWritesPerSecond",
     neededSeconds: idempotencyTtlMs / 1000,
     explain: (time) =>
@@ -77,7 +77,10 @@ export const measureWindows = (reports: Reports): readonly MeasuredWindow[] =>
   writeWindows.flatMap((window) => {
     const { replica, perSecond } = findHighest(reports, window.rate);
     if (perSecond === 0) return [];
-    return [{ ...window, replica, perSecond, seconds: Math.floor(window.size / perSecond) }];
+    const { load } = reports.find(({ id }) => id === replica)!;
+    const reported = window.name === "idempotency" ? load?.idempotencyWindowSeconds : undefined;
+    const seconds = reported ?? Math.floor(window.size / perSecond);
+    return [{ ...window, replica, perSecond, seconds }];
   });
 
 export const warnAboutLoad = (reports: Reports): readonly ClusterWarning[] => [

@@ -6,6 +6,7 @@ export interface ClusterWarning {
   readonly code:
     | "missing_copy"
     | "removal_pending"
+    | "degraded_replica"
     | "overlapping_regions"
     | "many_direct_calls"
     | "near_capacity"

@@ -91,7 +91,11 @@ const itemSchema = z.strictObject({
   lease_ttl: z.optional(z.number()),
 });
 
-const trailerSchema = z.strictObject({ done: z.literal(true), count: z.int(), revision: z.int() });
+const trailerSchema = z.strictObject({
+  done: z.literal(true),
+  count: z.int().check(z.minimum(0)),
+  revision: z.int(),
+});
 
 export interface ExportHeader {
   readonly type: "header";
@@ -178,7 +182,8 @@ function toImportedValue(
   }
   // Scripts write 0 for a value that never expires.
   if (typeof item.expires !== "number" || item.expires === 0) return { ...value, ...attributes };
-  const expiresMs = Math.floor(item.expires * 1000);
+  // The product can be just below the ms that an export has written.
+  const expiresMs = Math.round(item.expires * 1000);
   if (!(expiresMs <= nowMs + maxTtlMs)) {
     const accepted = "a time within ten years, as Unix time in seconds";
     throw invalidValue("bad_body", "expires", item.expires, accepted);

@@ -6,12 +6,14 @@
  * backups also have the time at which the registry has recorded the creation. That time is among the
  * `settings`, where releases 0.3 and 0.4 ignore unknown fields.
  */
-import { defaultTimeoutMs, systemNamespace } from "../../protocol/limits.ts";
+import { systemNamespace } from "../../protocol/limits.ts";
 import { Deadline } from "../deadline.ts";
 import type { ReplicaGroupClient } from "../group/client.ts";
 import { findEntry } from "../namespaces/registry.ts";
 import { Problem } from "../problem.ts";
+import { type Consistency, linearizable } from "../request/consistency.ts";
 import { toSeconds } from "../request/expiry.ts";
+import type { NamespaceTarget } from "../target.ts";
 import { describeExportHeader, type ExportHeader } from "./format.ts";
 
 interface Creation {
@@ -26,34 +28,61 @@ export const describeCreation = (createdMs: number | null | undefined): Creation
 export async function describeHeaderWithSource(
   revision: number,
   group: ReplicaGroupClient,
+  { timeoutMs, consistency }: NamespaceTarget,
 ): Promise<object> {
   const header = describeExportHeader(group.namespace)(revision);
-  const settings = await readCreation(group, defaultTimeoutMs);
+  // A read with less time would take a slow cold start for a failure, and wake the registry.
+  const confirmedMs = consistency.type === "any" ? 0 : 0.85 * timeoutMs;
+  const confirmed = confirmedMs === 0 ? null : await readCreation(group, confirmedMs, linearizable);
+  const settings = confirmed ?? (await readCreationAnywhere(group, timeoutMs - confirmedMs));
   return settings.created === undefined ? header : { ...header, settings };
 }
 
-/** Returns the revision of an export or backup if it is one of this namespace; null otherwise. */
+/**
+ * Reads the creation time for an export or backup, which must not need a majority of the registry. An outdated time
+ * matches no namespace, which is safe.
+ */
+export const readCreationAnywhere = async (
+  group: ReplicaGroupClient,
+  timeoutMs: number,
+): Promise<Creation> => (await readCreation(group, timeoutMs, { type: "any" })) ?? {};
+
+/**
+ * Returns the revision of an export or backup if it is one of this namespace; null otherwise.
+ *
+ * @throws Problem if the registry cannot tell. The restore would lose its source for good.
+ */
 export async function findSource(
   group: ReplicaGroupClient,
   { namespace, revision, settings }: Omit<ExportHeader, "type">,
   timeoutMs: number,
 ): Promise<number | null> {
-  if (namespace !== group.namespace || settings?.created === undefined) return null;
-  const { created } = await readCreation(group, timeoutMs);
+  if (namespace !== group.namespace || revision < 0 || settings?.created === undefined) return null;
+  const creation = await readCreation(group, timeoutMs, linearizable);
+  if (creation === null) {
+    const detail = `the registry must confirm that this data is from ${namespace}, and did not respond in time; try again; if it persists, check /v1/ns/${systemNamespace}/cluster`;
+    throw new Problem("unavailable", detail);
+  }
+  const { created } = creation;
   return created === settings.created ? revision : null;
 }
 
-/** Exports and restores also work without the registry, so the time is unknown then. */
-async function readCreation(group: ReplicaGroupClient, timeoutMs: number): Promise<Creation> {
+/** Returns null if the registry does not respond. */
+async function readCreation(
+  group: ReplicaGroupClient,
+  timeoutMs: number,
+  consistency: Consistency,
+): Promise<Creation | null> {
   try {
     const entry = await findEntry(
       group.ofNamespace(systemNamespace),
       group.namespace,
       new Deadline(timeoutMs),
+      consistency,
     );
     return describeCreation(entry?.createdMs);
   } catch (error) {
-    if (error instanceof Problem) return {};
+    if (error instanceof Problem) return null;
     throw error;
   }
 }

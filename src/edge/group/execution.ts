@@ -25,7 +25,7 @@ import type { Deadline } from "../deadline.ts";
 import { type Attempt, hasResponse, isAmbiguous, isFinalResult } from "./attempt.ts";
 import { callBatcher } from "./batchers/call.ts";
 import type { BatcherAddress } from "./batchers/address.ts";
-import { isBatchable } from "./calls/batchable.ts";
+import { isBatchable, isLarge } from "./calls/batchable.ts";
 import { sendAlone } from "./calls/deliver.ts";
 import { queueOf } from "./calls/queue.ts";
 import type { ReplicaGroupClient } from "./client.ts";
@@ -129,6 +129,8 @@ export class Execution {
       previous.servedBy.deletedAt === servedBy.deletedAt;
     const canRaise = !this.progress.isAmbiguous && !isSecond;
     if (result.type !== "expired" || !canRaise) return false;
+    // After a rebuild, a batcher can have given the isolate a sequence number of the old epoch.
+    if (sequence < (this.#floor ?? 0)) this.#group.known.setSequence(sequence);
     this.#floor = sequence;
     return true;
   }
@@ -168,7 +170,8 @@ export class Execution {
     if ("batcher" in target)
       return callBatcher(group, target.batcher, request, { deadline, isFirstAttempt });
     const { replica, isForOne = false, isMissing = false } = target;
-    const isBatched = canBatch && !isForOne && !isMissing && isBatchable(request);
+    const isBatched =
+      canBatch && !isForOne && !isMissing && isBatchable(request) && !isLarge(request);
     if (isBatched) {
       // A replica without a group would execute a retry without recording its result.
       assert(isFirstAttempt, "a batch has only first attempts");

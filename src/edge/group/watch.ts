@@ -11,7 +11,7 @@
  */
 import type { ServedBy } from "../../protocol/client.ts";
 import { defaultTimeoutMs, maxWatchers } from "../../protocol/limits.ts";
-import type { ReplicaStatus } from "../../protocol/management.ts";
+import type { ReplicaStatus, StatusResult } from "../../protocol/management.ts";
 import { isOverloaded } from "../../protocol/platform-errors.ts";
 import {
   fullPeersHeader,
@@ -24,6 +24,8 @@ import type { Member } from "../../raft/types.ts";
 import { Deadline } from "../deadline.ts";
 import { Problem } from "../problem.ts";
 import { readCacheOf } from "./cache/read-cache.ts";
+import { askNearest } from "./calls/hedged-call.ts";
+import { watchCheckOf } from "./discovery/watch-check.ts";
 import { execute } from "./execute.ts";
 import { type Region, sortByLatency } from "./regions.ts";
 import type { ReplicaGroupClient } from "./client.ts";
@@ -61,17 +63,19 @@ export interface WatchOptions {
    *
    * @param waitMs the time that is left for a long poll; null for other watches.
    * @param reconnectDelayMs see `respondToWatch`.
+   * @param stale aborts if the watch must end, because its replica may miss changes.
    */
   readonly respond: (
     socket: WebSocket,
     waitMs: number | null,
     reconnectDelayMs: number,
+    stale: AbortSignal,
   ) => Promise<Response> | Response;
   /** The region of the client; null if it is unknown. */
   readonly from: Region | null;
   /** Aborts when the client disconnects. */
   readonly client: AbortSignal;
-  /** The replica that has just responded as the leader: its status need not be checked. */
+  /** The replica that has just responded as the leader: it is not checked, so the wait must be short. */
   readonly leader?: Candidate;
 }
 
@@ -98,7 +102,8 @@ export async function openWatch(
   let compactRevision: number | null = null;
   let refusal = "none could be reached in time";
   let isAnyFull = false;
-  for await (const { servedBy, revision, watches } of findReplicas(group, options)) {
+  for await (const candidate of findReplicas(group, options)) {
+    const { revision } = candidate;
     if (!isReached && after! > revision) await checkIsReached(group, after!);
     isReached = true;
     // The time to find the first replica is no part of the wait.
@@ -106,17 +111,12 @@ export async function openWatch(
     // A watch that begins now also shows what is written while it is being opened.
     after ??= revision;
     const request = { ...reduceWait(options.request, Date.now() - beganMs), after };
-    const opened = await group
-      .watch(servedBy.replica, request, new Deadline(responseTimeoutMs))
-      .catch(nullUnlessOverloaded);
-    const socket = opened?.webSocket;
-    const response = socket
-      ? await options.respond(socket, request.waitMs, reconnectDelayMs(watches))
-      : opened;
+    const opened = await openSocket(group, candidate, { ...options, request });
+    const response = opened && (await respondTo(group, opened, { ...options, request }));
     // The error ends the search for a replica. The client has gone and does not receive it.
     if (options.client.aborted) throw new Problem("unavailable", "the client has disconnected");
     if (response === null) continue;
-    if (response.ok || response.status === 101) return { response, servedBy };
+    if (response.ok || response.status === 101) return { response, servedBy: opened!.servedBy };
     const body = await response.text();
     if (response.status === 410) {
       compactRevision = Math.min(compactRevision ?? Infinity, compactRevisionIn(body));
@@ -126,6 +126,61 @@ export async function openWatch(
   if (compactRevision !== null) throw compactedProblem(compactRevision);
   if (isAnyFull) throw fullProblem();
   throw new Problem("unavailable", `no replica accepts the watch (${refusal}); try again`);
+}
+
+/** The response of a replica: its socket, or a refusal. */
+type Opened = Candidate & WatchResponse;
+
+/** Asks a candidate for the watch, and while it is late also the voters that are further away. Keeps only the first socket. */
+function openSocket(
+  group: ReplicaGroupClient,
+  candidate: Candidate,
+  { request, from, leader }: WatchOptions,
+): Promise<Opened | null> {
+  let hasResult = false;
+  const open = async (at: Candidate): Promise<Opened | null> => {
+    const response = await group
+      .watch(
+        at.servedBy.replica,
+        { ...request, isMonitored: leader === undefined },
+        new Deadline(responseTimeoutMs),
+      )
+      .catch(nullUnlessOverloaded);
+    if (response === null) return null;
+    if (hasResult || (at !== candidate && !response.webSocket)) return discard(response);
+    hasResult = true;
+    return { ...at, response };
+  };
+  const { replica, term } = candidate.servedBy;
+  if (leader !== undefined || !group.voters.some(({ id }) => id === replica))
+    return open(candidate);
+  return askNearest(group, { from, canHedge: true }, async (id, overtaken) => {
+    if (id === replica) return open(candidate);
+    if (overtaken().length === 0 || watchCheckOf(group).isStale(id)) return null;
+    const status = await fetchStatus(group, id);
+    return !hasResult && canServe(status, term) ? open(toCandidate(status, null)) : null;
+  });
+}
+
+async function discard({ webSocket, body }: Response): Promise<null> {
+  webSocket?.accept();
+  webSocket?.close(1000);
+  await body?.cancel();
+  return null;
+}
+
+function respondTo(
+  group: ReplicaGroupClient,
+  { response, servedBy, watches }: Opened,
+  { request, respond, leader }: WatchOptions,
+): Promise<Response> | Response {
+  const socket = response.webSocket;
+  if (!socket) return response;
+  const stale =
+    leader === undefined
+      ? watchCheckOf(group).monitor(group, servedBy.replica, socket)
+      : new AbortController().signal;
+  return respond(socket, request.waitMs, reconnectDelayMs(watches), stale);
 }
 
 function reconnectDelayMs(watches: WatchCounts | undefined): number {
@@ -184,13 +239,13 @@ async function* findReplicas(
   if (isMissing && options.leader === undefined) {
     return yield* findReplicas(group, { ...options, leader: await readNewestRevision(group) });
   }
-  for (const each of orderReplicas(members, options)) {
+  for (const each of orderReplicas(group, members, options)) {
     if (each.servedBy.replica !== expected?.servedBy.replica) yield each;
   }
 }
 
 /**
- * Finds the replica for a watch with at most two status calls. Returns null if the replica is full
+ * Finds the replica for a watch with usually one or two status calls. Returns null if the replica is full
  * or unreachable, or may be cut off from the group and have no changes to send.
  *
  * @throws Problem if the first status and one more call show that all replicas are full.
@@ -200,48 +255,53 @@ async function findExpectedReplica(
   options: WatchOptions,
 ): Promise<Candidate | null> {
   const { id: knownLeader, term: knownTerm } = group.known.leader;
-  const beginsNow = options.request.after === null;
-  const preferred = (leader: string | null): string =>
-    sortByPreference(group.voters, leader, options)[0]!;
-  const fetchStatus = async (id: string): Promise<ReplicaStatus | null> => {
-    const deadline = new Deadline(statusTimeoutMs);
-    const status = await group.status(id, deadline).catch(nullUnlessOverloaded);
-    return status?.type === "status" ? status : null;
-  };
-  const first = await fetchStatus(
-    beginsNow && knownLeader !== null ? knownLeader : preferred(knownLeader),
-  );
-  if (first === null) return null;
-  if (isFull(first.watches) && (await areAllFull(group, first, options))) throw fullProblem();
-  if (first.leader === null) return null;
-  // An isolate that knew no leader has no term to compare with, so the leader must confirm it.
-  const needsLeader = beginsNow || first.leader !== knownLeader;
-  const statusOf = async (id: string): Promise<ReplicaStatus | null> =>
-    id === first.id ? first : fetchStatus(id);
-  const [status, leader] = await Promise.all([
-    statusOf(preferred(first.leader)),
-    needsLeader ? statusOf(first.leader) : null,
-  ]);
-  if (status?.leader !== first.leader || isFull(status.watches)) return null;
+  const { request, from } = options;
+  const check = watchCheckOf(group);
+  const sparesLeader = request.waitMs !== 0 && group.voters.length > 1;
+  const statuses = new Map<string, Promise<StatusResult | null>>();
+  const statusOf = (id: string): Promise<StatusResult | null> =>
+    statuses.get(id) ?? statuses.set(id, fetchStatus(group, id)).get(id)!;
+  const status = await askNearest(group, { from, canHedge: true }, async (id) => {
+    if ((sparesLeader && id === knownLeader) || check.isStale(id)) return null;
+    const each = await statusOf(id);
+    const isLeader = each?.type === "status" && each.leader === id;
+    return isLeader && sparesLeader && !isFull(each.watches) ? null : each;
+  });
+  if (status?.type !== "status") return null;
+  if (isFull(status.watches) && (await areAllFull(group, status, options))) throw fullProblem();
   // The same leader may have been elected again while the replica was quiescent and cut off.
-  if (status.term < knownTerm) return null;
-  if (needsLeader && (leader?.role !== "leader" || leader.diverged || !follows(status, leader)))
-    return null;
-  if (!lacksOwnWrite(group, options.request, status)) return toCandidate(status, leader);
-  const current = leader ?? (await statusOf(first.leader));
-  return current && toCandidate(current, null);
+  if (!canServe(status, knownTerm)) return null;
+  const written = readCacheOf(group.known).ownRevisionFor({ type: "count", range: request.range });
+  const lacksOwnWrite = wouldMiss(request, status, written ?? 0);
+  // Without a known leader there is no term to compare with, and a poll may end before the next check.
+  const isUnchecked =
+    status.leader !== knownLeader || (request.waitMs !== null && !check.hasRecentResult);
+  if (request.after !== null && !isUnchecked && !lacksOwnWrite) return toCandidate(status, null);
+  const leader = await statusOf(status.leader);
+  if (leader?.type !== "status" || leader.role !== "leader" || leader.diverged) return null;
+  if (wouldMiss(request, status, leader.revision)) return toCandidate(leader, null);
+  return follows(status, leader) ? toCandidate(status, leader) : null;
 }
 
-/** True if a poll would return without a change that this isolate has written. The leader can respond to it at once. */
-function lacksOwnWrite(
-  { known }: ReplicaGroupClient,
-  { range, after, waitMs }: WatchRequest,
-  { revision }: ReplicaStatus,
-): boolean {
-  if (waitMs === null || after === null) return false;
-  const written = readCacheOf(known).ownRevisionFor({ type: "count", range }) ?? 0;
-  return written > Math.max(after, revision);
-}
+const fetchStatus = (group: ReplicaGroupClient, id: string): Promise<StatusResult | null> =>
+  group.status(id, new Deadline(statusTimeoutMs)).catch(nullUnlessOverloaded);
+
+/** True if a replica has room for a watch, and knows a leader of this term or a later one. */
+const canServe = (
+  status: StatusResult | null,
+  term: number,
+): status is ReplicaStatus & { readonly type: "status"; readonly leader: string } =>
+  status?.type === "status" &&
+  status.leader !== null &&
+  status.term >= term &&
+  !isFull(status.watches);
+
+/** True if a poll at a replica may return without a revision that the leader has. */
+const wouldMiss = (
+  { after, waitMs }: WatchRequest,
+  status: ReplicaStatus,
+  revision: number,
+): boolean => waitMs !== null && after !== null && revision > Math.max(after, status.revision);
 
 /** Asks a full replica whether its peers are full too. It tells that when it refuses a watch. */
 async function areAllFull(
@@ -254,8 +314,7 @@ async function areAllFull(
     .watch(id, poll, new Deadline(responseTimeoutMs))
     .catch(nullUnlessOverloaded);
   if (response?.webSocket) {
-    response.webSocket.accept();
-    response.webSocket.close(1000);
+    await discard(response);
     return false;
   }
   if ((await response?.text()) !== tooManyWatches) return false;
@@ -284,7 +343,11 @@ const follows = (status: ReplicaStatus, leader: ReplicaStatus): boolean =>
  * Orders the reachable members by preference. Members that are cut off from the leader come last:
  * they have no new changes to send until they reach it again. Only full members follow them.
  */
-function orderReplicas(members: readonly MemberWithStatus[], options: WatchOptions): Candidate[] {
+function orderReplicas(
+  group: ReplicaGroupClient,
+  members: readonly MemberWithStatus[],
+  options: WatchOptions,
+): Candidate[] {
   const reachable = members.filter(isReachable);
   const leader = newestLeader(members);
   // After a deployment, the replica that campaigns is usually the next leader.
@@ -301,7 +364,9 @@ function orderReplicas(members: readonly MemberWithStatus[], options: WatchOptio
   const isConnected = (status: ReplicaStatus): boolean =>
     leaderTerm(status) === newestTerm && (leader === null || follows(status, leader));
   const rank = (status: ReplicaStatus): number =>
-    isFull(status.watches) ? 2 : Number(!isConnected(status));
+    isFull(status.watches)
+      ? 2
+      : Number(!isConnected(status) || watchCheckOf(group).isStale(status.id));
   return sorted.sort((a, b) => rank(a) - rank(b)).map((status) => toCandidate(status, leader));
 }
 
@@ -320,7 +385,7 @@ const toCandidate = (
 });
 
 /**
- * Reads the newest revision at the leader. If the namespace does not exist, its bootstrap replica responds,
+ * Reads the newest revision at the leader. If the namespace does not exist, an empty replica responds,
  * where watches can wait for the first change.
  */
 async function readNewestRevision(group: ReplicaGroupClient): Promise<Candidate> {

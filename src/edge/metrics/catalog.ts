@@ -165,6 +165,11 @@ export const metrics: readonly Metric[] = [
     ({ isReachable }) => isReachable,
   ),
   ofReplica(
+    "quorumkv_replica_degraded",
+    "1 if the replica responds, but recent calls of the leader to it were late or failed",
+    ({ status }, { leader }) => status && (leader?.degraded ?? []).includes(status.id),
+  ),
+  ofReplica(
     "quorumkv_replica_is_leader",
     "1 if the replica leads the namespace",
     ({ status }, { leader }) => status && status.id === leader?.id,

@@ -1,11 +1,12 @@
 import type { ReplicaMetrics } from "../../protocol/metrics.ts";
 import type { Deadline } from "../deadline.ts";
+import { isGroupMissing } from "../cluster/deleted-group.ts";
 import { findUnfinishedCopies } from "../cluster/missing-copies.ts";
 import type { ReplicaGroupClient } from "../group/client.ts";
 import {
   fetchMemberStatuses,
-  isNotFound,
   type MemberWithStatus,
+  type Needed,
   newestLeader,
   statusTimeoutMs,
 } from "../group/discovery/members.ts";
@@ -20,13 +21,19 @@ export interface DescribedMember extends MemberWithStatus {
 export async function describeMembers(
   group: ReplicaGroupClient,
   deadline: Deadline,
+  needed?: Needed,
 ): Promise<readonly DescribedMember[]> {
   const metrics = new Map<string, ReplicaMetrics | null>();
-  const members = await fetchMemberStatuses(group, statusTimeoutMs, async (id, call) => {
-    const described = await group.describe(id, call.within(deadline.leftMs));
-    metrics.set(id, described.metrics);
-    return described.status;
-  });
+  const members = await fetchMemberStatuses(
+    group,
+    statusTimeoutMs,
+    async (id, call) => {
+      const described = await group.describe(id, call.within(deadline.leftMs));
+      metrics.set(id, described.metrics);
+      return described.status;
+    },
+    needed,
+  );
   return members.map(({ member, status }) => ({
     member,
     status,
@@ -34,14 +41,19 @@ export async function describeMembers(
   }));
 }
 
-/** Asks all replicas of a namespace for their metrics, without waking them. */
+/**
+ * Asks all replicas of a namespace for their metrics, without waking them.
+ *
+ * @param mayBeDeleted true if the group of a deleted namespace counts as existing.
+ */
 export async function fetchNamespaceState(
   group: ReplicaGroupClient,
   deadline: Deadline,
+  mayBeDeleted = false,
 ): Promise<Omit<NamespaceState, "lastBackup">> {
   const members = await describeMembers(group, deadline);
   const isReachable = members.some(({ status }) => status !== null);
-  const exists = isReachable ? !isNotFound(group, members) : null;
+  const exists = isReachable ? !isGroupMissing(group, members, mayBeDeleted) : null;
   const replicas = members.map(({ member, status, metrics }) => ({
     member,
     status: status?.type === "status" ? status : null,

@@ -1,5 +1,6 @@
 import { systemNamespace } from "../../protocol/limits.ts";
 import type { BootstrapRecord } from "../../protocol/management.ts";
+import { hasPlacedId } from "../../protocol/member-ids.ts";
 import type { Member } from "../../raft/types.ts";
 import type { Deadline } from "../deadline.ts";
 import {
@@ -7,13 +8,16 @@ import {
   bootstrapGroup,
   intactMembers,
   prepareRegistry,
+  referEntryReplicas,
   registryOf,
   type Reservation,
   reserveMembers,
   toRecord,
 } from "../group/creation/bootstrap.ts";
 import type { ReplicaGroupClient } from "../group/client.ts";
-import { isEmptyEverywhere } from "./empty-everywhere.ts";
+import { confirmNoGroup } from "../group/discovery/no-group.ts";
+import { hasReferral } from "../group/discovery/signposts.ts";
+import { markUncertainRegions } from "../placement/locate.ts";
 import { recordGroup, registerAgain, registerExisting, type StoredRecord } from "./registry.ts";
 
 export type GroupCreation =
@@ -41,22 +45,31 @@ export async function createGroup(
   // Each of the three can wait for a cold start, or for a replica that is down.
   const unneeded = new AbortController();
   const preparing = prepareRegistry(registry, deadline.until(unneeded.signal));
+  // An early return does not wait for it.
+  preparing.catch(() => {});
   const reservation = await reserveMembers(group, members, deadline);
-  if (typeof reservation === "string") {
+  if (typeof reservation === "string" || (hasPlacedId(members) && !reservation.acceptsPlacedIds)) {
     unneeded.abort();
-    return reservation;
+    return typeof reservation === "string" ? reservation : "older";
   }
   const [located] = await Promise.all([locating, preparing]);
-  const record = toRecord(located, reservation);
+  let record = toRecord(located, reservation);
   const { namespace } = group;
   let stored = await recordGroup(registry, namespace, record, false, deadline);
   // The group of an earlier release has no record, and may be at any replica that has not responded.
-  if (stored === "listed" && reservation.isComplete && (await isEmptyEverywhere(group, deadline)))
+  const lastUsedId =
+    stored === "listed" && reservation.isComplete
+      ? await confirmNoGroup(group, [], deadline)
+      : null;
+  if (lastUsedId !== null) {
+    record = toRecord(located, { ...reservation, lastUsedId });
     stored = await recordGroup(registry, namespace, record, true, deadline);
+  }
   if (stored === "recorded") return bootstrap(group, record, reservation, deadline);
-  if (stored === "listed") return whyNotEmpty(group);
+  if (stored === "listed") return whyNotEmpty(group, deadline);
+  group.placeInitialMembers(stored.members);
   const present =
-    stored.members.length === members.length || stored.storages.length === 0
+    idsOf(stored.members) === idsOf(members) || stored.storages.length === 0
       ? reservation
       : await reserveMembers(group, stored.members, deadline);
   if (typeof present === "string") return present;
@@ -74,9 +87,11 @@ async function resumeCreation(
   const registry = group.ofNamespace(systemNamespace);
   const { length: intactCount } = intactMembers(stored, present);
   // A member without a recorded id may have joined the group, and lost its storage since.
-  if (!present.isComplete && intactCount <= stored.members.length / 2) return "unreachable";
+  if (!present.isComplete && intactCount <= stored.members.length / 2)
+    return whyNotEmpty(group, deadline);
   if (intactCount === 0) {
-    if (!(await isEmptyEverywhere(group, deadline))) return whyNotEmpty(group);
+    if ((await confirmNoGroup(group, stored.members, deadline)) === null)
+      return whyNotEmpty(group, deadline);
     // A deletion removes the record only together with an entry.
     await registerExisting(registry, group.namespace, deadline);
     return "lost";
@@ -92,15 +107,25 @@ async function bootstrap(
   present: Reservation,
   deadline: Deadline,
 ): Promise<GroupCreation> {
-  const creation = await bootstrapGroup(group, record, present, deadline);
+  const obstacle = await referEntryReplicas(group, record, deadline);
+  if (obstacle !== null) return obstacle;
+  const members = markUncertainRegions(group, record.members);
+  const creation = await bootstrapGroup(group, { ...record, members }, present, deadline);
   if (creation === "unconfirmed") group.effects.addPossible("created");
   else group.effects.add("created");
   return creation;
 }
 
-/** A replica that knows a group has named its members. */
-const whyNotEmpty = ({ known }: ReplicaGroupClient): BootstrapObstacle =>
-  known.voters.length > 0 ? "exists" : "unreachable";
+/** The group exists if a replica or a signpost names its members. */
+async function whyNotEmpty(
+  group: ReplicaGroupClient,
+  deadline: Deadline,
+): Promise<BootstrapObstacle> {
+  const isKnown = group.known.voters.length > 0 || (await hasReferral(group, "all", deadline));
+  return isKnown === true ? "exists" : "unreachable";
+}
+
+const idsOf = (members: readonly Member[]): string => members.map(({ id }) => id).join();
 
 const hasMembers = ({ members }: BootstrapRecord, wanted: readonly Member[]): boolean =>
   members.length === wanted.length &&

@@ -6,9 +6,8 @@ import { Problem } from "../problem.ts";
 import type { ReplicaGroupClient } from "../group/client.ts";
 import {
   existenceOf,
-  fetchMemberStatuses,
+  fetchMajorityStatuses,
   type MemberWithStatus,
-  peekMemberStatuses,
   statusTimeoutMs,
   votersOrThrow,
 } from "../group/discovery/members.ts";
@@ -32,13 +31,13 @@ export const savedSettingsSchema = z.object({
 
 export type SavedSettings = Readonly<z.infer<typeof savedSettingsSchema>>;
 
-/** Reads the settings for a backup, without waking the namespace. */
-export async function saveSettings(
+/** Returns the settings for a backup. */
+export function saveSettings(
   group: ReplicaGroupClient,
+  members: readonly MemberWithStatus[],
   keepMs: number | null,
   title: string = group.namespace,
-): Promise<SavedSettings> {
-  const members = await peekMemberStatuses(group, statusTimeoutMs);
+): SavedSettings {
   return {
     ...saveMembers(group, members),
     history: keepMs === null ? null : toSeconds(keepMs),
@@ -82,11 +81,17 @@ export async function restoreSettings(
 ): Promise<void> {
   if (Object.keys(saved).join() === "created") return;
   const { namespace } = group;
-  const isBound = jurisdictionOf(namespace) !== null;
-  const wanted = parseSettings(namespace, { ...saved, ...(isBound && { regions: undefined }) });
+  // Regions that count as chosen would cost each new isolate a further call.
+  const isDefault = saved.regions?.join() === group.members.map(({ region }) => region).join();
+  const isUnchosen = isDefault || jurisdictionOf(namespace) !== null;
+  const wanted = parseSettings(namespace, { ...saved, ...(isUnchosen && { regions: undefined }) });
   const step = (): Deadline => new Deadline(timeoutMs);
   try {
-    const members = await fetchMemberStatuses(group, Math.min(statusTimeoutMs, timeoutMs));
+    const members = await fetchMajorityStatuses(
+      group,
+      Math.min(statusTimeoutMs, timeoutMs),
+      "creation",
+    );
     const existence = existenceOf(group, members);
     const keepMs = wanted.keepMs ?? undefined;
     if (existence === "exists") {

@@ -1,5 +1,6 @@
 import * as z from "zod/mini";
 import { jurisdictionOf, jurisdictions } from "../../protocol/limits.ts";
+import { choosesIds, placedIdFor } from "../../protocol/member-ids.ts";
 import { anyRegion, locationHints } from "../../protocol/settings.ts";
 import type { Member } from "../../raft/types.ts";
 import { Problem } from "../problem.ts";
@@ -56,18 +57,27 @@ export function parseSettings(
   return { regions, replicas, keepMs, placement, create };
 }
 
-/** The members of a new group with these settings. */
+/** The members of a new group with these settings. Members with chosen regions get placed ids. */
 export function initialMembersOf(
-  { members, initialRegions, settings }: ReplicaGroupClient,
+  { namespace, members, initialRegions, settings }: ReplicaGroupClient,
   { regions: chosen, replicas = members.length }: NamespaceSettings,
 ): readonly Member[] {
+  const inTurn = (regions: readonly string[]): string[] =>
+    Array.from({ length: replicas }, (_, i) => regions[i % regions.length]!);
   // The region of a single member would get all replicas.
-  const regions =
-    chosen ?? (members.length > 1 ? members.map(({ region }) => region) : initialRegions);
-  const initialMembers = Array.from({ length: replicas }, (_, i) => ({
-    id: String(i + 1),
-    region: regions[i % regions.length]!,
-  }));
+  const usual = inTurn(members.length > 1 ? members.map(({ region }) => region) : initialRegions);
+  const wanted = chosen === undefined ? usual : inTurn(chosen);
+  // With automatic placement, a read from anywhere may have placed the entry replicas.
+  const isChosen = settings.isPlacementAutomatic
+    ? chosen !== undefined
+    : wanted.join() !== usual.join();
+  const isPlaced = isChosen && choosesIds(namespace, settings);
+  const initialMembers: Member[] = [];
+  for (const [i, region] of wanted.entries())
+    initialMembers.push({
+      id: isPlaced ? placedIdFor(region, initialMembers) : String(i + 1),
+      region,
+    });
   const { remoteReplicas } = settings;
   const homeless = initialMembers.find(({ id }) => remoteReplicas?.urls.has(id) === false);
   if (homeless === undefined) return initialMembers;

@@ -19,7 +19,7 @@ const resourcesByTitle: Readonly<Record<string, readonly string[]>> = {
   "Access tokens": ["tokens"],
   "Export and import": ["export", "import"],
   Backups: ["backups"],
-  Cluster: ["cluster"],
+  Cluster: ["cluster", "left-regions"],
   "Keys at one replica": ["replicas"],
   "Health and metrics": ["livez", "readyz", "status", "metrics"],
   Documentation: ["openapi.json", "docs", "problems"],

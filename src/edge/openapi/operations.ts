@@ -5,6 +5,7 @@ import { exportOperations } from "../api/exports.ts";
 import { historyOperations } from "../api/history.ts";
 import { keyOperations } from "../api/keys.ts";
 import { leaseOperations } from "../api/leases.ts";
+import { leftRegionOperations } from "../api/left-regions.ts";
 import { listOperations } from "../api/list.ts";
 import { lockOperations } from "../api/locks.ts";
 import { healthOperations } from "../api/meta.ts";
@@ -81,6 +82,7 @@ export const operations: readonly ApiOperation[] = [
   ...exportOperations,
   ...backupOperations,
   ...clusterOperations,
+  ...leftRegionOperations,
   ...tokenOperations,
   ...healthOperations,
   getStoreStatus,

@@ -127,6 +127,7 @@ const pathParameters: Readonly<Record<string, string>> = {
   "backups/{id}": "id of the backup",
   "tokens/{id}": "id of the access token",
   "{key}": "the complete key, percent-encoded, with %2F for each slash",
+  "{region}": "a location hint, like weur",
   "{file}": "name of a file in the backup's manifest",
   "problems/{name}": "error code, with - for each _",
 };

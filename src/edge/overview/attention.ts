@@ -2,6 +2,7 @@
 import type { ReplicaStatus } from "../../protocol/management.ts";
 import type { Attention, AttentionReason } from "../../protocol/store-status.ts";
 import { countSpareReplicas } from "../../protocol/tolerance.ts";
+import { warnAboutDegraded } from "../cluster/degraded-replicas.ts";
 import { warnAboutLoad } from "../cluster/load.ts";
 import type { NamespaceState } from "../metrics/state.ts";
 
@@ -32,6 +33,9 @@ export function findAttention(state: ReplicasState): readonly Attention[] {
   return [
     ...checkMajority(state, newest),
     ...checkCopies(state),
+    ...warnAboutDegraded(state.leader, statuses)
+      .slice(0, 1)
+      .flatMap(({ detail }) => because("degraded_replica", detail)),
     ...statuses
       .filter(({ diverged }) => diverged)
       .slice(0, 1)

@@ -1,10 +1,12 @@
 /** Examines one namespace for the status of the store, without waking it. */
 import { logError, messageOf } from "../../protocol/error-log.ts";
 import { isVerification, maxCountedKeys } from "../../protocol/limits.ts";
+import type { MemberStatus } from "../../protocol/management.ts";
 import {
   type Attention,
   type NamespaceStatus,
   reasonsWorstFirst,
+  type RemovedReplica,
 } from "../../protocol/store-status.ts";
 import type { CoveredRange } from "../backups/coverage.ts";
 import { Deadline } from "../deadline.ts";
@@ -13,6 +15,7 @@ import type { ReplicaGroupClient } from "../group/client.ts";
 import { statusTimeoutMs } from "../group/discovery/members.ts";
 import { fetchNamespaceState } from "../metrics/fetch-state.ts";
 import type { RegistryEntry } from "../namespaces/registry.ts";
+import { isRegionUncertain } from "../placement/locate.ts";
 import { Problem } from "../problem.ts";
 import { toSeconds } from "../request/expiry.ts";
 import { findAttention, newestStatusIn, type ReplicasState, statusesIn } from "./attention.ts";
@@ -24,6 +27,7 @@ export interface Examination {
   readonly env: EdgeBindings;
   readonly registry: ReplicaGroupClient;
   readonly countsKeys: boolean;
+  readonly includesDeleted: boolean;
   readonly covered: readonly CoveredRange[];
 }
 
@@ -33,23 +37,31 @@ const replicasTimeoutMs = 2 * statusTimeoutMs;
 /** An error becomes the reason `unknown`, so that one namespace cannot hide the others. */
 export async function examineNamespace(
   entry: Listed,
-  { env, registry, countsKeys, covered }: Examination,
+  { env, registry, countsKeys, includesDeleted, covered }: Examination,
 ): Promise<NamespaceStatus> {
   try {
     const group = registry.ofNamespace(entry.namespace);
-    const state = await fetchNamespaceState(group, new Deadline(replicasTimeoutMs));
-    const [keys, ofBackups] = await Promise.all([
+    const state = await fetchNamespaceState(
+      group,
+      new Deadline(replicasTimeoutMs),
+      includesDeleted,
+    );
+    const [newest] = statusesIn(state).toSorted((a, b) => b.lastApplied - a.lastApplied);
+    const deleted = newest?.deleted === true;
+    const [keys, ofBackups, removed] = await Promise.all([
       countsKeys ? countKeys(group, state) : null,
-      checkBackupAge(env, entry, state, covered),
+      deleted ? [] : checkBackupAge(env, entry, state, covered),
+      includesDeleted ? findRemoved(group, state) : null,
     ]);
     // The temporary copy of `backup verify` has one replica on purpose.
     const ofReplicas = findAttention(state).filter(
       ({ reason }) => reason !== "no_tolerance" || !isVerification(entry.namespace),
     );
-    return describe(entry, state, keys, [...ofReplicas, ...ofBackups]);
+    const status = describe(entry, group, state, keys, [...ofReplicas, ...ofBackups]);
+    return removed === null ? status : { ...status, deleted, removed };
   } catch (error) {
     if (!(error instanceof Problem)) logError("the status of a namespace", error);
-    return describe(entry, null, null, [{ reason: "unknown", detail: messageOf(error) }]);
+    return describe(entry, registry, null, null, [{ reason: "unknown", detail: messageOf(error) }]);
   }
 }
 
@@ -66,14 +78,34 @@ async function countKeys(group: ReplicaGroupClient, state: ReplicasState): Promi
   return batch?.description?.keys ?? null;
 }
 
+/** Returns the removed replicas that may still have their data. */
+async function findRemoved(
+  group: ReplicaGroupClient,
+  { unfinishedCopies }: ReplicasState,
+): Promise<readonly RemovedReplica[]> {
+  const asked = (unfinishedCopies?.removed ?? []).map(async (id): Promise<RemovedReplica[]> => {
+    const described = await group.describe(id, new Deadline(statusTimeoutMs)).catch(() => null);
+    if (described === null) return [{ id, region: null }];
+    return described.status.type === "status" ? [{ id, region: described.status.region }] : [];
+  });
+  return (await Promise.all(asked)).flat();
+}
+
 function describe(
   { namespace, createdMs }: Listed,
+  group: ReplicaGroupClient,
   state: ReplicasState | null,
   keys: number | null,
   attention: readonly Attention[],
 ): NamespaceStatus {
   const statuses = state === null ? [] : statusesIn(state);
   const members = (state && newestStatusIn(state))?.members ?? [];
+  const describeMember = (member: MemberStatus): NamespaceStatus["replicas"][number] => {
+    const { id, region, role, replaces } = member;
+    const reachable = state!.replicas.some((each) => each.member.id === id && each.isReachable);
+    const described = { id, region, role, replaces, reachable };
+    return isRegionUncertain(group, member) ? { ...described, region_uncertain: true } : described;
+  };
   const rank = ({ reason }: Attention): number => reasonsWorstFirst.indexOf(reason);
   return {
     name: namespace,
@@ -84,13 +116,7 @@ function describe(
     max_bytes: highest(statuses.map(({ maxStorageBytes }) => maxStorageBytes)),
     requests_per_second: highest(statuses.map(({ load }) => load?.requestsPerSecond)),
     asleep: state?.isAsleep ?? false,
-    replicas: members.map(({ id, region, role, replaces }) => ({
-      id,
-      region,
-      role,
-      replaces,
-      reachable: state!.replicas.some((each) => each.member.id === id && each.isReachable),
-    })),
+    replicas: members.map(describeMember),
     attention: attention.toSorted((a, b) => rank(a) - rank(b)),
   };
 }

@@ -8,7 +8,8 @@ import type { CoveredRange } from "../backups/coverage.ts";
 import { Deadline } from "../deadline.ts";
 import type { EdgeBindings } from "../env.ts";
 import { backupCoverageKey, entryKeyOf } from "../group/creation/registry-keys.ts";
-import { listEntries, readNote, type StoredNote } from "../namespaces/registry.ts";
+import { recheckAlone } from "../metrics/recheck.ts";
+import { listEntries, listGroups, readNote, type StoredNote } from "../namespaces/registry.ts";
 import { Problem } from "../problem.ts";
 import { type Consistency, linearizable } from "../request/consistency.ts";
 import { type Examination, examineNamespace } from "./examine.ts";
@@ -27,6 +28,10 @@ export interface PageOptions {
   readonly limit: number;
   readonly countsKeys: boolean;
   readonly includesRegistry: boolean;
+  /** True to include the groups of deleted namespaces, and removed replicas. */
+  readonly includesDeleted?: boolean;
+  /** If present, failed namespaces are examined again until then. */
+  readonly lastRecheck?: Deadline;
 }
 
 export interface ScannedPage {
@@ -55,11 +60,18 @@ export class StoreScan {
   }
 
   /** Returns fewer than `limit` namespaces if replicas are slow or hang, but always at least one of those that remain. */
-  async page({ range, limit, countsKeys, includesRegistry }: PageOptions): Promise<ScannedPage> {
+  async page({
+    range,
+    limit,
+    countsKeys,
+    includesRegistry,
+    includesDeleted = false,
+    lastRecheck,
+  }: PageOptions): Promise<ScannedPage> {
     const { registry, visible, isRegistryVisible } = this.#access;
     const [{ entries, rest }, coverage] = await Promise.all([
       this.#read((deadline, consistency) =>
-        listEntries(
+        (includesDeleted ? listGroups : listEntries)(
           registry,
           visible,
           range,
@@ -70,7 +82,13 @@ export class StoreScan {
       ),
       bucketsOf(this.#env).length === 0 ? null : this.readNote<CoveredRange[]>(backupCoverageKey),
     ]);
-    const examination = { env: this.#env, registry, countsKeys, covered: coverage?.value ?? [] };
+    const examination = {
+      env: this.#env,
+      registry,
+      countsKeys,
+      includesDeleted,
+      covered: coverage?.value ?? [],
+    };
     const namespaces: NamespaceStatus[] = [];
     const waiting = entries.entries();
     const examineNext = async (): Promise<void> => {
@@ -86,8 +104,12 @@ export class StoreScan {
       ...Array.from({ length }, examineNext),
     ]);
     const isCut = namespaces.length < entries.length;
+    const examine = (i: number): Promise<NamespaceStatus> =>
+      examineNamespace(entries[i]!, examination);
     return {
-      namespaces,
+      namespaces: lastRecheck
+        ? await recheckAlone(namespaces, hasFailed, examine, lastRecheck)
+        : namespaces,
       registry: ofRegistry,
       rest: isCut ? { ...range, from: nextKey(entryKeyOf(namespaces.at(-1)!.name)) } : rest,
     };
@@ -115,6 +137,12 @@ export class StoreScan {
     return read(new Deadline(timeoutMs), { type: "any" });
   }
 }
+
+/** True for the findings that a late response or an election can cause. */
+const hasFailed = ({ attention }: NamespaceStatus): boolean =>
+  attention.some(({ reason }) =>
+    ["no_majority", "no_leader", "unknown", "missing_copy"].includes(reason),
+  );
 
 async function examineRegistry(examination: Examination): Promise<NamespaceStatus | null> {
   const entry = { namespace: systemNamespace, createdMs: null };

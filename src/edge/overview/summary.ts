@@ -34,7 +34,7 @@ export interface StoreSummary {
   readonly registry: NamespaceStatus | null;
 }
 
-/** A pass that began earlier is discarded, as after a pause of the scrapes. */
+/** A pass that began earlier is discarded, as after a pause of the scrapes. A note expires after the same time. */
 const maxAgeMs = 24 * 3_600_000;
 
 export async function advanceSummary(
@@ -43,6 +43,7 @@ export async function advanceSummary(
   timeoutMs: number,
 ): Promise<StoreSummary> {
   const scan = new StoreScan(env, access, timeoutMs);
+  const lastRecheck = new Deadline(timeoutMs);
   const key = summaryKeyOf(await nameScope(access.visible));
   const note = await scan.readNote<Passes>(key);
   const complete = unlessOutdated(note?.value.complete);
@@ -54,6 +55,7 @@ export async function advanceSummary(
     limit: maxPageNamespaces,
     countsKeys: false,
     includesRegistry: true,
+    lastRecheck,
   });
   const tally = addToTally(earlier, namespaces);
   const passes: Passes =
@@ -64,7 +66,7 @@ export async function advanceSummary(
   if (scan.isListConfirmed && (note !== null || !isOnePage)) {
     const deadline = new Deadline(timeoutMs / 2);
     // Of two simultaneous scrapes, one saves its page. After a failure, the next scrape repeats the page, and the age grows.
-    await saveNote(access.registry, key, isOnePage ? null : passes, deadline, note).catch(
+    await saveNote(access.registry, key, isOnePage ? null : passes, deadline, note, maxAgeMs).catch(
       (error: unknown) => {
         if (!(error instanceof Problem) || error.status < 500) throw error;
       },

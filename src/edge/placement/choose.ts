@@ -93,11 +93,13 @@ interface Reached extends Timed {
  * makes the mean request slower.
  *
  * @param leader the id of the leader.
+ * @param allowed the regions that can get a new replica.
  */
 export function choosePlacement(
   members: readonly PlacedMember[],
   leader: string,
   clients: Clients,
+  allowed: readonly Region[] = homeRegions,
   roundTrips: RoundTrips = roundTripMs,
 ): PlacementStep | null {
   if (clients.size === 0) return null;
@@ -118,7 +120,7 @@ export function choosePlacement(
   }
 
   const newRegions = members.filter(({ isNew }) => isNew).map(({ region }) => region);
-  const reached = findReachable({ placement: present, ms: nowMs }, newRegions, time);
+  const reached = findReachable({ placement: present, ms: nowMs }, newRegions, allowed, time);
   if (!reached.some(isWorthwhile)) return null;
   /** Breaks ties: a placement whose followers are nearer to the leader is faster while one of them is lost. */
   const spreadMs = ([first, ...rest]: Placement): number =>
@@ -183,6 +185,7 @@ function unchangedReadsMs(
 function findReachable(
   start: Timed,
   newRegions: readonly string[],
+  allowed: readonly Region[],
   time: (regions: Placement) => Timed,
 ): readonly Reached[] {
   const nameOf = (regions: Placement): string => regions.toSorted().join();
@@ -195,9 +198,7 @@ function findReachable(
       if (newRegions.includes(replaced)) continue;
       // Two replicas in one region could be lost together.
       const staying = placement.toSpliced(i, 1);
-      const free = homeRegions.filter(
-        (home) => !staying.some((each) => canShareRegion(each, home)),
-      );
+      const free = allowed.filter((home) => !staying.some((each) => canShareRegion(each, home)));
       for (const region of free) {
         const regions = placement.with(i, region);
         const name = nameOf(regions);

@@ -1,4 +1,6 @@
-import { jurisdictionOf } from "../../protocol/limits.ts";
+import { jurisdictionOf, systemNamespace } from "../../protocol/limits.ts";
+import { hasPlacedId } from "../../protocol/member-ids.ts";
+import { anyRegion } from "../../protocol/settings.ts";
 import type { Member } from "../../raft/types.ts";
 import type { Deadline } from "../deadline.ts";
 import type { ReplicaGroupClient } from "../group/client.ts";
@@ -17,7 +19,7 @@ const tolerance = { ms: 50, share: 0.4 };
 /**
  * Returns the founding members of a new group near its first client, with the regions in which their objects are.
  * Cloudflare creates an object near the region that its first call names. That call can be a read from another
- * continent, and no object knows its place, so only the time of calls shows it.
+ * continent, and no object knows its place, so only the time of calls shows it. Without these times, a region is marked as uncertain.
  *
  * @param deadline that of the whole creation.
  */
@@ -27,23 +29,53 @@ export async function locateInitialMembers(
   deadline: Deadline,
 ): Promise<readonly Member[]> {
   const { clientRegion, settings, namespace } = group;
-  if (!settings.isPlacementAutomatic || clientRegion === null || jurisdictionOf(namespace) !== null)
-    return initialMembers;
+  if (!settings.isPlacementAutomatic || jurisdictionOf(namespace) !== null) return initialMembers;
+  const unmeasured = initialMembers.map((member, i) =>
+    possibleRegionsOf(i).length > 1 ? asUncertain(member) : member,
+  );
   // The calls would only wait for their timeout.
-  if (initialMembers.some(({ id }) => group.routes.isUnreachable(id))) return initialMembers;
+  if (clientRegion === null || initialMembers.some(({ id }) => group.routes.isUnreachable(id)))
+    return unmeasured;
   const locating = deadline.within(Math.min(maxLocatingMs, deadline.leftMs / 3));
   let shortestMs = initialMembers.map(() => Infinity);
   for (let call = 1; ; call++) {
     const timesMs = await Promise.all(
       initialMembers.map(({ id }) => timeCall(group, id, locating)),
     );
-    if (timesMs.includes(Infinity)) return initialMembers;
+    if (timesMs.includes(Infinity)) return unmeasured;
     shortestMs = timesMs.map((ms, i) => Math.min(ms, shortestMs[i]!));
     const located = fitRegions(initialMembers, clientRegion, shortestMs);
     if (call === calls || located.every((member, i) => member === initialMembers[i]))
       return located;
   }
 }
+
+/**
+ * Marks the first members whose objects an earlier call may have placed elsewhere: entry replicas if REGIONS has changed, and
+ * further ones if a lost group of this name may have used their ids. The registry must have responded before.
+ */
+export function markUncertainRegions(
+  group: ReplicaGroupClient,
+  members: readonly Member[],
+): readonly Member[] {
+  if (hasPlacedId(members)) return members;
+  const { changedEntries } = group.ofNamespace(systemNamespace).known;
+  const wasUsed = members[0]!.lastUsedId !== undefined;
+  return members.map((member, i) => {
+    const isUncertain = i < group.members.length ? changedEntries.includes(member.id) : wasUsed;
+    return isUncertain && member.region !== anyRegion ? asUncertain(member) : member;
+  });
+}
+
+/** True if a member may be in another region than it is reported in. A separate Worker follows its own settings. */
+export function isRegionUncertain({ settings }: ReplicaGroupClient, member: Member): boolean {
+  const { id, region } = member;
+  if (settings.gatewaySecrets === null || region === anyRegion)
+    return member.isRegionUncertain === true;
+  return !settings.members.some((each) => each.id === id && each.region === region);
+}
+
+const asUncertain = (member: Member): Member => ({ ...member, isRegionUncertain: true });
 
 /** Returns the time of a call that does nothing, in ms; infinite if it fails. */
 function timeCall(group: ReplicaGroupClient, id: string, deadline: Deadline): Promise<number> {

@@ -72,6 +72,7 @@ export function explainStay({
   members,
   leader,
   clients,
+  leftRegions,
 }: PlacementSummary): string {
   if (offReason !== null) return `placement is off: ${offReason}`;
   const needsRepair = findOverlaps(members).length > 0;
@@ -85,5 +86,6 @@ export function explainStay({
   if (leader === null) return "the group has no leader at the moment";
   const isWaiting = members.some(({ isNew }) => isNew);
   const recent = isWaiting ? "; replicas that have joined in the last 7 days stay" : "";
-  return `no other regions make requests much faster${recent}`;
+  const left = leftRegions.length > 0 ? `; the store has left ${leftRegions.join(", ")}` : "";
+  return `no other regions make requests much faster${recent}${left}`;
 }

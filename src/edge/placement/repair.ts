@@ -1,7 +1,7 @@
 /** Chooses the replacement that separates replicas whose regions overlap. */
+import type { Region } from "../group/regions.ts";
 import {
   type Clients,
-  homeRegions,
   meanMs,
   type PlacedMember,
   type PlacementStep,
@@ -16,18 +16,20 @@ import { canShareRegion, findOverlaps } from "./overlap.ts";
  *
  * @param leader the id of the leader.
  * @param counted if it is empty, the clients are assumed to be in the leader's region.
+ * @param allowed the regions that can get a new replica.
  */
 export function chooseRepair(
   members: readonly PlacedMember[],
   leader: string,
   counted: Clients,
+  allowed: readonly Region[],
 ): PlacementStep | null {
   const present = regionsOf(members, leader);
   const clients: Clients =
     counted.size > 0 ? counted : new Map([[present[0]!, { writes: 1, reads: 1, nearReads: 0 }]]);
   const candidates = findOverlaps(members).flatMap(({ member: { id } }) => {
     const staying = members.filter((member) => member.id !== id).map(({ region }) => region);
-    return homeRegions.map((region) => ({
+    return allowed.map((region) => ({
       id,
       region,
       // Seven replicas can leave no region free.

@@ -1,20 +1,27 @@
-import { jurisdictionOf } from "../../protocol/limits.ts";
+import { jurisdictionOf, systemNamespace } from "../../protocol/limits.ts";
 import { addClients, type MutableCountsByRegion } from "../../protocol/metrics.ts";
 import { anyRegion } from "../../protocol/settings.ts";
 import type { Deadline } from "../deadline.ts";
 import { findRestingLeader } from "../cluster/group-status.ts";
 import type { ReplicaGroupClient } from "../group/client.ts";
 import {
+  existenceOf,
   isNotFound,
   namespaceNotFound,
+  type Needed,
   newestLeader,
+  noteUnreachable,
   votersOrThrow,
 } from "../group/discovery/members.ts";
+import { execute } from "../group/execute.ts";
+import type { Region } from "../group/regions.ts";
 import { type DescribedMember, describeMembers } from "../metrics/fetch-state.ts";
+import { readLeftRegions } from "../namespaces/registry.ts";
 import {
   choosePlacement,
   type ClientRequests,
   type Clients,
+  homeRegions,
   meanMs,
   type PlacedMember,
   type PlacementStep,
@@ -44,6 +51,8 @@ export interface PlacementSummary {
   readonly next: PlacementStep | null;
   /** The reason why the replicas have to stay where they are; null if there is none. */
   readonly offReason: string | null;
+  /** The regions that were excluded from the choice of `next`. */
+  readonly leftRegions: readonly string[];
 }
 
 export interface RegionTimes {
@@ -54,29 +63,74 @@ export interface RegionTimes {
 
 /**
  * Asks all replicas where their clients are, without waking them, and finds the next step towards the best
- * placement.
+ * placement in any regions.
  *
  * @throws Problem if the namespace does not exist, or if no member has responded.
  */
 export async function summarisePlacement(
   group: ReplicaGroupClient,
   deadline: Deadline,
+  needed?: Needed,
 ): Promise<PlacementSummary> {
-  const replicas = await describeMembers(group, deadline);
+  const replicas = await describeMembers(group, deadline, needed);
   if (isNotFound(group, replicas)) throw namespaceNotFound(group.namespace);
+  if (existenceOf(group, replicas) === "missing") {
+    // Replica 1 has not responded. A read asks the registry instead.
+    noteUnreachable(group, replicas);
+    await execute(group, { type: "retention" }, { deadline, mustExist: true });
+  }
   const voters = votersOrThrow(replicas);
   const isAsleep = replicas.every(({ metrics }) => metrics?.isAsleep === true);
   const leader = newestLeader(replicas) ?? (isAsleep ? findRestingLeader(replicas) : null);
   const members = voters.map(({ id, region }) => ({ id, region, isNew: isNew(replicas, id) }));
   const clients = sumClients(replicas);
   const offReason = findOffReason(group, members);
-  const summary = { replicas, members, leader: leader?.id ?? null, clients, offReason };
+  const summary = {
+    replicas,
+    members,
+    leader: leader?.id ?? null,
+    clients,
+    offReason,
+    leftRegions: [],
+  };
   if (offReason !== null) return { ...summary, times: new Map(), next: null };
   const isSettled =
     leader !== null &&
     replicas.length === voters.length &&
     replicas.every(({ metrics }) => metrics?.clients !== undefined);
-  const next = isSettled ? findNextStep(members, leader.id, clients) : null;
+  return withStep(
+    summary,
+    isSettled ? findNextStep(members, leader.id, clients, homeRegions) : null,
+  );
+}
+
+/** Chooses the next step again, so that no step moves a replica into a left region. */
+export function withoutRegions(
+  summary: PlacementSummary,
+  leftRegions: readonly string[],
+): PlacementSummary {
+  const { members, leader, clients, next } = summary;
+  if (next === null || leftRegions.length === 0) return summary;
+  const allowed = homeRegions.filter((region) => !leftRegions.includes(region));
+  return withStep({ ...summary, leftRegions }, findNextStep(members, leader!, clients, allowed));
+}
+
+/** Like `withoutRegions`. Reads the left regions from the registry, but only if a replica would move. */
+export async function avoidLeftRegions(
+  group: ReplicaGroupClient,
+  summary: PlacementSummary,
+  deadline: Deadline,
+): Promise<PlacementSummary> {
+  if (summary.next?.type !== "replace") return summary;
+  const registry = group.ofNamespace(systemNamespace);
+  return withoutRegions(summary, await readLeftRegions(registry, deadline));
+}
+
+function withStep(
+  summary: Omit<PlacementSummary, "times" | "next">,
+  next: PlacementStep | null,
+): PlacementSummary {
+  const { members, clients } = summary;
   const present = regionsOf(members, summary.leader);
   const times = [...clients].map(([region, requests]): [string, RegionTimes] => {
     const alone = new Map([[region, requests]]);
@@ -94,8 +148,11 @@ function findNextStep(
   members: readonly PlacedMember[],
   leader: string,
   clients: Clients,
+  allowed: readonly Region[],
 ): PlacementStep | null {
-  const next = chooseRepair(members, leader, clients) ?? choosePlacement(members, leader, clients);
+  const next =
+    chooseRepair(members, leader, clients, allowed) ??
+    choosePlacement(members, leader, clients, allowed);
   if (next === null || (next.type === "replace" && !next.isRepair)) return next;
   const after =
     next.type === "lead"
@@ -105,7 +162,7 @@ function findNextStep(
         );
   const nextLeader =
     next.type === "lead" ? next.id : after.find(({ region }) => region === next.leaderRegion)!.id;
-  const last = findNextStep(after, nextLeader, clients) ?? next;
+  const last = findNextStep(after, nextLeader, clients, allowed) ?? next;
   return { ...next, endMs: last.endMs, endRegions: last.endRegions };
 }
 

@@ -72,6 +72,12 @@ export const parameters = {
     exceptions: { getStoreStatus: "count the keys of each namespace" },
   },
   cursor: textParameter("cursor of the previous page; all other parameters must stay the same"),
+  deleted: {
+    ...flagParameter("accept a deleted namespace, which keeps its replicas"),
+    exceptions: {
+      getStoreStatus: "include deleted namespaces, and removed replicas that may still have data",
+    },
+  },
   delimiter: textParameter(
     "group keys that contain this text after the prefix, and return only their common prefix",
   ),

@@ -1,5 +1,5 @@
 import type { ClientCommand, TransactionCommand, TransactionOperation } from "../command.ts";
-import type { IdempotencyRecord } from "./idempotency.ts";
+import { type IdempotencyRecord, replayedResultOf } from "./idempotency.ts";
 import { isInRange } from "../key-range.ts";
 import type { ExecutionResult, OperationResult, TransactionResult } from "../result.ts";
 import type { KvTable, Row } from "../table.ts";
@@ -78,7 +78,7 @@ export function reconstructResult(
     idempotencyRecord !== null &&
     idempotencyRecord.fingerprint === command.idempotency?.fingerprint
   ) {
-    const { result } = idempotencyRecord;
+    const result = replayedResultOf(idempotencyRecord);
     if (result.type === "transaction" && result.revision === recorded.revision) return result;
   }
   // An edge never sends another command under the same request id.

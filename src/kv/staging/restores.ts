@@ -10,6 +10,7 @@
  *    number is the announced total. Otherwise the restore is discarded.
  *
  * A tick discards a restore that has not continued for `restoreTimeoutMs`, and so does a new restore.
+ * The leader holds a new restore back while the present one is active (replica/writes/restore-guard.ts).
  *
  * Invariant: all staged keys have the revision `base + 1`, which is chosen at the beginning, in the next
  * range of revisions (epochs.ts). The restore is refused if the namespace has reached that range

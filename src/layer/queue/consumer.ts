@@ -1,6 +1,6 @@
 /** Runs the handler of a queue: for the jobs that are due, or for all jobs as they become due. */
 import { type QuorumKV, QuorumKVError } from "../../client/index.ts";
-import { ignore, pause, stop, until } from "../../client/time.ts";
+import { abortWith, ignore, pause, stop, until } from "../../client/time.ts";
 import type { Tx } from "../attempt.ts";
 import { isRetryable, needsList, pauseAfter } from "../errors.ts";
 import type { StoreClock } from "./clock.ts";
@@ -180,7 +180,8 @@ export async function listen<Data>(
         : Math.min(...waiting.values()) - clock.earliestMs;
   for (let failures = 0; ; failures++) {
     const round = new AbortController();
-    const end = signal ? AbortSignal.any([signal, round.signal]) : round.signal;
+    const end = round.signal;
+    const detach = abortWith(signal, round);
     let wake = ignore;
     const follow = async (from: number): Promise<void> => {
       for await (const { type, key } of kv.watch({ prefix, from, signal: end })) {
@@ -219,6 +220,7 @@ export async function listen<Data>(
         }
       }
     } catch (error) {
+      detach();
       if (signal?.aborted) return;
       round.abort();
       // This throws at once, unless a later attempt can succeed.

@@ -14,7 +14,7 @@ import { type LogIndex, type Term, asTerm } from "../types.ts";
 export class IncomingSnapshot {
   #term: Term = asTerm(0);
   #transferNumber = 0;
-  /** The number of the next chunk. */
+  /** The number of the next chunk; -1 if the transfer was abandoned. */
   #nextChunk = 0;
   /** The last entry that the snapshot includes. */
   #index: LogIndex | null = null;
@@ -29,6 +29,14 @@ export class IncomingSnapshot {
 
   complete(): void {
     this.#index = null;
+  }
+
+  /** Ends an unfinished transfer that the log has overtaken. The host may then delete its chunks. */
+  abandonIfCommitted(commitIndex: LogIndex): void {
+    if (this.#index === null || this.#index > commitIndex) return;
+    this.#index = null;
+    // A delayed chunk must not continue the transfer.
+    this.#nextChunk = -1;
   }
 
   /**

@@ -21,10 +21,19 @@ export const isContact = (message: Message): boolean =>
   message.type === "appendEntriesResponse" ||
   (message.type === "preVoteRequest" && message.term === message.last.term);
 
+/** A pre-vote request for the follower's own term. It starts no election, but wakes a quiescent leader (Q5). */
+export const contactWith = (to: NodeId, { config, term, log }: Context): PreVoteRequest => ({
+  type: "preVoteRequest",
+  from: config.id,
+  to,
+  term,
+  last: log.last,
+});
+
 /**
  * The replica that probably leads, for a follower that knows no leader, as after a restart. The
  * term has had a leader if the log ends with one of its entries, and most voters have voted for
- * that one.
+ * that one. A follower without a vote has stored it when it became quiescent (Q13).
  */
 export function probableLeader({ config, log, term, vote }: Context): NodeId | null {
   return log.last.term === term && vote !== config.id ? vote : null;

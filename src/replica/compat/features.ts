@@ -2,7 +2,7 @@ import type { PeerVersion } from "../../protocol/peer.ts";
 
 /**
  * The first peer version that supports each feature. Release 0.1 speaks version 3, release 0.2
- * version 4, release 0.3 version 6, and release 0.4 version 7.
+ * version 4, release 0.3 version 6, release 0.4 version 7, and release 0.5 version 8.
  *
  * To add a feature that an older replica would misread, add a version to `peerVersions` and a name
  * here. Then name the commands that need it in needed-version.ts, and the snapshots in
@@ -37,4 +37,6 @@ export const features = {
   lazyExpiry: 7,
   /** Restores that record their source: see kv/dedup/restored-data.ts. */
   restoreSources: 8,
+  /** Idempotency records whose limits the leader chooses: see kv/dedup/idempotency.ts. */
+  recordLimits: 9,
 } as const satisfies Record<string, PeerVersion>;

@@ -41,7 +41,7 @@ export class LegacyBootstrap {
     const found = await before.missing.searchGroupAmong(members);
     // Another request may have created the group meanwhile.
     if (found === "exists" || state() !== before) return { type: "exists" };
-    if (found === "unknown") return { type: "unavailable" };
+    if (found === "unknown" || before.mayHaveGroup) return { type: "unavailable" };
     this.#create(members);
     return { type: "founded" };
   }
@@ -56,7 +56,7 @@ export class LegacyBootstrap {
     const { id, state, createGroup } = this.#ports;
     const before = state();
     // The replica may have joined its group meanwhile, or may do so once the leader contacts it.
-    if (before instanceof WithoutGroup && id === bootstrapReplicaId && !before.missing.hasGroup)
+    if (before instanceof WithoutGroup && id === bootstrapReplicaId && !before.mayHaveGroup)
       createGroup(members);
   }
 }

@@ -410,6 +410,10 @@ function convertSmallTables(sql: SqlDatabase, target: LegacyTarget): void {
     sql.exec(`DROP TABLE ${table}`);
 }
 
+type OutcomeRow = Omit<IdempotencyRecord, "result" | "horizon" | "responseBytes"> & {
+  result: ArrayBuffer;
+};
+
 /**
  * Converts the results of requests with an Idempotency-Key. They can have 64 MB, of which only a
  * part may be in memory.
@@ -419,7 +423,7 @@ function convertOutcomes(sql: SqlDatabase, records: Records): void {
   // together at the end.
   const names: Pick<IdempotencyRecord, "name" | "ordinal">[] = [];
   for (let last = 0; ;) {
-    const page = readPage<Omit<IdempotencyRecord, "result"> & { result: ArrayBuffer }>(sql, {
+    const page = readPage<OutcomeRow>(sql, {
       columns: `ordinal, name, fingerprint, bytes_before AS bytesBefore, bytes, expires_ms AS expiresMs, result`,
       size: "length(result) + 256",
       from: "FROM outcomes WHERE ordinal > ? ORDER BY ordinal",

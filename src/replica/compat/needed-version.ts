@@ -35,6 +35,7 @@ const firstVersions: Readonly<Partial<Record<Command["type"], PeerVersion>>> = {
 /** The oldest peer version whose replicas can apply a command. */
 export function versionNeeded(command: Command): PeerVersion {
   // The newest features come first, because a command can use several.
+  if ("recordLimits" in command) return features.recordLimits;
   if ("recordsSource" in command) return features.restoreSources;
   if ("canJumpShort" in command) return features.shortRevisionJumps;
   if ("dropsEarlier" in command) return features.restartedHistory;

@@ -5,7 +5,7 @@
  */
 import type { ClientCommand } from "../../kv/command.ts";
 import { DedupWindow, dedupWindowSize } from "../../kv/dedup/dedup-window.ts";
-import { idempotencyLimits, IdempotencyRecords } from "../../kv/dedup/idempotency.ts";
+import { IdempotencyRecords } from "../../kv/dedup/idempotency.ts";
 import type { CommandResult } from "../../kv/result.ts";
 import { initialMachineState, isDeleted, StateMachine } from "../../kv/state-machine.ts";
 import { createEmptyTables } from "./empty-tables.ts";
@@ -42,7 +42,7 @@ function execute(command: ClientCommand): {
     {
       ...tables,
       dedupWindow: new DedupWindow(() => [], dedupWindowSize),
-      idempotency: new IdempotencyRecords(idempotencyRecords, idempotencyLimits),
+      idempotency: new IdempotencyRecords(idempotencyRecords),
       deleteState: () => {},
     },
     missingState,

@@ -15,9 +15,9 @@ import { votersOf } from "../../raft/membership.ts";
 import { isQuorum } from "../../raft/quorum.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { Driver } from "../driver.ts";
-import { writeMeta } from "../object/meta.ts";
-import type { Clock, SqlDatabase } from "../ports.ts";
+import type { Clock } from "../ports.ts";
 import type { FetchTransport } from "../peers/transport.ts";
+import type { DiskProbe } from "./disk-probe.ts";
 
 /** Durations as multiples of `contactTimeoutMs`, which is 500 ms by default. */
 const durations = {
@@ -33,7 +33,7 @@ const durations = {
   suspicion: 5,
   /** A leader's report of high load counts for this long. */
   load: 4,
-  /** For this long, each ejection doubles `suspicion`. A load that leaders do not report would otherwise make them rotate. */
+  /** For this long, each ejection doubles `suspicion` for other leaders. A load that leaders do not report would otherwise make them rotate. */
   backoff: 1200,
 } as const;
 
@@ -43,7 +43,7 @@ const minFailures = 3;
 const minFailureRatio = 4;
 
 export interface ExaminationPorts {
-  readonly sql: SqlDatabase;
+  readonly disk: DiskProbe;
   readonly clock: Clock;
   readonly driver: Driver;
   readonly peers: Pick<FetchTransport, "probe" | "canProbe">;
@@ -73,8 +73,7 @@ export class LeaderExamination {
   /** The last time at which a leader has reported high load. */
   #loadedMs = -Infinity;
   #ejected: { readonly leader: NodeId; readonly untilMs: number } | null = null;
-  /** The times of the recent ejections. */
-  #ejectionsMs: readonly number[] = [];
+  #recentEjections: readonly { readonly leader: NodeId; readonly atMs: number }[] = [];
 
   constructor(ports: ExaminationPorts) {
     this.#ports = ports;
@@ -92,11 +91,14 @@ export class LeaderExamination {
     this.#lastCheckMs = clock.nowMs();
     if (this.#findings !== null || leader === null || this.#otherVoters(leader).length === 0)
       return;
-    this.#ejectionsMs = this.#ejectionsMs.filter((ms) => clock.nowMs() - ms < this.#ms("backoff"));
+    this.#recentEjections = this.#recentEjections.filter(
+      ({ atMs }) => clock.nowMs() - atMs < this.#ms("backoff"),
+    );
+    const doublings = this.#recentEjections.filter((each) => each.leader !== leader).length;
     const findings: Findings = {
       leader,
       term: raft.term,
-      suspicionMs: this.#ms("suspicion") * 2 ** this.#ejectionsMs.length,
+      suspicionMs: this.#ms("suspicion") * 2 ** doublings,
       failuresMs: [],
       voterFailures: new Map(),
       suspecting: new Set(),
@@ -112,13 +114,18 @@ export class LeaderExamination {
   }
 
   /** To be called for each request of a peer. Returns fields for the response. */
-  received({ from, probe, isLoaded }: PeerRequest): Pick<PeerResponse, "suspectedTerm"> {
-    const { sql, clock } = this.#ports;
+  received({
+    from,
+    probe,
+    isLoaded,
+  }: PeerRequest): Pick<PeerResponse, "suspectedTerm" | "isDiskSlow"> {
+    const { disk, clock } = this.#ports;
     if (isLoaded === true) this.#loadedMs = clock.nowMs();
-    if (probe?.writes === true) writeMeta(sql, "probed", clock.nowMs());
-    if (probe === undefined || this.#findings === null) return {};
-    this.#noteOpinion(this.#findings, from, probe.suspectedTerm);
-    return this.#opinion(this.#findings);
+    if (probe === undefined) return {};
+    if (probe.writes) disk.write();
+    const findings = this.#findings;
+    if (findings !== null) this.#noteOpinion(findings, from, probe.suspectedTerm);
+    return { ...(findings && this.#opinion(findings)), ...(disk.isSlow && { isDiskSlow: true }) };
   }
 
   async #run(findings: Findings): Promise<void> {
@@ -208,7 +215,7 @@ export class LeaderExamination {
     const { clock, driver, onEjected, warn } = this.#ports;
     if (this.ignores(leader)) return;
     const nowMs = clock.nowMs();
-    this.#ejectionsMs = [...this.#ejectionsMs, nowMs];
+    this.#recentEjections = [...this.#recentEjections, { leader, atMs: nowMs }];
     this.#ejected = { leader, untilMs: nowMs + driver.raft.config.electionMaxMs };
     warn(
       `replica ${leader} is degraded, so a majority replaces it as the leader of term ${term}: ` +

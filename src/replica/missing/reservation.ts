@@ -3,10 +3,14 @@
  *
  * A _reservation_ is a random storage id, which the bootstrap record of the group then names. An object that
  * has lost its storage no longer has that id, so it cannot bootstrap the group a second time. A _fence_ marks
- * a replica of the registry that a smaller, existing registry may never have had as a member.
+ * a replica of the registry that a smaller, existing registry may never have had as a member. A _referral_ names
+ * the voters of a group to which the object does not belong (H7).
  */
+import type { ForgetRequest, Referral } from "../../protocol/management.ts";
 import type { StorageId } from "../../protocol/peer.ts";
-import { readMeta, writeMeta } from "../object/meta.ts";
+import { isReplicaId } from "../../protocol/replica-call.ts";
+import { deleteMeta, readMeta, writeMeta } from "../object/meta.ts";
+import { compareReferrals, haveSameVoters } from "../object/removal.ts";
 import { newStorageId } from "../peers/storages.ts";
 import type { SqlDatabase } from "../ports.ts";
 import { hasTables, prepareTables } from "../storage/tables/schema.ts";
@@ -30,4 +34,39 @@ export const isFenced = (sql: SqlDatabase): boolean =>
 export function fence(sql: SqlDatabase): void {
   prepareTables(sql);
   writeMeta(sql, "fenced", true);
+}
+
+interface StoredReferral extends Referral {
+  /** In Unix ms. */
+  readonly storedMs: number;
+}
+
+export const loadReferral = (sql: SqlDatabase): StoredReferral | null =>
+  hasTables(sql) ? readMeta(sql, "referral") : null;
+
+/** Stores a referral, unless the object knows these voters already, or newer ones. */
+export function saveReferral(sql: SqlDatabase, referral: Referral, wallMs: number): void {
+  const known = loadReferral(sql);
+  // The referral of a creation has no index. It renews the time, because a deletion discards old referrals.
+  const isKnown = known !== null && haveSameVoters(known, referral) && referral.index > 0;
+  if (isKnown || (known !== null && compareReferrals(referral, known) < 0)) return;
+  prepareTables(sql);
+  writeMeta(sql, "referral", { ...referral, storedMs: wallMs } satisfies StoredReferral);
+}
+
+export const loadLastUsedId = (sql: SqlDatabase): number | null =>
+  hasTables(sql) ? readMeta(sql, "last_used_id") : null;
+
+/** Discards the referral of a lost group. Only an entry replica keeps its ids, since a creation asks no signpost. */
+export function forgetGroup(
+  sql: SqlDatabase,
+  id: string,
+  { minAgeMs, lastUsedId }: ForgetRequest,
+  wallMs: number,
+): void {
+  const known = loadReferral(sql);
+  if (known !== null && wallMs - known.storedMs >= minAgeMs) deleteMeta(sql, "referral");
+  if (!isReplicaId(id)) return;
+  prepareTables(sql);
+  writeMeta(sql, "last_used_id", lastUsedId);
 }

@@ -2,11 +2,12 @@
  * Measures the load of a replica, and decides whether it is _busy_. Edges then send their requests through batchers
  * (src/batcher).
  *
- * The decision depends on the _demand_: the calls that edges would make without batchers. The calls that arrive would
- * fall as soon as batchers are used, and turn them off again.
+ * The decision depends on the _demand_: the calls that edges would make without batchers, and the cost of their
+ * expensive requests. The calls that arrive would fall as soon as batchers are used, and turn them off again.
  */
 import { isClientCommand } from "../../kv/command.ts";
-import type { ClientBatch } from "../../protocol/client.ts";
+import type { ClientBatch, ClientRequest, ClientResult } from "../../protocol/client.ts";
+import { extraCallsOf } from "../../protocol/cost.ts";
 import {
   averageMs,
   busyDemand,
@@ -16,16 +17,23 @@ import {
 } from "../../protocol/load.ts";
 import { RateMeter } from "../../protocol/rate-meter.ts";
 
+/** A batch of this age, in ms, has probably waited in a queue. The burst rate is noisy, and so counts only for a second after one. */
+const queuedMs = 150;
+
 /** The load since this instance has started. A busy object is never evicted. */
 export class LoadMeter {
   readonly #calls = new RateMeter(averageMs);
+  readonly #requests = new RateMeter(averageMs);
   readonly #writes = new RateMeter(averageMs);
   readonly #directCalls = new RateMeter(averageMs);
   /** Idempotency keys are kept for a day, so a short burst hardly matters. */
   readonly #idempotentWrites = new RateMeter(60_000);
   readonly #demand = new DemandMeter();
+  /** All batches of edges. Follows a jump before the queue of a slow object is long. */
+  readonly #burst = new RateMeter(200);
   /** The time of the last call of each batcher, oldest first. */
   readonly #batchers = new Map<string, number>();
+  #queuedAtMs = -Infinity;
   #isBusy = false;
 
   /** Counts any call, also one of a peer. */
@@ -33,9 +41,14 @@ export class LoadMeter {
     this.#calls.add();
   }
 
-  noteBatch({ requests, batcher }: ClientBatch): void {
+  noteBatch({ requests, batcher, wallMs = Infinity }: ClientBatch): void {
     // An empty batch accompanies a request to another replica, and counts there.
-    this.#demand.add(batcher === undefined ? Math.min(requests.length, 1) : requests.length);
+    const calls = batcher === undefined ? Math.min(requests.length, 1) : requests.length;
+    this.#demand.add(calls);
+    this.#requests.add(calls);
+    // After a jump, a slow object can be full of empty batches before it has seen enough requests.
+    if (batcher === undefined) this.#burst.add();
+    if (Date.now() - wallMs >= queuedMs) this.#queuedAtMs = Date.now();
     const writes = requests.filter(isClientCommand);
     this.#writes.add(writes.length);
     this.#idempotentWrites.add(
@@ -48,27 +61,45 @@ export class LoadMeter {
     this.#batchers.set(batcher, Date.now());
   }
 
+  /** Adds the cost of expensive requests, so that a few of them start the batchers too. */
+  noteResults(requests: readonly ClientRequest[], results: readonly ClientResult[]): void {
+    this.#demand.add(extraCallsOf(requests, results));
+  }
+
   noteLeaderCheck(): void {
+    this.#requests.add();
     this.#demand.add(1);
   }
 
   /** The field that tells an edge to use batchers; empty unless the replica is busy. */
   get signal(): { readonly demand?: number } {
-    const demand = this.#demand.perSecond;
-    this.#isBusy = demand >= (this.#isBusy ? calmDemand : busyDemand);
-    return this.#isBusy ? { demand: Math.round(demand) } : {};
+    return this.isBusy ? { demand: Math.round(this.#demandPerSecond) } : {};
   }
 
-  get report(): ReplicaLoad {
+  get isBusy(): boolean {
+    return (this.#isBusy = this.#demandPerSecond >= (this.#isBusy ? calmDemand : busyDemand));
+  }
+
+  report(records?: { windowSecondsAt(writesPerSecond: number): number }): ReplicaLoad {
     this.#forgetIdleBatchers();
+    const idempotentWritesPerSecond = Math.round(10 * this.#idempotentWrites.perSecond) / 10;
     return {
       callsPerSecond: Math.round(this.#calls.perSecond),
-      requestsPerSecond: Math.round(this.#demand.average.perSecond),
+      requestsPerSecond: Math.round(this.#requests.perSecond),
       writesPerSecond: Math.round(this.#writes.perSecond),
       directCallsPerSecond: Math.round(this.#directCalls.perSecond),
-      idempotentWritesPerSecond: Math.round(10 * this.#idempotentWrites.perSecond) / 10,
+      idempotentWritesPerSecond,
+      ...(idempotentWritesPerSecond > 0 &&
+        records && {
+          idempotencyWindowSeconds: records.windowSecondsAt(idempotentWritesPerSecond),
+        }),
       batchers: [...this.#batchers.keys()],
     };
+  }
+
+  get #demandPerSecond(): number {
+    const hasQueue = Math.abs(Date.now() - this.#queuedAtMs) < 1000;
+    return Math.max(this.#demand.perSecond, hasQueue ? this.#burst.perSecond : 0);
   }
 
   #forgetIdleBatchers(): void {

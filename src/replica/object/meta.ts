@@ -19,7 +19,7 @@ const stateMeta = [
   "lost_contact",
   /** The members when this replica last led. */
   "seen_members",
-  /** The voters that this replica last sent to the removed entry replicas. */
+  /** The voters that this replica last sent to entry replicas and signposts. */
   "referred",
   /** The manifest: where the parts of the state are stored. */
   "places",
@@ -53,6 +53,10 @@ export type MetaName =
   | "reserved"
   /** Set if a group may exist that has never had this replica. */
   | "fenced"
+  /** The voters of a group to which the object has never belonged. */
+  | "referral"
+  /** The highest id that a lost group of this name may have used. */
+  | "last_used_id"
   /** The first storage id that the replica has learnt of each peer. */
   | "storages"
   /** The peers that have shown the newest peer version, with its number. */

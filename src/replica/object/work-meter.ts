@@ -2,11 +2,12 @@
  * Estimates whether an object has so much work that calls may wait for its thread. The runtime stops its clock while code
  * runs, so an object cannot measure its CPU time.
  */
+import { isClientCommand } from "../../kv/command.ts";
+import type { ClientBatch, ClientRequest, ClientResult } from "../../protocol/client.ts";
+import { costOf, costs, isExpensive } from "../../protocol/cost.ts";
+import { loadedWork } from "../../protocol/load.ts";
 import type { UsageCounts } from "../../protocol/management.ts";
 import { RateMeter } from "../../protocol/rate-meter.ts";
-
-/** Cloudflare names 200 to 1,000 calls a second for an object. */
-const loadedCallsPerSecond = 200;
 
 /** Expresses all work as a number of small incoming calls. */
 const workOf = ({ requests, peerRequests, bytes, rowsRead, rowsWritten }: UsageCounts): number =>
@@ -29,7 +30,26 @@ export class WorkMeter {
     this.#counted = work;
   }
 
+  /** Adds the requests of a batch. The work of its call includes the first one. */
+  noteBatch({ requests }: ClientBatch): void {
+    const further = requests.slice(1);
+    const writes = further.filter(isClientCommand).length;
+    this.#rate.add(writes / 12 + (further.length - writes) / 50);
+  }
+
+  /** Adds the cost of the expensive requests of a batch. */
+  noteResults(requests: readonly ClientRequest[], results: readonly ClientResult[]): void {
+    for (const [i, request] of requests.entries()) {
+      const cost = costOf(request, results[i]);
+      if (isExpensive(request, cost)) this.#rate.add(cost / costs.call);
+    }
+  }
+
+  get perSecond(): number {
+    return Math.round(this.#rate.perSecond);
+  }
+
   get isLoaded(): boolean {
-    return this.#rate.perSecond >= loadedCallsPerSecond;
+    return this.perSecond >= loadedWork;
   }
 }

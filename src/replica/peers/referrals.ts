@@ -1,13 +1,12 @@
 /**
  * Keeps the way from a new isolate to the members short (docs/internals/raft-rules.md, H7).
  *
- * A new isolate knows only the _entry replicas_: replicas 1 to `REPLICAS`. A removed one names the members that it
- * knows, which may have been removed too. So when the voters change, each member sends the removed entry replicas a
- * _referral_ with the new voters, once. The leader retries from the slow alarm until they confirm it. Neither wakes
- * the group.
+ * A new isolate knows only the _entry replicas_, 1 to `REPLICAS`, and the signposts. So when the voters change, each
+ * member sends a _referral_ with the new voters to the entry replicas that are no members, once. If a voter is no entry
+ * replica, signposts get it too. The leader retries from the slow alarm until they confirm it. Neither wakes the group.
  *
- * A group that has all its entry replicas neither reads nor writes a row for this. A referral only tells edges whom
- * to ask. No rule of the consensus depends on it.
+ * A namespace whose voters are its entry replicas neither reads nor writes a row for this. The registry always informs
+ * signposts, since nothing else records that it exists.
  */
 
 import { toBytes } from "../../protocol/codec.ts";
@@ -16,10 +15,13 @@ import {
   type Referral,
   type RetireRequest,
 } from "../../protocol/management.ts";
+import { systemNamespace } from "../../protocol/limits.ts";
 import { replicaPaths } from "../../protocol/replica-call.ts";
-import { isRemoved } from "../../raft/membership.ts";
+import type { Settings } from "../../protocol/settings.ts";
+import { signpostsFor } from "../../protocol/signposts.ts";
+import { isMember } from "../../raft/membership.ts";
 import type { Raft } from "../../raft/raft.ts";
-import type { Configuration, NodeId } from "../../raft/types.ts";
+import type { Configuration, Member, NodeId } from "../../raft/types.ts";
 import { BackoffSchedule } from "../object/backoff-schedule.ts";
 import { readMeta, writeMeta } from "../object/meta.ts";
 import { compareReferrals, haveSameVoters } from "../object/removal.ts";
@@ -31,9 +33,11 @@ import type { StatusCall } from "./status-call.ts";
 /** The meta row "referred": the last referral that this replica has sent. */
 interface SentReferral {
   readonly referral: Referral;
-  /** The number of entry replicas at that time. */
+  /** The highest number of entry replicas until that time. */
   readonly entryCount: number;
-  /** The replicas that have not confirmed it. */
+  /** The objects to which it was sent. Left out by release 0.5, which has informed only removed entry replicas. */
+  readonly receivers?: readonly NodeId[];
+  /** The receivers that have not confirmed it. */
   readonly pending: readonly NodeId[];
   /** The time of the first attempt, in Unix ms. The back-off begins then. */
   readonly sinceMs: number;
@@ -44,8 +48,9 @@ export interface ReferralsPorts {
   readonly clock: Clock;
   readonly raft: () => Raft;
   readonly call: StatusCall;
-  /** The replicas with ids up to this number are entry replicas. */
-  readonly entryCount: number;
+  readonly namespace: string;
+  readonly settings: Pick<Settings, "members" | "remoteReplicas">;
+  readonly firstMembers: readonly Member[];
   /** The replicas that `AbsentReplicas` calls. Their retries wait until they have left that list. */
   readonly absentIds: () => readonly NodeId[];
   /** Called when the time of the next run has changed outside of a step of the driver. */
@@ -73,17 +78,29 @@ export class Referrals implements SlowTask {
     this.#schedule = new BackoffSchedule(ports.clock);
   }
 
-  /** Sends the committed voters to the removed entry replicas, unless this replica has done that before. */
+  /** The highest value of `REPLICAS` that this replica has seen without having as many members. Edges have called those ids. */
+  get maxEntryCount(): number {
+    return Math.max(this.#ports.settings.members.length, this.#sent?.entryCount ?? 0);
+  }
+
+  /** Sends the committed voters to their receivers, unless this replica has done that before. */
   update(): void {
-    const { raft, clock, entryCount } = this.#ports;
+    const { raft, clock } = this.#ports;
     const committed = this.#committed;
     if (committed === this.#lastChecked || this.#isSending || this.#isStopped) return;
     this.#lastChecked = committed;
-    const pending = this.#removedEntries;
-    if (pending.length === 0) return;
+    const receivers = this.#receivers;
+    if (receivers.length === 0) return;
     const referral = referralOf(raft());
-    if (this.#isNew(referral))
-      void this.#send({ referral, entryCount, pending, sinceMs: clock.wallMs() });
+    if (!this.#isNew(referral, receivers)) return;
+    const entryCount = this.maxEntryCount;
+    void this.#send({
+      referral,
+      entryCount,
+      receivers,
+      pending: receivers,
+      sinceMs: clock.wallMs(),
+    });
   }
 
   nextRunMs(): number | null {
@@ -110,12 +127,15 @@ export class Referrals implements SlowTask {
     return this.#ports.clock.wallMs() - sinceMs >= maxRemovalMs;
   }
 
-  #isNew(referral: Referral): boolean {
+  #isNew(referral: Referral, receivers: readonly NodeId[]): boolean {
     const sent = this.#sent;
     if (sent === null) return true;
     // After a restart, the stored commit index can be that of an older configuration.
     if (compareReferrals(referral, sent.referral) < 0) return false;
-    return !haveSameVoters(referral, sent.referral) || this.#ports.entryCount > sent.entryCount;
+    return (
+      !haveSameVoters(referral, sent.referral) ||
+      receivers.some((id) => !sent.receivers?.includes(id))
+    );
   }
 
   /** Stores the row after the calls, so an instance that crashes before leaves them to the next one. */
@@ -134,21 +154,19 @@ export class Referrals implements SlowTask {
     if (raft().role === "leader" && (wasUnconfirmed || pending.length > 0)) onProgress();
   }
 
-  /** Returns false if the replica needs the referral again. An object that has no group stores none. */
+  /** Returns false if the receiver needs the referral again. */
   async #sendTo(id: NodeId, referral: Referral): Promise<boolean> {
     const { epoch, voters: members } = referral;
     const request: RetireRequest = { version: clientProtocolVersion, epoch, members, referral };
     const body = toBytes(request);
     const status = await this.#ports.call(id, { path: replicaPaths.retire, method: "POST", body });
-    return (
-      status?.type === "uninitialised" || (status?.type === "left" && status.hasReferral === true)
-    );
+    return status?.type === "left" && status.hasReferral === true;
   }
 
   /** The referral that this replica has to retry. Only the leader retries. */
   get #unconfirmed(): SentReferral | null {
     if (this.#ports.raft().role !== "leader") return null;
-    const sent = this.#stored ?? (this.#removedEntries.length > 0 ? this.#sent : null);
+    const sent = this.#stored ?? (this.#receivers.length > 0 ? this.#sent : null);
     // A replica of release 0.4 confirms its removal without storing the referral, so it stays pending meanwhile.
     return sent?.pending.some((id) => !this.#ports.absentIds().includes(id)) ? sent : null;
   }
@@ -159,10 +177,17 @@ export class Referrals implements SlowTask {
     return this.#stored;
   }
 
-  get #removedEntries(): NodeId[] {
+  get #receivers(): NodeId[] {
+    const { namespace, settings, firstMembers } = this.#ports;
     const committed = this.#committed;
-    const ids = Array.from({ length: this.#ports.entryCount }, (_, i) => String(i + 1));
-    return ids.filter((id) => isRemoved(committed, id));
+    const entries = settings.members.map(({ id }) => id);
+    // Edges with an earlier value of REPLICAS may still run.
+    const earlier = firstMembers.flatMap(({ id }, i) => (id === String(i + 1) ? [id] : []));
+    const unused = [...new Set([...entries, ...earlier])].filter((id) => !isMember(committed, id));
+    const hidden = committed.voters.filter(({ id }) => !entries.includes(id));
+    const needsSignposts =
+      settings.remoteReplicas === null && (hidden.length > 0 || namespace === systemNamespace);
+    return needsSignposts ? [...unused, ...signpostsFor(namespace, hidden)] : unused;
   }
 
   get #committed(): Configuration {

@@ -31,10 +31,17 @@ interface SeenMembers {
 export class RemovedMembers {
   readonly #sql: SqlDatabase;
   readonly #first: SeenMembers;
+  readonly #isSkipped: (id: number) => boolean;
   /** The configuration of the last call, which spares the comparison after almost every event. */
   #lastChecked: Configuration | null = null;
 
-  constructor(sql: SqlDatabase, firstMembers: readonly Member[]) {
+  /** @param isSkipped true for an id that no added member gets (B7). A call would create its object. */
+  constructor(
+    sql: SqlDatabase,
+    firstMembers: readonly Member[],
+    isSkipped: (id: number) => boolean,
+  ) {
+    this.#isSkipped = isSkipped;
     this.#sql = sql;
     this.#first = toSeen(initialConfiguration(firstMembers));
   }
@@ -53,7 +60,9 @@ export class RemovedMembers {
     // A rebuild skips ids that were never assigned.
     const firstId = seen.nextId + rebuildIdIncrement * (present.epoch - seen.epoch);
     const length = Math.max(present.nextId - firstId, 0);
-    const added = Array.from({ length }, (_, i) => String(firstId + i));
+    const added = Array.from({ length }, (_, i) => firstId + i)
+      .filter((id) => !this.#isSkipped(id))
+      .map(String);
     return [...seen.ids, ...added].filter((id) => isRemoved(committed, id));
   }
 

@@ -9,7 +9,7 @@
  */
 import type { ReadIndexRequest } from "../../protocol/client.ts";
 import { maxColdStartMs } from "../../protocol/cold-starts.ts";
-import { probableLeader } from "../../raft/follower/leader-contact.ts";
+import { contactWith, probableLeader } from "../../raft/follower/leader-contact.ts";
 import { votersOf } from "../../raft/membership.ts";
 import type { Raft } from "../../raft/raft.ts";
 import type { LogIndex, NodeId } from "../../raft/types.ts";
@@ -35,6 +35,10 @@ interface ReadIndexCall {
 
 interface TimedConfirmedIndex extends ConfirmedIndex {
   readonly sentMs: number;
+}
+
+interface LeaderResponse extends ConfirmedIndex {
+  readonly leader: NodeId;
 }
 
 /** A call with more keys takes no further reads. */
@@ -111,7 +115,14 @@ export class FollowerReads {
     if (confirmed === null || confirmed.epoch !== epoch) return null;
     const index = this.#showsStateAt(confirmed) ? raft.appliedIndex : confirmed.index;
     if (call.mayWake && raft.appliedIndex < index) this.#ports.wakeIfPassive();
+    if (call.mayWake && raft.appliedIndex < index) this.#wakeNewLeader(confirmed);
     return { index, epoch, sentMs };
+  }
+
+  /** After a missed election the core contacts the previous leader, while the new one would stay quiescent. */
+  #wakeNewLeader({ leader, term = 0 }: LeaderResponse): void {
+    const { raft, peers } = this.#ports;
+    if (term > raft.term) peers.send(leader, [contactWith(leader, raft)]);
   }
 
   /**
@@ -129,11 +140,14 @@ export class FollowerReads {
    * An evicted follower only guesses its leader from its vote, and no heartbeat will name one. If it has not
    * voted, or has voted for a loser, it asks the other voters.
    */
-  async #askLeader(request: ReadIndexRequest, call: ReadIndexCall): Promise<ConfirmedIndex | null> {
+  async #askLeader(request: ReadIndexRequest, call: ReadIndexCall): Promise<LeaderResponse | null> {
     const { raft, peers } = this.#ports;
-    const askAny = (ids: readonly NodeId[]): Promise<ConfirmedIndex | null> => {
-      const ask = async (id: NodeId): Promise<ConfirmedIndex> =>
-        (await peers.readIndex(id, request)) ?? Promise.reject(new Error("not confirmed"));
+    const askAny = (ids: readonly NodeId[]): Promise<LeaderResponse | null> => {
+      const ask = async (leader: NodeId): Promise<LeaderResponse> => {
+        const confirmed = await peers.readIndex(leader, request);
+        if (confirmed === null) throw new Error("not confirmed");
+        return { ...confirmed, leader };
+      };
       const responses = ids.filter((id) => id !== raft.config.id).map(ask);
       const response = Promise.any(responses).catch(() => null);
       if (!raft.hasStarted) this.#wakeIfLate(response, call);

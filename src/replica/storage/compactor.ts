@@ -38,6 +38,8 @@ interface Compaction {
   readonly range: KeyRange | null;
   /** Where the compaction continues; null until it has begun. */
   cursor: CompactionCursor | null;
+  /** The estimated garbage that a full compaction has yet to remove, in bytes. Release 0.5 leaves it out. */
+  bytes?: number;
 }
 
 /** The row "compaction" of `meta`. */
@@ -86,6 +88,12 @@ export class Compactor {
     return bytes;
   }
 
+  /** All garbage on disk: `garbageBytes`, and the garbage that pending full compactions will remove. */
+  get freeableBytes(): number {
+    const { garbageBytes } = this;
+    return this.#state.pending.reduce((sum, { bytes = 0 }) => sum + bytes, garbageBytes);
+  }
+
   get hasWork(): boolean {
     return this.#state.pending.length > 0 || this.#ports.longValues.hasSurplus;
   }
@@ -108,9 +116,10 @@ export class Compactor {
     const state = this.#state;
     for (const { number: tree } of this.#ports.trees()) {
       if ((state.garbage[tree] ?? 0) < minBytes) continue;
+      const bytes = (state.garbage[tree] ?? 0) + (this.#fullCompactionOf(tree)?.bytes ?? 0);
       delete state.garbage[tree];
       state.pending = state.pending.filter((each) => each.tree !== tree);
-      this.#queue({ tree, range: null, cursor: null });
+      this.#queue({ tree, range: null, cursor: null, bytes });
     }
     this.#save();
   }
@@ -190,16 +199,22 @@ export class Compactor {
     this.#isChanged = true;
   }
 
+  #fullCompactionOf(tree: number): Compaction | undefined {
+    return this.#state.pending.find((each) => each.tree === tree && isFull(each));
+  }
+
   /** Adds the garbage that the trees have counted since the last call. */
   #countGarbage(): void {
-    const { garbage, pending } = this.#state;
+    const { garbage } = this.#state;
     for (const { number, garbage: counter } of this.#ports.trees()) {
       const { added, removed } = counter.takeChange();
+      const full = this.#fullCompactionOf(number);
+      if (full?.bytes !== undefined) full.bytes = Math.max(0, full.bytes - removed);
       const before = garbage[number];
       if (before === undefined && added === 0) continue;
       this.#isChanged ||= before === undefined;
       // The garbage that a full compaction removes has left the count already.
-      const hasFull = pending.some((each) => each.tree === number && isFull(each));
+      const hasFull = full !== undefined;
       garbage[number] = Math.max(1, (before ?? 0) + added - (hasFull ? 0 : removed));
     }
   }

@@ -109,6 +109,8 @@ export class StoredState implements StateStorage {
   readonly machine: SqlMachine;
   #logRows = 0;
   #logBytes = 0;
+  /** The growth of the log since the last apply batch. */
+  #batchBytes = 0;
   readonly #legacy: LegacyTables;
   readonly #limits: StateLimits;
   readonly #compactor: Compactor;
@@ -195,6 +197,10 @@ export class StoredState implements StateStorage {
     return new ChunkedSnapshotExport(state, view, this.#limits.chunkBytes);
   }
 
+  get isExporting(): boolean {
+    return this.views.isExporting;
+  }
+
   openView(revision: number): RowsView {
     return this.views.openRowsView(this.generations.at(revision), revision);
   }
@@ -228,6 +234,7 @@ export class StoredState implements StateStorage {
   onLogRow(bytes: number): void {
     this.#logRows++;
     this.#logBytes += bytes;
+    this.#batchBytes += bytes;
     const trees = this.#trees;
     const rows = trees.reduce((sum, tree) => sum + tree.flushRows, 1);
     const keys = trees.reduce((sum, tree) => sum + tree.changedKeys, 0);
@@ -251,7 +258,8 @@ export class StoredState implements StateStorage {
    * their keys.
    */
   #endApplyBatch(): void {
-    this.idempotencyRecords.onTime(this.machine.state.nowMs);
+    this.idempotencyRecords.onTime(this.machine.state.nowMs, this.#batchBytes);
+    this.#batchBytes = 0;
     const bytes = this.#trees.reduce((sum, tree) => sum + tree.memtableBytes, 0);
     if (bytes + this.uploads.unsavedBytes > deployedLimits.memtableBytes) this.checkpoint();
   }
@@ -309,15 +317,20 @@ export class StoredState implements StateStorage {
     this.#longValues.save();
   }
 
+  get garbageBytes(): number {
+    return this.#compactor.freeableBytes;
+  }
+
   freeSpace(): void {
     this.#measuredBytes = null;
+    if (this.idempotencyRecords.deleteInvalid(this.machine.state.nowMs)) this.#checkpointAll();
     if (this.hasLeftovers) this.settle();
     this.#compactIfNeeded();
   }
 
   /** True if `compactSome` has work. It is read after each event, so it is cheap. */
   get needsCompaction(): boolean {
-    if (this.#legacy.areLeft) return true;
+    if (this.#legacy.areLeft || this.idempotencyRecords.hasBacklog) return true;
     // The replicas keep all versions until the last tick of the deletion, and an event follows
     // that.
     if (this.#isDeletingHistory) return false;
@@ -332,7 +345,7 @@ export class StoredState implements StateStorage {
 
   /**
    * Does one slice of work against garbage, of about 10 ms. Legacy tables and outdated records of the
-   * history come first, then the queued compactions. Returns false if the work waits for an open view.
+   * history come first, then forgotten idempotency records and the queued compactions. Returns false if the work waits for an open view.
    */
   compactSome(): boolean {
     if (this.#legacy.areLeft) return this.#convertSlice();
@@ -341,12 +354,17 @@ export class StoredState implements StateStorage {
       this.#checkpointAll();
       return true;
     }
+    const { hasBacklog } = this.idempotencyRecords;
+    if (hasBacklog) {
+      this.idempotencyRecords.deleteInvalid(this.machine.state.nowMs);
+      this.#checkpointAll();
+    }
     // During an export or the deletion of a history, the trees keep versions that are not part of
     // the history, so a compaction could not drop them.
     const canBegin = !this.views.isExporting && !this.#isDeletingHistory;
     this.#queueCompactions(canBegin);
     this.#measuredBytes = null;
-    return !this.#compactor.hasWork || this.#compactor.runSlice(canBegin);
+    return !this.#compactor.hasWork || this.#compactor.runSlice(canBegin) || hasBacklog;
   }
 
   /**
@@ -374,7 +392,7 @@ export class StoredState implements StateStorage {
     if (this.#legacy.areLeft) return this.#convertSlice() ? "preparing" : "waiting";
     if (this.views.isExporting || this.#isDeletingHistory) return "waiting";
     const hasRecords =
-      this.idempotencyRecords.deleteExpired(this.machine.state.nowMs) ||
+      this.idempotencyRecords.deleteInvalid(this.machine.state.nowMs) ||
       this.history.cleanUp(this.#lastGoneRevision);
     this.#checkpointAll();
     if (hasRecords) return "preparing";

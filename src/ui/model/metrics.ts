@@ -59,6 +59,8 @@ export function stateOf(samples: readonly Sample[]): NamespaceState {
     return state("warning", "No leader", `${responding}. Writes wait until they elect a leader.`);
   }
   if (up < replicas.length) return state("warning", "Degraded", `${responding}.`);
+  const slow = replicas.find(({ id }) => valueOf("replica_degraded", id) === 1);
+  if (slow) return state("warning", "Degraded", `Calls to replica ${slow.id} are late or fail.`);
   const isBehind = (valueOf("missing_copies") ?? 0) > 0;
   if (isBehind || replicas.some(({ id }) => valueOf("replica_diverged", id) === 1)) {
     return state("warning", "Degraded", "A replica lacks writes, or is being repaired.");

@@ -11,12 +11,17 @@ export interface ClusterStatus {
   /** The number of batchers in use, by region; null if no replica reports its load. */
   readonly batchers?: Readonly<Record<string, number>> | null;
   /** Left out by older releases. */
-  readonly warnings?: readonly { readonly detail: string }[];
+  readonly warnings?: readonly {
+    readonly code: string;
+    readonly replicas: readonly string[];
+    readonly detail: string;
+  }[];
 }
 
 export interface ReplicaStatus {
   readonly id: string;
   readonly region: string;
+  readonly regionUncertain?: true;
   readonly reachable: boolean;
   readonly role: string | null;
   /** Null if no replica responds. Left out by older releases. */
@@ -42,6 +47,8 @@ export type Transition = "learner" | "leaving";
 export interface Faults {
   readonly killed: readonly string[];
   readonly paused: readonly string[];
+  /** The delay of each slow replica, in ms. */
+  readonly slow?: Readonly<Record<string, number>>;
   readonly groups: readonly (readonly string[])[] | null;
 }
 
@@ -102,6 +109,11 @@ export function healthOf(
   if (role === "candidate" || role === "preCandidate") {
     return { level: "warning", text: "Asks for votes" };
   }
+  if (
+    status.warnings?.some((each) => each.code === "degraded_replica" && each.replicas.includes(id))
+  )
+    return { level: "warning", text: "Degraded" };
+  if (faults?.slow?.[id] !== undefined) return { level: "warning", text: "Slowed down" };
   const lag = lagOf(replica, status) ?? 0;
   if (lag >= notableLag) return { level: "warning", text: `${formatNumber(lag)} entries behind` };
   if ((storageBytes ?? 0) >= fullness * (maxStorageBytes ?? Infinity)) {

@@ -64,7 +64,7 @@ export class LocalCluster {
     return isLocal ? (faults as Faults) : null;
   }
 
-  change(id: string, action: "kill" | "restart" | "pause" | "resume"): Promise<Faults> {
+  change(id: string, action: "kill" | "restart" | "pause" | "slow" | "resume"): Promise<Faults> {
     return this.#post(`/replicas/${encodeURIComponent(id)}/${action}`);
   }
 

@@ -103,7 +103,7 @@ export function useLosses(namespace: string, source: "the backup" | "the file" |
       ) : null}
       <p class="hint">
         {obstacle === null && isWanted
-          ? "To undo, restore the safety backup. It stays for 90 days, has no history, and lacks later writes: stop the writers first."
+          ? "To undo, restore the safety backup. It has no history, and lacks later writes: stop the writers first. It is deleted after 90 days if BACKUP_KEEP is set, and otherwise stays until you delete it."
           : `This cannot be undone${obstacle === null ? "" : `, because ${obstacle}`}.`}
       </p>
     </>

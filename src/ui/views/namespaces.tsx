@@ -109,7 +109,9 @@ export function Namespaces(): VNode {
         <CreateDialog
           onClose={() => setCreating(false)}
           onDone={(name, isNew) => {
-            notify(`Namespace ${name} ${isNew ? "was created" : "existed already, with its data"}`);
+            notify(
+              `Namespace ${name} ${isNew ? "was created" : "existed already, with its data and settings"}`,
+            );
             reload();
           }}
         />
@@ -268,7 +270,7 @@ function CreateDialog({ onDone, onClose }: CreateDialogProps): VNode {
       onConfirm={async () => {
         const isNew = await createNamespace(store.open(name), {
           ...(replicas === "" ? {} : { replicas: Number(replicas) }),
-          ...(history === "" ? {} : { history }),
+          ...(history === "" ? {} : { history: history === "none" ? null : history }),
         });
         onDone(name, isNew);
       }}
@@ -297,7 +299,8 @@ function CreateDialog({ onDone, onClose }: CreateDialogProps): VNode {
       <label class="field">
         <span>Keep replaced values for</span>
         <select value={history} onChange={(event) => setHistory(event.currentTarget.value)}>
-          <option value="">no time</option>
+          <option value="">As set in wrangler.toml</option>
+          <option value="none">no time</option>
           <option value="1h">1 hour</option>
           <option value="24h">24 hours</option>
           <option value="7d">7 days</option>

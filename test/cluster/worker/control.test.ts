@@ -118,6 +118,22 @@ describe("a replica", () => {
     expect(calls).toEqual(["shop/1 /_local/resume", "default/1 /_local/resume"]);
   });
 
+  test.each(["resume", "restart"])("is slow until a %s", async (action) => {
+    expect(await (await post("/replicas/1/slow")).json()).toMatchObject({ slow: { 1: 700 } });
+    expect(await (await post("/replicas/1/slow?ms=5")).json()).toMatchObject({ slow: { 1: 5 } });
+    expect(await (await post(`/replicas/1/${action}`)).json()).not.toHaveProperty("slow");
+  });
+
+  test.each(["ms=0", "ms=", "ms=1s", "ms=60001", "delay=5"])(
+    "is not slowed by %s",
+    async (query) => {
+      expect(await problemIn(await post(`/replicas/1/slow?${query}`))).toMatchObject({
+        status: 400,
+      });
+      expect(faults.slow.size).toBe(0);
+    },
+  );
+
   test.each(["0", "4", "x", "%31%00", "__proto__", "1%2F"])("%s does not exist", async (id) => {
     for (const action of ["kill", "restart", "pause", "resume"]) {
       const problem = await problemIn(await post(`/replicas/${id}/${action}`));

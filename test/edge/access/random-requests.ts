@@ -385,6 +385,9 @@ export class RandomRequests {
       { method: "GET", path: "/v1/tokens", isAbsolute: true, needs: "root" },
       { method: "POST", path: "/v1/tokens", isAbsolute: true, body: tokenBody, needs: "root" },
       { method: "DELETE", path: "/v1/tokens/some-id", isAbsolute: true, needs: "root" },
+      { method: "GET", path: "/v1/left-regions", isAbsolute: true, needs: "root" },
+      { method: "PUT", path: "/v1/left-regions/weur", isAbsolute: true, needs: "root" },
+      { method: "DELETE", path: "/v1/left-regions/weur", isAbsolute: true, needs: "root" },
     ]);
   }
 }

@@ -80,20 +80,18 @@ describe("PUT /v1/ns/{ns}", () => {
   });
 
   test.each([
-    [{}, "wnam,enam,weur", "wnam enam weur"],
-    [{ regions: ["weur", "eeur"] }, "wnam", "weur eeur weur"],
-    [{ replicas: 5 }, "wnam,enam", "wnam enam wnam wnam enam"],
-    [{ regions: ["oc"], replicas: 1 }, "wnam", "oc"],
-  ])("%j places the replicas as requested", async (body, REGIONS, regions) => {
+    [{}, "wnam,enam,weur", "wnam enam weur", "1 2 3"],
+    [{ regions: ["weur", "eeur"] }, "wnam", "weur eeur weur", "500 600 499"],
+    [{ replicas: 5 }, "wnam,enam", "wnam enam wnam wnam enam", "1 2 3 4 5"],
+    [{ regions: ["oc"], replicas: 1 }, "wnam", "oc", "1000"],
+  ])("%j places the replicas as requested", async (body, REGIONS, regions, ids) => {
     const objects = new NamespacesUnderTest({ REPLICAS: "3", REGIONS });
     const name = newName();
     await objects.send("PUT", `/${name}`, JSON.stringify(body));
     const [initialMembers = []] = objects.initialMembers;
     expect(initialMembers.map(({ region }) => region).join(" ")).toBe(regions);
-    expect(initialMembers.map(({ id }) => id).join("")).toBe(
-      "12345".slice(0, initialMembers.length),
-    );
-    for (const { id, region } of initialMembers.slice(0, 3)) {
+    expect(initialMembers.map(({ id }) => id).join(" ")).toBe(ids);
+    for (const { id, region } of initialMembers) {
       expect(objects.homes.get(`${name}/${id}`)).toBe(region);
     }
   });
@@ -451,7 +449,7 @@ describe("DELETE /v1/ns/{ns}", () => {
     objects.unreachable.clear();
     const remove = () => objects.send("DELETE", `/${name}?confirm=${name}`);
     const list = async () => ((await jsonOf(await objects.send("GET", ""))) as Page).namespaces;
-    expect(await gist(await remove())).toBe("404 namespace_not_found not_applied");
+    expect(await gist(await remove())).toBe("503 unavailable not_applied");
     expect(await list()).toMatchObject([{ name }]);
     const laterMs = Date.now() + 61_000;
     const clock = vi.spyOn(Date, "now").mockImplementation(() => laterMs);

@@ -174,6 +174,63 @@ test("A namespace that begins anew does not replace the last backup of the delet
   expect(store.backupsOf("a")).toEqual([old, expect.stringContaining("T05-00-00Z")]);
 });
 
+describe("The backups of a deleted namespace", () => {
+  /** `a` has a scheduled backup and a safety backup, `b` only a safety backup. */
+  async function deleteBoth(vars: Partial<EdgeBindings>): Promise<Scheduled> {
+    const store = new Scheduled(vars);
+    await store.create("a");
+    await store.run();
+    vi.setSystemTime(startMs + 1000);
+    await store.create("b");
+    for (const name of ["a", "b"]) {
+      await store.store.fetch("POST", `/v1/ns/${store.nameOf(name)}/backups?safety`);
+      await store.delete(name);
+    }
+    return store;
+  }
+
+  async function countAfter(store: Scheduled, days: number): Promise<number[]> {
+    vi.setSystemTime(startMs + days * dayMs);
+    await store.run();
+    return ["a", "b"].map((name) => store.backupsOf(name).length);
+  }
+
+  test("lose their safety backups after 90 days, and keep the newest other backup", async () => {
+    const store = await deleteBoth({ BACKUP_KEEP: "7d" });
+    const [scheduled] = store.backupsOf("a");
+    expect(await countAfter(store, 89)).toEqual([2, 1]);
+    expect(await countAfter(store, 91)).toEqual([1, 0]);
+    expect(await countAfter(store, 4000)).toEqual([1, 0]);
+    expect(store.bucket.keys.filter((key) => !key.includes(scheduled!))).toEqual([]);
+    expect(log.at(-1)).toBe("backed up 0 of 0 namespaces; 0 failed");
+  });
+
+  test("all stay without BACKUP_KEEP", async () => {
+    expect(await countAfter(await deleteBoth({}), 400)).toEqual([2, 1]);
+  });
+
+  test("all stay if another store has deleted the namespace", async () => {
+    const lost = await deleteBoth({});
+    const next = new Scheduled({ BACKUPS: lost.bucket.binding, BACKUP_KEEP: "1d" });
+    await next.create("other");
+    vi.setSystemTime(startMs + 400 * dayMs);
+    await next.run();
+    expect(["a", "b"].map((name) => lost.backupsOf(name).length)).toEqual([2, 1]);
+  });
+
+  test("stop no backup if they cannot be found, and are deleted by the next event", async () => {
+    const store = await deleteBoth({ BACKUP_KEEP: "7d" });
+    await store.create("c");
+    store.bucket.before = (call) => {
+      if (call === "list ") throw new Error("out of order");
+    };
+    await expect(countAfter(store, 91)).rejects.toThrow(/deleted namespaces.*out of order/);
+    expect(store.backupsOf("c")).toHaveLength(1);
+    store.bucket.before = () => {};
+    expect(await countAfter(store, 92)).toEqual([1, 0]);
+  });
+});
+
 test("The schedule keeps a backup that a person has made", async () => {
   const store = new Scheduled({ BACKUP_KEEP: "1d" });
   await store.create("a");

@@ -225,10 +225,10 @@ describe("POST /cluster/members", () => {
       );
     };
     try {
-      const problem = await problemIn(await ask(["1", "2", "3"]));
+      const problem = await problemIn((await inVirtualTime(() => ask(["1", "2", "3"]))).value);
       expect(problem).toMatchObject({ status: 409, code: "membership_conflict" });
       expect(problem.detail).toContain("the new replica will be 4");
-      expect((await ask(["1", "2", "3", "4"])).status).toBe(202);
+      expect((await inVirtualTime(() => ask(["1", "2", "3", "4"]))).value.status).toBe(202);
     } finally {
       vi.unstubAllGlobals();
     }

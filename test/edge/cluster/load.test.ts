@@ -94,6 +94,12 @@ test.each<[Partial<ReplicaLoad>, string[], string?]>([
   ],
   [{ idempotentWritesPerSecond: 1.2 }, ["short_idempotency_window"], "kept for only 23 hours"],
   [{ idempotentWritesPerSecond: 100 }, ["short_idempotency_window"], "kept for only 16 minutes"],
+  [{ idempotentWritesPerSecond: 50, idempotencyWindowSeconds: 86_400 }, []],
+  [
+    { idempotentWritesPerSecond: 100, idempotencyWindowSeconds: 60_000 },
+    ["short_idempotency_window"],
+    "kept for only 16 hours",
+  ],
 ])("A load of %j causes the warnings %j", async (load, codes, text = "") => {
   // The few writes that the other replica redirects do not add to the rate.
   const { warnings } = await observe({ writesPerSecond: 5 }, load, null);

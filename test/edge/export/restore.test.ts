@@ -8,6 +8,9 @@ import { streamOf } from "../../support/stream.ts";
 
 onRealStores();
 
+/** The idle time after which a restore loses its place to a new one. */
+const stalledRestoreMs = 60_000;
+
 const header = '{"format":"quorumkv-export","version":1,"namespace":"shop","revision":3}';
 const item = (key: string, value = "new"): string => JSON.stringify({ key, value });
 const trailer = (count: number): string => `{"done":true,"count":${count},"revision":3}`;
@@ -109,13 +112,14 @@ describe("an import that replaces all keys", () => {
   });
 });
 
-test("an import fails if another one has taken its place", async () => {
+test("an import fails if it has stalled, and another one has taken its place", async () => {
   const store = await filled();
   const later = Promise.withResolvers<Response>();
   // Longer than what an import checks before it sends anything to the replicas.
   const lines = Array.from({ length: 12 }, (_, i) => item(`k${i}`, "x".repeat(512 * 1024)));
   async function* send(): AsyncGenerator<Uint8Array> {
     yield new TextEncoder().encode(text(header, ...lines));
+    store.pass(stalledRestoreMs);
     later.resolve(await restored(store, text(header, item("b"), trailer(1))));
     yield new TextEncoder().encode(text(...lines, trailer(lines.length)));
   }
@@ -184,8 +188,37 @@ describe("a restore in pieces", () => {
       expect(problem.detail).toContain("or begin a restore with another name");
     }
     expect(await keysOf(store)).toEqual(oldKeys);
+    store.pass(stalledRestoreMs);
     const corrected = text(header, item("x"), trailer(1));
     await jsonIn(await restored(store, corrected, "&restore=tuesday&piece=1"));
+    expect(await keysOf(store)).toEqual(["x=new"]);
+  });
+
+  test("keeps its place for a minute after each piece", async () => {
+    const store = await filled();
+    const other = text(header, item("x"), trailer(1));
+    for (const piece of [1, 2]) {
+      await jsonIn(await send(store, piece));
+      store.pass(stalledRestoreMs - 5000);
+      for (const query of ["", "&restore=tuesday&piece=1"]) {
+        const response = await restored(store, other, query);
+        expect(response.headers.get("Retry-After")).toBe("5");
+        expect(await problemIn(response)).toMatchObject({
+          code: "restore_in_progress",
+          outcome: "not_applied",
+        });
+      }
+    }
+    expect(await jsonIn(await send(store, 3))).toMatchObject({ imported: 5 });
+    expect(await jsonIn(await restored(store, other))).toMatchObject({ imported: 1 });
+  });
+
+  test("loses its place to another restore after an idle minute, and then says so", async () => {
+    const store = await filled();
+    await jsonIn(await send(store, 1));
+    store.pass(stalledRestoreMs);
+    await jsonIn(await restored(store, text(header, item("x"), trailer(1))));
+    expect((await problemIn(await send(store, 2))).detail).toContain("to another restore");
     expect(await keysOf(store)).toEqual(["x=new"]);
   });
 

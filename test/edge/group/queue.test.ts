@@ -168,9 +168,8 @@ test.each<[string, string, string, BodyInit | null, boolean]>([
     '{"then":[{"op":"delete","key":"a"},{"op":"get","key":"a"}]}',
     true,
   ],
-  ["a get of 32 keys", "POST", "/get", getMany(32), true],
-  ["a get of 33 keys", "POST", "/get", getMany(33), false],
-  ["a get of several keys at a revision", "POST", "/get?revision=1", getMany(2), false],
+  ["a get of 100 keys", "POST", "/get", getMany(100), true],
+  ["a get of several keys at a revision", "POST", "/get?revision=1", getMany(2), true],
   [
     "a read-only transaction with a comparison",
     "POST",
@@ -178,7 +177,7 @@ test.each<[string, string, string, BodyInit | null, boolean]>([
     '{"if":[{"key":"a","version":1}],"then":[]}',
     false,
   ],
-  ["a list", "GET", "/keys", null, false],
+  ["a list", "GET", "/keys", null, true],
   ["a read that may wait at a replica", "GET", "/keys/a?consistency=any", null, false],
 ])("Concurrent requests for %s share a call, or not", async (_, method, path, body, isShared) => {
   const edge = await edgeWithLeader(100);

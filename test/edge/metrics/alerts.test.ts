@@ -20,6 +20,7 @@ const [fast, slow, all] = ["1", "2.5", "+Inf"].map((le) =>
 ) as [string, string, string];
 const leaderChanges = series("replica_leader_changes_total");
 const hasLeader = series("has_leader");
+const degraded = series("replica_degraded");
 const lag = series("replica_lag_entries");
 const calls = series("replica_calls_per_second");
 const directCalls = series("replica_direct_calls_per_second");
@@ -70,6 +71,12 @@ const histories: readonly (readonly [
   ["two deployments change the leader", null, { [leaderChanges]: "7x5 0 1 1 1 0 1x20" }],
   ["the leader changes each minute", "QuorumKVLeaderChangesOften", { [leaderChanges]: "0+1x30" }],
   ["a scrape coincides with an election", null, { [hasLeader]: "1x10 0 1x20" }],
+  ["a replica is degraded for two minutes", null, { [degraded]: "0x9 1x2 0x20" }],
+  [
+    "each third scrape finds a replica degraded",
+    "QuorumKVReplicaDegraded",
+    { [degraded]: "1 0 0 ".repeat(10).trim() },
+  ],
   ["the leader is lost", "QuorumKVNoLeader", { [hasLeader]: "1x10 0x5 1x20" }],
   [
     "scrapes coincide with rare writes",

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { fetchNamespaceState } from "../../../src/edge/metrics/fetch-state.ts";
 import type { ReplicaGroupClient } from "../../../src/edge/group/client.ts";
 
-const members = ["1", "2", "3"].map((id) => ({ id, region: "weur" }));
+const members = ["1", "2", "3"].map((id) => ({ id, region: "weur", role: "voter" }));
 
 /** Describes a replica by its role, and whether it is asleep; null if it does not respond. */
 type Replica = readonly [role: string, isAsleep: boolean] | null;
@@ -23,6 +23,10 @@ async function stateOf(...replicas: readonly Replica[]) {
     voters: members,
     checkClient: () => Promise.resolve(),
     describe,
+    // Only signposts are asked for their status.
+    status: () => Promise.resolve({ type: "uninitialised" }),
+    settings: {},
+    routes: { isUnreachable: () => false },
   };
   const { isAsleep, leader } = await fetchNamespaceState(
     group as object as ReplicaGroupClient,

@@ -3,7 +3,11 @@ import type { EdgeBindings } from "../../../src/edge/env.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import type { ClientBatch, ClientBatchResult } from "../../../src/protocol/client.ts";
-import type { LegacyBootstrapRequest, BootstrapResult } from "../../../src/protocol/management.ts";
+import type {
+  LegacyBootstrapRequest,
+  BootstrapResult,
+  RetireRequest,
+} from "../../../src/protocol/management.ts";
 import { replicaOrigin, replicaPaths } from "../../../src/protocol/replica-call.ts";
 import type { Member } from "../../../src/raft/types.ts";
 import { executeOnEmptyState } from "../../../src/replica/missing/empty-state.ts";
@@ -23,7 +27,7 @@ export const rootHeaders: HeaderMap = { Authorization: `Bearer ${rootToken}` };
 /** Replicas besides the first never join a group, and serve no batches. */
 function answerWithoutGroup(path: string): Response {
   if (path === replicaPaths.client) throw new Error("this replica serves no batches");
-  return new Response(toBytes({ type: "uninitialised", storage: 7 }));
+  return new Response(toBytes({ type: "uninitialised", storage: 7, acceptsPlacedIds: true }));
 }
 
 /**
@@ -121,6 +125,12 @@ export class NamespacesUnderTest {
     this.before.delete(call);
     await first?.();
     if (this.unreachable.has(namespace)) throw new Error(`${name} is unreachable`);
+    // Replica 1 stands in for members with placed ids.
+    if (path === replicaPaths.bootstrap && id !== "1") return this.#answerFound(namespace, init);
+    if (path === replicaPaths.retire) {
+      const { members } = fromBytes<RetireRequest>(init.body as ArrayBuffer);
+      return new Response(toBytes({ type: "left", id, members, isNoMember: true }));
+    }
     if (id !== "1") return answerWithoutGroup(path);
     const isStatus = path === replicaPaths.status || path === replicaPaths.checkLeader;
     if (!isStatus && this.calls.at(-1) !== call) this.calls.push(call);

@@ -27,6 +27,7 @@ const parameterRows: Readonly<Record<string, Row>> = {
   count: ["GET /keys?count=X", "yes", flags],
   cursor: ["GET /keys?cursor=X", "abc", "exactly as received"],
   delimiter: ["GET /keys?delimiter=X", "", "at least one character"],
+  deleted: ["GET /cluster/members?deleted=X", "yes", flags],
   dry_run: ["POST /import?dry_run=X", "yes", flags],
   end: ["GET /keys?end=X", longText, "at most 2048 bytes"],
   expires: ["PUT /keys/a?expires=X", "tomorrow", "as Unix time in seconds"],

@@ -33,6 +33,7 @@ test("reset ends all faults, and keeps the data", async () => {
   await kv.put("kept", "1");
   await faults.kill("1");
   await faults.pause("2");
+  await faults.slow("3", 50);
   await faults.partition([]);
   await expect(faults.leader("shop", { timeout: "500ms" })).rejects.toThrow("within 500 ms");
   await faults.reset();
@@ -51,7 +52,9 @@ test("a method that cannot do its job throws", async () => {
   await expect(faults.restart(null)).rejects.toThrow('there is no replica "null"');
   await expect(faults.partition([["1"], ["1"]])).rejects.toThrow("only one group");
   await expect(faults.leader("shpo", patient)).rejects.toThrow('"shpo" does not exist');
+  await expect(faults.slow("1", "1s")).rejects.toThrow("from 1 to 60000");
   await faults.kill("2");
+  await expect(faults.slow("2")).rejects.toThrow("cannot slow replica 2, which is killed");
   await expect(faults.resume("2")).rejects.toThrow("cannot resume replica 2, which is killed");
   await expect(faults.pause("2")).rejects.toThrow("cannot pause replica 2, which is killed");
   expect(() => faultsOf(exports.Stor)).toThrow("faultsOf needs exports.Store");

@@ -214,8 +214,6 @@ describe("leader stickiness", () => {
 
   test("[E8] except for a request of the leader itself, which has restarted", () => {
     const n1 = follower();
-    // A leader that was heard only briefly may be one that restarts repeatedly.
-    expect(n1.receive("n2->n1 preVoteRequest t2 last 0/0")).toEqual([]);
     n1.clock.nowMs += electionMinMs;
     n1.receive("n2->n1 appendEntriesRequest t1 prev 0/0 commit 0");
     expect(n1.receive("n2->n1 preVoteRequest t2 last 0/0")).toEqual([
@@ -227,6 +225,29 @@ describe("leader stickiness", () => {
       "then send n1->n2 requestVoteResponse t2 granted",
     ]);
   });
+
+  const campaign = ["n2", "n3"].map((to) => `send n1->${to} preVoteRequest t2 last 0/0`);
+
+  test("[E8] [E26] a leader that was heard only briefly may restart repeatedly, so its follower campaigns instead", () => {
+    expect(follower().receive("n2->n1 preVoteRequest t2 last 0/0")).toEqual(campaign);
+  });
+
+  test.each([
+    ["its restarted leader", "n2->n1 preVoteRequest t2 last 0/0", "preCandidate"],
+    [
+      "its leader, from before that one's election",
+      "n2->n1 preVoteRequest t1 last 0/0",
+      "follower",
+    ],
+    ["another replica", "n3->n1 preVoteRequest t2 last 0/0", "follower"],
+  ])(
+    "[E26] after refusing a pre-vote of %s (%s), a restarted follower is a %s",
+    (_, request, role) => {
+      const n1 = new LoneReplica("n1", { term: 1, vote: "n2", log: [1] });
+      n1.receive(request);
+      expect(n1.raft.role).toBe(role);
+    },
+  );
 
   test("[E8] no leader is active before the first message after a restart", () => {
     const n1 = new LoneReplica("n1", { term: 1, vote: "n2" });

@@ -397,11 +397,18 @@ describe("a follower that receives the quiesce flag", () => {
   test("[Q3] becomes quiescent, responds so, and has no timer", () => {
     const n1 = follower(start);
     expect(n1.receive(marked())).toEqual([
+      expect.stringContaining("term 1 vote n2"),
       "then send n1->n2 appendEntriesResponse t1 match 1 round 1 asleep",
     ]);
     expect(n1.raft.nextDeadlineMs).toBeNull();
     expect(n1.wait(1_000_000)).toEqual([]);
     expect(n1.raft.role).toBe("follower");
+  });
+
+  test("[Q13] keeps its vote for another candidate", () => {
+    const n1 = follower({ ...start, vote: "n3" });
+    n1.receive(marked());
+    expect(n1.raft).toMatchObject({ isQuiescent: true, vote: "n3" });
   });
 
   test("[Q3] remains active while entries are not known to be committed", () => {

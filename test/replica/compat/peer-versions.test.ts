@@ -29,7 +29,7 @@ describe("The version of a call to a peer", () => {
         () => 0,
         () => {},
       ).versionFor("2"),
-    ).toBe(8);
+    ).toBe(9);
     expect(create().versions.versionFor("2")).toBe(5);
   });
 
@@ -180,23 +180,23 @@ describe("An unknown version", () => {
     throw new Error(`version ${String(version)} is accepted`);
   };
 
-  test.each([0, 2, 9, "3", null, undefined, [3]])("%j is refused with the known ones", (v) => {
+  test.each([0, 2, 10, "3", null, undefined, [3]])("%j is refused with the known ones", (v) => {
     expect(refusal(v).message).toBe(
-      `unknown peer version ${String(v)}; this code knows 3, 4, 5, 6, 7, 8`,
+      `unknown peer version ${String(v)}; this code knows 3, 4, 5, 6, 7, 8, 9`,
     );
   });
 
   test("is refused with a response that the caller can parse", async () => {
-    const response = refusal(9).toResponse();
+    const response = refusal(10).toResponse();
     const text = await response.text();
-    expect(parseKnownVersions("peer", response.status, text)).toEqual([3, 4, 5, 6, 7, 8]);
+    expect(parseKnownVersions("peer", response.status, text)).toEqual([3, 4, 5, 6, 7, 8, 9]);
     expect(parseKnownVersions("client", response.status, text)).toBeNull();
     expect(JSON.parse(text)).toEqual({
       code: "unknown_version",
       protocol: "peer",
-      version: "9",
-      known: [3, 4, 5, 6, 7, 8],
-      detail: "unknown peer version 9; this code knows 3, 4, 5, 6, 7, 8",
+      version: "10",
+      known: [3, 4, 5, 6, 7, 8, 9],
+      detail: "unknown peer version 10; this code knows 3, 4, 5, 6, 7, 8, 9",
     });
   });
 

@@ -14,6 +14,11 @@ export class Dice {
     return this.#random.between(least, most);
   }
 
+  /** Draws from a continuous range, in which each doubling is as likely as any other. */
+  magnitude(least: number, most: number): number {
+    return least * (most / least) ** (this.between(0, 1e6) / 1e6);
+  }
+
   chance(percent: number): boolean {
     return this.between(0, 99) < percent;
   }

@@ -1,14 +1,26 @@
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
+import { type Degradation, type DegradationKind, degradationKinds } from "../degradation.ts";
 import type { LinkFault } from "../network.ts";
 import type { SimulatedObject } from "../object.ts";
 import { idOf } from "./group-view.ts";
 import { hang } from "./hang.ts";
+import type { Strike } from "./history.ts";
 import { edges, healthyEdge } from "./plan.ts";
 import type { Scene } from "./scene.ts";
 import { healingMs, startMs } from "./time.ts";
 
 const linkFaults: readonly LinkFault[] = ["request", "response", "error", "limit"];
+
+/** The degrees range from harmless to worse than any timeout. */
+const degrees: Readonly<Record<DegradationKind, readonly [least: number, most: number]>> = {
+  latency: [100, 6000],
+  flush: [100, 6000],
+  loss: [0.05, 1],
+  errors: [0.05, 1],
+  overloaded: [0.05, 1],
+  flapping: [300, 15_000],
+};
 
 /** Random faults of the platform. They last until `heal`. */
 export class Faults {
@@ -55,6 +67,7 @@ export class Faults {
       [18, () => this.#crash(object)],
       [8, () => this.#deploy()],
       [20, () => this.strikeRegion(object.region)],
+      [12, () => void this.degrade(object.region)],
       [18, () => this.#breakLink(object, dice.pick(objects))],
       [8, () => this.#cutOff(object, peers)],
       [10, () => this.#isolate(dice.pick(edges), peers)],
@@ -69,8 +82,32 @@ export class Faults {
 
   strikeRegion(region: Region): void {
     const fate = this.#scene.dice.pick(["dead", "silent"] as const);
-    this.#note(`region ${region} is ${fate}`);
+    this.#note(`region ${region} is ${fate}`, region);
     this.#scene.world.strikeRegion(region, fate);
+  }
+
+  /** Fails the replicas that new isolates ask first. */
+  strikeEntryReplicas(): void {
+    const { dice, group, plan } = this.#scene;
+    const fate = dice.pick(["dead", "silent"] as const);
+    this.#note(`the entry replicas are ${fate}`);
+    for (const object of group.entryReplicas(plan.regions.length)) object.strike(fate);
+    this.#scene.forget(healthyEdge);
+  }
+
+  degrade(region: Region): Degradation {
+    const { dice, group, world } = this.#scene;
+    const kind = dice.pick(degradationKinds);
+    const degree = dice.magnitude(...degrees[kind]);
+    const isTwoWay = dice.chance(50);
+    this.#note(
+      `region ${region} has ${isTwoWay ? "two-way " : ""}${kind} of ${degree.toFixed(2)}`,
+      region,
+      kind === "latency" || kind === "flush" ? "steady" : "erratic",
+    );
+    const degradation = world.degrade({ region, kind, degree, isTwoWay });
+    group.degraded.set(region, degradation);
+    return degradation;
   }
 
   /** Cuts a replica of the registry off from its peers, or an edge off from the whole registry. */
@@ -114,6 +151,9 @@ export class Faults {
     if (this.isHealed) return;
     this.#scene.trace(() => "HEAL");
     world.heal();
+    for (const { options, hits } of group.degraded.values())
+      history.count(`hits of degradations: ${options.kind}`, hits);
+    group.degraded.clear();
     for (const resume of this.#resumes.splice(0)) resume();
     bucket.before = () => {};
     for (const name of group.lost) world.objects.get(name)!.strike("dead");
@@ -134,7 +174,7 @@ export class Faults {
   }
 
   #crash(object: SimulatedObject): void {
-    this.#note(`${object.name} crashes`);
+    this.#note(`${object.name} crashes`, null, "brief");
     object.restart();
   }
 
@@ -165,7 +205,7 @@ export class Faults {
 
   #failBatchers(region: Region): void {
     const fate = this.#scene.dice.pick(["dead", "silent"] as const);
-    this.#note(`the batchers of ${region} are ${fate}`);
+    this.#note(`the batchers of ${region} are ${fate}`, region);
     this.#scene.world.strikeBatchers(region, fate);
   }
 
@@ -190,7 +230,7 @@ export class Faults {
   #deploy(): void {
     const { dice, world } = this.#scene;
     const spreadMs = dice.pick([0, 300]);
-    this.#note("deployment");
+    this.#note("deployment", null, "brief");
     for (const object of world.objects.values())
       world.agenda.after(dice.between(0, spreadMs), () => object.restart());
     for (const edge of [...edges, healthyEdge]) this.#scene.forget(edge);
@@ -204,8 +244,8 @@ export class Faults {
 
   #cutOff(object: SimulatedObject, peers: readonly SimulatedObject[]): void {
     for (const peer of peers) {
-      this.#setLink(object.name, peer, "request");
-      this.#setLink(peer.name, object, "request");
+      this.#setLink(object.name, peer, "request", object.region);
+      this.#setLink(peer.name, object, "request", object.region);
     }
   }
 
@@ -216,19 +256,19 @@ export class Faults {
       if (dice.chance(85)) this.#setLink(caller, object, dice.pick(linkFaults));
   }
 
-  #setLink(caller: string, { name }: SimulatedObject, fault: LinkFault): void {
-    this.#note(`link ${caller} > ${name}: ${fault}`);
+  #setLink(caller: string, { name }: SimulatedObject, fault: LinkFault, region?: Region): void {
+    this.#note(`link ${caller} > ${name}: ${fault}`, region);
     this.#scene.world.links.set(`${caller} ${name}`, fault);
   }
 
-  #slowDown({ name, disk }: SimulatedObject): void {
+  #slowDown({ name, region, disk }: SimulatedObject): void {
     disk.slowMs = this.#scene.dice.pick([100, 400, 900, 2500, 6000]);
-    this.#note(`the disk of ${name} is slow by ${disk.slowMs} ms`);
+    this.#note(`the disk of ${name} is slow by ${disk.slowMs} ms`, region);
   }
 
-  #failDisk({ name, disk }: SimulatedObject): void {
+  #failDisk({ name, region, disk }: SimulatedObject): void {
     disk.isFailing = true;
-    this.#note(`the disk of ${name} fails`);
+    this.#note(`the disk of ${name} fails`, region);
   }
 
   #failBucket(): void {
@@ -239,10 +279,15 @@ export class Faults {
     };
   }
 
-  #note(fault: string): void {
-    const { history, nowMs } = this.#scene;
-    if (this.isHealed) history.faults.push({ fromMs: nowMs, toMs: Infinity });
+  /** @param region the only one that suffers. */
+  #note(name: string, region: Region | null = null, course: Strike["course"] = "steady"): void {
+    const { group, history, nowMs } = this.#scene;
+    if (this.isHealed) history.faults.push({ fromMs: nowMs, toMs: Infinity, strikes: [] });
+    const isAlone = region !== null && group.survivesLossOf(region);
+    history.faults
+      .at(-1)!
+      .strikes.push({ name, atMs: nowMs, region: isAlone ? region : null, course });
     history.count("faults");
-    this.#scene.trace(() => `FAULT ${fault}`);
+    this.#scene.trace(() => `FAULT ${name}`);
   }
 }

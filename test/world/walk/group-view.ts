@@ -1,5 +1,7 @@
+import type { Region } from "../../../src/edge/group/regions.ts";
 import { initialConfiguration, membersOf, quorumGroupsOf } from "../../../src/raft/membership.ts";
 import type { Configuration, Member } from "../../../src/raft/types.ts";
+import type { Degradation } from "../degradation.ts";
 import type { SimulatedObject } from "../object.ts";
 import type { GeographySimulation } from "../world.ts";
 
@@ -9,6 +11,8 @@ export const idOf = ({ name }: SimulatedObject): string => name.split("/")[1]!;
 export class GroupView {
   /** The names of the objects that a rebuild has declared lost. They never return. */
   readonly lost = new Set<string>();
+  /** The regions that fail in part at present. */
+  readonly degraded = new Map<Region, Degradation>();
   readonly #world: GeographySimulation;
 
   constructor(world: GeographySimulation) {
@@ -22,7 +26,7 @@ export class GroupView {
 
   /** The objects that have joined the group, and do not know of a removal. */
   get joined(): SimulatedObject[] {
-    return this.objects.filter((object) => hasNote(object, "group") && !hasNote(object, "left"));
+    return this.objects.filter((object) => object.hasMeta("group") && !object.hasMeta("left"));
   }
 
   /** The newest configuration on any disk. It has no members before the group exists. */
@@ -48,7 +52,8 @@ export class GroupView {
     const { links } = this.#world;
     const groups = quorumGroupsOf(this.configuration);
     const healthy = this.joined.filter(
-      ({ fate, disk }) => fate === null && disk.slowMs === 0 && !disk.isFailing,
+      ({ fate, disk, region }) =>
+        fate === null && !this.degraded.has(region) && disk.slowMs === 0 && !disk.isFailing,
     );
     const isQuorum = (chosen: readonly SimulatedObject[]): boolean =>
       groups.every((voters) => {
@@ -60,16 +65,28 @@ export class GroupView {
     return subsetsOf(healthy).some((chosen) => isQuorum(chosen) && isConnected(chosen));
   }
 
-  /** True if the replicas 1 to `count` are all dead, whether or not they are still members. */
-  areFirstReplicasDead(count: number): boolean {
-    const dead = this.#world.replicas().filter(({ fate }) => fate === "dead");
-    return dead.filter((object) => Number(idOf(object)) <= count).length === count;
+  /** True if the voters outside a region are a majority that has its data, and no change of the members is under way. */
+  survivesLossOf(region: Region): boolean {
+    const { voters, learners, outgoing } = this.configuration;
+    const others = new Set(this.joined.filter((object) => object.region !== region).map(idOf));
+    return (
+      learners.length + outgoing.length === 0 &&
+      voters.filter(({ id }) => others.has(id)).length > voters.length / 2
+    );
+  }
+
+  /** The replicas 1 to `count`, whether or not they are members. */
+  entryReplicas(count: number): SimulatedObject[] {
+    return Array.from(
+      { length: count },
+      (_, i) => this.#world.objects.get(`shop/${i + 1}`) ?? [],
+    ).flat();
   }
 
   /** The present faults of replicas and of the links between them. */
   describeFaults(): string {
     const links = [...this.#world.links].filter(([link]) => link.startsWith("shop/"));
-    const objects: string[] = [];
+    const objects = [...this.degraded.keys()].map((region) => `${region} degraded`);
     for (const { name, fate, disk } of this.#world.replicas()) {
       if (fate !== null) objects.push(`${name} ${fate}`);
       if (disk.slowMs > 0) objects.push(`${name} slow by ${disk.slowMs} ms`);
@@ -77,12 +94,6 @@ export class GroupView {
     }
     return [...links.map((fault) => fault.join(" ")), ...objects].join(", ") || "no fault";
   }
-}
-
-function hasNote({ disk }: SimulatedObject, name: string): boolean {
-  const hasRow = (table: string, value: string): boolean =>
-    disk.exec(`SELECT 1 FROM ${table} WHERE name = ?`, value).toArray().length > 0;
-  return hasRow("sqlite_master", "meta") && hasRow("meta", name);
 }
 
 const subsetsOf = <T>(all: readonly T[]): T[][] =>

@@ -111,7 +111,25 @@ interface Scan {
   readonly compactedMs: number | null;
 }
 
+/** The start of one fault. */
+export interface Strike {
+  readonly name: string;
+  readonly atMs: number;
+  /** The only region that suffers. Null if others do too, or if the group has no majority without it. */
+  readonly region: string | null;
+  /** A "brief" fault ends by itself, as a crash does. An "erratic" one fails some calls and spares others. */
+  readonly course: "brief" | "steady" | "erratic";
+}
+
+/** A time with faults, which all end together. */
+export interface FaultPeriod {
+  readonly fromMs: number;
+  toMs: number;
+  readonly strikes: Strike[];
+}
+
 export const isOk = ({ status }: Call): boolean => status >= 200 && status < 300;
+export const isPut = ({ name }: Call): boolean => name.includes(" PUT /keys/");
 export const mayBeApplied = (call: Call): boolean => call.json?.outcome !== "not_applied";
 
 /** False for a lost response, and for the errors of an outage. */
@@ -156,7 +174,7 @@ export class History {
   readonly rebuilds: Call[] = [];
   readonly leases = new Map<string, Lease>();
   readonly scans: Scan[] = [];
-  readonly faults: { readonly fromMs: number; toMs: number }[] = [];
+  readonly faults: FaultPeriod[] = [];
   /** Each sign that a revision exists, in the order of time. */
   readonly sightings: { readonly atMs: number; readonly at: number; readonly revision: number }[] =
     [];
@@ -173,6 +191,17 @@ export class History {
 
   count(name: string, by = 1): void {
     this.counts[name] = (this.counts[name] ?? 0) + by;
+  }
+
+  /** True if a put has succeeded before the first moment, and no deletion can have followed it until the second. */
+  hasNamespace({ began, ended }: Pick<Call, "began" | "ended">): boolean {
+    const put = this.calls.findLast((call) => call.ended < began && isOk(call) && isPut(call));
+    return (
+      put !== undefined &&
+      this.deletions.every(
+        (call) => call.began > ended || (isDefinite(call) && call.ended < put.began),
+      )
+    );
   }
 
   /** True if there was no fault in this period, nor in the minute before. */

@@ -24,6 +24,8 @@ export interface Plan {
   readonly revocationWeight: number;
   /** The regions of the first members. */
   readonly regions: readonly Region[];
+  /** True if the namespace is created with chosen regions, so that no entry replica is a member. */
+  readonly isPlaced: boolean;
   readonly coldStartMs: number;
   readonly vars: Partial<SettingsVars>;
   /** See `NetworkConditions.lost`. */
@@ -38,6 +40,8 @@ export interface Plan {
   readonly cancelPercent: number;
   /** The share of episodes with faults. */
   readonly faultPercent: number;
+  /** The share of episodes that follow a long outage of one region, and run beside it. */
+  readonly outagePercent: number;
   /** The share of episodes that end with a rebuild, until one has happened. */
   readonly rebuildPercent: number;
   /** True if a replica may lose its disk. A group tolerates that once. */
@@ -59,7 +63,7 @@ export type BatcherMode = "auto" | "on" | "off";
 /** Every third walk uses batchers. The choice draws no random number, so it does not change the other walks. */
 export const batcherModeOf = (seed: number): BatcherMode => (seed % 3 === 2 ? "on" : "auto");
 
-export function drawPlan(dice: Dice, batchers: BatcherMode): Plan {
+export function drawPlan(dice: Dice, seed: number, batchers: BatcherMode): Plan {
   const isSparse = dice.chance(40);
   const regions = homes.slice(0, dice.chance(18) ? 5 : 3);
   return {
@@ -67,6 +71,7 @@ export function drawPlan(dice: Dice, batchers: BatcherMode): Plan {
     hasTokens: dice.chance(isSparse ? 15 : 45),
     revocationWeight: 6,
     regions,
+    isPlaced: seed % 4 === 3,
     coldStartMs: dice.pick([0, 200, 200, 200, isSparse ? 1000 : 200, 700]),
     vars: {
       BATCHERS: batchers,
@@ -82,6 +87,7 @@ export function drawPlan(dice: Dice, batchers: BatcherMode): Plan {
     largePercent: isSparse ? 0 : dice.pick([0, 0, 0, 3]),
     cancelPercent: dice.pick([0, 3, 3, 10]),
     faultPercent: isSparse ? 80 : dice.pick([0, 20, 40, 70]),
+    outagePercent: isSparse ? 8 : 15,
     rebuildPercent: isSparse ? 0 : dice.pick([0, 0, 25]),
     mayLoseDisk: dice.chance(45),
   };

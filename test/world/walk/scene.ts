@@ -1,3 +1,5 @@
+import type { BatcherRequest } from "../../../src/edge/group/batchers/messages.ts";
+import { batcherPath } from "../../../src/protocol/replica-call.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { MemoryBucket } from "../../support/memory-bucket.ts";
 import { rootToken } from "../access-control.ts";
@@ -15,6 +17,8 @@ export interface Place {
   readonly region: Region;
   readonly isolate: number;
   readonly token: Token | null;
+  /** The `timeout` of requests from here. */
+  readonly timeoutMs?: number;
 }
 
 /** Prints the steps of a walk. */
@@ -42,7 +46,7 @@ export class Scene {
 
   constructor(seed: number, tracer: Tracer | null, batchers: BatcherMode, fixed: Partial<Plan>) {
     this.dice = new Dice(seed);
-    this.plan = { ...drawPlan(this.dice, batchers), ...fixed };
+    this.plan = { ...drawPlan(this.dice, seed, batchers), ...fixed };
     this.#tracer = tracer;
     const { regions, coldStartMs, vars, lost, hasTokens } = this.plan;
     this.world = new GeographySimulation({
@@ -55,10 +59,14 @@ export class Scene {
     });
     this.group = new GroupView(this.world);
     tracer?.write(show(this.plan));
-    if (tracer?.hasCalls)
-      this.world.observeCalls(({ from, to, path, request, response }) =>
-        this.trace(() => `    ${from} > ${to}${path} ${gistOf(request)} => ${gistOf(response)}`),
-      );
+    if (tracer?.hasCalls !== true && batchers !== "on") return;
+    this.world.observeCalls(({ from, to, path, request, response }) => {
+      const type = path === batcherPath ? (request as BatcherRequest).request?.type : undefined;
+      if (type === "list" || type === "acquireLock")
+        this.history.count(`${type} through a batcher`);
+      if (tracer?.hasCalls)
+        this.trace(() => `    ${from} > ${to}${path} ${gistOf(request)} => ${gistOf(response)}`);
+    });
   }
 
   get nowMs(): number {

@@ -12,6 +12,7 @@ import {
   checkIdle,
   checkStatus,
 } from "./checks/healing.ts";
+import { beginOutage } from "./checks/outage.ts";
 import { checkCancellation, checkProgress, sendFirstAttempts } from "./checks/progress.ts";
 import { Clients } from "./clients/clients.ts";
 import { linearizable } from "./clients/reads.ts";
@@ -76,6 +77,7 @@ export class Walk {
       await world.run(async () => {
         await world.pause(startMs);
         if (plan.isSparse) await this.#createDuringFaults();
+        else if (plan.isPlaced) await this.#clients.operator.createElsewhere();
         if (plan.isSparse && dice.chance(30)) this.#clients.watches.watchAll();
         for (
           let left = plan.isSparse ? dice.between(5, 16) : dice.between(3, 9);
@@ -88,7 +90,7 @@ export class Walk {
         await this.#finish();
       });
       checkBatchers(this.#scene);
-      checkHistory(history);
+      checkHistory(history, plan);
     } catch (error) {
       history.find("exception", String((error as Error).stack));
     }
@@ -105,7 +107,8 @@ export class Walk {
     if (isDown) this.#faults.strikeRegion(dice.pick(plan.regions));
     if (dice.chance(30)) world.agenda.after(dice.between(0, 6000), () => this.#faults.wipe());
     // The first write of a store also creates the registry, and can take longer than a request waits.
-    history.faults.unshift({ fromMs: startMs, toMs: startMs });
+    history.faults.unshift({ fromMs: startMs, toMs: startMs, strikes: [] });
+    if (plan.isPlaced) await this.#clients.operator.createElsewhere();
     let isCreated = false;
     while (!isCreated && scene.nowMs < startMs + 30 * second)
       isCreated = isDefinite(
@@ -123,7 +126,9 @@ export class Walk {
     const { dice, group, plan, world } = scene;
     const faults = this.#faults;
     const [actions, gapMs] = dice.pick(plan.isSparse ? sparsePaces : densePaces);
-    const hasFaults = dice.chance(plan.faultPercent);
+    const hasOutage = dice.chance(plan.outagePercent);
+    if (hasOutage) await beginOutage(scene, faults, this.#clients);
+    const hasFaults = !hasOutage && dice.chance(plan.faultPercent);
     for (let left = actions; left > 0; left--) {
       this.#clients.act();
       await world.pause(dice.between(0, 2 * gapMs));
@@ -132,6 +137,10 @@ export class Walk {
     }
     if (dice.chance(plan.isSparse ? 50 : 80)) await scene.settle();
     if (!faults.isHealed && dice.chance(35)) await checkProgress(scene, this.#clients);
+    if (plan.isPlaced && dice.chance(30)) {
+      faults.strikeEntryReplicas();
+      await checkProgress(scene, this.#clients);
+    }
     if (dice.chance(plan.isSparse ? 5 : 35)) await this.#clients.watches.catchUp();
     if (group.lost.size === 0 && !faults.hasLostDisk && dice.chance(plan.rebuildPercent))
       await this.#rebuild();

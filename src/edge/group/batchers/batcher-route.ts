@@ -5,19 +5,27 @@
  * another region. If a second one fails too, or a batcher declines the request, the edge calls the replicas itself.
  */
 import type { AcceptedState, ConsistencyLevel } from "../../../protocol/client.ts";
-import { jurisdictionOf } from "../../../protocol/limits.ts";
+import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
+import { isExpensive } from "../../../protocol/cost.ts";
+import { jurisdictionOf, systemNamespace } from "../../../protocol/limits.ts";
 import { jurisdictionHints } from "../../../protocol/replica-call.ts";
+import type { Deadline } from "../../deadline.ts";
 import { homeRegions } from "../../placement/choose.ts";
 import { type Attempt, ifCompleted } from "../attempt.ts";
 import { isBatchable } from "../calls/batchable.ts";
+import { maxDelayMs } from "../calls/hedged-call.ts";
+import { isLate } from "../calls/late-response.ts";
+import { preloadVoters } from "../calls/preload.ts";
 import type { ReplicaGroupClient } from "../client.ts";
+import { registryOf } from "../creation/bootstrap.ts";
+import { hasReferral } from "../discovery/signposts.ts";
 import { isClientRetry, isWrite, type RequestDraft } from "../draft.ts";
 import type { Execution, Target } from "../execution.ts";
 import type { RequestProgress } from "../progress.ts";
 import { type Region, roundTripMs } from "../regions.ts";
 import type { Completed } from "../result.ts";
 import type { BatcherAddress } from "./address.ts";
-import { callBatcher } from "./call.ts";
+import { callBatcher, holdMsOf } from "./call.ts";
 import { kindOf } from "./request-kind.ts";
 
 /** The number of regions whose batchers a request tries. */
@@ -27,6 +35,9 @@ const maxRegions = 2;
 const shedPauseMs = 400;
 
 const maxBackoffMs = 250;
+
+/** The longest time by which `askForLoad` delays a request, in ms. */
+const maxAskMs = 800;
 
 /** With less time, in ms, a request keeps none for a second attempt. A batcher needs time to collect and retry. */
 const minSplitMs = 1500;
@@ -57,6 +68,24 @@ export function usesBatchers(
   return isBatchable(draft);
 }
 
+/** True if all isolates may be new, so that their first calls together would overload the replicas of a busy namespace. */
+export const mustAskForLoad = (group: ReplicaGroupClient): boolean =>
+  group.known.leader.presence === "unknown" &&
+  !group.known.batchers.hasAsked &&
+  group.settings.batchers === "auto" &&
+  group.namespace !== systemNamespace &&
+  group.hasOwnObjects &&
+  group.isJustDeployed;
+
+/** Asks the nearest batcher whether many other isolates ask too. Its advice then starts the use of batchers. */
+export async function askForLoad(group: ReplicaGroupClient, deadline: Deadline): Promise<void> {
+  const { batchers } = group.known;
+  const limit = deadline.within(Math.min(maxAskMs, deadline.leftMs / 5));
+  batchers.expectsCrowd = true;
+  await fetchFloor(group, batchers.chooseIn(regionsOf(group)[0]!), limit);
+  batchers.hasAsked = true;
+}
+
 /**
  * Returns null if the edge has to call the replicas itself.
  *
@@ -69,15 +98,22 @@ export async function sendThroughBatchers(
   { level, accepts = level && acceptedBy(level) }: Staleness,
 ): Promise<Completed | null> {
   const { progress } = execution;
-  const { batchers, refusals } = group.known;
+  const { batchers, refusals, sequence, floorAge } = group.known;
   const kind = kindOf(draft, accepts);
-  if (refusals.refuses(kind)) throw progress.problem("overloaded");
+  const isRefusedAsExpensive = refusals.refuses(`expensive ${kind}`) && isExpensive(draft);
+  if (refusals.refuses(kind) || isRefusedAsExpensive) throw progress.problem("overloaded");
   const regions = regionsOf(group).filter((region) => !batchers.avoids(region));
-  let lacksFloor = kind === "write" && !isClientRetry(draft) && group.known.sequence === null;
+  let lacksFloor =
+    kind === "write" && !isClientRetry(draft) && (sequence === null || floorAge.isOld);
   let retries = 0;
+  let sentMs = 0;
+  let holdMs = 0;
   // The platform's refusal in the last region ends the request, since the replicas may be overloaded too.
+  // A region that is cut off gives no evidence of that.
+  const hasCutOffRegion = regionsOf(group).some((region) => batchers.isCutOff(region));
   const isRegionalFailure = ({ result }: Attempt): boolean =>
-    result.type === "batcherLost" || (result.type === "batcherShed" && regions.length > 1);
+    result.type === "batcherLost" ||
+    (result.type === "batcherShed" && (regions.length > 1 || hasCutOffRegion));
   const next = async (failed: Attempt | null): Promise<Target | null> => {
     if (failed !== null) {
       const { type } = failed.result;
@@ -87,48 +123,87 @@ export async function sendThroughBatchers(
       if (type === "declined" || type === "missing" || isNear) return null;
       if (!isRegional && progress.isRefusal(failed)) return null;
       if (type === "batcherShed") batchers.avoid(regions[0]!, shedPauseMs);
-      if (isRegional || batchers.avoids(regions[0]!)) regions.shift();
+      // A batcher that has used nearly all of its hold time in vain may be in a degraded region.
+      const isSlow =
+        type === "notSent" &&
+        regions.length > 1 &&
+        Date.now() - sentMs > Math.max(maxColdStartMs, holdMs - maxDelayMs);
+      if (isRegional || isSlow || batchers.avoids(regions[0]!)) regions.shift();
       else await progress.deadline.backOff(retries++, maxBackoffMs);
     }
-    const [region] = regions;
-    if (region === undefined) return null;
-    const batcher = batchers.chooseIn(region);
-    const asked = lacksFloor ? await fetchFloor(group, batcher, progress) : null;
+    if (regions.length === 0) return null;
+    const { batcher, asked } = lacksFloor
+      ? await fetchFirstFloor(group, regions, progress)
+      : { batcher: batchers.chooseIn(regions[0]!), asked: null };
+    const { region } = batcher;
+    if (region !== regions[0]) regions.reverse();
     if (asked !== null && isRegionalFailure(asked)) return next(asked);
     // No write was sent, so an overload leaves its outcome certain.
     progress.throwIfRefused(asked);
     lacksFloor = false;
-    const isShort = progress.deadline.leftMs < minSplitMs;
+    sentMs = Date.now();
+    // Two attempts that are both too short would fail where one long attempt succeeds.
+    const isShort = progress.deadline.leftMs < Math.max(minSplitMs, 3 * batchers.slowestMs(region));
+    holdMs = holdMsOf(isShort ? progress.deadline.leftMs : progress.attemptMs);
     return { batcher, accepts, ...(isShort && { timeoutMs: Infinity }) };
   };
   const last = await execution.run(next);
   // The batcher has found that there is no group, so the edge need not search for one again.
-  if (last?.result.type === "missing")
+  if (last?.result.type === "missing") {
     group.known.leader.observeBatch({ ...last, results: [last.result] }, group.bootstrapReplicaId);
+    // The batcher and the replicas may have needed a cold start each, and a third in sequence would leave too little time.
+    preloadVoters(registryOf(group), []);
+    // A new store needs the signposts of its registry too.
+    if (Date.now() - sentMs > maxColdStartMs)
+      group.waitUntil(hasReferral(registryOf(group), "main", progress.deadline));
+  }
   const completed = ifCompleted(last);
   // Until the first write of a new epoch, a replica of the old one has the same revision.
   if (level?.type === "session" && (completed?.servedBy.epoch ?? Infinity) < level.epoch)
     return null;
   if (completed !== null) return level === undefined ? completed : atLevel(completed, level);
-  if (["overloaded", "shed", "batcherShed"].includes(last?.result.type ?? "")) refusals.note(kind);
+  if (last?.result.type === "batcherShed" && hasCutOffRegion && progress.hasTime()) return null;
+  if (["overloaded", "shed", "batcherShed"].includes(last?.result.type ?? ""))
+    refusals.note(last?.isExpensive ? `expensive ${kind}` : kind);
   progress.throwIfRefused(last);
   if (progress.hasTime()) return null;
   throw progress.problem(last?.result.type === "batcherLost" ? "unavailable" : "no_leader");
 }
 
 /**
- * Asks a batcher for a sequence number, before the first write of an isolate. With the floor 0, a retry after a failed batcher
- * would be refused as too old, and leave the outcome unknown.
+ * Asks a batcher for a sequence number, before the first write of an isolate and after a pause. With an old floor, a retry
+ * after a failed batcher would be refused, and leave the outcome unknown.
  */
 async function fetchFloor(
   group: ReplicaGroupClient,
   batcher: BatcherAddress,
-  progress: RequestProgress,
+  deadline: Deadline,
 ): Promise<Attempt> {
-  const deadline = progress.deadline.within(progress.attemptMs);
   const attempt = await callBatcher(group, batcher, null, { deadline, isFirstAttempt: true });
   if (attempt.sequence > 0) group.known.noteSequence(attempt.sequence, group.known.epoch);
   return attempt;
+}
+
+/** Also asks the second region if the first one is late, and returns the batcher that has responded first. */
+async function fetchFirstFloor(
+  group: ReplicaGroupClient,
+  [nearest, other]: readonly Region[],
+  progress: RequestProgress,
+): Promise<{ readonly batcher: BatcherAddress; readonly asked: Attempt }> {
+  const { batchers, load } = group.known;
+  const ask = async (region: Region) => {
+    const batcher = batchers.chooseIn(region);
+    return {
+      batcher,
+      asked: await fetchFloor(group, batcher, progress.deadline.within(progress.attemptMs)),
+    };
+  };
+  const first = ask(nearest!);
+  if (other === undefined || load.hasMetOverload || load.isStalled) return first;
+  const lateMs = roundTripMs(group.clientRegion ?? nearest!, nearest!) + maxDelayMs;
+  if (!(await isLate(first, lateMs))) return first;
+  const second = ask(other).then((each) => (each.asked.result.type === "notSent" ? each : first));
+  return Promise.race([first, second]);
 }
 
 /** Expresses a consistency level as a bounded read, which can share a batch. */

@@ -6,6 +6,7 @@ import { maxProofAgeMs, revocationMs } from "../../../protocol/limits.ts";
 import { isCallerLimit, isOverloaded } from "../../../protocol/platform-errors.ts";
 import type { Deadline } from "../../deadline.ts";
 import { type Attempt, hasResponse, withoutResponse } from "../attempt.ts";
+import { maxDelayMs } from "../calls/hedged-call.ts";
 import type { ReplicaGroupClient } from "../client.ts";
 import type { BatcherAddress } from "./address.ts";
 import { type BatcherRequest, type BatcherResponse, batcherVersion } from "./messages.ts";
@@ -16,11 +17,15 @@ import { type BatcherRequest, type BatcherResponse, batcherVersion } from "./mes
  */
 const maxHoldMs = revocationMs - maxProofAgeMs - 100;
 
-/** The share of an attempt's time that a batcher may use. The rest is for the network and a cold start. */
-const holdShare = 0.8;
+/** The share of an attempt's time that a batcher may use. The rest is for its response. */
+const holdShare = 0.9;
 
 /** The time for which an isolate avoids a region after a failed call, in ms. A call that hangs costs much more than an error. */
 const avoidMs = { error: 1000, timeout: 30_000 };
+
+/** Returns the time for which a batcher may send a request whose attempt has `attemptMs`, in ms. */
+export const holdMsOf = (attemptMs: number): number =>
+  Math.min(maxHoldMs, Math.floor(holdShare * attemptMs));
 
 export async function callBatcher(
   group: ReplicaGroupClient,
@@ -30,7 +35,7 @@ export async function callBatcher(
 ): Promise<Attempt> {
   const { known, namespace } = group;
   const report = request && known.requests.nextReport();
-  const holdMs = Math.min(maxHoldMs, Math.floor(holdShare * deadline.leftMs));
+  const holdMs = holdMsOf(deadline.leftMs);
   const body: BatcherRequest = {
     version: batcherVersion,
     namespace,
@@ -39,6 +44,8 @@ export async function callBatcher(
     isFirstAttempt,
     sentMs: Date.now(),
     holdMs,
+    ...(known.leader.id !== null &&
+      known.load.isBusy && { leader: { id: known.leader.id, term: known.leader.term } }),
     ...(report === null ? {} : { report }),
   };
   let response: BatcherResponse | null = null;
@@ -56,10 +63,12 @@ export async function callBatcher(
     }
     if (!http.ok) throw new Error(`a batcher returned ${http.status}`);
     response = fromBytes<BatcherResponse>(bytes);
+    known.batchers.noteDuration(batcher.region, Date.now() - body.sentMs);
+    if (request !== null) known.load.noteOwnCost([request], [response.attempt.result]);
     if (response.advice !== undefined) known.batchers.noteAdvice(batcher, response.advice);
     if (response.isPlacementDue === true) known.isPlacementDue = true;
     if (response.isOverloadLasting === true) known.refusals.noteLastingOverload();
-    if (response.isCutOff === true) known.batchers.avoid(batcher.region, avoidMs.timeout);
+    if (response.isCutOff === true) known.batchers.noteCutOff(batcher.region, avoidMs.timeout);
     return response.attempt;
   } catch (error) {
     logError("a request to a batcher", error);
@@ -68,9 +77,10 @@ export async function callBatcher(
       known.batchers.noteOverload(batcher);
       return withoutResponse("batcherShed");
     }
-    // A short timeout is weak evidence that the batcher hangs.
+    // A short timeout is weak evidence that the batcher hangs, and the end of a request's time is none.
     const timeoutMs = avoidMs.timeout * (holdMs / maxHoldMs);
-    known.batchers.avoid(batcher.region, deadline.isOver ? timeoutMs : avoidMs.error);
+    if (!deadline.isOver) known.batchers.avoid(batcher.region, avoidMs.error);
+    else if (holdMs >= maxDelayMs) known.batchers.avoid(batcher.region, timeoutMs);
     return withoutResponse("batcherLost");
   } finally {
     const hasArrived = response !== null && hasResponse(response.attempt);

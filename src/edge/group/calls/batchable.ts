@@ -5,11 +5,8 @@ import type { TransactionSpec } from "../../../kv/transaction.ts";
 import type { ClientRequest } from "../../../protocol/client.ts";
 import type { RequestDraft } from "../draft.ts";
 
-/** A larger request is sent alone, since it would be a large part of a batch. */
-const maxBatchedRequestBytes = 64 * 1024;
-
-/** A transaction or query with more gets and conditions is sent alone. */
-const maxBatchedReads = 32;
+/** A larger request would be a large part of a batch. Only a batcher under overload keeps it waiting for its turn. */
+const maxSmallRequestBytes = 64 * 1024;
 
 /**
  * Each get and condition of a transaction or query counts as this many bytes. So the size limit of a batch also limits
@@ -18,33 +15,39 @@ const maxBatchedReads = 32;
 const bytesPerRead = 256;
 
 /**
- * True if a request can be part of a batch: it is small, and executes as fast as the others. The replica limits the
- * size of the values that a batch returns, and drops the requests beyond that limit.
+ * True if a request can be part of a batch. The replica limits the work for the reads of a batch and the size of its
+ * results, and drops the expensive requests beyond those limits.
  *
- * A replica of an earlier release refuses the whole batch if it does not know an operation or a condition of a
- * transaction (`isRefusedBatch`). The sender must then send each request alone.
+ * A replica of an earlier release refuses the whole batch if it does not know a command, or an operation or a condition of
+ * a transaction (`isRefusedBatch`). The sender must then send each request alone.
  */
 export function isBatchable(request: ClientRequest | RequestDraft): boolean {
   switch (request.type) {
     case "get":
-      return request.level === undefined && request.at === undefined;
-    case "query": {
+    case "list":
+    case "count":
+    case "lease":
+      return request.level === undefined;
+    case "query":
       // A batch of reads goes to several voters, and a refusal by one of them counts as its failure.
-      const isKnownToAll = !hasLaterConditions(request);
-      return (
-        request.level === undefined && request.at === undefined && isKnownToAll && isSmall(request)
-      );
-    }
+      return request.level === undefined && !hasLaterConditions(request);
     case "transaction":
-      return isSmall(request);
     case "delete":
     case "put":
+    case "grant":
     case "keepAlive":
-      return requestBytes(request) <= maxBatchedRequestBytes;
+    case "revoke":
+    case "acquireLock":
+    case "renewLock":
+    case "releaseLock":
+      return true;
     default:
       return false;
   }
 }
+
+export const isLarge = (request: ClientRequest): boolean =>
+  requestBytes(request) > maxSmallRequestBytes;
 
 /** Returns the approximate size of a request: its values, and the keys and reads of a transaction or query. */
 export function requestBytes(request: ClientRequest | RequestDraft): number {
@@ -52,6 +55,8 @@ export function requestBytes(request: ClientRequest | RequestDraft): number {
     case "delete":
     case "put":
       return valueBytes(request) + conditionBytes(request.condition);
+    case "acquireLock":
+      return request.value.byteLength;
     case "query":
     case "transaction":
       return transactionBytes(request);
@@ -59,10 +64,6 @@ export function requestBytes(request: ClientRequest | RequestDraft): number {
       return 0;
   }
 }
-
-const isSmall = (transaction: TransactionSpec): boolean =>
-  countReads(transaction) <= maxBatchedReads &&
-  transactionBytes(transaction) <= maxBatchedRequestBytes;
 
 /** Counts the conditions, and the gets of the branch that has more. */
 const countReads = (transaction: TransactionSpec): number =>

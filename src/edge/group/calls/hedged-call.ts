@@ -44,6 +44,17 @@ export function roundTripTo(
 export const isDelayExplained = ({ known: { load } }: ReplicaGroupClient): boolean =>
   load.batcher === null && (load.isBusy || load.isLoadReported);
 
+/** Waits for a call that other replicas have overtaken, but only until it is late. A replica that was just late gets no time. */
+export async function waitUnlessLate(
+  group: ReplicaGroupClient,
+  id: string,
+  call: Promise<unknown>,
+): Promise<void> {
+  const { routes, clientRegion } = group;
+  if (routes.isAvoided(id)) return;
+  if (await isLate(call, roundTripTo(group, id, clientRegion) + maxDelayMs)) routes.noteLate(id);
+}
+
 /**
  * Returns the first result that is not null, or null if no voter has one.
  *

@@ -15,6 +15,10 @@ export const startingMs = 50;
 export const mayBeEvicted = ({ settings, known }: ReplicaGroupClient, id: string): boolean =>
   settings.quiesceAfterMs > 0 && !known.loaded.has(id);
 
+/** True if a working replica may need a second for a call: for a cold start, or for its queue. */
+export const mayBeSlow = (group: ReplicaGroupClient, id: string): boolean =>
+  mayBeEvicted(group, id) || group.known.load.isLoadReported;
+
 /**
  * Sends an empty batch, which loads a replica into memory and does not wake its group. The response
  * names the leader, and shows whether the group is active.

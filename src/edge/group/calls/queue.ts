@@ -21,7 +21,7 @@
  *
  * - If the first request has not sent its batch in time, any request that arrives or waits sends it.
  * - If the sender of a batch has no pulse (pulse.ts), a waiting request ends the call. The requests of the batch
- *   are then sent again, each by itself.
+ *   are then sent again, each by itself. Only the first requests of each batch check that often.
  * - Each arriving request removes the requests and calls whose time is over. So a cancelled request is neither
  *   sent nor counted as load after its timeout.
  *
@@ -53,6 +53,9 @@ const batchDelayMs = 5;
 /** Other requests do what a request has not done this long after it was due, in ms. */
 const graceMs = 20;
 
+/** The number of requests in each batch that monitor its sender closely. One is enough, but any of them can end too. */
+const closeMonitors = 4;
+
 /** The recent concurrency is valid for this long after a batch, in ms. */
 const concurrencyWindowMs = 50;
 
@@ -62,10 +65,17 @@ const concurrencyWindowMs = 50;
  */
 const maxFastCalls = 2;
 
+interface BatchSize {
+  readonly requests: number;
+  readonly bytes: number;
+}
+
 interface QueuedRequest {
   readonly request: ClientRequest;
   readonly deadline: Deadline;
   readonly admitted: AdmittedRequest;
+  /** The expected size of its batch, up to and including this request. */
+  readonly batchSoFar: BatchSize;
   /** True if this request sends the next batch when its delay is over. The others wait to be woken. */
   isCollecting: boolean;
   /** Null until the request is sent. */
@@ -77,6 +87,7 @@ interface QueuedRequest {
 
 interface BatchCall {
   readonly batch: readonly QueuedRequest[];
+  readonly sender: QueuedRequest;
   readonly deadline: Deadline;
   /** Null if no other request depends on the sender. */
   pulse: Pulse | null;
@@ -157,17 +168,15 @@ class RequestQueue {
     const queued = this.#enqueue(request, deadline);
     const isFirst = this.#queue.length === 1;
     if (isStalled) this.#sendBatch(group, id, queued);
-    const monitor = isFirst && !queued.isCollecting ? null : this.#monitor(group, id, queued);
-    try {
-      if (queued.isCollecting) await waitForWake(queued, batchDelayMs);
-      else if (!isFirst) await waitForWake(queued, deadline.leftMs);
-      if (queued.call === null && queued.result === undefined) {
-        if (isFirst || deadline.leftMs > 0) this.#sendBatch(group, id, queued);
-        else this.#abandon([queued]);
-      }
-      if (queued.result === undefined) await waitForWake(queued, deadline.leftMs);
-    } finally {
-      monitor?.stop();
+    if (queued.isCollecting) await waitForWake(queued, batchDelayMs);
+    else if (!isFirst) await this.#waitForOthers(group, id, queued);
+    if (queued.call === null && queued.result === undefined) {
+      if (isFirst || deadline.leftMs > 0) this.#sendBatch(group, id, queued);
+      else this.#abandon([queued]);
+    }
+    if (queued.result === undefined) {
+      if (queued.call?.sender === queued) await waitForWake(queued, deadline.leftMs);
+      else await this.#waitForOthers(group, id, queued);
     }
     const attempt = queued.result ?? withoutResponse("lost");
     this.#admission.complete(queued.admitted, { hasResponse: hasResponse(attempt) });
@@ -184,6 +193,7 @@ class RequestQueue {
       request,
       deadline,
       admitted: this.#admission.admit(),
+      batchSoFar: sizeWith(request, this.#queue.at(-1)?.batchSoFar),
       isCollecting: isFirst && (this.#hasPendingCall || this.#hasRecentConcurrency),
       call: null,
       wake: () => {},
@@ -194,17 +204,29 @@ class RequestQueue {
     return queued;
   }
 
-  /** Lets a waiting request take over if the request that it depends on was cancelled. */
-  #monitor(group: ReplicaGroupClient, id: string, queued: QueuedRequest): PulseMonitor {
-    const monitor = new PulseMonitor(() => {
-      if (queued.result !== undefined) return;
-      if (queued.call === null && this.#isStalled) return this.#sendBatch(group, id, queued);
-      // A request that did not fit in the last batch waits for the end of that call.
-      const call = queued.call ?? [...this.#pendingCalls].at(-1);
-      if (call?.pulse && monitor.hasStopped(call.pulse))
-        this.#endCall(call, () => withoutResponse("senderCancelled"));
+  /** Like `waitForWake` until the deadline, but takes over if the request that this one depends on was cancelled. */
+  async #waitForOthers(
+    group: ReplicaGroupClient,
+    id: string,
+    queued: QueuedRequest,
+  ): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    queued.wake = resolve;
+    // A request that did not fit in the last batch waits for the end of that call.
+    const awaitedCall = (): BatchCall | undefined => queued.call ?? [...this.#pendingCalls].at(-1);
+    const monitor = new PulseMonitor({
+      deadline: queued.deadline,
+      onTimeout: resolve,
+      check: () => {
+        if (queued.result !== undefined) return null;
+        if (queued.call === null && this.#isStalled) this.#sendBatch(group, id, queued);
+        return awaitedCall()?.pulse ?? null;
+      },
+      onCancelled: () => this.#endCall(awaitedCall()!, () => withoutResponse("senderCancelled")),
+      isStandby: queued.batchSoFar.requests > closeMonitors,
     });
-    return monitor;
+    await promise;
+    monitor.stop();
   }
 
   #removeOverdue(): void {
@@ -236,7 +258,7 @@ class RequestQueue {
     const requests = batch.map(({ request }) => request);
     // Later attempts are sent alone.
     const isFirstAttempt = true;
-    const call: BatchCall = { batch, deadline, pulse: null, isRefused: false };
+    const call: BatchCall = { batch, sender, deadline, pulse: null, isRefused: false };
     this.#pendingCalls.add(call);
     for (const queued of batch) queued.call = call;
     const sending = deliver(group, id, requests, { deadline, isFirstAttempt, isFast }).then(
@@ -260,10 +282,10 @@ class RequestQueue {
   #takeBatch(): QueuedRequest[] {
     this.#abandonOverdue();
     this.#turn = null;
-    let bytes = 0;
+    let size: BatchSize | undefined;
     const end = this.#queue.findIndex(({ request }, i) => {
-      bytes += requestBytes(request);
-      return i > 0 && (i >= maxBatch.requests || bytes > maxBatch.bytes);
+      size = sizeWith(request, size);
+      return i > 0 && size.requests === 1;
     });
     return this.#queue.splice(0, end === -1 ? this.#queue.length : end);
   }
@@ -287,6 +309,14 @@ class RequestQueue {
     this.#turn ??= new Deadline(0);
     this.#queue[0]?.wake();
   }
+}
+
+/** Returns the size of a batch after a request has joined it, or the size of a new batch if the request does not fit. */
+function sizeWith(request: ClientRequest, batch: BatchSize | undefined): BatchSize {
+  const alone = { requests: 1, bytes: requestBytes(request) };
+  if (batch === undefined) return alone;
+  const size = { requests: batch.requests + 1, bytes: batch.bytes + alone.bytes };
+  return size.requests <= maxBatch.requests && size.bytes <= maxBatch.bytes ? size : alone;
 }
 
 const attemptAfter = (error: unknown): Attempt =>

@@ -37,6 +37,12 @@ export class Routes {
     this.#lateUntilMs.set(id, Date.now() + unreachableMs);
   }
 
+  /** True if a replica has been found late or unreachable since this time. */
+  hasFailureSince(ms: number): boolean {
+    const untilMs = Math.max(...this.#lateUntilMs.values(), ...this.#unreachableUntilMs.values());
+    return untilMs - unreachableMs >= ms;
+  }
+
   /** Records that a replica has responded to a direct call. */
   noteResponse(id: string): void {
     this.#unreachableUntilMs.delete(id);

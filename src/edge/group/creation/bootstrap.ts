@@ -7,21 +7,33 @@
  * Between the two, the registry accepts one record for each namespace, for good. A replica accepts a record only if
  * that has its own storage id. So the second call is safe at any time and at any replica: it starts a Raft member that
  * has forgotten nothing.
+ *
+ * If the members have placed ids, `referEntryReplicas` comes before the second call, so that no edge finds them empty
+ * once the group exists (B7).
  */
 import { assert } from "../../../assert.ts";
 import { systemNamespace } from "../../../protocol/limits.ts";
-import type { BootstrapRecord } from "../../../protocol/management.ts";
+import type { BootstrapRecord, StatusResult } from "../../../protocol/management.ts";
+import { hasPlacedId, idAbove } from "../../../protocol/member-ids.ts";
 import type { StorageId } from "../../../protocol/peer.ts";
 import { anyRegion } from "../../../protocol/settings.ts";
+import { isWithoutGroup } from "../../../protocol/signposts.ts";
 import type { Member } from "../../../raft/types.ts";
 import { isUnknownPath } from "../../compat/refusals.ts";
 import type { Deadline } from "../../deadline.ts";
+import { isLate } from "../calls/late-response.ts";
 import type { ReplicaGroupClient } from "../client.ts";
 import { askForLeader } from "../discovery/leader-hint.ts";
+import { membersIn } from "../discovery/members.ts";
+import { confirmNoGroup } from "../discovery/no-group.ts";
+import { hasReferral } from "../discovery/signposts.ts";
 import { Survey } from "../discovery/survey.ts";
 
 /** The time in which a replica must respond, in ms, before the others continue without it. It covers a cold start. */
 const callTimeoutMs = 1300;
+
+/** A response after this time, in ms, shows an unusually slow cold start. */
+const slowStartMs = 300;
 
 /** The longest pause between two attempts, in ms. */
 const maxBackoffMs = 250;
@@ -40,6 +52,10 @@ export interface Reservation {
   readonly storages: ReadonlyMap<string, StorageId>;
   /** True if all members, and all replicas of the settings, have reported that they know no group. */
   readonly isComplete: boolean;
+  /** False if all members that have responded run release 0.5 or an earlier one. */
+  readonly acceptsPlacedIds: boolean;
+  /** The highest id that a lost group of this name may have used; 0 without one. */
+  readonly lastUsedId: number;
 }
 
 /** Lets the members store their storage ids. Also asks the other replicas that an existing group could have. */
@@ -66,14 +82,24 @@ async function reserveOnce(
   const ended = new AbortController();
   const deadline = limit.until(ended.signal);
   const storages = new Map<string, StorageId>();
-  const survey = new Survey(group.bootstrapReplicaId);
+  const survey = new Survey(group);
   const { promise, resolve } = Promise.withResolvers<BootstrapObstacle | null>();
+  const asked = new Set<string>();
+  let acceptsPlacedIds = false;
+  let lastUsedId = 0;
   const ask = async (id: string): Promise<void> => {
+    if (asked.has(id)) return;
+    asked.add(id);
+    pending.add(id);
     try {
       const isMember = members.some((member) => member.id === id);
       const status = await (isMember ? group.reserve(id, deadline) : group.status(id, deadline));
-      if (status.type !== "uninitialised") return resolve("exists");
+      if (status.type === "status" || !isWithoutGroup(status)) return resolve("exists");
       survey.add(id, status);
+      for (const voter of membersIn(status)) void ask(voter.id);
+      acceptsPlacedIds ||= status.acceptsPlacedIds === true;
+      if (status.type === "uninitialised")
+        lastUsedId = Math.max(lastUsedId, status.lastUsedId ?? 0);
       if (isMember) storages.set(id, status.storage!);
     } catch (error) {
       if (isUnknownPath(error)) return resolve("older");
@@ -89,24 +115,53 @@ async function reserveOnce(
   for (const id of Array.from(pending)) void ask(id);
   const obstacle = await promise;
   const isComplete = survey.verdict(usual) === "allEmpty";
-  const reservation = { storages: new Map(storages), isComplete };
+  const reservation = { storages: new Map(storages), isComplete, acceptsPlacedIds, lastUsedId };
   ended.abort();
   return obstacle ?? reservation;
 }
 
-/** The record of a new group. The replica with the lowest id comes first, and so leads first. */
+/** The record of a new group. Its first member leads first. */
 export function toRecord(members: readonly Member[], reservation: Reservation): BootstrapRecord {
   const storages = members.flatMap(({ id }) =>
     reservation.storages.has(id) ? [[id, reservation.storages.get(id)!] as const] : [],
   );
   // The registry keeps a record for good, so the namespace could never elect a leader.
   assert(storages.length > members.length / 2, "a majority has reserved its storage");
-  return { members, storages };
+  const { lastUsedId } = reservation;
+  return {
+    members: lastUsedId === 0 ? members : members.with(0, { ...members[0]!, lastUsedId }),
+    storages,
+  };
 }
 
 /** Returns the members of a record that have responded with their recorded storage. */
 export const intactMembers = ({ storages }: BootstrapRecord, present: Reservation): string[] =>
   storages.filter(([id, storage]) => present.storages.get(id) === storage).map(([id]) => id);
+
+/**
+ * Gives the entry replicas a referral to the members of a record, if these have placed ids. Returns null if the group may begin,
+ * for which one entry replica must have stored the referral.
+ */
+export async function referEntryReplicas(
+  group: ReplicaGroupClient,
+  { members }: BootstrapRecord,
+  deadline: Deadline,
+): Promise<BootstrapObstacle | null> {
+  if (!hasPlacedId(members)) return null;
+  const referral = { voters: members, epoch: 1, nextId: idAbove(members), index: 0 };
+  const reachable = group.members.filter(({ id }) => !group.routes.isUnreachable(id));
+  const limit = deadline.within(callTimeoutMs);
+  const statuses = await Promise.all(
+    (reachable.length > 0 ? reachable : group.members).map(({ id }) =>
+      group.refer(id, referral, limit).catch(() => null),
+    ),
+  );
+  // An edge of release 0.3 creates a group without a record.
+  if (statuses.some((status) => status !== null && !isWithoutGroup(status))) return "exists";
+  const isReferring = (status: StatusResult | null): boolean =>
+    members.every(({ id }) => membersIn(status).some((each) => each.id === id));
+  return statuses.some(isReferring) ? null : "unreachable";
+}
 
 /** Sends a record to its intact members, one after the other, until one has joined the group. */
 export async function bootstrapGroup(
@@ -144,20 +199,32 @@ export async function prepareRegistry(
   registry: ReplicaGroupClient,
   deadline: Deadline,
 ): Promise<void> {
-  if (registry.known.leader.server !== null || (await askForLeader(registry, deadline)) !== null)
-    return;
-  if (registry.known.voters.length === 0) await bootstrapRegistry(registry, deadline);
+  if (registry.known.leader.server !== null) return;
+  const asking = askForLeader(registry, deadline);
+  // A new store needs the signposts next, and their cold start would be as slow.
+  const isSlow = (await isLate(asking, slowStartMs)) && registry.known.voters.length === 0;
+  const askingMain = isSlow ? hasReferral(registry, "main", deadline) : null;
+  if ((await asking) === null && registry.known.voters.length === 0)
+    await bootstrapRegistry(registry, deadline, askingMain);
 }
 
 /** Starts the group of the registry, which no other group can record. Returns whether a write can be sent. */
 export async function bootstrapRegistry(
   registry: ReplicaGroupClient,
   deadline: Deadline,
+  askingMain: Promise<boolean | null> | null = null,
 ): Promise<boolean> {
   const { members } = registry;
   const reservation = await reserveMembers(registry, members, deadline);
   if (reservation === "older") registry.leaveCreationToBootstrapReplica();
   if (typeof reservation === "string") return reservation !== "unreachable";
-  const record = toRecord(members, reservation);
+  const hasExisted = await (reservation.isComplete
+    ? (askingMain ?? hasReferral(registry, "main", deadline))
+    : hasReferral(registry, "all", deadline));
+  if (hasExisted === null) return false;
+  // Only the loss of all voters of a registry allows a second one (B6).
+  const lastUsedId = hasExisted ? await confirmNoGroup(registry, members, deadline) : 0;
+  if (lastUsedId === null) return true;
+  const record = toRecord(members, { ...reservation, lastUsedId });
   return (await bootstrapGroup(registry, record, reservation, deadline)) !== "unconfirmed";
 }

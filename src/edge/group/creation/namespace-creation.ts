@@ -13,6 +13,7 @@ import { systemNamespace } from "../../../protocol/limits.ts";
 import { Problem } from "../../problem.ts";
 import type { Attempt } from "../attempt.ts";
 import type { CreationFailure, NamespaceCreator, ReplicaGroupClient } from "../client.ts";
+import { hasReferral } from "../discovery/signposts.ts";
 import type { RequestDraft } from "../draft.ts";
 import type { RequestProgress } from "../progress.ts";
 import type { Completed } from "../result.ts";
@@ -31,6 +32,7 @@ export class NamespaceCreation {
   #failure: CreationFailure = "no_namespace";
   /** The replica that has got the write again after the last creation. */
   #repeatedAt: string | null = null;
+  #hasAskedSignposts = false;
 
   constructor(
     group: ReplicaGroupClient,
@@ -67,7 +69,10 @@ export class NamespaceCreation {
    */
   async createAfter({ servedBy: { replica, deletedAt } }: Attempt): Promise<boolean> {
     const wasDeleted = deletedAt !== undefined;
-    if (!(await this.#create({ wasDeleted }))) throw this.#progress.problem(this.#failure);
+    if (!(await this.#create({ wasDeleted }))) {
+      if (!wasDeleted && (await this.#isRefusedInError())) return false;
+      throw this.#progress.problem(this.#failure);
+    }
     if (wasDeleted) return true;
     const isElsewhere = (this.#group.known.leader.server ?? replica) !== replica;
     const canRepeat = !isElsewhere && this.#repeatedAt !== replica;
@@ -75,9 +80,17 @@ export class NamespaceCreation {
     return canRepeat;
   }
 
+  /** True if a write may not create its namespace, and that may exist after all. The replica has asked no signpost. */
+  async #isRefusedInError(): Promise<boolean> {
+    if (this.#failure !== "no_namespace" || this.#hasAskedSignposts) return false;
+    this.#hasAskedSignposts = true;
+    const isReferred = await hasReferral(this.#group, "main", this.#progress.deadline);
+    return isReferred ?? !(await this.isUnregistered());
+  }
+
   /**
    * True if the registry confirms that the namespace has never had a group (docs/internals/raft-rules.md, B5). The registry
-   * has no entry for itself, so a majority of empty replicas is enough for it.
+   * has no entry for itself, so the search has asked its signposts instead.
    */
   async isUnregistered(): Promise<boolean> {
     const { namespace } = this.#group;

@@ -5,14 +5,19 @@ export const entryPrefix = "ns/";
 /** The entry that lists a namespace. It is deleted with the namespace. */
 export const entryKeyOf = (namespace: string): string => `${entryPrefix}${namespace}`;
 
+export const recordPrefix = "group/";
+
 /** The bootstrap record of the group of a namespace. It stays after a deletion, as the group does. */
-export const recordKeyOf = (namespace: string): string => `group/${namespace}`;
+export const recordKeyOf = (namespace: string): string => `${recordPrefix}${namespace}`;
 
 /** The name of the namespace with which the next scheduled backups begin. */
 export const backupPositionKey = "backups/position";
 
 /** The namespaces that the last scheduled backups have covered. */
 export const backupCoverageKey = "backups/coverage";
+
+/** The regions into which automatic placement moves no replica. */
+export const leftRegionsKey = "placement/left-regions";
 
 /** The summary that scrapes of `/metrics` keep for a set of namespaces. */
 export const summaryKeyOf = (scope: string): string => `summary/${scope}`;

@@ -64,7 +64,7 @@ export class KnownLeader {
     // A replica whose state has diverged refuses all requests, even as the leader.
     if (status.type !== "status" || status.diverged) return;
     if (status.role === "leader") this.#noteLeader(status.id, status.term);
-    else this.#noteHint(status.leader, status.term);
+    else this.observeHint(status.leader, status.term);
   }
 
   /** @param bootstrapReplicaId the replica that serves the namespace while it has no group. Others only stand in. */
@@ -74,9 +74,9 @@ export class KnownLeader {
   ): void {
     const { replica, term } = servedBy;
     const [result] = results;
-    if (result?.type === "notLeader") return this.#noteHint(leader ?? result.leader, term);
+    if (result?.type === "notLeader") return this.observeHint(leader ?? result.leader, term);
     if (leader === replica) return this.#noteLeader(replica, term);
-    if (leader !== undefined) return this.#noteHint(leader, term);
+    if (leader !== undefined) return this.observeHint(leader, term);
     const isServedAsEmpty =
       result !== undefined && isWithoutGroup(servedBy) && replica === bootstrapReplicaId;
     // If another replica is known to lead, the bootstrap replica has only lost its storage or left the group.
@@ -112,7 +112,8 @@ export class KnownLeader {
     if (this.id === null || this.id === leader || term >= this.term) this.#setLeader(leader, term);
   }
 
-  #noteHint(leader: string | null, term: number): void {
+  /** Records the leader that another replica or an edge has named. */
+  observeHint(leader: string | null, term: number): void {
     if (leader !== null && term > this.term) this.#setLeader(leader, term);
   }
 

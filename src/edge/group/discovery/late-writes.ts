@@ -30,6 +30,9 @@ const distanceFactor = 1.5;
  */
 const minLateShare = { usual: 0.5, first: 0.8 } as const;
 
+/** The usual duration excuses at most this multiple of `contactTimeoutMs`. */
+const maxLateShare = 1.5;
+
 /** The usual duration rises by at most this factor with each call, so that a few slow ones have little effect. */
 const maxRise = 1.25;
 
@@ -58,7 +61,8 @@ class WriteWatch {
     return Math.max(
       known.loaded.hasRecentWrite ? 0 : minLateShare.first * this.#contactTimeoutMs,
       distanceFactor * writeMsViaLeader(voters, leader, clientRegion),
-      lateFactor * this.#usualMs,
+      // A degraded leader must not become the usual case, since only leader checks make its followers examine it.
+      Math.min(lateFactor * this.#usualMs, maxLateShare * this.#contactTimeoutMs),
     );
   }
 
@@ -81,13 +85,17 @@ class WriteWatch {
     const timeoutMs = 2 * settings.contactTimeoutMs;
     const pauseMs = settings.contactTimeoutMs / 2;
     // Leader checks overlap during an election, so that a far edge does not learn the result a round trip late.
-    const overlaps = Date.now() < (this.#overlapUntilMs.get(id) ?? 0);
+    // The checks of all batchers of a busy group would fill the queues in which the votes wait.
+    const overlaps = Date.now() < (this.#overlapUntilMs.get(id) ?? 0) && !group.known.load.isBusy;
     // A cancelled request never ends its leader check, so the next one is allowed after the timeout.
     this.#nextCheckMs.set(id, Date.now() + (overlaps ? 2 * checkMs : timeoutMs));
     const status = await group.checkLeader(id, new Deadline(timeoutMs)).catch(() => null);
     const isElecting = status?.type === "status" && status.leader === null;
     const soonMs = Math.min(this.#nextCheckMs.get(id)!, Date.now() + checkMs);
-    this.#nextCheckMs.set(id, isElecting ? soonMs : Date.now() + pauseMs);
+    this.#nextCheckMs.set(
+      id,
+      isElecting && !group.known.load.isBusy ? soonMs : Date.now() + pauseMs,
+    );
     this.#overlapUntilMs.set(id, isElecting ? Date.now() + pauseMs : 0);
   }
 }

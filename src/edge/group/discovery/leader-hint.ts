@@ -11,10 +11,11 @@ import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
 import { ExpectedError } from "../../../protocol/error-log.ts";
 import type { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "../client.ts";
-import { askNearest, maxDelayMs, roundTripTo } from "../calls/hedged-call.ts";
+import { askNearest, maxDelayMs, nearestVoters, roundTripTo } from "../calls/hedged-call.ts";
 import { isLate } from "../calls/late-response.ts";
-import { mayBeEvicted, preloadVoters, probe, startingMs } from "../calls/preload.ts";
+import { mayBeSlow, preloadVoters, probe, startingMs } from "../calls/preload.ts";
 import { sortByLatency } from "../regions.ts";
+import { bypassSilentEntries } from "./signposts.ts";
 
 /**
  * Returns the leader that the nearest replicas name; null if it has to be searched for.
@@ -25,10 +26,24 @@ export async function askForLeader(
   group: ReplicaGroupClient,
   deadline: Deadline,
 ): Promise<string | null> {
+  const asking = askVoters(group, deadline);
+  const bypass = bypassSilentEntries(group, asking, Date.now(), deadline).then((isFound) => {
+    if (!isFound) return asking;
+    for (const { id } of group.members) group.routes.noteLate(id);
+    return askVoters(group, deadline);
+  });
+  return Promise.race([asking, bypass]);
+}
+
+async function askVoters(group: ReplicaGroupClient, deadline: Deadline): Promise<string | null> {
   const options = { from: group.clientRegion, canHedge: true };
+  const { leader, floorAge } = group.known;
   // An unreachable replica may have led, and only a search makes the others replace it.
   if (group.routes.isUnreachable(sortByLatency(group.voters, options.from, null)[0]!)) return null;
   const preloads: Preloads = new Map();
+  // The write would start the other voters anyway, but only after the nearest one has responded or is late.
+  if (leader.id !== null && floorAge.isAfterLongPause)
+    preloadVoters(group, nearestVoters(group, options.from).slice(0, 1), preloads);
   const hint = await askNearest(group, options, async (id, overtaken) => {
     const found = await hintOf(group, id, preloads, deadline);
     // A late replica may be starting. A search would then wake its group, and if it leads, only its own response shows that it runs.
@@ -93,7 +108,7 @@ async function ask(
   if (!(await isLate(response, expectedMs + startingMs))) return response;
   preloadVoters(group, [id], preloads);
   if (!(await isLate(response, maxDelayMs - startingMs))) return response;
-  if (!mayBeEvicted(group, id) || (await isLate(response, maxColdStartMs))) {
+  if (!mayBeSlow(group, id) || (await isLate(response, maxColdStartMs))) {
     group.routes.noteUnreachable(id);
     timeout.abort();
   }

@@ -77,12 +77,15 @@ export class LeaderRoute {
     });
     const completed = ifCompleted(last);
     if (completed === null) {
+      const canHandOver = (): boolean => this.#isHandedOver() && this.#progress.hasTime();
+      // A batcher needs only one call for many such requests.
+      if (last?.result.type === "shed" && canHandOver()) return null;
       this.#progress.throwIfRefused(last);
       if (this.#hasFoundOverload) {
         load.noteOverload();
         refusals.note("direct");
       }
-      if (this.#isHandedOver() && this.#progress.hasTime()) return null;
+      if (canHandOver()) return null;
       throw this.#problemAfter(last);
     }
     // Another replica has only reported the result of a write (writes/follower-report.ts).
@@ -116,13 +119,18 @@ export class LeaderRoute {
 
   /**
    * A write does not guess the leader, because a lost attempt would make it ambiguous for nothing. It also asks if only
-   * a status has named the leader: a status has no sequence number, which the write needs as its floor.
+   * a status has named the leader: a status has no sequence number, which the write needs as its floor. And it asks
+   * if its floor is old, since the leader may have failed meanwhile.
    */
   #firstLeader(): string | Promise<string | null> {
-    const { leader, sequence } = this.#group.known;
+    const { leader, sequence, floorAge, load } = this.#group.known;
+    // The writes of a batcher have the floors of their edges.
+    if (leader.server !== null && load.batcher !== null && load.isBusy) return leader.server;
     const lacksFloor = leader.presence === "group" && sequence === null;
-    if (leader.server !== null && !lacksFloor) return leader.server;
-    return askForLeader(this.#group, this.#progress.deadline).catch((error: unknown) => {
+    if (leader.server !== null && !lacksFloor && !floorAge.isOld) return leader.server;
+    // The isolate may know a newer leader than the nearest replica does.
+    const newest = (hint: string | null): string | null => hint && (leader.id ?? hint);
+    return askForLeader(this.#group, this.#progress.deadline).then(newest, (error: unknown) => {
       if (!isOverloaded(error)) throw error;
       if (this.#isHandedOver()) return null;
       this.#group.known.refusals.note("direct");
@@ -134,8 +142,9 @@ export class LeaderRoute {
     const { leader } = this.#group.known;
     const { replica, term } = this.#asked;
     const { result, servedBy } = failed;
-    this.#progress.throwIfRefused(failed);
+    if (result.type !== "shed") this.#progress.throwIfRefused(failed);
     if (this.#isHandedOver() && result.type !== "missing") return null;
+    this.#progress.throwIfRefused(failed);
     if (result.type === "dropped") return (await this.#waitForRoom()) ? { replica } : null;
     let hint: string | null = result.type === "notLeader" ? result.leader : null;
     if (result.type === "missing") {

@@ -7,12 +7,17 @@
  * Replicas may be outdated, and name each other as the leader in a circle. So information from an older term
  * than the newest known one is ignored. A replica that was unreachable or was not the leader is _ruled out_:
  * for the rest of that term only its own claim to lead counts, not that of others.
+ *
+ * If no majority responds, the search also asks the signposts (signposts.ts).
  */
+import { systemNamespace } from "../../../protocol/limits.ts";
 import type { ReplicaStatus, StatusResult } from "../../../protocol/management.ts";
 import type { Member } from "../../../raft/types.ts";
-import { type Deadline, pause } from "../../deadline.ts";
+import { Deadline, pause } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "../client.ts";
+import { membersIn } from "./members.ts";
 import { checkLeaderShared, crowdedCheckMs } from "./shared-leader-check.ts";
+import { askSignposts } from "./signposts.ts";
 import { Survey } from "./survey.ts";
 
 /** The timeout of a leader check through a relay, in ms. */
@@ -20,6 +25,9 @@ const relayTimeoutMs = 1000;
 
 /** A replica whose calls have failed for this long counts as unreachable, in ms. A restart takes less. */
 const maxRestartMs = 500;
+
+/** The searches of an isolate ask all signposts at most once in this time, in ms, so that an outage causes few further calls. */
+const signpostIntervalMs = 1000;
 
 /**
  * The longest delay between two attempts, in ms: short enough to notice a new leader soon, and long
@@ -47,6 +55,8 @@ export class LeaderSearch {
   readonly #ruledOut = new Set<string>();
   #hasAnyResponse = false;
   #hasFound = false;
+  /** The members that have responded, with the members that they know. */
+  readonly #responded = new Map<string, readonly Member[]>();
   #searchCount = 0;
   /** The followers through which a leader check is in flight. */
   readonly #relays = new Set<string>();
@@ -56,7 +66,7 @@ export class LeaderSearch {
     this.#isHandedOver = isHandedOver;
     this.#group = group;
     this.#deadline = deadline;
-    this.survey = new Survey(group.bootstrapReplicaId);
+    this.survey = new Survey(group);
   }
 
   get hasAnyResponse(): boolean {
@@ -111,16 +121,36 @@ export class LeaderSearch {
     const firstAttempt = this.#searchCount++;
     const polled = new Set<string>();
     const { promise, resolve, reject } = Promise.withResolvers<Found | null>();
+    const visit = (members: readonly Member[]): void => {
+      for (const member of members) poll(member).catch(reject);
+    };
+    const follow = (id: string, status: StatusResult): void => {
+      this.survey.add(id, status);
+      visit(membersIn(status));
+    };
+    let confirming: Promise<void> | null = null;
+    /** Asks the signposts before the search reports that there is no group. */
+    const confirm = async (): Promise<void> => {
+      const isRegistry = group.namespace === systemNamespace;
+      const isConclusive = await askSignposts(group, isRegistry ? "all" : "main", deadline, follow);
+      const found = this.#noGroup(acceptsMajority);
+      if (found !== null && isConclusive) resolve(found);
+      else if (found !== null && acceptsMajority && !isRegistry)
+        resolve({ ...found, type: "majorityEmpty" });
+      confirming = null;
+    };
     const poll = async ({ id }: Member): Promise<void> => {
       if (polled.has(id)) return;
       polled.add(id);
       if (group.routes.isUnreachable(id)) this.ruleOut(id);
       const beganMs = Date.now();
-      for await (const _ of deadline.attempts(maxSearchBackoffMs, firstAttempt)) {
+      for await (const n of deadline.attempts(maxSearchBackoffMs, firstAttempt)) {
         const { load } = group.known;
         const meanPauseMs = load.isCrowded ? crowdedCheckMs : maxSearchBackoffMs;
+        // The other replicas must first show whether a refusal means an overload.
+        const minPauseMs = n > firstAttempt && load.isOverloaded(id) ? maxSearchBackoffMs : 0;
         if ((load.isCrowded || load.isOverloaded(id)) && !this.#isHandedOver())
-          await pause(2 * Math.random() * meanPauseMs, deadline.signal);
+          await pause(Math.max(minPauseMs, 2 * Math.random() * meanPauseMs), deadline.signal);
         if (this.#isHandedOver()) return resolve(null);
         if (deadline.isOver) return;
         const status = await checkLeaderShared(group, id, deadline);
@@ -129,15 +159,17 @@ export class LeaderSearch {
           group.routes.noteUnreachable(id);
         if (!group.canReplicasRun) return resolve(null);
         const found = (status && this.#serverShownBy(id, status)) ?? this.#noGroup(acceptsMajority);
-        if (found !== null) return resolve(found);
+        if (found !== null && !this.#needsSignposts(found)) return resolve(found);
+        if (found !== null) confirming ??= confirm();
         if (status === null || status.type === "uninitialised") continue;
-        for (const member of status.members) poll(member).catch(reject);
+        visit(membersIn(status));
         if (status.type === "left") return;
         void this.#tryRelay(status, deadline).then((each) => each !== null && resolve(each));
       }
     };
     deadline.signal.addEventListener("abort", () => resolve(null));
-    for (const member of [...group.known.voters, ...group.members]) poll(member).catch(reject);
+    visit([...group.known.voters, ...group.members]);
+    this.#askSignpostsWhileLost(acceptsMajority, deadline, visit, follow).catch(reject);
     const found = await promise.finally(() => ended.abort());
     this.#hasFound = found !== null;
     return found;
@@ -150,6 +182,7 @@ export class LeaderSearch {
     this.noteTerm(term);
     let replica: string | null = null;
     if (status.type === "status") {
+      this.#responded.set(id, status.members);
       // A replica whose state has diverged refuses all requests, even if others name it as the leader.
       if (status.diverged) this.ruleOut(id);
       const leads = status.role === "leader" && !status.diverged && term >= this.#term;
@@ -174,6 +207,39 @@ export class LeaderSearch {
     return status && this.#serverShownBy(leader, status);
   }
 
+  /** True if only the signposts can confirm that there is no group. For a majority, the registry does that, except for itself. */
+  #needsSignposts({ type }: Found): boolean {
+    return (
+      type === "allEmpty" || (type === "majorityEmpty" && this.#group.namespace === systemNamespace)
+    );
+  }
+
+  /** Asks all signposts while no majority responds. A single replica may have been removed without knowing it. */
+  async #askSignpostsWhileLost(
+    acceptsMajority: boolean,
+    deadline: Deadline,
+    visit: (members: readonly Member[]) => void,
+    follow: (id: string, status: StatusResult) => void,
+  ): Promise<void> {
+    const group = this.#group;
+    const { known, routes } = group;
+    const isMajority = (members: readonly Member[]): boolean =>
+      members.filter(({ id }) => this.#responded.has(id)).length > members.length / 2;
+    if (!group.voters.every(({ id }) => routes.isUnreachable(id)))
+      await pause(maxRestartMs, deadline.signal);
+    while (!deadline.isOver && ![...this.#responded.values()].some(isMajority)) {
+      // Another request may have asked the signposts.
+      visit(known.voters);
+      const isMissing = acceptsMajority && this.survey.isProbablyMissing(group.members);
+      const isDue = known.signpostPause?.isOverdueBy(0) ?? true;
+      if (isDue && !isMissing && !known.load.isLoadReported) {
+        known.signpostPause = new Deadline(signpostIntervalMs);
+        await askSignposts(group, "all", deadline, follow);
+      }
+      await pause(maxSearchBackoffMs, deadline.signal);
+    }
+  }
+
   /** Returns null while a group may be found. An isolate that has seen one needs the response of every member. */
   #noGroup(acceptsMajority: boolean): Found | null {
     const { members, known, routes } = this.#group;
@@ -184,9 +250,11 @@ export class LeaderSearch {
       return { type: "allEmpty", replica };
     const isOver =
       acceptsMajority &&
-      known.voters.length === 0 &&
+      known.configuration[0] === 0 &&
       survey.verdict(members) === "majorityEmpty" &&
-      members.every(({ id }) => survey.isEmpty(id) || routes.isUnreachable(id));
+      [...members, ...known.voters].every(
+        ({ id }) => survey.isEmpty(id) || routes.isUnreachable(id),
+      );
     return isOver ? { type: "majorityEmpty", replica } : null;
   }
 }

@@ -3,17 +3,23 @@
  * leads.
  *
  * The group may have other members than the isolate knows or the settings name. So the search begins with
- * both sets, and continues with each replica that a status names. The newest configuration found decides who
- * the members are; if there is none, the settings do. A namespace counts as existing when in doubt, because
- * replicas that do not respond may have its data.
+ * both sets, and continues with each replica that a status names, and with the signposts if no majority responds.
+ * The newest configuration found decides who the members are; if there is none, a referral or the settings do.
+ * A namespace counts as existing when in doubt, because replicas that do not respond may have its data.
  */
+import { idAbove } from "../../../protocol/member-ids.ts";
 import type { Member } from "../../../raft/types.ts";
 import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
 import { systemNamespace } from "../../../protocol/limits.ts";
 import type { MemberStatus, ReplicaStatus, StatusResult } from "../../../protocol/management.ts";
+import { isReplicaId } from "../../../protocol/replica-call.ts";
+import { anyRegion } from "../../../protocol/settings.ts";
+import { isWithoutGroup } from "../../../protocol/signposts.ts";
 import { Problem } from "../../problem.ts";
 import { Deadline } from "../../deadline.ts";
+import { waitUnlessLate } from "../calls/hedged-call.ts";
 import type { ReplicaGroupClient } from "../client.ts";
+import { askSignposts } from "./signposts.ts";
 import { Survey } from "./survey.ts";
 
 /** A replica that does not return its status within this time, in ms, counts as unreachable. It may have to start. */
@@ -28,6 +34,12 @@ export interface MemberWithStatus {
 type StatusFetcher = (id: string, deadline: Deadline) => Promise<StatusResult>;
 
 /**
+ * The statuses that a caller needs. A majority that knows no group is never enough (docs/internals/raft-rules.md, B1).
+ * `creation` is like `majority`, but asks no signpost about a missing namespace, because the registry gets asked next.
+ */
+export type Needed = "all" | "majority" | "creation";
+
+/**
  * Fetches the status of all members of a group in parallel.
  *
  * @param timeoutMs the time for each call, because a replica that another one names needs a cold start of its own.
@@ -37,6 +49,7 @@ export async function fetchMemberStatuses(
   group: ReplicaGroupClient,
   timeoutMs: number,
   fetchStatus: StatusFetcher = (id, deadline) => group.status(id, deadline),
+  needed: Needed = "all",
 ): Promise<MemberWithStatus[]> {
   // Each change of a namespace or its members begins here, once the body has arrived. The token may
   // have expired by then.
@@ -44,31 +57,108 @@ export async function fetchMemberStatuses(
   const complete = new AbortController();
   const shared = timeoutMs < statusTimeoutMs ? new Deadline(timeoutMs, complete.signal) : null;
   const statuses = new Map<string, StatusResult | null>();
+  const calls = new Map<string, Promise<unknown>>();
   const visit = async ({ id }: Member): Promise<void> => {
     if (statuses.has(id) || complete.signal.aborted) return;
     statuses.set(id, null);
     const deadline = shared ?? new Deadline(timeoutMs, complete.signal);
     // Any error means that the replica is unreachable.
-    const status = await fetchStatus(id, deadline).catch(() => null);
+    const call = fetchStatus(id, deadline).catch(() => null);
+    calls.set(id, call);
+    const status = await call;
     statuses.set(id, status);
     // Do not wait for other replicas, which may have left the group long ago.
     if (haveAllMembersResponded(statuses)) complete.abort();
-    await Promise.all(membersIn(status).map(visit));
+    // The signposts need not wait for a replica that hangs.
+    else if (needed !== "creation" && isMissing()) consulting ??= consult("main");
+    await Promise.all([...membersIn(status).map(visit), needed !== "all" && skipLate()]);
   };
+  const skipLate = async (): Promise<void> => {
+    if (complete.signal.aborted || !showNewestState(statuses)) return;
+    await Promise.all([...calls].map(([id, call]) => waitUnlessLate(group, id, call)));
+    // A further status may have named newer members.
+    if (showNewestState(statuses)) complete.abort();
+  };
+  const shown = (): MemberWithStatus[] =>
+    (newestMembers([...statuses.values()]) ?? assumedMembers(group, statuses)).map((member) => ({
+      member,
+      status: statuses.get(member.id) ?? null,
+    }));
+  const isMissing = (): boolean => existenceOf(group, shown()) === "missing";
+  const referred: Promise<void>[] = [];
+  const consult = (asked: "all" | "main"): Promise<boolean> =>
+    askSignposts(group, asked, shared ?? new Deadline(timeoutMs, complete.signal), (id, status) => {
+      if (!isReplicaId(id)) statuses.set(id, status);
+      referred.push(...membersIn(status).map(visit));
+    });
+  let consulting: Promise<boolean> | undefined;
   await Promise.all([...group.voters, ...group.members].map(visit));
-  const members = newestMembers([...statuses.values()]) ?? group.members;
-  return members.map((member) => ({ member, status: statuses.get(member.id) ?? null }));
+  // A minority may have been removed without knowing it.
+  if (majorityIn(statuses) === null && !(isMissing() && needed === "creation")) {
+    const isConclusive = await (consulting ??= consult("main"));
+    await Promise.all(referred);
+    // A group that has a member and no referral needs no signposts. Otherwise the main ones may be outdated.
+    const isPlain =
+      isConclusive && referred.length === 0 && newestStatus([...statuses.values()]) !== null;
+    const isLost = majorityIn(statuses) === null && !isMissing() && !isPlain;
+    if (isLost && group.settings.remoteReplicas === null) await consult("all");
+  }
+  await Promise.all(referred);
+  repairReferrals(group, statuses);
+  return shown();
 }
+
+/** The members of a group of which none has responded. A removed replica must stay in the list, since it proves the group. */
+function assumedMembers(
+  group: ReplicaGroupClient,
+  statuses: ReadonlyMap<string, StatusResult | null>,
+): readonly Member[] {
+  const referring = [...statuses.values()].filter((status) => status?.type === "left");
+  if (referring.length === 0) return group.members;
+  const removed = referring.filter((status) => !isWithoutGroup(status));
+  const isListed = removed.some(({ id }) => group.members.some((member) => member.id === id));
+  if (isListed) return group.members;
+  return [...group.voters, ...removed.map(({ id }) => ({ id, region: anyRegion }))];
+}
+
+/** Gives the entry replicas that have lost their referral a new one. The group itself sends each referral only once. */
+function repairReferrals(
+  group: ReplicaGroupClient,
+  statuses: ReadonlyMap<string, StatusResult | null>,
+): void {
+  const newest = newestStatus([...statuses.values()]);
+  if (newest === null || newest.membersIndex > newest.commitIndex) return;
+  const { members, epoch, commitIndex: index } = newest;
+  const voters = members
+    .filter(({ role }) => role === "voter")
+    .map(({ id, region }) => ({ id, region }));
+  // The status may name a higher `nextId` than the configuration, with which this referral would outlast newer ones.
+  const referral = { voters, epoch, nextId: idAbove(members), index };
+  for (const { id } of group.members) {
+    if (statuses.get(id)?.type !== "uninitialised" || members.some((each) => each.id === id))
+      continue;
+    group.waitUntil(group.refer(id, referral, new Deadline(statusTimeoutMs)).catch(() => null));
+  }
+}
+
+/** Like `fetchMemberStatuses`, but does not wait for a late minority of a group. */
+export const fetchMajorityStatuses = (
+  group: ReplicaGroupClient,
+  timeoutMs: number,
+  needed: Exclude<Needed, "all"> = "majority",
+): Promise<MemberWithStatus[]> => fetchMemberStatuses(group, timeoutMs, undefined, needed);
 
 /** Like `fetchMemberStatuses`, but wakes no replica. An evicted follower then names no leader. */
 export const peekMemberStatuses = (
   group: ReplicaGroupClient,
   timeoutMs: number,
+  needed?: Needed,
 ): Promise<MemberWithStatus[]> =>
   fetchMemberStatuses(
     group,
     timeoutMs,
     async (id, deadline) => (await group.describe(id, deadline)).status,
+    needed,
   );
 
 /** Like `fetchMemberStatuses`, but throws a Problem if the namespace does not exist. */
@@ -82,8 +172,16 @@ export async function fetchMemberStatusesOrThrow(
   return members;
 }
 
+/** Records the members without a status, so that the next step does not wait for them again. */
+export function noteUnreachable(
+  { routes }: ReplicaGroupClient,
+  members: readonly MemberWithStatus[],
+): void {
+  for (const { member, status } of members) if (status === null) routes.noteUnreachable(member.id);
+}
+
 export function surveyOf(group: ReplicaGroupClient, members: readonly MemberWithStatus[]): Survey {
-  const survey = new Survey(group.bootstrapReplicaId);
+  const survey = new Survey(group);
   for (const { member, status } of members) survey.add(member.id, status);
   return survey;
 }
@@ -108,8 +206,8 @@ export function isNotFound(
 ): boolean {
   const existence = existenceOf(group, members);
   if (existence !== "missing") return existence === "deleted";
-  // Each group had replica 1 at first, even one with fewer members than the settings name.
-  return surveyOf(group, members).isEmpty(group.bootstrapReplicaId);
+  // A group with fewer members than the settings name had replica 1 at first.
+  return surveyOf(group, members).isEmpty(members[0]!.member.id);
 }
 
 export function namespaceNotFound(namespace: string): Problem {
@@ -171,8 +269,15 @@ export async function waitForLeader(
   deadline: Deadline,
 ): Promise<{ readonly leader: ReplicaStatus; readonly members: readonly MemberWithStatus[] }> {
   let members: readonly MemberWithStatus[] = [];
-  for await (const _ of deadline.attempts(maxBackoffMs)) {
-    members = await fetchMemberStatusesOrThrow(group, statusMs);
+  for await (const n of deadline.attempts(maxBackoffMs)) {
+    // A leader check makes the followers replace a dead leader before their election timeout.
+    const isLeaderMissing = n > 0 && members.some(({ status }) => status === null);
+    const check: StatusFetcher = (id, limit) => group.checkLeader(id, limit);
+    members = await fetchMemberStatusesOrThrow(
+      group,
+      statusMs,
+      isLeaderMissing ? check : undefined,
+    );
     const leader = newestLeader(members);
     if (leader !== null) return { leader, members };
     if (!hasAnyResponse(members) || !group.canReplicasRun) break;
@@ -190,20 +295,53 @@ export function votersOrThrow(members: readonly MemberWithStatus[]): readonly Me
   throw unreachableInTime();
 }
 
+/** The statuses of the newest known voters; null if those that have responded are no majority. */
+function majorityIn(
+  statuses: ReadonlyMap<string, StatusResult | null>,
+): readonly ReplicaStatus[] | null {
+  const voters =
+    newestMembers([...statuses.values()])?.filter(({ role }) => role === "voter") ?? [];
+  const shown = voters.map(({ id }) => statuses.get(id)).filter((each) => each?.type === "status");
+  return shown.length > voters.length / 2 ? shown : null;
+}
+
 /** True if all members of the newest known configuration have returned their status. */
 const haveAllMembersResponded = (statuses: ReadonlyMap<string, StatusResult | null>): boolean =>
   newestMembers([...statuses.values()])?.every(({ id }) => statuses.get(id)?.type === "status") ??
   false;
 
-const membersIn = (status: StatusResult | null): readonly Member[] =>
-  status === null || status.type === "uninitialised" ? [] : status.members;
+/**
+ * True if a majority of the voters has responded, with any leader that one of the newest term names. If they name none, one must
+ * have applied all their entries, since a deletion may be among them.
+ */
+function showNewestState(statuses: ReadonlyMap<string, StatusResult | null>): boolean {
+  const shown = majorityIn(statuses);
+  if (shown === null) return false;
+  const newestTerm = Math.max(...shown.map(({ term }) => term));
+  const leaders = shown.flatMap(({ leader, term }) => (term === newestTerm ? (leader ?? []) : []));
+  if (leaders.length > 0) return leaders.every((id) => statuses.get(id)?.type === "status");
+  return shown.some(({ lastApplied }) =>
+    shown.every(({ lastLogIndex }) => lastLogIndex <= lastApplied),
+  );
+}
+
+/** The replicas that a status names, and that may be called. */
+export function membersIn(status: StatusResult | null): readonly Member[] {
+  if (status === null || status.type === "uninitialised") return [];
+  if (status.type === "left" || status.membersIndex <= status.commitIndex) return status.members;
+  // A call would place the object of an added member, whose id another leader can still assign to another region (M3).
+  const newest = status.members.findLast(({ role }) => role === "learner");
+  return status.members.filter((member) => member !== newest);
+}
 
 /** Returns the members in the newest known configuration; null if no member has responded. */
-function newestMembers(statuses: readonly (StatusResult | null)[]): readonly MemberStatus[] | null {
+const newestMembers = (
+  statuses: readonly (StatusResult | null)[],
+): readonly MemberStatus[] | null => newestStatus(statuses)?.members ?? null;
+
+function newestStatus(statuses: readonly (StatusResult | null)[]): ReplicaStatus | null {
   const known = statuses.flatMap((status) => (status?.type === "status" ? [status] : []));
-  return (
-    known.sort((a, b) => b.epoch - a.epoch || b.membersIndex - a.membersIndex)[0]?.members ?? null
-  );
+  return known.sort((a, b) => b.epoch - a.epoch || b.membersIndex - a.membersIndex)[0] ?? null;
 }
 
 /** The longest pause between two polls, in ms. */

@@ -9,6 +9,7 @@
  */
 import { isCallerLimit } from "../../../protocol/platform-errors.ts";
 import type { StatusResult } from "../../../protocol/management.ts";
+import { isWithoutGroup } from "../../../protocol/signposts.ts";
 import { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "../client.ts";
 import type { KnownGroup } from "../known-group.ts";
@@ -57,7 +58,7 @@ export async function checkLeaderShared(
     const shared = await waitFor(earlier, deadline, { isOwn: false });
     if (shared === null && earlier.isCancelled && !deadline.isOver)
       return checkLeaderShared(group, id, deadline);
-    if (!(shared instanceof Error) && shared?.type !== "uninitialised") return shared;
+    if (!(shared instanceof Error) && !isWithoutGroup(shared)) return shared;
   }
   const own = !group.canBatch
     ? await checkLeader(group, id, deadline.within(checkWaitMs))
@@ -100,7 +101,7 @@ function beginCheck(group: ReplicaGroupClient, id: string): PendingCheck {
 }
 
 /**
- * Waits for a shared check. The promise and the timers belong to the waiting request: see `waitForWake` in
+ * Waits for a shared check. The promise and the timer belong to the waiting request: see `waitForWake` in
  * calls/queue.ts.
  */
 async function waitFor(
@@ -112,22 +113,21 @@ async function waitFor(
   if (check.result !== undefined) return check.result;
   const { promise, resolve } = Promise.withResolvers<CheckResult>();
   const giveUp = (): void => resolve(null);
-  const timer = setTimeout(giveUp, checkWaitMs);
   signal.addEventListener("abort", giveUp);
-  const monitor = isOwn ? null : monitorSender(check, giveUp);
+  const monitor = new PulseMonitor({
+    deadline: new Deadline(checkWaitMs),
+    onTimeout: giveUp,
+    check: () => (isOwn ? null : check.pulse),
+    onCancelled: () => {
+      check.isCancelled = true;
+      giveUp();
+    },
+    isStandby: isOwn,
+  });
   check.waiters.add(resolve);
   const status = await promise;
   check.waiters.delete(resolve);
-  monitor?.stop();
+  monitor.stop();
   signal.removeEventListener("abort", giveUp);
-  clearTimeout(timer);
   return status;
-}
-
-function monitorSender(check: PendingCheck, onCancelled: () => void): PulseMonitor {
-  const monitor = new PulseMonitor(() => {
-    check.isCancelled ||= monitor.hasStopped(check.pulse);
-    if (check.isCancelled) onCancelled();
-  });
-  return monitor;
 }

@@ -11,12 +11,25 @@ const countAfterOverload = 4;
 
 const maxBatchersInRegion = 32;
 
+/** The duration of a response counts for this long, in ms. */
+const durationMs = 10_000;
+
 export class BatcherChoice {
+  /**
+   * True if all isolates begin to use batchers at once, and would overload a single one before it can advise more. Otherwise
+   * a region begins with one, since each further batcher adds calls to replicas that have a queue already.
+   */
+  expectsCrowd = false;
+  /** True once the isolate has asked a batcher for the load after a deployment. */
+  hasAsked = false;
   readonly #load: KnownReplicaLoad;
   /** The advised number of batchers in each region: 1 to `maxBatchersInRegion`. Cleared when the load ends. */
   readonly #counts = new Map<Region, number>();
   /** The time until which requests skip a region whose batcher has failed. */
   readonly #avoidedUntilMs = new Map<Region, number>();
+  readonly #cutOffUntilMs = new Map<Region, number>();
+  /** The slowest recent response from each region. */
+  readonly #slowest = new Map<Region, { readonly ms: number; readonly untilMs: number }>();
 
   constructor(load: KnownReplicaLoad) {
     this.#load = load;
@@ -29,8 +42,7 @@ export class BatcherChoice {
 
   /** Returns a random batcher of a region. */
   chooseIn(region: Region): BatcherAddress {
-    const isOverloaded = this.#load.hasMetOverload || this.#load.isStalled;
-    const count = this.#counts.get(region) ?? (isOverloaded ? countAfterOverload : 1);
+    const count = this.#counts.get(region) ?? (this.expectsCrowd ? countAfterOverload : 1);
     return { region, count, index: Math.floor(Math.random() * count) };
   }
 
@@ -40,6 +52,7 @@ export class BatcherChoice {
     const next = present > used ? Math.max(advice.count, present) : advice.count;
     if (advice.count > 0) this.#counts.set(region, Math.min(next, maxBatchersInRegion));
     else this.#counts.clear();
+    this.expectsCrowd &&= advice.count > 0;
     this.#load.noteAdvice(advice);
   }
 
@@ -50,12 +63,34 @@ export class BatcherChoice {
     this.noteAdvice(batcher, { count, demand: Infinity });
   }
 
+  /** The longest time that a batcher of a region has recently needed to respond, in ms. */
+  slowestMs(region: Region): number {
+    const slowest = this.#slowest.get(region);
+    return slowest !== undefined && Date.now() < slowest.untilMs ? slowest.ms : 0;
+  }
+
+  noteDuration(region: Region, ms: number): void {
+    if (ms >= this.slowestMs(region))
+      this.#slowest.set(region, { ms, untilMs: Date.now() + durationMs });
+  }
+
   /** Lets the next requests go to the batchers of another region. */
   avoid(region: Region, ms: number): void {
     this.#avoidedUntilMs.set(region, Date.now() + ms);
+    this.#slowest.delete(region);
   }
 
   avoids(region: Region): boolean {
     return Date.now() < (this.#avoidedUntilMs.get(region) ?? 0);
+  }
+
+  /** Avoids a region whose batcher has reported that it reaches no replica. */
+  noteCutOff(region: Region, ms: number): void {
+    this.avoid(region, ms);
+    this.#cutOffUntilMs.set(region, Date.now() + ms);
+  }
+
+  isCutOff(region: Region): boolean {
+    return Date.now() < (this.#cutOffUntilMs.get(region) ?? 0);
   }
 }

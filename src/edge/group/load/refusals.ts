@@ -11,8 +11,8 @@ const lastingRefusal = { requests: 3, maxMs: 1500 };
 /** An overload counts as lasting for this long after a batcher has said so, in ms. */
 const lastingMs = 3000;
 
-/** The way on which a request was refused: through a batcher, or directly at a replica. */
-type Way = RequestKind | "direct";
+/** The requests that a refusal stands for: those of one kind at a batcher, only the expensive ones, or all direct ones. */
+type Way = RequestKind | `expensive ${RequestKind}` | "direct";
 
 export class Refusals {
   /** The calls of this isolate. Their rate turns a number of requests into a time. */

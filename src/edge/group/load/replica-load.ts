@@ -2,7 +2,8 @@
  * The knowledge of an isolate about the load of a namespace's replicas. An isolate sees few requests, so it
  * learns of the load only from responses. A wrong belief costs time or calls, and never affects a result.
  */
-import type { ClientBatchResult } from "../../../protocol/client.ts";
+import type { ClientBatchResult, ClientRequest } from "../../../protocol/client.ts";
+import { extraCallsOf } from "../../../protocol/cost.ts";
 import { DemandMeter } from "../../../protocol/load.ts";
 import type { BatcherAdvice } from "../batchers/address.ts";
 
@@ -16,7 +17,10 @@ const maxOwnShare = 0.25;
  * A call is stalled if no replica has responded for this long, in ms. A replica names its load only in a response, which
  * can wait in a full queue for a second. After the longer time, the request of the call was probably cancelled.
  */
-const stalledMs = { min: 400, max: 2500 };
+const stalledMs = { min: 300, max: 2500 };
+
+/** A call with writes is stalled this much later, in ms, since it also waits for a follower. */
+const commitMs = 100;
 
 export class KnownReplicaLoad {
   /** The id of the batcher that has this knowledge; null in an edge. */
@@ -72,10 +76,15 @@ export class KnownReplicaLoad {
   }
 
   /** Counts a call that adds to the demand at a replica. */
-  noteOwnCall(): void {
+  noteOwnCall(hasWrites = false): void {
     if (this.batcher === null) this.ownDemand.add(1);
     if (Date.now() - (this.#waitingSinceMs ?? 0) >= stalledMs.max)
-      this.#waitingSinceMs = Date.now();
+      this.#waitingSinceMs = Date.now() + (hasWrites ? commitMs : 0);
+  }
+
+  /** Adds expensive requests to this isolate's part of the demand, as the replica adds them to the whole. */
+  noteOwnCost(requests: readonly ClientRequest[], results: readonly { type: string }[]): void {
+    if (this.batcher === null) this.ownDemand.add(extraCallsOf(requests, results));
   }
 
   /** Records the response of a replica. */

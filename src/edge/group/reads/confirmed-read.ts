@@ -37,7 +37,8 @@ import { Deadline } from "../../deadline.ts";
 import { isDelayExplained, nearestVoters } from "../calls/hedged-call.ts";
 import { isLate } from "../calls/late-response.ts";
 import { unlessReplaced } from "../discovery/late-writes.ts";
-import { mayBeEvicted, startingMs } from "../calls/preload.ts";
+import { bypassSilentEntries } from "../discovery/signposts.ts";
+import { mayBeEvicted, mayBeSlow, startingMs } from "../calls/preload.ts";
 import { roundTripMs, sortByLatency } from "../regions.ts";
 import type { ReplicaGroupClient } from "../client.ts";
 
@@ -62,12 +63,13 @@ export class ConfirmedRead {
   readonly #group: ReplicaGroupClient;
   readonly #requests: readonly StateRead[];
   readonly #deadline: Deadline;
+  readonly #startMs = Date.now();
   /**
    * The longest time to wait for other replicas, in ms: longer than a round trip between any two regions,
    * but it leaves time for the leader to confirm the reads.
    */
   readonly #waitMs: number;
-  /** The longest time to wait for a replica that may need a cold start, in ms. */
+  /** The longest time to wait for a replica that may need a cold start or have a queue, in ms. */
   readonly #coldWaitMs: number;
   /** The responses with results, by replica. */
   readonly #reads = new Map<string, Response>();
@@ -101,7 +103,21 @@ export class ConfirmedRead {
     if (leader.presence === "missing" && leader.server === id) return this.#askLeader(id);
     if (leader.id === id || leader.reader === id) return this.#atKnownReplica(id, canConfirm);
     void this.#ask(id, this.#wait(id), { canConfirm });
-    return (await this.#readAt([id, ...this.#votersExcept(id)])) ?? this.#fail();
+    return (await this.#readAtAll([id, ...this.#votersExcept(id)])) ?? this.#fail();
+  }
+
+  #readAtAll(ids: readonly string[]): Promise<ClientBatchResult | null> {
+    return firstOf([this.#readAt(ids), this.#readPastSilentEntries()]);
+  }
+
+  /** Reads at the voters that signposts name while the entry replicas are silent. Otherwise returns null. */
+  async #readPastSilentEntries(): Promise<ClientBatchResult | null> {
+    const { known } = this.#group;
+    const response = Promise.race(this.#responses);
+    if (!(await bypassSilentEntries(this.#group, response, this.#startMs, this.#deadline)))
+      return null;
+    const named = known.voters.map(({ id }) => id).filter((id) => !this.#reads.has(id));
+    return named.length === 0 ? null : this.#readAt(named);
   }
 
   /** Reads at a replica that the client has named. Other voters only confirm, and only if it is known to lead. */
@@ -122,7 +138,7 @@ export class ConfirmedRead {
     if (this.#refusal !== null) return this.#fail();
     const batch =
       (nearest && (await this.#readAtFewest(nearest))) ??
-      (await this.#readAt(this.#group.voters.map((voter) => voter.id)));
+      (await this.#readAtAll(this.#group.voters.map((voter) => voter.id)));
     return batch ?? this.#fail();
   }
 
@@ -135,7 +151,10 @@ export class ConfirmedRead {
     const response = this.#ask(id, this.#deadline, { canConfirm });
     const delays = canConfirm ? others.map((voter) => this.#askForConfirmation(voter)) : [];
     const isSilent = canConfirm && (await this.#isSilent(id, response, delays));
-    const accepted = isSilent ? null : await this.#accept(response);
+    // The leader of a busy group has the longest queue, and further reads would lengthen the others.
+    const isQueued = isSilent && isLeader && isDelayExplained(this.#group);
+    if (isQueued) await unlessReplaced(this.#group, id, response);
+    const accepted = isSilent && !isQueued ? null : await this.#accept(response);
     if (accepted !== null) return accepted;
     if (this.#refusal !== null) return this.#fail();
     if (!isSilent) known.noteLostCall(id);
@@ -221,16 +240,25 @@ export class ConfirmedRead {
     );
     const missing = Math.floor(voters.length / 2) + 1 - new Set([first, reader]).size;
     const [batch, ...confirmations] = await Promise.all([
-      reader === first ? nearest : this.#askUnlessSilent(reader),
+      reader === first ? nearest : this.#askUnlessLate(reader),
       ...others
         .slice(0, Math.max(0, missing))
-        .map((id) => this.#askUnlessSilent(id, { canConfirm: false, requests: [] })),
+        .map((id) => this.#askUnlessLate(id, { canConfirm: false, requests: [] })),
     ]);
     if (batch === null || !hasResults(batch) || confirmations.includes(null)) return null;
     const { claim } = batch;
     const isValid =
       claim === undefined || (await isConfirmed(this.#group, batch, claim, this.#responses));
     return isValid ? batch : null;
+  }
+
+  /** Like `#askUnlessSilent`, but does not wait for a cold start, since another voter may be in memory. */
+  async #askUnlessLate(id: string, options: AskOptions = {}): Response {
+    const response = this.#askUnlessSilent(id, options);
+    const isOverdue = await isLate(response, this.#expectedMs(id) + maxDelayMs);
+    if (!isOverdue || isDelayExplained(this.#group)) return response;
+    this.#group.waitUntil(response);
+    return null;
   }
 
   /** Returns null if the call fails or is late. The next bounded reads then avoid the replica until it responds. */
@@ -260,7 +288,7 @@ export class ConfirmedRead {
   }
 
   #wait(id: string): Deadline {
-    return this.#deadline.within(mayBeEvicted(this.#group, id) ? this.#coldWaitMs : this.#waitMs);
+    return this.#deadline.within(mayBeSlow(this.#group, id) ? this.#coldWaitMs : this.#waitMs);
   }
 
   /** Asks a voter to describe itself. Returns how late its response is, in ms; null without one. */
@@ -271,8 +299,8 @@ export class ConfirmedRead {
   }
 
   /**
-   * True if a response is so late that the other voters should get the reads. A replica that may be
-   * starting gets as much extra time as the first of them has needed.
+   * True if a response is so late that the other voters should get the reads. The replica gets as much extra time as
+   * the first of them has needed: after a pause all may be starting, and after a jump of the load all have a queue.
    */
   async #isSilent(
     id: string,
@@ -280,10 +308,8 @@ export class ConfirmedRead {
     delays: readonly Promise<number | null>[],
   ): Promise<boolean> {
     const lateMs = Date.now() + this.#expectedMs(id) + maxDelayMs;
-    const startMs = mayBeEvicted(this.#group, id)
-      ? await Promise.race([firstOf(delays), response.then(() => 0)])
-      : 0;
-    return isLate(response, Math.max(0, lateMs + (startMs ?? 0) - Date.now()));
+    const extraMs = await Promise.race([firstOf(delays), response.then(() => 0)]);
+    return isLate(response, Math.max(0, lateMs + (extraMs ?? 0) - Date.now()));
   }
 
   /** The time to the response of a replica without any delay, in ms. */
@@ -301,10 +327,19 @@ export class ConfirmedRead {
   ): Response {
     const options = { canConfirm, ...(findLeader ? { findLeader } : {}) };
     const response = this.#group.send(id, requests, deadline, options).catch(this.#noteFailure);
+    if (this.#group.known.voters.length === 0) void this.#noteTimeout(id, response, deadline);
     this.#responses.push(response);
     this.#asked.add(id);
     if (requests.length > 0) this.#reads.set(id, response);
     return response;
+  }
+
+  /** If no replica knows a group, a search follows, which must not wait for the same replica again. */
+  async #noteTimeout(id: string, response: Response, deadline: Deadline): Promise<void> {
+    const { known, routes } = this.#group;
+    const hasTimedOut =
+      deadline.leftMs > maxColdStartMs && (await response) === null && deadline.hasTimedOut;
+    if (hasTimedOut && known.voters.length === 0) routes.noteUnreachable(id);
   }
 
   readonly #noteFailure = (error: unknown): null => {

@@ -11,6 +11,7 @@ import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
 import { ifCompleted } from "../attempt.ts";
 import { askNearest, nearestVoters } from "../calls/hedged-call.ts";
 import type { ReplicaGroupClient } from "../client.ts";
+import { hasReferral } from "../discovery/signposts.ts";
 import { type Attempts, onlyTo } from "../execution.ts";
 import type { KnownGroup } from "../known-group.ts";
 import type { Region } from "../regions.ts";
@@ -34,6 +35,7 @@ export function readAtNearest(
   const [nearest] = nearestVoters(group, from);
   const also =
     canHedge && !isKnownToServe(group.known, nearest!, level) ? group.known.leader.server : null;
+  let failures = 0;
   return askNearest(group, { from, canHedge, also }, async (replica) => {
     // An attempt gets at most half of the remaining time, so that any number of hanging replicas
     // leaves time for the next.
@@ -43,6 +45,11 @@ export function readAtNearest(
     if (attempt?.result.type === "lost" && Date.now() - startMs > maxColdStartMs)
       group.routes.noteUnreachable(replica);
     if (attempt?.result.type === "shed") execution.progress.throwIfRefused(attempt);
+    // The group may have left its entry replicas, and a search would begin only after the last of them has timed out.
+    const isMajorityLost =
+      attempt?.result.type === "lost" && ++failures === Math.floor(group.members.length / 2) + 1;
+    if (isMajorityLost && group.known.voters.length === 0)
+      group.waitUntil(hasReferral(group, "main", deadline));
     return ifCompleted(attempt);
   });
 }

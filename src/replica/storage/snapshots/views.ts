@@ -108,7 +108,7 @@ export class Views {
       outcomes: (after, maxBytes) =>
         takeFitting(
           idempotencyRecordsAfter(records, after, lastOrdinal),
-          ({ bytes }) => bytes,
+          ({ bytes, responseBytes = 0 }) => bytes + responseBytes,
           maxBytes,
         ),
       leases: (after, maxBytes) =>

@@ -1,24 +1,48 @@
 /**
  * Stores the results of requests with an Idempotency-Key. Each has two records: the result by its
  * ordinal, which orders results by age, and an index entry by its name, which a retry looks up.
- * Both are added and deleted together.
+ * Both are added and deleted together. A large response is a third record, which can be deleted
+ * before the others.
  *
  * Nothing is deleted while a snapshot export is open: records have no versions, so the export would
  * miss results that its state still has.
  */
 
-import type {
-  IdempotencyRecord,
-  IdempotencyRecordInfo,
-  IdempotencyTable,
+import {
+  type IdempotencyRecord,
+  type IdempotencyRecordInfo,
+  type IdempotencyTable,
+  isValid,
 } from "../../../kv/dedup/idempotency.ts";
+import { prefixRange } from "../../../kv/key-range.ts";
+import type { OperationResult } from "../../../kv/result.ts";
+import type { SortOrder } from "../../../kv/table.ts";
 import { takeFirst } from "./paging.ts";
 import { type Records, sortable } from "./records.ts";
 
 const outcome = "outcome/";
 
-/** The size of the expired records that are deleted at once: about a thousand small ones. */
-const maxDeletedBytes = 128 * 1024;
+const response = "response/";
+
+/** A large response, by the ordinal of its record. */
+interface StoredResponse {
+  /** The running total of the responses before it. */
+  readonly bytesBefore: number;
+  readonly bytes: number;
+  readonly results: readonly OperationResult[];
+}
+
+/** The size of the invalid records that are deleted at once: several hundred small ones, or more after a large batch. */
+const deletedBytes = { usual: 128 * 1024, max: 2 * 1024 * 1024 };
+
+/** The size of the responses that are discarded at once. It exceeds the largest response, so that a surplus shrinks. */
+const maxDiscardedBytes = 2 * 1024 * 1024;
+
+/**
+ * A step of compaction follows so many added or deleted records. The steps that the log causes are too few, because a record
+ * can be larger than its command, and a deletion has no command. Otherwise the first level would grow, and each flush with it.
+ */
+const changesPerCompaction = 48;
 
 const checkIntervalMs = 3_600_000;
 
@@ -29,8 +53,12 @@ const byName = (name: string): string => `outcome of/${name}\0`;
 export class StoredIdempotencyRecords implements IdempotencyTable {
   readonly #state: { readonly records: Records };
   readonly #isExporting: () => boolean;
-  /** The group's time at which to look for expired records. A state without a tick has none. */
+  /** The group's time at which to look for invalid records. A state without a tick has none. */
   #nextCheckMs = 1;
+  /** The added and deleted records for which no step of compaction was done. */
+  #changes = 0;
+  /** After a restart, the first apply batch or refused write finds the backlog again. */
+  #hasBacklog = false;
 
   /** @param isExporting whether an open snapshot export needs all records to stay. */
   constructor(state: { readonly records: Records }, isExporting: () => boolean) {
@@ -42,9 +70,15 @@ export class StoredIdempotencyRecords implements IdempotencyTable {
     return this.#state.records;
   }
 
+  /** True if `deleteInvalid` can delete many records that are behind the horizon. */
+  get hasBacklog(): boolean {
+    return this.#hasBacklog && !this.#isExporting();
+  }
+
   find(name: string, before = Number.POSITIVE_INFINITY): IdempotencyRecord | null {
     for (const [ordinal] of this.#records.all(byName(name), "descending"))
-      if (Number(ordinal) < before) return this.#records.get(outcome + ordinal);
+      if (Number(ordinal) < before)
+        return withResponse(this.#records, this.#records.get(outcome + ordinal)!);
     return null;
   }
 
@@ -54,49 +88,110 @@ export class StoredIdempotencyRecords implements IdempotencyTable {
     return null;
   }
 
-  oldest(limit: number): IdempotencyRecordInfo[] {
-    const oldest = takeFirst(this.#records.all<IdempotencyRecord>(outcome), limit);
+  oldest(limit: number, from?: number): IdempotencyRecordInfo[] {
+    const range = {
+      ...prefixRange(outcome),
+      from: outcome + (from === undefined ? "" : sortable(from)),
+    };
+    const oldest = takeFirst(this.#records.within<IdempotencyRecord>(range), limit);
     return oldest.map(([, record]) => toInfo(record));
   }
 
   add(record: IdempotencyRecord): void {
     addIdempotencyRecord(this.#records, record);
+    this.#changes++;
   }
 
-  deleteUpTo(ordinal: number): void {
+  deleteUpTo(ordinal: number, hasBacklog = false): void {
+    this.#hasBacklog ||= hasBacklog;
     // An open export still reads the records, so a later call deletes them.
     if (this.#isExporting()) return;
     const range = { from: outcome, to: `${outcome}${sortable(ordinal)}\0` };
     for (const [, record] of this.#records.within<IdempotencyRecord>(range)) this.#delete(record);
   }
 
-  /**
-   * Deletes expired records from time to time, and must be called after each apply batch. They
-   * would otherwise ask for further ticks until the erasure.
-   */
-  onTime(nowMs: number): void {
-    if (nowMs < this.#nextCheckMs || this.#isExporting()) return;
-    if (!this.deleteExpired(nowMs)) this.#nextCheckMs = nowMs + checkIntervalMs;
+  responseBytes(): number {
+    const oldest = firstResponse(this.#records, "ascending");
+    return oldest === null ? 0 : responsesEnd(this.#records) - oldest.bytesBefore;
+  }
+
+  discardResponses(maxBytes: number): void {
+    if (this.#isExporting()) return;
+    let surplus = Math.min(this.responseBytes() - maxBytes, maxDiscardedBytes);
+    if (surplus <= 0) return;
+    for (const [ordinal, { bytes }] of this.#records.all<StoredResponse>(response)) {
+      this.#records.delete(response + ordinal, bytes);
+      if ((surplus -= bytes) <= 0) return;
+    }
   }
 
   /**
-   * Deletes some records that have expired by the group's time. Returns whether more may be left.
+   * Deletes invalid records from time to time, and must be called after each apply batch. Expired
+   * ones would otherwise ask for further ticks until the erasure.
+   *
+   * @param logBytes the growth of the log since the last call. The deletion must outpace the data that displaces the records.
    */
-  deleteExpired(nowMs: number): boolean {
+  onTime(nowMs: number, logBytes: number): void {
+    this.#compact();
+    if ((nowMs < this.#nextCheckMs && !this.#hasBacklog) || this.#isExporting()) return;
+    const maxBytes = Math.min(Math.max(deletedBytes.usual, 2 * logBytes), deletedBytes.max);
+    if (!this.deleteInvalid(nowMs, maxBytes)) this.#nextCheckMs = nowMs + checkIntervalMs;
+  }
+
+  /** Deletes some records that are invalid at the group's time. Returns whether more may be left. */
+  deleteInvalid(nowMs: number, maxBytes = deletedBytes.usual): boolean {
+    if (this.#isExporting()) return false;
+    this.#hasBacklog = false;
+    const newest = this.newest();
+    if (newest === null) return false;
     let bytes = 0;
     for (const [, record] of this.#records.all<IdempotencyRecord>(outcome)) {
-      if (record.expiresMs > nowMs) break;
-      if (bytes > maxDeletedBytes) return true;
-      this.#delete(record);
-      bytes += record.bytes;
+      if (isValid(record, newest, nowMs)) break;
+      if (bytes > maxBytes) {
+        this.#hasBacklog = record.expiresMs > nowMs;
+        break;
+      }
+      bytes += this.#delete(record);
     }
-    return false;
+    this.#compact();
+    return bytes > maxBytes;
   }
 
-  #delete({ ordinal, name, bytes }: IdempotencyRecord): void {
-    this.#records.delete(outcome + sortable(ordinal), bytes + 128);
-    this.#records.delete(byName(name) + sortable(ordinal), 1);
+  #compact(): void {
+    for (; this.#changes >= changesPerCompaction; this.#changes -= changesPerCompaction)
+      this.#records.tree.compact();
   }
+
+  /** Returns the deleted bytes. */
+  #delete({ ordinal, name, bytes, horizon, responseBytes }: IdempotencyRecord): number {
+    this.#changes++;
+    // With a horizon, `bytes` also covers the two names, which the tree counts itself.
+    this.#records.delete(outcome + sortable(ordinal), bytes + (horizon === undefined ? 128 : -128));
+    this.#records.delete(byName(name) + sortable(ordinal), 1);
+    const responseName = response + sortable(ordinal);
+    if (responseBytes === undefined || this.#records.get(responseName) === null) return bytes;
+    this.#records.delete(responseName, responseBytes);
+    return bytes + responseBytes;
+  }
+}
+
+function firstResponse(records: Records, order: SortOrder): StoredResponse | null {
+  for (const [, stored] of records.all<StoredResponse>(response, order)) return stored;
+  return null;
+}
+
+/** Returns the running total after the newest response. */
+function responsesEnd(records: Records): number {
+  const newest = firstResponse(records, "descending");
+  return newest === null ? 0 : newest.bytesBefore + newest.bytes;
+}
+
+/** Completes a stored record with its large response, unless that was discarded. */
+function withResponse(records: Records, record: IdempotencyRecord): IdempotencyRecord {
+  const { ordinal, result, responseBytes } = record;
+  if (responseBytes === undefined || result.type !== "transaction") return record;
+  const results = records.get<StoredResponse>(response + sortable(ordinal))?.results ?? [];
+  return { ...record, result: { ...result, results } };
 }
 
 /** Yields the records after an ordinal, up to another one. */
@@ -106,19 +201,27 @@ export function* idempotencyRecordsAfter(
   upTo: number,
 ): Generator<IdempotencyRecord, void, undefined> {
   const range = { from: outcome + sortable(ordinal + 1), to: `${outcome}${sortable(upTo)}\0` };
-  for (const [, record] of records.within<IdempotencyRecord>(range)) yield record;
+  for (const [, record] of records.within<IdempotencyRecord>(range))
+    yield withResponse(records, record);
 }
 
-const toInfo = ({
-  ordinal,
-  bytesBefore,
-  bytes,
-  expiresMs,
-}: IdempotencyRecord): IdempotencyRecordInfo => ({ ordinal, bytesBefore, bytes, expiresMs });
+function toInfo(record: IdempotencyRecord): IdempotencyRecordInfo {
+  const { ordinal, bytesBefore, bytes, expiresMs, horizon } = record;
+  return { ordinal, bytesBefore, bytes, expiresMs, ...(horizon && { horizon }) };
+}
 
 export function addIdempotencyRecord(records: Records, record: IdempotencyRecord): void {
-  putOutcome(records, record);
+  const { ordinal, result, responseBytes: bytes } = record;
   putOutcomeName(records, record);
+  if (bytes === undefined || result.type !== "transaction" || result.results.length === 0)
+    return putOutcome(records, record);
+  putOutcome(records, { ...record, result: { ...result, results: [] } });
+  const stored: StoredResponse = {
+    bytesBefore: responsesEnd(records),
+    bytes,
+    results: result.results,
+  };
+  records.put(response + sortable(ordinal), stored);
 }
 
 export const putOutcome = (records: Records, record: IdempotencyRecord): void =>

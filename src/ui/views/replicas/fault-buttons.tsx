@@ -15,6 +15,7 @@ interface FaultButtonsProps {
 export function FaultButtons({ id, ids, faults, cluster, run }: FaultButtonsProps): VNode {
   const isKilled = faults.killed.includes(id);
   const isPaused = faults.paused.includes(id);
+  const isSlow = faults.slow?.[id] !== undefined;
   /** The replicas that a partition separates from the first group. */
   const separated = faults.groups?.[1] ?? [];
   const isSeparated = separated.includes(id);
@@ -39,6 +40,14 @@ export function FaultButtons({ id, ids, faults, cluster, run }: FaultButtonsProp
         onClick={() => run(cluster.change(id, isPaused ? "resume" : "pause"))}
       >
         {isPaused ? "Resume" : "Pause"}
+      </button>
+      <button
+        type="button"
+        aria-pressed={isSlow}
+        disabled={isKilled || isPaused}
+        onClick={() => run(cluster.change(id, isSlow ? "resume" : "slow"))}
+      >
+        {isSlow ? "Speed up" : "Slow down"}
       </button>
       <button type="button" aria-pressed={isSeparated} onClick={separate}>
         {isSeparated ? "Reconnect" : "Disconnect"}

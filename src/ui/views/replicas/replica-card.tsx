@@ -49,6 +49,7 @@ export function ReplicaCard({
       {lastError ? <p class="notice warning">Last error: {lastError.message}</p> : null}
       <p class="muted" title={region}>
         {nameRegion(region)}
+        {replica.regionUncertain && " (uncertain)"}
       </p>
       <Facts facts={facts} />
       {children}

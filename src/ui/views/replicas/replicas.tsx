@@ -201,7 +201,7 @@ function useStatus(
     return true;
   }, [cluster, responding]);
   const polled = usePolling(
-    (signal) => loadCluster(connection, timeoutMs[place], signal),
+    (signal) => loadCluster(connection, timeoutMs[faults?.slow ? "deployed" : place], signal),
     // The first response decides how often to ask.
     {
       intervalMs: pollingMs[place],

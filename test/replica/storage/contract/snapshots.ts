@@ -298,10 +298,10 @@ function describeInstall(newDisk: () => ContractDisk): void {
   });
 
   test("of an unknown format is refused", async () => {
-    const data = toBytes({ format: 8, state: state(1), turns: [], rows: [] });
+    const data = toBytes({ format: 9, state: state(1), turns: [], rows: [] });
     await newDisk().crash((storage) => {
       expect(() => storage.persist({ ...nothing, chunk: { place: 0, data } })).toThrow(
-        "snapshot format 8; this code knows 2, 3, 4, 5, 6, 7",
+        "snapshot format 9; this code knows 2, 3, 4, 5, 6, 7, 8",
       );
     });
   });

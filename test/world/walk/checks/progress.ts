@@ -21,22 +21,20 @@ const maxWriteMs = 1500;
 const latencyOf = (call: Call): number =>
   isDefinite(call) ? call.endedMs - call.beganMs : Infinity;
 
-/**
- * While the faults stay as they are, a client that reaches a healthy majority must get a write and a read through.
- * The manual has one exception: an isolate finds the members through the first replicas, so one of those must run.
- */
+/** While the faults stay as they are, a client that reaches a healthy majority must get a write and a read through. */
 export async function checkProgress(scene: Scene, { reads, writes }: Clients): Promise<void> {
   const { dice, group, history, world } = scene;
   await scene.settle();
   // A deployment may still be restarting objects.
   await world.pause(400);
   // The creation of a namespace also needs the registry.
-  if (history.deletions.length > 0 || history.sightings.every(({ revision }) => revision === 0))
-    return;
+  if (!history.hasNamespace({ began: Infinity, ended: Infinity })) return;
   const at = { region: healthyEdge, isolate: 0, token: null };
   for (const client of dice.chance(50) ? [reads, writes] : [writes, reads]) {
-    if (!group.hasHealthyMajority || group.areFirstReplicasDead(scene.plan.regions.length)) return;
+    if (!group.hasHealthyMajority) return;
     history.count("checks of progress");
+    if (group.entryReplicas(scene.plan.regions.length).every(({ fate }) => fate !== null))
+      history.count("checks of progress without entry replicas");
     const beganMs = scene.nowMs;
     let call = await client.probe(at);
     while (!isDefinite(call) && scene.nowMs - beganMs < giveUpMs)

@@ -21,6 +21,7 @@ export class Clients {
   readonly reads: Reads;
   readonly writes: Writes;
   readonly watches: Watches;
+  readonly tokens: Tokens;
   readonly operator: Operator;
   readonly #scene: Scene;
   readonly #actions: readonly (readonly [weight: number, action: Action])[];
@@ -43,6 +44,7 @@ export class Clients {
     this.reads = reads;
     this.writes = writes;
     this.watches = watches;
+    this.tokens = tokens;
     this.operator = operator;
     // Each walk stresses other features, and leaves some out.
     const some = (weight: number): number => weight * dice.pick([0, 1, 1, 3]);

@@ -68,7 +68,8 @@ export class Http {
 
   async send(at: Place, request: ApiRequest): Promise<Call> {
     const scene = this.#scene;
-    const { method, path, query = {}, headers = {}, body = "" } = request;
+    const { method, path, headers = {}, body = "" } = request;
+    const query = { ...request.query, ...(at.timeoutMs && { timeout: at.timeoutMs }) };
     const search = Object.entries(query).map(([name, value]) => `${name}=${value}`);
     const url = search.length > 0 ? `${path}?${search.join("&")}` : path;
     const token = keyPaths.test(path) ? at.token : null;

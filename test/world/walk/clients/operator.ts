@@ -34,6 +34,12 @@ export class Operator {
     this.#disks = disks;
   }
 
+  /** Creates the namespace with the store's regions in another order. */
+  async createElsewhere(): Promise<void> {
+    const body = show({ regions: this.#scene.plan.regions.toReversed() });
+    await this.#http.send(this.#scene.rootPlace(), { method: "PUT", path: "", body });
+  }
+
   async setHistory(at: Place): Promise<void> {
     const keepMs = this.#scene.dice.pick([
       null,

@@ -10,6 +10,9 @@ import type { Watches } from "./watches.ts";
 import type { Writer } from "./writer.ts";
 import type { Writes } from "./writes.ts";
 
+// The first restore of a backup would load this file in real time, during which the clock of the walk runs ahead.
+await import("../../../../src/files/text/gzip.ts");
+
 /** The data with which a restore can replace all keys. */
 interface Source extends Export {
   /** The id of a backup; null for an export. */

@@ -140,7 +140,13 @@ export class Watches {
   /** Reads server-sent events until the stream ends, or the client drops the connection. Returns false for an outage. */
   async #listen(at: Place, watch: Watch, query: object, isOver: () => boolean): Promise<boolean> {
     const headers = watch.upTo === null ? {} : { "Last-Event-ID": String(watch.upTo) };
-    const beganMs = this.#scene.nowMs;
+    const start = {
+      name: `${watch.name}: GET /watch`,
+      isolate: this.#scene.isolateName(at),
+      token: at.token,
+      beganMs: this.#scene.nowMs,
+      began: this.#scene.nextMoment(),
+    };
     const search = new URLSearchParams(query as Record<string, string>);
     const response = await this.#scene.world.fetch(
       at.region,
@@ -156,14 +162,23 @@ export class Watches {
         `${watch.name} after ${watch.upTo} at ${at.region} -> ${response.status} ${response.headers.get("KV-Served-By")}`,
     );
     this.#scene.history.count("requests");
-    if (response.status !== 200) {
-      watch.isCompacted = response.status === 410;
-      if (response.status === 401 && at.token !== null) return true;
-      const isExcused =
-        response.status === 503 && !this.#scene.history.isCalm(beganMs, this.#scene.nowMs);
-      if (!watch.isCompacted && !isExcused)
-        this.#scene.history.find("availability", `${watch.name} ${await response.text()}`);
-      return false;
+    const { status } = response;
+    this.#scene.history.calls.push({
+      ...start,
+      status,
+      headers: response.headers,
+      json: status === 200 ? null : await response.json(),
+      endedMs: this.#scene.nowMs,
+      ended: this.#scene.nextMoment(),
+      isCancelled: false,
+      text: "",
+      bookmark: null,
+    });
+    watch.isCompacted = status === 410;
+    if (status !== 200) {
+      if (![401, 410, 503].includes(status))
+        this.#scene.history.find("error", `${start.name} gets ${status}`);
+      return status === 401;
     }
     if (watch.upTo === null) watch.openedMs = this.#scene.nowMs;
     await this.#readEvents(response, watch, isOver);

@@ -3,6 +3,9 @@
  * these keys and against real time. It follows docs/reference/guarantees.md, and shares no code with `src`.
  */
 import type { History } from "../history.ts";
+import type { Plan } from "../plan.ts";
+import { sufficientMs } from "../time.ts";
+import { checkAvailability } from "./availability.ts";
 import { checkErasure } from "./erasure.ts";
 import { checkErrors } from "./errors.ts";
 import { checkRenewals } from "./expiry.ts";
@@ -15,8 +18,9 @@ import { checkWatch } from "./watches.ts";
 import { checkUnchanged } from "./writes.ts";
 
 /** Adds each broken guarantee to the findings of the history. */
-export function checkHistory(history: History): void {
+export function checkHistory(history: History, { coldStartMs }: Plan): void {
   checkErrors(history);
+  checkAvailability(history, sufficientMs(coldStartMs));
   checkTokens(history);
   const writes = history.writes.flatMap((sent) => toWrites(history, sent));
   const timeline = new Timeline(history);

@@ -1,8 +1,18 @@
 /** Checks that a watch delivers each change of its keys once, in order and in time. */
-import type { Watch, WatchEvent } from "../history.ts";
+import type { FaultPeriod, History, Watch, WatchEvent } from "../history.ts";
 import { matches, show } from "../shown.ts";
 import { healingMs, minute, second } from "../time.ts";
+import { excuseOfPeriod } from "./availability.ts";
 import type { Timeline } from "./timeline.ts";
+
+/** A watch delivers a change or ends within this time. */
+const maxStaleMs = 45 * second;
+
+/** The time from which a watch that has ended can surely continue elsewhere, given the faults before `untilMs`. */
+function reachableMs(history: History, period: FaultPeriod, untilMs: number): number {
+  if (excuseOfPeriod(history, period, untilMs) !== null) return period.toMs;
+  return period.strikes.findLast(({ atMs }) => atMs <= untilMs)?.atMs ?? period.fromMs;
+}
 
 export function checkWatch(timeline: Timeline, watch: Watch): void {
   const { history } = timeline;
@@ -58,13 +68,19 @@ export function checkWatch(timeline: Timeline, watch: Watch): void {
     const row = timeline.steps[i - 1]!.rows?.get(keys[0]!);
     const expiryMs =
       cause === "expiry" && !row?.guesses ? (row?.expiry?.most ?? Infinity) : Infinity;
-    const dueMs = Math.max(Math.min(timeline.seenMs(revision), expiryMs), watch.openedMs);
+    const seenMs = Math.max(timeline.seenMs(revision), watch.openedMs);
+    const dueMs = Math.max(Math.min(seenMs, expiryMs), watch.openedMs);
     const cameMs = got[0]?.atMs ?? watch.endedMs;
-    // After a fault, a watch can take as long as the healing.
-    const healedMs = history.faults
+    // After a fault, an expiry that nobody has seen can take as long as the healing.
+    const limitsMs = history.faults
       .filter(({ fromMs }) => fromMs <= cameMs)
-      .map(({ toMs }) => toMs + healingMs);
-    if (cameMs > Math.max(dueMs, ...healedMs) + 10 * second)
+      .map((period) =>
+        Math.min(
+          period.toMs + healingMs,
+          Math.max(seenMs, reachableMs(history, period, cameMs)) + maxStaleMs,
+        ),
+      );
+    if (cameMs > Math.max(dueMs, ...limitsMs) + 10 * second)
       find(`gets revision ${revision} (${cause}) ${cameMs - dueMs} ms late`);
   }
 }

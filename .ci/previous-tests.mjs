@@ -1,0 +1,58 @@
+// Runs the client and CLI tests of the previous release against the present code, in a copy of the working tree.
+// Usage: node .ci/previous-tests.mjs NEW_FOLDER [FILTER…], from the project's root. docs/internals/testing.md describes it.
+import { execFileSync, spawnSync } from "node:child_process";
+import { cpSync, existsSync, mkdirSync, readFileSync, realpathSync, symlinkSync } from "node:fs";
+import { join, relative, resolve } from "node:path";
+
+/** Release 0.5. */
+const commit = "66653456";
+const folders = ["test/client/", "test/cli/"];
+
+/** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
+const intendedDifferences = [
+  // The limit is 16 kB.
+  "test/client/size.test.ts: The client has at most 13 kB with gzip, and imports nothing",
+  // The commands `cluster left-regions` and `cluster allow-region` are new.
+  "test/cli/foreign-responses.slow.test.ts: the table has every command that uses a store",
+];
+
+const [target, ...filters] = process.argv.slice(2);
+mkdirSync(target);
+const copy = realpathSync(target);
+const git = (...args) => execFileSync("git", args, { maxBuffer: Infinity });
+
+const paths = git("ls-files", "-z", "--cached", "--others", "--exclude-standard");
+for (const path of String(paths).split("\0")) {
+  const isReplaced = folders.some((folder) => path.startsWith(folder));
+  if (!isReplaced && existsSync(path)) cpSync(path, join(copy, path));
+}
+execFileSync("tar", ["-x", "-C", copy], { input: git("archive", commit, ...folders) });
+symlinkSync(resolve("node_modules"), join(copy, "node_modules"));
+
+const report = join(copy, "report.json");
+const selection = filters.length > 0 ? filters : folders;
+const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
+spawnSync(process.execPath, ["node_modules/vitest/vitest.mjs", "run", ...selection, ...reporters], {
+  cwd: copy,
+  env: { ...process.env, PWD: copy },
+  stdio: "inherit",
+});
+
+const { testResults: files, numPassedTests } = JSON.parse(readFileSync(report, "utf8"));
+const failures = files.flatMap(({ name, status, assertionResults }) => {
+  const failed = assertionResults.filter((test) => test.status === "failed");
+  // A file also fails if it cannot be loaded, or in a hook.
+  const titles =
+    status === "failed" && failed.length === 0 ? ["(file)"] : failed.map((test) => test.fullName);
+  return titles.map((title) => `${relative(copy, name)}: ${title}`);
+});
+const expected = intendedDifferences.filter((test) =>
+  selection.some((part) => test.includes(part)),
+);
+const problems = [
+  ...failures.filter((test) => !expected.includes(test)).map((test) => `Fails: ${test}`),
+  ...expected.filter((test) => !failures.includes(test)).map((test) => `No longer fails: ${test}`),
+  ...(numPassedTests > 0 ? [] : ["No test has passed."]),
+];
+console.log(problems.join("\n") || `All ${failures.length} failures are intended differences.`);
+process.exitCode = problems.length > 0 ? 1 : 0;

@@ -1,0 +1,49 @@
+import { defaultTimeoutMs } from "../../protocol/limits.ts";
+import { locationHints } from "../../protocol/settings.ts";
+import { openRegistry } from "../access/group-access.ts";
+import { Deadline } from "../deadline.ts";
+import { readLeftRegions, setRegionLeft } from "../namespaces/registry.ts";
+import { type ApiOperation, jsonResponse, operation } from "../operation.ts";
+import { Problem } from "../problem.ts";
+import { invalidValue } from "../request/invalid-value.ts";
+import { readQuery } from "../request/query.ts";
+import { commonHeaders } from "../response/headers.ts";
+
+const leftRegionsOperation = (
+  method: "GET" | "PUT" | "DELETE",
+  id: string,
+  summary: string,
+): ApiOperation =>
+  operation({
+    method,
+    path: method === "GET" ? "/v1/left-regions" : "/v1/left-regions/{region}",
+    id,
+    summary,
+    needs: ["root"],
+    example: `curl ${method === "GET" ? "{url}/v1/left-regions" : `-X ${method} {url}/v1/left-regions/weur`}`,
+    responses: { 200: jsonResponse("all left regions") },
+    read: (c, names) => readQuery(c.req.url, names),
+    async handle(c) {
+      const { registry, isRegistryVisible } = openRegistry(c);
+      if (!isRegistryVisible)
+        throw new Problem("forbidden", "only a root token can list and change the left regions");
+      const deadline = new Deadline(defaultTimeoutMs);
+      const region = c.req.param("region");
+      if (region !== undefined && !locationHints.some((hint) => hint === region))
+        throw invalidValue("bad_parameter", "the region", region, locationHints.join(", "));
+      const regions = await (region === undefined
+        ? readLeftRegions(registry, deadline)
+        : setRegionLeft(registry, region, method === "PUT", deadline));
+      return c.json({ regions }, 200, commonHeaders(c));
+    },
+  });
+
+export const leftRegionOperations: readonly ApiOperation[] = [
+  leftRegionsOperation(
+    "GET",
+    "listLeftRegions",
+    "List the regions that automatic placement avoids",
+  ),
+  leftRegionsOperation("PUT", "leaveRegion", "Keep automatic placement out of a region"),
+  leftRegionsOperation("DELETE", "allowRegion", "Let automatic placement use a region again"),
+];

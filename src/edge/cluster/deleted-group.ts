@@ -1,0 +1,52 @@
+/** A deleted namespace keeps its group, whose members an operator may have to change. */
+import type { ReplicaStatus } from "../../protocol/management.ts";
+import type { Deadline } from "../deadline.ts";
+import type { ReplicaGroupClient } from "../group/client.ts";
+import {
+  existenceOf,
+  fetchMemberStatuses,
+  isNotFound,
+  type MemberWithStatus,
+  namespaceNotFound,
+  newestLeader,
+  newestLeaderOrThrow,
+  waitForLeader,
+} from "../group/discovery/members.ts";
+
+/** The longest pause between two polls, in ms. */
+const maxBackoffMs = 100;
+
+/** Like `isNotFound`, but false for a deleted namespace if `mayBeDeleted` is true. */
+export const isGroupMissing = (
+  group: ReplicaGroupClient,
+  members: readonly MemberWithStatus[],
+  mayBeDeleted: boolean,
+): boolean =>
+  isNotFound(group, members) && !(mayBeDeleted && existenceOf(group, members) === "deleted");
+
+/** Fetches the status of all members. Throws a Problem if the group is missing. */
+export async function fetchGroupMembers(
+  group: ReplicaGroupClient,
+  timeoutMs: number,
+  mayBeDeleted: boolean,
+): Promise<readonly MemberWithStatus[]> {
+  const members = await fetchMemberStatuses(group, timeoutMs);
+  if (isGroupMissing(group, members, mayBeDeleted)) throw namespaceNotFound(group.namespace);
+  return members;
+}
+
+/** Returns the status of the leader. Throws a Problem if the group is missing, or has no leader by the deadline. */
+export async function waitForGroupLeader(
+  group: ReplicaGroupClient,
+  statusMs: number,
+  deadline: Deadline,
+  mayBeDeleted: boolean,
+): Promise<ReplicaStatus> {
+  if (!mayBeDeleted) return (await waitForLeader(group, statusMs, deadline)).leader;
+  let members: readonly MemberWithStatus[] = [];
+  for await (const _ of deadline.attempts(maxBackoffMs)) {
+    members = await fetchGroupMembers(group, statusMs, true);
+    if (newestLeader(members) !== null || !group.canReplicasRun) break;
+  }
+  return newestLeaderOrThrow(members);
+}

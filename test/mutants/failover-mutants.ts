@@ -1,0 +1,52 @@
+import type { PlatformMutant } from "./platform-mutants.ts";
+
+const caughtBy = "test/world/after-failover.slow.test.ts";
+
+/** Errors that delay or fail the first write after a pause. */
+export const failoverMutants: readonly PlatformMutant[] = [
+  {
+    name: "leader-not-stored-as-vote",
+    what: "a new member forgets its leader when it is evicted",
+    in: "Raft.#receive",
+    find: "this.#vote === null",
+    replace: "false",
+    caughtBy,
+    named: "replace a dead leader",
+  },
+  {
+    name: "old-floor-at-known-leader",
+    what: "an idle isolate sends an old floor to a leader that has failed",
+    in: "LeaderRoute.#firstLeader",
+    find: "!floorAge.isOld",
+    replace: "true",
+    caughtBy,
+    named: "weur writes once",
+  },
+  {
+    name: "old-floor-at-batcher",
+    what: "an idle isolate sends an old floor to a batcher that has failed",
+    in: "sendThroughBatchers",
+    find: "floorAge.isOld",
+    replace: "false",
+    caughtBy,
+    named: "with batchers on",
+  },
+  {
+    name: "registry-starts-last",
+    what: "the registry starts only after a second attempt at a missing namespace",
+    in: "sendThroughBatchers",
+    find: "preloadVoters(registryOf(group), []);",
+    replace: "",
+    caughtBy,
+    named: "a put creates a store",
+  },
+  {
+    name: "hold-ends-in-cold-start",
+    what: "a batcher sends a write whose hold time ends during a cold start",
+    in: "BatchExecution.#returnLateWrites",
+    find: "held.endMs < Date.now() + callMs",
+    replace: "false",
+    caughtBy,
+    named: "of 700 ms, a write recreates",
+  },
+];

@@ -1,0 +1,98 @@
+import type { PlatformMutant } from "./platform-mutants.ts";
+
+const limits = "test/kv/idempotency-limits.slow.test.ts";
+const window = "test/world/idempotency-window.slow.test.ts";
+
+/** Errors in the limits for the records of idempotency keys. */
+export const idempotencyMutants: readonly PlatformMutant[] = [
+  {
+    name: "horizon-moves-back",
+    what: "higher limits bring back records that some replicas have deleted",
+    in: "withHorizon",
+    find: "previous === null ? [0, 0] : horizonOf(previous)",
+    replace: "[0, 0]",
+    caughtBy: limits,
+    named: "delete at different times",
+  },
+  {
+    name: "horizon-ignores-fixed-limits",
+    what: "the first limits bring back records that release 0.5 has forgotten",
+    in: "withHorizon",
+    find: "horizonOf(previous)",
+    replace: "(previous.horizon ?? [0, 0])",
+    caughtBy: limits,
+    named: "The first limits",
+  },
+  {
+    name: "horizon-lost-by-new-leader",
+    what: "a command without limits brings back the fixed limits",
+    in: "IdempotencyRecords.add",
+    find: " && !hasHorizon(previous, nowMs)",
+    replace: "",
+    caughtBy: limits,
+    named: "A command without limits",
+  },
+  {
+    name: "horizon-of-expired-record",
+    what: "an expired record, which some replicas have deleted, decides which limits apply",
+    in: "hasHorizon",
+    find: " && newest.expiresMs > nowMs",
+    replace: "",
+    caughtBy: limits,
+    named: "A command without limits",
+  },
+  {
+    name: "responses-move-horizon",
+    what: "large responses displace other idempotency keys",
+    in: "withHorizon",
+    find: "(isLarge ? 0 : responseBytes)",
+    replace: "responseBytes",
+    caughtBy: limits,
+    named: "Large responses are discarded",
+  },
+  {
+    name: "horizons-to-older-replica",
+    what: "a replica that ignores horizons gets them in a snapshot",
+    in: "packChunk",
+    find: "horizon !== undefined",
+    replace: "horizon === null",
+    caughtBy: limits,
+    named: "Only a snapshot with a horizon",
+  },
+  {
+    name: "limits-to-older-replica",
+    what: "a replica that ignores limits gets them in its log",
+    in: "versionNeeded",
+    find: `"recordLimits" in command`,
+    replace: "false",
+    caughtBy: window,
+    named: "an old replica gets no command with limits",
+  },
+  {
+    name: "limits-beside-silent-replica",
+    what: "the leader cuts off an old replica without need",
+    in: "RecordQuota.#canUseLimits",
+    find: "isNear && ",
+    replace: "",
+    caughtBy: window,
+    named: "has not heard from",
+  },
+  {
+    name: "records-never-give-way",
+    what: "records fill a namespace whose later writes have no idempotency keys",
+    in: "Writes.#shrinkRecords",
+    find: "command !== null",
+    replace: "false",
+    caughtBy: window,
+    named: "Records give way",
+  },
+  {
+    name: "full-namespace-forgets-keys",
+    what: "a full namespace keeps no idempotency keys",
+    in: "RecordQuota.limits",
+    find: "Math.min(minRoomBytes, maxBytes / 4)",
+    replace: "0",
+    caughtBy: window,
+    named: "Records give way",
+  },
+];

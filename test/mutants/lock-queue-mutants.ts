@@ -1,0 +1,34 @@
+import type { PlatformMutant } from "./platform-mutants.ts";
+
+const caughtBy = "test/world/fair-locks.slow.test.ts";
+
+/** Errors in the queues of locks. */
+export const lockQueueMutants: readonly PlatformMutant[] = [
+  {
+    name: "lock-attempt-overtakes",
+    what: "the leader lets an attempt pass that is out of turn",
+    in: "LockQueues.#begin",
+    find: "toFailingCommand(command)",
+    replace: "command",
+    caughtBy,
+    named: "does not overtake a waiter",
+  },
+  {
+    name: "gone-waiters-add-up",
+    what: "each waiter that has gone unnoticed delays the others",
+    in: "LockQueue.#awaitReturn",
+    find: "this.#places.forEach(wake);",
+    replace: ";",
+    caughtBy,
+    named: "unnoticed",
+  },
+  {
+    name: "lock-holder-waits-for-itself",
+    what: "the retry of a request that has the lock waits behind others",
+    in: "LockQueues.#begin",
+    find: "isInTurn || this.#hasOtherResult(command)",
+    replace: "isInTurn",
+    caughtBy,
+    named: "does not wait behind others",
+  },
+];
