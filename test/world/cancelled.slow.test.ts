@@ -1,5 +1,5 @@
 /** A request that the runtime ends, or whose client disconnects, harms no other request of its isolate. */
-import { describe, expect, test, vi } from "vitest";
+import { describe, expect, test } from "vitest";
 import { bearer, createToken, withAccessControl } from "./access-control.ts";
 import { inWorld } from "./in-world.ts";
 import { currentRequest, type PlannedFault, type RequestFault } from "./worker-request.ts";
@@ -240,7 +240,8 @@ test.each([
       await get();
       let [gets, events] = [0, 0];
       const worldTimeout = setTimeout;
-      using _ = vi.spyOn(globalThis, "setTimeout").mockImplementation((callback, ms) =>
+      // The world restores this global when it ends. After a spy, Vitest would install the world's timer again.
+      Reflect.set(globalThis, "setTimeout", (callback: () => void, ms: number) =>
         worldTimeout(() => {
           if (currentRequest() !== null) events++;
           callback();

@@ -1,0 +1,29 @@
+/**
+ * Runs with each test file in Node, and fails a file that leaves a simulated timer or clock behind. The files share
+ * their threads, so the tests of a later file would hang.
+ */
+import { afterAll, expect, vi } from "vitest";
+
+const shared: readonly (readonly [owner: object, name: string])[] = [
+  [globalThis, "setTimeout"],
+  [globalThis, "clearTimeout"],
+  [globalThis, "setInterval"],
+  [globalThis, "clearInterval"],
+  [globalThis, "Date"],
+  [globalThis, "fetch"],
+  [AbortSignal, "timeout"],
+  [Date, "now"],
+  [Math, "random"],
+  [performance, "now"],
+];
+const originals = shared.map(([owner, name]): unknown => Reflect.get(owner, name));
+
+afterAll(() => {
+  // Vitest does this after each file, also for spies that are restored already. A spy that was created in a
+  // simulation then installs the simulated function again.
+  vi.restoreAllMocks();
+  const replaced = shared.filter(([owner, name], i) => Reflect.get(owner, name) !== originals[i]);
+  for (const [i, [owner, name]] of shared.entries()) Reflect.set(owner, name, originals[i]);
+  const names = replaced.map(([, name]) => name);
+  expect(names, "globals that the file has left replaced").toEqual([]);
+});
