@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { Connection } from "../../client/connection.ts";
 import { QuorumKVError } from "../../client/error.ts";
+import { warnIfIndexed } from "../collections.ts";
 import { addYes, canAsk, confirm, type ConfirmOptions } from "../confirm.ts";
 import type { Context, StoreOptions } from "../context.ts";
 import { usageError } from "../failure.ts";
@@ -57,6 +58,9 @@ async function restore(context: Context, options: RestoreOptions): Promise<void>
   const { plan, planned } = await preview(context, connection, options);
   const report = new Report(context, plan, urlOptions(context, options));
   await report.planned(planned);
+  // Index entries outside the prefix stay as they are, so that a restore of the same prefix is an exact undo.
+  if (prefix !== undefined && countWrites(planned) > 0)
+    await warnIfIndexed(context, "a restore of this prefix", [prefix]);
   if (dryRun || countWrites(planned) === 0) return report.previewed(planned, dryRun);
   if (!yes) {
     const keys = `${formatKeys(countWrites(planned))} of the namespace ${context.namespace}`;
