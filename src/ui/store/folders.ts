@@ -138,3 +138,15 @@ export async function findFolders(
     start = stem && prefixRangeEnd(listing.prefix + stem[0]);
   }
 }
+
+/** @param isThorough false to read only as many names as one page of the table has. */
+export async function listSubfolders(listing: Listing, isThorough: boolean): Promise<string[]> {
+  const { prefixes, cursor } = await list(listing, isThorough ? {} : { limit: pageRows });
+  const names = [...prefixes];
+  if (isThorough) {
+    await findFolders(listing, { items: [], cursor, last: "" }, (folders) => {
+      names.push(...folders.map(({ name }) => name));
+    });
+  }
+  return names;
+}

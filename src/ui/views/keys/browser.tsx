@@ -1,5 +1,6 @@
 import type { VNode } from "preact";
 import type { Connection } from "../../../client/connection.ts";
+import { collectionOfStates, collectionsOf } from "../../../layer/collection/inspect.ts";
 import { toSentence } from "../../model/format.ts";
 import { formatTotal } from "../../model/total.ts";
 import { useApp } from "../../parts/context.ts";
@@ -8,7 +9,9 @@ import { useLoad } from "../../parts/hooks.ts";
 import { Waiting } from "../../parts/loading.tsx";
 import type { LiveChange } from "../../store/changes.ts";
 import { isMissing } from "../../store/namespaces.ts";
+import { hasCode } from "../../store/read.ts";
 import { DeleteKeys } from "./delete-keys.tsx";
+import { IncompleteIndexes } from "./index-notices.tsx";
 import { Tree } from "./tree.tsx";
 import { useKeyTree } from "./use-key-tree.ts";
 
@@ -31,9 +34,23 @@ export function Browser({ onSelect, isSearch, ...props }: BrowserProps): VNode {
   const state = useKeyTree({ ...props, isActive });
   const folder = state.tree.get(root);
   const total = state.totals.get(root);
+  // The loaded keys name the collections, and a live change of their states loads them again.
+  const names = new Set(collectionsOf([root]));
+  let revision = 0;
+  for (const item of [...state.tree.values()].flatMap(({ items }) => items)) {
+    const name = collectionOfStates(item.name);
+    if (name === undefined || item.type !== "key") continue;
+    names.add(name);
+    revision = Math.max(revision, item.revision);
+  }
   return (
     <>
-      <Failure error={state.error} onRetry={state.reload} />
+      <IncompleteIndexes connection={props.connection} names={[...names]} revision={revision} />
+      {state.error === null ? null : (
+        <div class={hasCode(state.error, "forbidden") ? "forbidden" : undefined}>
+          <Failure error={state.error} onRetry={state.reload} />
+        </div>
+      )}
       {state.watchError instanceof Error ? (
         <div class="row hint">
           <span class="grow">Changes do not appear here: {state.watchError.message}.</span>

@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
+import { collectionsOf } from "../../../layer/collection/inspect.ts";
 import { formatTotal } from "../../model/total.ts";
 import { useApp } from "../../parts/context.ts";
 import { ConfirmDialog } from "../../parts/dialog.tsx";
@@ -8,6 +9,7 @@ import { Failure } from "../../parts/failure.tsx";
 import { useLoad } from "../../parts/hooks.ts";
 import { KeyText } from "../../parts/text.tsx";
 import { countKeys, deleteKeys } from "../../store/keys.ts";
+import { IndexWarning } from "./index-notices.tsx";
 
 interface DeleteKeysProps {
   readonly connection: Connection;
@@ -57,6 +59,7 @@ function DeleteDialog({ connection, prefix, onClose }: DeleteDialogProps): VNode
         This deletes <strong>{keys}</strong> with the prefix <KeyText text={prefix} /> for all
         clients, up to 1,000 at a time.
       </p>
+      <IndexWarning connection={connection} names={collectionsOf([prefix])} />
     </ConfirmDialog>
   );
 }

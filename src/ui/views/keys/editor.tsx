@@ -1,6 +1,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useId, useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
+import { collectionsOf } from "../../../layer/collection/inspect.ts";
 import { indentJson } from "../../model/content.ts";
 import { formatBytes, formatTime } from "../../model/format.ts";
 import { locateJsonError } from "../../model/json.ts";
@@ -13,6 +14,7 @@ import { useAction } from "../../parts/hooks.ts";
 import { loadValue, saveValue } from "../../store/keys.ts";
 import { hasCode } from "../../store/read.ts";
 import { Conflict } from "./conflict.tsx";
+import { IndexWarning } from "./index-notices.tsx";
 
 interface EditorProps {
   readonly connection: Connection;
@@ -99,6 +101,7 @@ export function Editor(props: EditorProps): VNode {
           </label>
           <ExpiryField draft={draft} change={change} />
         </div>
+        <IndexWarning connection={connection} names={collectionsOf([name])} />
         <Failure error={saving.error} />
         <div class="actions">
           <button type="button" onClick={onCancel}>

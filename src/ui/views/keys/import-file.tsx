@@ -2,6 +2,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { type StatedFormat, statedFormats } from "../../../files/formats.ts";
 import { describeDifferences } from "../../../files/report/summary.ts";
+import { collectionsOf } from "../../../layer/collection/inspect.ts";
 import { formatCount, toSentence } from "../../model/format.ts";
 import { useApp } from "../../parts/context.ts";
 import { ConfirmDialog } from "../../parts/dialog.tsx";
@@ -10,9 +11,11 @@ import { readFile } from "../../parts/files.ts";
 import { useLoad } from "../../parts/hooks.ts";
 import { Checkbox } from "../../parts/inputs.tsx";
 import { KeyText } from "../../parts/text.tsx";
+import { discoverCollections } from "../../store/collections.ts";
 import { importKeys, previewImport } from "../../store/import.ts";
 import { type SafetyBackup, useLosses } from "../losses.tsx";
 import { Undo } from "../restore.tsx";
+import { IndexWarning } from "./index-notices.tsx";
 
 interface ImportFileProps {
   readonly namespace: string;
@@ -65,6 +68,16 @@ function ImportDialog({ namespace, file, onDone, onClose }: ImportDialogProps): 
     async (signal) => previewImport(connection, await readFile(file), options, signal),
     [file, format, replace],
   );
+  // The preview has only the first keys. The others can belong to any collection.
+  const { data: others } = useLoad(
+    (signal) => discoverCollections(connection, [""], signal),
+    [connection],
+    data !== null && data.imported > data.keys.length,
+  );
+  const touched = new Set([
+    ...collectionsOf(data?.keys.map(({ key }) => key) ?? []),
+    ...(others ?? []),
+  ]);
   const losses = useLosses(namespace, "the file");
   const isChecked = data !== null && error === null && !isLoading;
   return (
@@ -119,7 +132,7 @@ function ImportDialog({ namespace, file, onDone, onClose }: ImportDialogProps): 
           {describeDifferences(data).map((text) => (
             <p key={text}>{toSentence(text)}.</p>
           ))}
-          {replace ? losses.notice : null}
+          {replace ? losses.notice : <IndexWarning connection={connection} names={[...touched]} />}
         </>
       )}
     </ConfirmDialog>

@@ -13,6 +13,7 @@ import { keepNewKey, readNewKey } from "./drafts.ts";
 import { Feed } from "./feed.tsx";
 import { ImportFile } from "./import-file.tsx";
 import { NewKey } from "./new-key.tsx";
+import { Records } from "./records.tsx";
 import { Search } from "./search.tsx";
 import { Value } from "./value.tsx";
 
@@ -34,6 +35,7 @@ export function Keys({ route }: { readonly route: KeysRoute }): VNode {
   /** Counts how often the value was loaded anew, because changes may be missing. */
   const [reloads, setReloads] = useState(0);
   const reloadValue = (): void => setReloads((last) => last + 1);
+  const [writes, setWrites] = useState(0);
   const [changes, setChanges] = useState<readonly LiveChange[]>([]);
   const [change, setChange] = useState<LiveChange | null>(null);
   /** A key that is not saved yet. It stays while the user looks at others. */
@@ -84,6 +86,15 @@ export function Keys({ route }: { readonly route: KeysRoute }): VNode {
         </Filter>
         <AllowedPrefixes limits={limits} root={root} onType={setTyped} />
         {prefix === "" ? null : (
+          <Records
+            connection={connection}
+            route={route}
+            roots={limits.length === 0 ? [""] : limits}
+            text={prefix}
+            reloads={writes}
+          />
+        )}
+        {prefix === "" ? null : (
           <Search
             key={prefix}
             connection={connection}
@@ -127,6 +138,7 @@ export function Keys({ route }: { readonly route: KeysRoute }): VNode {
           change={change?.key === key ? change : null}
           isListed={key.startsWith(root)}
           reloads={reloads}
+          onWritten={() => setWrites((last) => last + 1)}
           onClose={() => select(null)}
           onCopy={(draft) => create({ name: key, draft })}
         />
@@ -198,7 +210,7 @@ const Filter = ({
       <span class="hidden">Search by key prefix</span>
       <input
         type="search"
-        placeholder={limits[0] ?? "Filter by key prefix"}
+        placeholder={limits[0] ?? "Prefix, unique value"}
         value={typed}
         autocomplete="off"
         autocapitalize="off"

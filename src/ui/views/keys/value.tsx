@@ -1,9 +1,10 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
+import { collectionsOf } from "../../../layer/collection/inspect.ts";
 import { toVisibleText } from "../../model/characters.ts";
 import { decodeText } from "../../model/content.ts";
-import { formatBytes } from "../../model/format.ts";
+import { formatBytes, formatSeconds } from "../../model/format.ts";
 import {
   type Draft,
   draftOf,
@@ -19,13 +20,14 @@ import { type Loaded, useAction, useLoad } from "../../parts/hooks.ts";
 import { Loading } from "../../parts/loading.tsx";
 import { KeyText } from "../../parts/text.tsx";
 import { followKey, type LiveChange } from "../../store/changes.ts";
-import { deleteValue, loadValue } from "../../store/keys.ts";
+import { deleteValue, loadHistory, loadValue } from "../../store/keys.ts";
 import { Attributes } from "./attributes.tsx";
 import { Content } from "./content.tsx";
 import { DownloadButton } from "./download.tsx";
 import { keepDraft, readDraft } from "./drafts.ts";
 import { Editor } from "./editor.tsx";
 import { History } from "./history.tsx";
+import { IndexWarning } from "./index-notices.tsx";
 import { Lease } from "./lease.tsx";
 
 /** Longer values are shown in part, in bytes. */
@@ -43,6 +45,8 @@ interface ValueProps {
   readonly isListed: boolean;
   /** The value is loaded again when this number changes. */
   readonly reloads: number;
+  /** Called after this view has saved or deleted the value. */
+  readonly onWritten: () => void;
   readonly onClose: () => void;
   /** Begins a new key with the same content. */
   readonly onCopy: (draft: Draft) => void;
@@ -50,7 +54,7 @@ interface ValueProps {
 
 /** Shows and changes the value of a key. */
 export function Value(props: ValueProps): VNode {
-  const { namespace, name, change, onClose, onCopy } = props;
+  const { namespace, name, change, onWritten, onClose, onCopy } = props;
   const { store, isEditing, notify } = useApp();
   const connection = store.open(namespace);
   const [maxBytes, setMaxBytes] = useState(maxShownBytes);
@@ -141,6 +145,7 @@ export function Value(props: ValueProps): VNode {
           onSaved={(revision) => {
             notify(`Saved as revision ${revision}`);
             finish();
+            onWritten();
           }}
           onCancel={finish}
           notice={hasMoved && data !== null && !isLoading ? <MovedNotice value={value} /> : null}
@@ -164,7 +169,10 @@ export function Value(props: ValueProps): VNode {
           connection={connection}
           name={name}
           value={value}
-          onDone={reload}
+          onDone={() => {
+            reload();
+            onWritten();
+          }}
           onClose={() => setDeleting(false)}
         />
       ) : null}
@@ -227,6 +235,7 @@ interface DeleteDialogProps {
 
 function DeleteDialog({ connection, name, value, onDone, onClose }: DeleteDialogProps): VNode {
   const { notify } = useApp();
+  const { data: history } = useLoad((signal) => loadHistory(connection, signal), [connection]);
   return (
     <ConfirmDialog
       title="Delete the key"
@@ -241,9 +250,14 @@ function DeleteDialog({ connection, name, value, onDone, onClose }: DeleteDialog
     >
       <p>
         <KeyText text={name} /> with its {formatBytes(value.size)} is deleted for all clients, if
-        revision {value.revision} is still its value. It can be restored only if the namespace keeps
-        replaced values.
+        revision {value.revision} is still its value.{" "}
+        {history === null
+          ? "It can be restored only if the namespace keeps replaced values."
+          : history.keep === null
+            ? "This namespace keeps no history, so only a backup can restore it."
+            : `It can be restored from the history for ${formatSeconds(history.keep)}.`}
       </p>
+      <IndexWarning connection={connection} names={collectionsOf([name])} />
     </ConfirmDialog>
   );
 }
