@@ -76,6 +76,7 @@ type LayerCode =
   | "invalid_value"
   | "job_timeout"
   | "not_unique"
+  | "record_exists"
   | "too_many_index_entries"
   | "transaction_too_large";
 

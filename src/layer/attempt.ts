@@ -16,8 +16,9 @@ import {
   type TransactionPutOptions,
 } from "../client/index.ts";
 import { ignore } from "../client/time.ts";
+import { checkPreserved, parseJson } from "./json.ts";
 import { badParameter, type Limits } from "./options.ts";
-import { parseJson } from "./schema.ts";
+import { warn, warnOnce } from "./warnings.ts";
 
 /** Collects writes. They take effect together, and only if no key that was read has changed. */
 export interface Tx {
@@ -39,8 +40,11 @@ export interface Seen {
 }
 
 /** The store's limit for the conditions of a transaction, and for its operations. */
-const maxSteps = 128;
+export const maxSteps = 128;
 const maxBytes = 1024 * 1024;
+
+/** Code that lacks an `await` gets this many turns of the microtask queue to show itself before a commit. */
+const settleTurns = 32;
 
 const tooLarge = (what: string, cause?: unknown): QuorumKVError =>
   new QuorumKVError(
@@ -53,11 +57,21 @@ const tooLarge = (what: string, cause?: unknown): QuorumKVError =>
 export class Attempt implements Tx {
   readonly kv: QuorumKV;
   readonly limits: Limits;
+  /** True if an earlier attempt of the same function had a conflict. */
+  readonly isRetry: boolean;
+  /** True if a value was not as `expects` had assumed, in this attempt or an earlier one. */
+  wasSurprised: boolean;
+  /** The client prints these after the commit. */
+  readonly warnings: string[] = [];
+  /** A key that has caused the conflict, if the store has named one. */
+  changedKey: string | undefined;
   /** True once a read has found that an earlier one is outdated. The function may have caught that error. */
   hasConflict = false;
   /** True if the function has read a value that expires at a time. */
   hasReadExpiring = false;
   readonly #conditions: Condition[] = [];
+  /** The values that `expects` has assumed, by key. */
+  readonly #expected = new Map<string, string>();
   readonly #read = new Map<string, Seen | null>();
   /** The keys for the next request, which concurrent reads share. */
   readonly #wanted = new Set<string>();
@@ -69,9 +83,14 @@ export class Attempt implements Tx {
   #reading: Promise<unknown> = Promise.resolve();
   #turn: Promise<unknown> = Promise.resolve();
   #unfinishedTurns = 0;
+  /** The reads of the function that have no result yet. */
+  readonly #unfinishedReads = new Set<Promise<unknown>>();
   #isOver = false;
+  #wasUsedLate = false;
 
-  constructor(kv: QuorumKV, limits: Limits) {
+  constructor(kv: QuorumKV, limits: Limits, previous?: Attempt) {
+    this.isRetry = previous !== undefined;
+    this.wasSurprised = previous?.wasSurprised ?? false;
     this.kv = kv;
     this.limits = limits;
   }
@@ -80,7 +99,7 @@ export class Attempt implements Tx {
   get<Value = unknown>(key: string, type: "json"): Promise<Value | null>;
   async get(key: string, type?: "json"): Promise<unknown> {
     if (type !== undefined && type !== "json") throw badParameter('the type must be "json"');
-    const [seen] = await this.read([key]);
+    const [seen] = await this.track(this.read([key]));
     if (!seen || !type) return seen?.value ?? null;
     const json = parseJson(seen.value);
     if (json !== undefined) return json;
@@ -97,6 +116,31 @@ export class Attempt implements Tx {
       if (seen !== undefined) return seen;
       throw badParameter(`a transaction cannot read "${key}" after its own increment of it`);
     });
+  }
+
+  /** Lets the commit notice if the function has not awaited a read. */
+  track<Result>(read: Promise<Result>): Promise<Result> {
+    this.#unfinishedReads.add(read);
+    return read.finally(() => this.#unfinishedReads.delete(read));
+  }
+
+  /** Returns false if the attempt has seen that a key lacks a value. */
+  mayHave(key: string, value: string): boolean {
+    const known = this.#written.has(key) ? this.#written : this.#read;
+    return !known.has(key) || known.get(key)?.value === value;
+  }
+
+  /** Returns true if a key has its usual value. The commit checks that, which usually saves the read. */
+  async expects(key: string, value: string): Promise<boolean> {
+    if (this.#read.has(key) || this.#written.has(key)) return this.mayHave(key, value);
+    if (this.wasSurprised && !(await this.#has(key, value))) return false;
+    this.#expected.set(key, value);
+    return true;
+  }
+
+  /** Reads outside the transaction, and so uses none of its conditions. */
+  async #has(key: string, value: string): Promise<boolean> {
+    return (await this.kv.get(key, { consistency: "linearizable", ...this.limits() })) === value;
   }
 
   /** Checks that the reads so far still hold, after a request outside the transaction. */
@@ -122,13 +166,13 @@ export class Attempt implements Tx {
     if (this.#conditions.length + keys.length > maxSteps) throw tooLarge(`${maxSteps} reads`);
     const txn = this.#begin();
     for (const key of keys) txn.get(key, "text");
-    const { succeeded, results } = await txn.commit().catch((error: unknown) => {
+    const { succeeded, results, failed } = await txn.commit().catch((error: unknown) => {
       // The client treats each transaction as a write.
       throw error instanceof QuorumKVError
         ? Object.assign(error, { outcome: "not_applied" })
         : error;
     });
-    if (!succeeded) throw this.#conflict();
+    if (!succeeded) throw this.#conflict(failed?.[0]);
     for (const [i, key] of keys.entries()) {
       const { entry } = results[i] as { readonly entry: Entry<string | null> | null };
       this.#conditions.push({ key, revision: entry?.revision ?? 0 });
@@ -143,12 +187,13 @@ export class Attempt implements Tx {
       listed.value === null
         ? await this.kv.entry(key, { consistency: "linearizable", ...this.limits() })
         : listed;
-    if (entry?.revision !== listed.revision) throw this.#conflict();
+    if (entry?.revision !== listed.revision) throw this.#conflict(key);
     const { value, metadata, expires, lease } = entry;
     return { value: value!, metadata, expiry: lease === null ? { expires } : { lease } };
   }
 
-  #conflict(): QuorumKVError {
+  #conflict(key: string | undefined): QuorumKVError {
+    this.changedKey = key;
     this.hasConflict = true;
     const message = "a key has changed since the transaction read it";
     return new QuorumKVError(message, { code: "precondition_failed", retryable: true });
@@ -161,6 +206,7 @@ export class Attempt implements Tx {
       throw new QuorumKVError("transact stores only text and JSON", { code: "bad_value" });
     const isText = typeof data === "string";
     const value = isText ? data : JSON.stringify(data);
+    if (!isText) checkPreserved(`"${key}"`, data, JSON.parse(value), ignore);
     const { metadata = null, metadataJson, contentType, ...expiry } = options;
     const copied = JSON.parse(JSON.stringify(metadata)) as unknown;
     const attributes = {
@@ -188,11 +234,13 @@ export class Attempt implements Tx {
   }
 
   #checkOpen(): void {
+    this.#wasUsedLate ||= this.#isOver;
     if (this.#isOver) throw badParameter("the transaction is over: an await is missing");
   }
 
   /** Runs steps one after the other, so that two puts in a `Promise.all` cannot both find a unique value free. */
   inTurn<Result>(step: () => Promise<Result>): Promise<Result> {
+    this.#wasUsedLate ||= this.#isOver;
     this.#unfinishedTurns++;
     const result = this.#turn.then(step).finally(() => this.#unfinishedTurns--);
     this.#turn = result.catch(ignore);
@@ -207,8 +255,8 @@ export class Attempt implements Tx {
   /** Returns false after a conflict. */
   async commit(): Promise<boolean> {
     this.#isOver = true;
-    if (this.#unfinishedTurns > 0)
-      throw badParameter("the transaction has ended before one of its writes: an await is missing");
+    if (this.#unfinishedTurns > 0 || (await this.#isStillInUse()))
+      throw badParameter("the transaction has ended before one of its steps: an await is missing");
     await this.#reading;
     if (this.#operations.length === 0) return true;
     if (this.#operations.length > maxSteps) throw tooLarge(`${maxSteps} writes`);
@@ -216,11 +264,41 @@ export class Attempt implements Tx {
     if (this.#characters > maxBytes) throw tooLarge("1 MiB of JSON");
     const txn = this.#begin();
     for (const add of this.#operations) add(txn);
+    // The expected values do not count against the reads of the function. Those without room are checked just before.
+    const expected = [...this.#expected];
+    for (const [key, value] of expected.splice(0, maxSteps - this.#conditions.length))
+      txn.check({ key, value });
+    if (expected.length > 0) {
+      const read = { consistency: "linearizable", ...this.limits() } as const;
+      const found = await this.kv.get(
+        expected.map(([key]) => key),
+        read,
+      );
+      if (expected.some(([key, value]) => found.get(key) !== value)) {
+        this.wasSurprised = true;
+        return false;
+      }
+    }
     try {
-      return (await txn.commit()).succeeded;
+      const { succeeded, failed } = await txn.commit();
+      this.changedKey = failed?.[0];
+      this.wasSurprised ||= failed?.every((key) => this.#expected.has(key)) ?? false;
+      if (succeeded) for (const message of this.warnings) warn(this.kv, message);
+      return succeeded;
     } catch (error) {
       throw hasCode(error, "body_too_large") ? tooLarge("1 MiB of JSON", error) : error;
     }
+  }
+
+  /** Waits for the reads that the function has left behind. Returns true if one fails, or leads to another step. */
+  async #isStillInUse(): Promise<boolean> {
+    const left = await Promise.allSettled(this.#unfinishedReads);
+    for (let turn = 0; turn < settleTurns; turn++) await Promise.resolve();
+    if (this.#wasUsedLate || this.#unfinishedReads.size > 0) return true;
+    if (left.some(({ status }) => status === "rejected")) return true;
+    if (left.length > 0)
+      warnOnce(this.kv, "a transaction has ended before one of its reads: an await may be missing");
+    return false;
   }
 
   #begin(): Transaction {

@@ -1,20 +1,23 @@
 /** `quorumkv/collection`: validated records, with indexes that change in the same transaction. */
 import type { QuorumKV } from "../client/index.ts";
 import type { Tx } from "./attempt.ts";
-import { type CollectionOptions, Layout } from "./collection/layout.ts";
+import { type AnyOptions, type CollectionOptions, Layout } from "./collection/layout.ts";
 import { Collection } from "./collection/records.ts";
+import type { StrictCollection, StrictIndexes, StrictOptions } from "./collection/strict-types.ts";
 import { checkName } from "./keys.ts";
 import type { Schema } from "./schema.ts";
 
 export type { Tx } from "./attempt.ts";
-export type { CollectionOptions } from "./collection/layout.ts";
-export type { Collection, Item, Page, Query } from "./collection/records.ts";
-export type { RewriteOptions, RewriteResult } from "./collection/rewrite.ts";
+export type { CollectionOptions, Failure, Item } from "./collection/layout.ts";
+export type { Page, Query } from "./collection/query.ts";
+export type { Collection } from "./collection/records.ts";
+export type { DryRunResult, RewriteOptions, RewriteResult } from "./collection/rewrite.ts";
+export type { StrictCollection } from "./collection/strict-types.ts";
 export type { Schema } from "./schema.ts";
-export { transact } from "./transact.ts";
+export { transact, type TransactOptions } from "./transact.ts";
 
 /** The store cannot make a range of keys a condition, so a transaction has no lists. */
-type InTransaction = "get" | "find" | "put" | "update" | "delete";
+type InTransaction = "get" | "find" | "put" | "insert" | "update" | "delete";
 
 /** Binds a collection to a client or a transaction. */
 export interface CollectionDefinition<Input, Value, Unique extends string, Index extends string> {
@@ -22,11 +25,16 @@ export interface CollectionDefinition<Input, Value, Unique extends string, Index
   (tx: Tx | QuorumKV): Pick<Collection<Input, Value, Unique, Index>, InTransaction>;
 }
 
-/**
- * Defines a collection, whose keys begin with its name.
- *
- * @experimental The methods may change in a later release. That release still reads the stored keys.
- */
+/** Binds a collection with `strict: true` to a client or a transaction. */
+export interface StrictDefinition<Input, Value, Unique, Index> {
+  (kv: QuorumKV): StrictCollection<Input, Value, Unique, Index>;
+  (tx: Tx | QuorumKV): Pick<StrictCollection<Input, Value, Unique, Index>, InTransaction>;
+}
+
+/** Without the option, the compiler infers the constraint, which has every name. */
+type Named<Indexes> = string extends keyof Indexes ? unknown : Indexes;
+
+/** Defines a collection whose queries accept parts of any type. Prefer `strict: true`. */
 export function collection<
   Input,
   Value,
@@ -35,8 +43,24 @@ export function collection<
 >(
   name: string,
   schema: Schema<Input, Value>,
-  options: CollectionOptions<Value, Unique, Index> = {},
-): CollectionDefinition<Input, Value, Unique, Index> {
+  options?: CollectionOptions<Value, Unique, Index>,
+): CollectionDefinition<Input, Value, Unique, Index>;
+/** Defines a collection, whose keys begin with its name. */
+export function collection<
+  Input,
+  Value,
+  Unique extends StrictIndexes<Value>,
+  Index extends StrictIndexes<Value>,
+>(
+  name: string,
+  schema: Schema<Input, Value>,
+  options: StrictOptions<Unique, Index>,
+): StrictDefinition<Input, Value, Named<Unique>, Named<Index>>;
+export function collection<Value>(
+  name: string,
+  schema: Schema<unknown, Value>,
+  options: AnyOptions<Value> = {},
+): unknown {
   checkName(name);
   const layout = new Layout(name, schema, options);
   return (store: QuorumKV | Tx) => new Collection(store, layout);

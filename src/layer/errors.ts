@@ -14,3 +14,13 @@ export function pauseAfter(error: unknown, failures: number, signal?: AbortSigna
   if (!isRetryable(error) && !needsList(error)) throw error;
   return pause(backoffMs(failures, 200, 5000, (error as QuorumKVError).retryAfterMs), signal);
 }
+
+/** A callback can throw anything, and `String` fails for some objects. */
+export function describe(error: unknown): string {
+  try {
+    if (error instanceof Error || typeof error === "string") return String(error);
+    return JSON.stringify(error) ?? "an error without a text";
+  } catch {
+    return "an error without a text";
+  }
+}

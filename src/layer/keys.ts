@@ -1,8 +1,11 @@
 /** The parts of keys. They are a stored format: docs/reference/collections.md describes it. */
 import { QuorumKVError } from "../client/index.ts";
 
-export type Part = string | number | boolean;
+export type Part = string | number | boolean | Date;
 export type Parts = Part | readonly Part[];
+
+export const toList = (parts: Parts): readonly Part[] =>
+  Array.isArray(parts) ? (parts as Part[]) : [parts as Part];
 
 const badKey = (message: string): QuorumKVError => new QuorumKVError(message, { code: "bad_key" });
 
@@ -28,18 +31,21 @@ export function decodeId(text: string): string | null {
   }
 }
 
-/** Texts and numbers keep their order. Each part ends with a space, which sorts before all that a part contains. */
+/** Texts, numbers and dates keep their order. Each part ends with a space, which sorts before all that a part contains. */
 export const encodeParts = (parts: Parts): string =>
-  (Array.isArray(parts) ? parts : [parts]).map((part: Part) => `${encodePart(part)} `).join("");
+  toList(parts)
+    .map((part) => `${encodePart(part)} `)
+    .join("");
 
 function encodePart(part: Part): string {
+  if (part instanceof Date) return encodePart(part.getTime());
   if (typeof part === "boolean") return `b${Number(part)}`;
   if (typeof part === "string" && part.isWellFormed()) {
     const escape = (char: string): string => `!${char.charCodeAt(0).toString(16).padStart(2, "0")}`;
     return `s${part.replaceAll(/[^"-\uFFFF]/g, escape).replaceAll("/", "/_")}`;
   }
   if (typeof part !== "number" || Number.isNaN(part))
-    throw badKey("the parts of an index must be valid text, numbers or booleans");
+    throw badKey("the parts of an index must be valid text, numbers, dates or booleans");
   const view = new DataView(new ArrayBuffer(8));
   // The sum turns -0 into 0.
   view.setFloat64(0, part + 0);

@@ -22,6 +22,18 @@ export function checkFunction(what: string, given: unknown): void {
   if (typeof given !== "function") throw badParameter(`${what} must be a function`);
 }
 
+/** Accepts digits too, as from the parameter of a URL. */
+export function checkCount(name: string, given: number, max: number): number {
+  const count = Number(String(given));
+  if (Number.isInteger(count) && count >= 1 && count <= max) return count;
+  throw badParameter(`${name} must be a whole number from 1 to ${max}, not "${given}"`);
+}
+
+export function checkFlag(name: string, given: unknown = false): boolean {
+  if (typeof given === "boolean") return given;
+  throw badParameter(`${name} must be true or false`);
+}
+
 /** Returns a duration in ms. */
 export function checkDuration(name: string, given: Duration, min: string, max: string): number {
   const ms = toMs(given);

@@ -1,5 +1,7 @@
 /** Converts between values and stored JSON, with any validator that implements Standard Schema (standardschema.dev). */
 import { QuorumKVError } from "../client/index.ts";
+import { describe } from "./errors.ts";
+import { checkPreserved, type OnConversion, parseJson, refuse, toJson } from "./json.ts";
 import { badParameter } from "./options.ts";
 
 interface Issue {
@@ -29,13 +31,25 @@ export function checkSchema(schema: Schema<unknown, unknown>): void {
   throw badParameter("the schema must implement Standard Schema, as Zod, Valibot and ArkType do");
 }
 
+/** Reports an exception of the validator as an issue. */
+async function check<Output>(
+  schema: Schema<unknown, Output>,
+  value: unknown,
+): Promise<Checked<Output> & ErrorOptions> {
+  try {
+    return await schema["~standard"].validate(value);
+  } catch (cause) {
+    return { issues: [{ message: `the validator has thrown ${describe(cause)}` }], cause };
+  }
+}
+
 async function validate<Output>(
   schema: Schema<unknown, Output>,
   code: "invalid_value" | "invalid_record",
   key: string,
   value: unknown,
 ): Promise<Output> {
-  const result = await schema["~standard"].validate(value);
+  const result = await check(schema, value);
   if (!result.issues) return result.value;
   const issues = Array.from(result.issues, ({ message, path = [] }) => ({
     message,
@@ -47,16 +61,12 @@ async function validate<Output>(
       ({ message, path }) => (path.length > 0 ? `${path.map(String).join(".")}: ` : "") + message,
     );
   const message = `"${key}" does not match its schema: ${named.join("; ")}`;
-  throw new QuorumKVError(message, { code }, { key, issues });
-}
-
-/** Returns undefined for text that is not JSON. */
-export function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+  throw new QuorumKVError(
+    message,
+    { code },
+    { key, issues },
+    "cause" in result ? { cause: result.cause } : {},
+  );
 }
 
 /** @throws QuorumKVError `invalid_record` */
@@ -85,15 +95,23 @@ export async function encode<Output>(
   schema: Schema<unknown, Output>,
   key: string,
   given: unknown,
+  onConversion: OnConversion,
 ): Promise<Encoded<Output>> {
   // A schema whose fields are all optional would accept a promise as an empty object.
   if (given instanceof Promise)
     throw badParameter(
       `the value for "${key}" is a promise: await it, and use no async function in update or rewrite`,
     );
-  const text = stringify(await validate(schema, "invalid_value", key, given));
-  const value = text === undefined ? null : await readsAs(schema, text, text);
-  if (value) return value;
+  const subject = `"${key}"`;
+  const written = await validate(schema, "invalid_value", key, given);
+  const text = toJson(subject, written);
+  const read = await check(schema, JSON.parse(text));
+  if (read.issues) {
+    checkPreserved(subject, written, JSON.parse(text), refuse);
+  } else {
+    checkPreserved(subject, written, read.value, onConversion);
+    if (toJson(subject, read.value) === text) return { value: read.value, text };
+  }
   const message = `the schema of "${key}" must accept its own output after JSON.stringify, and leave it unchanged`;
   throw new QuorumKVError(message, { code: "bad_value" });
 }
@@ -110,9 +128,12 @@ export async function withUnknownFields<Output>(
   stored: string,
   known: string,
 ): Promise<Encoded<Output>> {
-  const merged = merge(JSON.parse(encoded.text), JSON.parse(stored), JSON.parse(known));
+  const merged = merge(JSON.parse(encoded.text), parseJson(stored), JSON.parse(known));
+  const text = JSON.stringify(merged);
+  const read = await check(schema, JSON.parse(text));
   // A schema that migrates an old field would read that field again, instead of the new value.
-  return (await readsAs(schema, JSON.stringify(merged), encoded.text)) ?? encoded;
+  const isSame = !read.issues && toJson("the record", read.value) === encoded.text;
+  return isSame ? { value: read.value, text } : encoded;
 }
 
 function merge(next: unknown, stored: unknown, known: unknown): unknown {
@@ -125,27 +146,3 @@ function merge(next: unknown, stored: unknown, known: unknown): unknown {
 
 const isObject = (json: unknown): json is Record<string, unknown> =>
   typeof json === "object" && json !== null && !Array.isArray(json);
-
-/** Returns null unless the schema reads the text as the expected JSON. */
-async function readsAs<Output>(
-  schema: Schema<unknown, Output>,
-  text: string,
-  expected: string,
-): Promise<Encoded<Output> | null> {
-  const result = await schema["~standard"].validate(JSON.parse(text));
-  return !result.issues && stringify(result.value) === expected
-    ? { value: result.value, text }
-    : null;
-}
-
-/** Returns undefined for a value that JSON cannot hold. `JSON.stringify` would store a Map or a Set as `{}`. */
-function stringify(value: unknown): string | undefined {
-  let isLost = false;
-  const text = JSON.stringify(value, (_name, part: unknown) => {
-    const isNumber = typeof part === "number";
-    isLost ||= part instanceof Map || part instanceof Set || typeof part === "bigint";
-    isLost ||= isNumber && !Number.isFinite(part);
-    return isLost ? null : part;
-  });
-  return isLost ? undefined : text;
-}

@@ -214,7 +214,7 @@ test("An import that merges admits a duplicate, which rewrite reports, and can c
     expect(await kv.get("sent")).toBe("2");
   }));
 
-test("After an import without metadata, the indexes find nothing until a rewrite", () =>
+test("After an import without metadata, the indexes still find each record", () =>
   withBackups(async (store) => {
     await fill(store.kv);
     const rows = keysOf(await cli(store, "export")).map((line) => {
@@ -223,8 +223,8 @@ test("After an import without metadata, the indexes find nothing until a rewrite
     });
     await cli(store, "import -n copy", JSON.stringify(rows));
     const kv = store.open({ namespace: "copy" });
-    expect(await users(kv).find("email", "😀")).toBeNull();
-    expect((await users(kv).list({ index: "team" })).items).toEqual([]);
+    expect((await users(kv).find("email", "😀"))?.id).toBe("😀");
+    expect(await users(kv).count({ index: "team" })).toBe(await users(kv).count());
     expect(await users(kv).rewrite()).toEqual({ failed: [], cursor: null });
     await expectConsistent(kv);
   }));

@@ -36,7 +36,7 @@ export class Store {
   }
 
   /** Returns a new client of the namespace `shop`. */
-  open({ from = "enam", intercept, ...options }: ClientOptions = {}): QuorumKV {
+  open({ from = "enam", intercept, ...options }: ClientOptions = {}, Client = QuorumKV): QuorumKV {
     const fetch = (url: string, init: RequestInit = {}): Promise<Response> => {
       const { pathname, search } = new URL(url);
       const body = typeof init.body === "string" ? init.body : "";
@@ -48,7 +48,7 @@ export class Store {
     };
     // Clients with the same URL share their retry budget and sequence number.
     const url = `https://${crypto.randomUUID()}.example`;
-    return new QuorumKV({ url, namespace: "shop", fetch, warn: () => {}, ...options });
+    return new Client({ url, namespace: "shop", fetch, warn: () => {}, ...options });
   }
 
   /** Returns the number of requests that are sent while `work` runs. */

@@ -34,15 +34,15 @@ const mutants: readonly Mutant[] = [
     name: "write-keeps-old-entries",
     what: "a record leaves the index entries of its old value behind",
     in: "writeRecord",
-    find: "if (!entries.includes(entry))",
-    replace: "if (false)",
+    find: "!entries.includes(entry)",
+    replace: "false",
   },
   {
     name: "delete-keeps-entries",
     what: "a deleted record leaves its index entries behind",
     in: "deleteRecord",
-    find: "of entriesOf(old)",
-    replace: "of []",
+    find: "[...entriesOf(old), ...(await layout.dueEntries(id, old))]",
+    replace: "[]",
   },
   {
     name: "entries-never-expire",
@@ -105,17 +105,44 @@ const mutants: readonly Mutant[] = [
     name: "watch-skips-compacted-changes",
     what: "the watch of a collection continues after `compacted` without a new list",
     in: "watchRecords",
-    find: 'kv.watch({ prefix, from, signal, type: "text" })',
+    find: "watchRevisions(connectionOf(kv), { prefix, from, signal })",
     replace: `(async function* () {
-      try { yield* kv.watch({ prefix, from, signal, type: "text" }); }
-      catch { yield* kv.watch({ prefix, signal, type: "text" }); }
+      try { yield* watchRevisions(connectionOf(kv), { prefix, from, signal }); }
+      catch { yield* watchRevisions(connectionOf(kv), { prefix, signal }); }
     })()`,
   },
 ];
 
 const seeded = { caughtBy: "test/layer/seeded.slow.test.ts", named: "with seed 1" };
 
-/** Each one removes a guard of collections or queues. They take 90 s, so only `MUTANTS=layer` runs them. */
-export const layerMutants: readonly PlatformMutant[] = mutants.map((mutant) =>
-  Object.assign(mutant, seeded),
-);
+const ofEdits: readonly Mutant[] = [
+  {
+    name: "entry-counts-without-value",
+    what: "a query returns a record whose value another tool has changed",
+    in: "Layout.holder",
+    find: "due && this.entryKey(due.entry, id) === entryKey",
+    replace: "true",
+  },
+  {
+    name: "record-removes-foreign-entry",
+    what: "an edited record removes the unique entry that another record has taken since",
+    in: "removeEntries",
+    find: "!isUnique(entry)",
+    replace: "true",
+  },
+  {
+    name: "rewrite-keeps-orphans",
+    what: "a rewrite leaves the entries of deleted records behind",
+    in: "removeOrphans",
+    find: "!dryRun",
+    replace: "false",
+  },
+];
+
+const edited = { caughtBy: "test/layer/edits.slow.test.ts", named: "with seed 1" };
+
+/** Each one removes a guard of collections or queues. */
+export const layerMutants: readonly PlatformMutant[] = [
+  ...mutants.map((mutant) => Object.assign(mutant, seeded)),
+  ...ofEdits.map((mutant) => Object.assign(mutant, edited)),
+];

@@ -17,7 +17,11 @@ export interface ListCursor {
   readonly revision: number | null;
 }
 
-/** @throws Problem if the text is not a cursor. */
+/**
+ * Collections read this format, and add an element to it (src/layer/collection/cursor.ts).
+ *
+ * @throws Problem if the text is not a cursor.
+ */
 export function parseCursor(cursor: string): ListCursor {
   try {
     const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(

@@ -8,8 +8,9 @@
  */
 import { type QuorumKV, QuorumKVError } from "../../client/index.ts";
 import type { Attempt } from "../attempt.ts";
+import { parseJson } from "../json.ts";
 import type { Limits } from "../options.ts";
-import { parseJson } from "../schema.ts";
+import { warn } from "../warnings.ts";
 import type { Layout } from "./layout.ts";
 
 export type States = Readonly<Record<string, "complete" | "building">>;
@@ -24,6 +25,15 @@ export const incomplete = (name: string, index: string): QuorumKVError =>
     { index: index.split("/")[1] },
   );
 
+/** Returns a warning for each index that a write by this code makes incomplete. */
+const warningsFor = <Value>({ name, indexes }: Layout<Value>, states: States): string[] =>
+  Object.keys(states)
+    .filter((index) => !indexes.has(index))
+    .map(
+      (index) =>
+        `a write has made ${index} of ${name} incomplete, because its definition lacks that index: if the index is still in use, run rewrite with the full definition`,
+    );
+
 /** Returns the states after a write by this code, and adds their change to the transaction. */
 export async function statesForWrite<Value>(tx: Attempt, layout: Layout<Value>): Promise<States> {
   const [stored] = await tx.read([layout.statesKey]);
@@ -35,6 +45,7 @@ export async function statesForWrite<Value>(tx: Attempt, layout: Layout<Value>):
       known = [...layout.indexes.keys()].map((index) => [index, "complete"]);
     else await tx.confirm();
   }
+  tx.warnings.push(...warningsFor(layout, Object.fromEntries(known)));
   const kept = known.filter(([index]) => layout.indexes.has(index));
   const states = Object.fromEntries(kept);
   if (!stored || kept.length < count) tx.put(layout.statesKey, states);
@@ -61,11 +72,11 @@ export async function checkReadable<Value>(
 
 async function isEmpty<Value>(
   kv: QuorumKV,
-  { prefix }: Layout<Value>,
+  layout: Layout<Value>,
   limits: Limits,
 ): Promise<boolean> {
-  const { keys } = await kv.list({ prefix, limit: 1, consistency: "linearizable", ...limits() });
-  return keys.length === 0;
+  const keys = layout.recordKeys(kv, () => ({ consistency: "linearizable", ...limits() }));
+  return (await keys.next()).done === true;
 }
 
 /** Names the indexes of this code in the key. Returns the revision that the key must keep during the `rewrite`. */
@@ -74,8 +85,9 @@ export async function beginBuilding<Value>(
   layout: Layout<Value>,
   limits: Limits,
 ): Promise<number> {
+  let old: States = {};
   const change = (stored: string | null): string | undefined => {
-    const old = parseStates(stored);
+    old = parseStates(stored);
     const indexes = [...layout.indexes.keys()];
     const isSame = Object.keys(old).toSorted().join() === indexes.toSorted().join();
     if (stored !== null && isSame) return undefined;
@@ -84,7 +96,9 @@ export async function beginBuilding<Value>(
     );
   };
   const options = { contentType: "application/json", ...limits() };
-  return (await kv.update(layout.statesKey, change, options))!.revision;
+  const { revision } = (await kv.update(layout.statesKey, change, options))!;
+  for (const message of warningsFor(layout, old)) warn(kv, message);
+  return revision;
 }
 
 /**

@@ -1,8 +1,9 @@
 /** The methods of a collection, for a client or a transaction. */
-import type { CallOptions, QuorumKV } from "../../client/index.ts";
+import { type CallOptions, type QuorumKV, QuorumKVError } from "../../client/index.ts";
 import { ignore } from "../../client/time.ts";
 import { Attempt, type Tx } from "../attempt.ts";
-import { encodeParts, type Part, type Parts } from "../keys.ts";
+import { toJson } from "../json.ts";
+import type { Parts } from "../keys.ts";
 import {
   badParameter,
   checkDuration,
@@ -12,38 +13,25 @@ import {
   type Limits,
   limitsOf,
 } from "../options.ts";
-import { decode, encode, withUnknownFields } from "../schema.ts";
+import { decode, withUnknownFields } from "../schema.ts";
 import { clientOf, runAttempts } from "../transact.ts";
 import { checkReadable } from "./index-states.ts";
-import { entriesOf, type Layout } from "./layout.ts";
-import { type RewriteOptions, rewritePage, type RewriteResult } from "./rewrite.ts";
-import { watchRecords } from "./watch.ts";
+import type { Item, Layout, Stored } from "./layout.ts";
+import { countRecords, listRecords, type Page, type Query, type Range } from "./query.ts";
+import {
+  type DryRunResult,
+  type RewriteOptions,
+  rewritePage,
+  type RewriteResult,
+} from "./rewrite.ts";
+import { type WatchOptions, watchRecords } from "./watch.ts";
 import { deleteRecord, isUnique, writeRecord } from "./write.ts";
 
-export interface Item<Value> {
-  readonly id: string;
-  readonly value: Value;
+interface PutOptions extends CallOptions {
+  readonly ttl?: Duration | undefined;
 }
 
-export interface Page<Value> {
-  readonly items: Item<Value>[];
-  /** Null after the last page. */
-  readonly cursor: string | null;
-}
-
-/** `where` fixes the first parts of an index. `from` (inclusive) and `to` (exclusive) limit the next part. */
-export interface Query<Index> extends CallOptions {
-  readonly index?: Index | undefined;
-  readonly where?: Parts | undefined;
-  readonly from?: Part | undefined;
-  readonly to?: Part | undefined;
-  readonly reverse?: boolean | undefined;
-  /** Default 100. */
-  readonly limit?: number | undefined;
-  readonly cursor?: string | null | undefined;
-}
-
-type Stored = { readonly value: string; readonly metadata: unknown; readonly revision?: number };
+type Read = (Stored & { readonly revision?: number }) | null | undefined;
 
 export class Collection<Input, Value, Unique extends string = never, Index extends string = never> {
   readonly #store: QuorumKV | Tx;
@@ -54,27 +42,46 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
     this.#layout = layout;
   }
 
+  /** Returns the records by id, with null for a missing one. */
+  get(ids: readonly string[], options?: CallOptions): Promise<Map<string, Value | null>>;
   /** @throws QuorumKVError `invalid_record` if the stored value does not match the schema. */
-  async get(id: string, options: CallOptions = {}): Promise<Value | null> {
-    const [record] = await this.#read([this.#layout.keyOf(id)], limitsOf("get", options));
-    return record ? (await this.#item(id, record.value)).value : null;
+  get(id: string, options?: CallOptions): Promise<Value | null>;
+  async get(given: string | readonly string[], options: CallOptions = {}): Promise<unknown> {
+    const ids = (Array.isArray(given) ? given : [given]) as string[];
+    const values = await this.#track(this.#get(ids, limitsOf("get", options)));
+    return Array.isArray(given) ? new Map(ids.map((id, i) => [id, values[i]])) : values[0];
+  }
+
+  async #get(ids: readonly string[], limits: Limits): Promise<(Value | null)[]> {
+    const keys = ids.map((id) => this.#layout.keyOf(id));
+    const records = await this.#read(keys, limits);
+    const { schema } = this.#layout;
+    return Promise.all(
+      records.map(async (record, i) => (record ? decode(schema, keys[i]!, record.value) : null)),
+    );
   }
 
   /** Returns the record that has a value of a unique index. */
   async find(name: Unique, parts: Parts, options: CallOptions = {}): Promise<Item<Value> | null> {
-    const [layout, limits, index] = [this.#layout, limitsOf("find", options), `unique/${name}`];
-    const entry = await layout.entry(index, parts);
-    for (let previous: Stored | undefined; ;) {
-      const [owner, states] = await this.#read(
-        [layout.entryKey(entry, ""), layout.statesKey],
-        limits,
-      );
+    const index = this.#layout.checkIndex(`unique/${name}`);
+    return this.#track(this.#find(index, parts, limitsOf("find", options)));
+  }
+
+  async #find(index: string, parts: Parts, limits: Limits): Promise<Item<Value> | null> {
+    const [store, kv, layout] = [this.#store, clientOf(this.#store), this.#layout];
+    const key = layout.entryKey(await layout.entry(index, parts), "");
+    for (let previous: Read; ;) {
+      const [owner, states] = await this.#read([key, layout.statesKey], limits);
       if (!owner || (previous && owner.revision === previous.revision)) {
-        await this.#checkReadable(index, states?.value, limits);
+        layout.mistakes.checkQuery(kv, index, parts);
+        const shared = store instanceof Attempt ? store.limits : limits;
+        await checkReadable(kv, layout, index, states?.value, shared);
         return null;
       }
-      const [record] = await this.#read([layout.keyOf(owner.value)], limits);
-      if (entriesOf(record).includes(entry)) return this.#item(owner.value, record!.value);
+      const [record] = await this.#read(layout.ownerKeys(owner), limits);
+      const found = await layout.holder(key, owner.value, record);
+      if (found && "error" in found) throw found.error;
+      if (found) return found;
       // The value may have passed to another record between the two reads.
       previous = owner;
     }
@@ -82,46 +89,12 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
 
   /** Returns a page of records, in the order of their ids or of an index. */
   async list(query: Query<Index> = {}): Promise<Page<Value>> {
-    const names = ["index", "where", "from", "to", "reverse", "limit", "cursor"];
-    const [kv, layout, limits] = [
-      clientOf(this.#store),
-      this.#layout,
-      limitsOf("list", query, ...names),
-    ];
-    const { where, from, to, reverse, limit = 100, cursor } = query;
-    const index = query.index === undefined ? null : `index/${query.index}`;
-    if (index === null && (where ?? from ?? to) !== undefined)
-      throw badParameter("where, from and to need an index");
-    const prefix = index
-      ? `${layout.name}:${await layout.entry(index, where ?? [])}`
-      : layout.prefix;
-    const [start, end] = [from, to].map((part) =>
-      part === undefined ? part : prefix + encodeParts(part),
-    );
-    const page = await kv.list({
-      prefix,
-      start,
-      end,
-      reverse,
-      limit,
-      cursor,
-      values: true,
-      ...limits(),
-    });
-    let items: Promise<Item<Value>>[];
-    if (index === null) {
-      items = page.keys.map(async ({ name, value }) => this.#item(layout.idOf(name), value));
-    } else {
-      const keys = page.keys.map(({ value: id }) => layout.keyOf(id));
-      const [states, ...records] = await this.#read([layout.statesKey, ...keys], limits);
-      await this.#checkReadable(index, states?.value, limits);
-      items = page.keys.flatMap(({ name, value: id }, i) =>
-        entriesOf(records[i]).some((entry) => layout.entryKey(entry, id) === name)
-          ? [this.#item(id, records[i]!.value)]
-          : [],
-      );
-    }
-    return { items: await Promise.all(items), cursor: page.list_complete ? null : page.cursor };
+    return listRecords(this.#clientFor("list"), this.#layout, query);
+  }
+
+  /** Returns the number of all records, or of those in a range of an index. */
+  async count(query: Range<Index> & CallOptions = {}): Promise<number> {
+    return countRecords(this.#clientFor("count"), this.#layout, query);
   }
 
   /**
@@ -129,18 +102,32 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
    *
    * @throws QuorumKVError `invalid_value` or `not_unique`
    */
-  async put(
+  put(id: string, given: Input, options: PutOptions = {}): Promise<Value> {
+    return this.#put("put", id, given, options);
+  }
+
+  /**
+   * Like `put`, but only creates a record.
+   *
+   * @throws QuorumKVError `record_exists`
+   */
+  insert(id: string, given: Input, options: PutOptions = {}): Promise<Value> {
+    return this.#put("insert", id, given, options);
+  }
+
+  async #put(
+    method: "put" | "insert",
     id: string,
     given: Input,
-    options: CallOptions & { readonly ttl?: Duration | undefined } = {},
+    options: PutOptions,
   ): Promise<Value> {
     const [layout, key] = [this.#layout, this.#layout.keyOf(id)];
     const { ttl } = options;
     if ((ttl ?? null) !== null) checkDuration("ttl", ttl!, "1s", "3660d");
-    return runAttempts(this.#store, limitsOf("put", options, "ttl"), (tx) => {
+    return runAttempts(this.#store, limitsOf(method, options, "ttl"), (tx) => {
       // One request reads all that the put needs, before its turn, so concurrent puts can share that request.
-      const prepared = encode(layout.schema, key, given).then(async (encoded) => {
-        const entries = await layout.entries(id, encoded.value);
+      const prepared = layout.encode(tx.kv, key, given).then(async (encoded) => {
+        const entries = await layout.entries(tx.kv, id, encoded.value);
         const unique = entries.filter(isUnique).map((entry) => layout.entryKey(entry, id));
         await tx.read([key, layout.statesKey, ...unique]);
         return { ...encoded, entries };
@@ -148,6 +135,8 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
       prepared.catch(ignore);
       return tx.inTurn(async () => {
         const { value, text, entries } = await prepared;
+        if (method === "insert" && (await tx.read([key]))[0])
+          throw new QuorumKVError(`"${key}" exists already`, { code: "record_exists" }, { id });
         await writeRecord(tx, layout, { id, text, entries, expiry: { ttl } });
         return value;
       });
@@ -170,14 +159,19 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
       const [record] = await tx.read([key, layout.statesKey]);
       const old = record ? await decode(schema, key, record.value) : null;
       // The function may change the old value in place.
-      const known = JSON.stringify(old);
+      const known = toJson(`"${key}"`, old);
       const given = change(old);
-      if (given === undefined) return old;
+      if (given === undefined) {
+        if (toJson(`"${key}"`, old) === known) return old;
+        throw badParameter(
+          `the function of update has changed "${key}" in place, but returned undefined, which stores nothing: return the record`,
+        );
+      }
       if (given === null) return deleteRecord(tx, layout, id).then(() => null);
-      let encoded = await encode(schema, key, given);
+      let encoded = await layout.encode(tx.kv, key, given);
       if (record) encoded = await withUnknownFields(schema, encoded, record.value, known);
       const { value, text } = encoded;
-      const entries = await layout.entries(id, value);
+      const entries = await layout.entries(tx.kv, id, value);
       await writeRecord(tx, layout, { id, text, entries, expiry: record?.expiry ?? {} });
       return value;
     };
@@ -191,20 +185,22 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
     );
   }
 
-  /** Yields all valid records by id, at once and after each change. The collection must fit into memory. */
-  watch(
-    options: Pick<CallOptions, "signal"> = {},
-  ): AsyncGenerator<Map<string, Value>, void, undefined> {
-    checkNames("watch", options, ["signal"]);
-    return watchRecords(clientOf(this.#store), this.#layout, options.signal);
+  /** Yields all valid records by id, at once and after each transaction. The collection must fit into memory. */
+  watch(options: WatchOptions = {}): AsyncGenerator<Map<string, Value>, void, undefined> {
+    checkNames("watch", options, ["signal", "onInvalid"]);
+    if (options.onInvalid !== undefined) checkFunction("onInvalid", options.onInvalid);
+    return watchRecords(clientOf(this.#store), this.#layout, options);
   }
 
-  /** Writes a page of records again, for a new index or schema. Repeat it with `cursor` until that is null. */
+  /** Reports what `rewrite` would change in a page of records. */
+  rewrite(options: RewriteOptions<Input> & { readonly dryRun: true }): Promise<DryRunResult>;
+  /** Migrates a page of records, and repairs their indexes. Repeat it with `cursor` until that is null. */
+  rewrite(options?: RewriteOptions<Input>): Promise<RewriteResult>;
   rewrite(options: RewriteOptions<Input> = {}): Promise<RewriteResult> {
     return rewritePage(clientOf(this.#store), this.#layout, options);
   }
 
-  async #read(keys: readonly string[], limits: Limits): Promise<(Stored | null | undefined)[]> {
+  async #read(keys: readonly string[], limits: Limits): Promise<Read[]> {
     const store = this.#store;
     if (store instanceof Attempt) return store.read(keys);
     const kv = clientOf(store);
@@ -213,18 +209,16 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
     return keys.map((key) => found.get(key));
   }
 
-  async #checkReadable(index: string, states: string | undefined, limits: Limits): Promise<void> {
-    const store = this.#store;
-    await checkReadable(
-      clientOf(store),
-      this.#layout,
-      index,
-      states,
-      store instanceof Attempt ? store.limits : limits,
-    );
+  #track<Result>(read: Promise<Result>): Promise<Result> {
+    return this.#store instanceof Attempt ? this.#store.track(read) : read;
   }
 
-  async #item(id: string, text: string): Promise<Item<Value>> {
-    return { id, value: await decode(this.#layout.schema, this.#layout.keyOf(id), text) };
+  #clientFor(method: string): QuorumKV {
+    const kv = clientOf(this.#store);
+    if (kv !== this.#store) {
+      const message = `${method} cannot be part of a transaction, because the store cannot make a range of keys a condition: call it with the client`;
+      this.#layout.mistakes.report(kv, badParameter(message));
+    }
+    return kv;
   }
 }

@@ -1,51 +1,113 @@
-/** Keeps all records of a collection in memory: it lists them, and then watches from the revision of the first page. */
-import { hasCode, type ListEntry, type ListResult, type QuorumKV } from "../../client/index.ts";
+/**
+ * Keeps all records of a collection in memory: it lists them, and then watches from the revision of the first page.
+ *
+ * Invariant: each yielded map is the state at one revision. A later page, or the read of a value that an event omits,
+ * can be ahead of the watch. The next map then waits until the watch has caught up.
+ */
+import type { CallOptions, ListEntry, ListResult, QuorumKV } from "../../client/index.ts";
+import { connectionOf } from "../../client/quorumkv.ts";
+import { watchRevisions } from "../../client/watch.ts";
 import { pauseAfter } from "../errors.ts";
-import { decode } from "../schema.ts";
-import type { Layout } from "./layout.ts";
+import { warnOnce } from "../warnings.ts";
+import type { Failure, Layout } from "./layout.ts";
+
+export interface WatchOptions extends Pick<CallOptions, "signal"> {
+  /** Receives each invalid record, which the map leaves out. Default: one warning. */
+  readonly onInvalid?: ((failure: Failure) => unknown) | undefined;
+}
 
 export async function* watchRecords<Value>(
   kv: QuorumKV,
   layout: Layout<Value>,
-  signal: AbortSignal | undefined,
+  options: WatchOptions,
 ): AsyncGenerator<Map<string, Value>, void, undefined> {
-  const { prefix } = layout;
-  const read = { consistency: "linearizable", signal } as const;
+  const [{ prefix }, { signal }] = [layout, options];
   for (let failures = 0; ; failures++) {
-    const all = new Map<string, Value>();
-    const note = async (key: string, text: string | null): Promise<void> => {
-      let id: string | undefined;
-      try {
-        id = layout.idOf(key);
-        if (text === null) all.delete(id);
-        else all.set(id, await decode(layout.schema, key, text));
-      } catch (error) {
-        if (!hasCode(error, "invalid_record")) throw error;
-        all.delete(id!);
-      }
-    };
     try {
-      let from: number | undefined;
-      let cursor: string | null = null;
-      do {
-        const page: ListResult<unknown, ListEntry> = await kv.list({
-          prefix,
-          cursor,
-          values: true,
-          ...read,
-        });
-        for (const { name, value } of page.keys) await note(name, value);
-        from ??= page.revision;
-        cursor = page.list_complete ? null : page.cursor;
-      } while (cursor !== null);
-      yield new Map(all);
-      for await (const { type, key, value } of kv.watch({ prefix, from, signal, type: "text" })) {
-        await note(key, type === "put" ? (value ?? (await kv.get(key, read))) : null);
-        failures = 0;
-        yield new Map(all);
+      const copy = new LocalCopy(kv, layout, options);
+      const from = await copy.load();
+      yield* copy.changedStateAt(from);
+      const changes = watchRevisions(connectionOf(kv), { prefix, from, signal });
+      for await (const { id: revision, events } of changes) {
+        for (const { key, value } of events) await copy.apply(key, value, revision);
+        if (events.length > 0) failures = 0;
+        yield* copy.changedStateAt(revision);
       }
     } catch (error) {
       await pauseAfter(error, failures, signal);
     }
+  }
+}
+
+class LocalCopy<Value> {
+  readonly #kv: QuorumKV;
+  readonly #layout: Layout<Value>;
+  readonly #options: WatchOptions;
+  readonly #records = new Map<string, Value>();
+  /** The revisions of the keys that were read ahead of the watch; Infinity for a deleted one. */
+  readonly #ahead = new Map<string, number>();
+  /** The newest revision that the list has shown. */
+  #listedRevision = 0;
+  #hasChanged = true;
+
+  constructor(kv: QuorumKV, layout: Layout<Value>, options: WatchOptions) {
+    this.#kv = kv;
+    this.#layout = layout;
+    this.#options = options;
+  }
+
+  get #read(): CallOptions & { readonly consistency: "linearizable" } {
+    return { consistency: "linearizable", signal: this.#options.signal };
+  }
+
+  /** Returns the revision of the first page. */
+  async load(): Promise<number> {
+    const range = { prefix: this.#layout.prefix, delimiter: "/", ...this.#read };
+    for (let cursor: string | null = null, first: number | undefined; ;) {
+      const page: ListResult<unknown, ListEntry> = await this.#kv.list({
+        ...range,
+        cursor,
+        values: true,
+      });
+      for (const { name, value, revision } of page.keys) await this.apply(name, value, revision);
+      this.#listedRevision = Math.max(page.revision, ...page.keys.map((key) => key.revision));
+      first ??= page.revision;
+      if (page.list_complete) return first;
+      ({ cursor } = page);
+    }
+  }
+
+  /** @param value undefined for a deletion, and null if the event omits it. */
+  async apply(
+    key: string,
+    value: string | Uint8Array | null | undefined,
+    revision: number,
+  ): Promise<void> {
+    if (!this.#layout.isRecordKey(key)) return;
+    const known = this.#ahead.get(key) ?? 0;
+    if (value === undefined || revision >= known) this.#ahead.delete(key);
+    if (value === undefined) return this.#set(key, undefined);
+    if (revision <= known) return;
+    if (typeof value === "string") return this.#set(key, value);
+    const entry = await this.#kv.entry(key, this.#read);
+    if (entry?.revision !== revision) this.#ahead.set(key, entry?.revision ?? Infinity);
+    await this.#set(key, entry?.value);
+  }
+
+  async #set(key: string, text: string | undefined): Promise<void> {
+    this.#hasChanged = true;
+    const record = text === undefined ? null : await this.#layout.parse(key, text);
+    if (record && "value" in record) return void this.#records.set(record.id, record.value);
+    this.#records.delete(this.#layout.idIn(key) ?? "");
+    if (!record) return;
+    const topic = `the watch of ${this.#layout.name} leaves out invalid records`;
+    if (this.#options.onInvalid) await this.#options.onInvalid(record);
+    else warnOnce(this.#kv, `${topic}: ${record.error.message}`, topic);
+  }
+
+  *changedStateAt(revision: number): Generator<Map<string, Value>> {
+    if (!this.#hasChanged || revision < this.#listedRevision || this.#ahead.size > 0) return;
+    this.#hasChanged = false;
+    yield new Map(this.#records);
   }
 }

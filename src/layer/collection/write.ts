@@ -1,12 +1,12 @@
 /**
  * Adds the write of a record to a transaction. The callers hold the turn of the transaction.
  *
- * Invariants: a record and its index entries change in one transaction, and expire together. An entry counts only if its
- * record names it, so a record that the plain client has deleted blocks no unique value.
+ * Invariants: a record and its index entries change in one transaction, and expire together. Other tools can change a
+ * record alone. So an entry counts only if the value of its record yields it, and a record removes a unique entry only
+ * while that entry names it.
  */
-import { hasCode, QuorumKVError, type TransactionPutOptions } from "../../client/index.ts";
-import type { Attempt, Seen } from "../attempt.ts";
-import { decode } from "../schema.ts";
+import { QuorumKVError, type TransactionPutOptions } from "../../client/index.ts";
+import type { Attempt } from "../attempt.ts";
 import { incomplete, statesForWrite } from "./index-states.ts";
 import { entriesOf, indexOf, type Layout } from "./layout.ts";
 
@@ -15,7 +15,7 @@ export interface RecordWrite {
   readonly text: string;
   readonly entries: readonly string[];
   readonly expiry: TransactionPutOptions;
-  /** Does not trust the entries that the old record names, and writes to incomplete indexes. */
+  /** Writes all entries, also to incomplete indexes. */
   readonly isRewrite?: boolean;
 }
 
@@ -29,18 +29,20 @@ export async function writeRecord<Value>(
 ): Promise<void> {
   const key = layout.keyOf(id);
   const [old = null] = await tx.read([key, layout.statesKey]);
-  const held = entriesOf(old);
-  const added = entries.filter((entry) => isRewrite || !held.includes(entry));
+  const [named, due] = [entriesOf(old), await layout.dueEntries(id, old)];
+  const isKept = (entry: string): boolean =>
+    named.includes(entry) && due.includes(entry) && tx.mayHave(layout.entryKey(entry, id), id);
+  const added = entries.filter((entry) => isRewrite || !isKept(entry));
   const claimed = added.filter(isUnique);
   await checkFree(tx, layout, id, claimed);
   const states = await statesForWrite(tx, layout);
   for (const entry of isRewrite || layout.allowIncomplete ? [] : claimed) {
     const index = indexOf(entry);
     // A record that keeps its value adds no duplicate.
-    if (states[index] !== "complete" && !(await dueEntries(layout, id, old)).includes(entry))
-      throw incomplete(layout.name, index);
+    if (states[index] !== "complete" && !due.includes(entry)) throw incomplete(layout.name, index);
   }
-  for (const entry of held) if (!entries.includes(entry)) tx.delete(layout.entryKey(entry, id));
+  const outdated = [...named, ...due].filter((entry) => !entries.includes(entry));
+  await removeEntries(tx, layout, id, outdated);
   for (const entry of hasEnd(expiry) || hasEnd(old?.expiry) ? entries : added)
     tx.put(layout.entryKey(entry, id), id, expiry);
   const metadata = entries.length > 0 ? { entries } : null;
@@ -54,40 +56,44 @@ export async function deleteRecord<Value>(
   id: string,
 ): Promise<boolean> {
   const [old] = await tx.read([layout.keyOf(id)]);
-  for (const entry of entriesOf(old)) tx.delete(layout.entryKey(entry, id));
-  if (old) tx.delete(layout.keyOf(id));
-  return old !== null;
+  if (!old) return false;
+  await removeEntries(tx, layout, id, [...entriesOf(old), ...(await layout.dueEntries(id, old))]);
+  tx.delete(layout.keyOf(id));
+  return true;
 }
 
-async function checkFree<Value>(
+async function removeEntries<Value>(
   tx: Attempt,
   layout: Layout<Value>,
   id: string,
   entries: readonly string[],
 ): Promise<void> {
-  const owners = await tx.read(entries.map((entry) => layout.entryKey(entry, id)));
-  for (const [i, owner] of owners.entries()) {
-    if (!owner || owner.value === id) continue;
-    const [other] = await tx.read([layout.keyOf(owner.value)]);
-    if (!entriesOf(other).includes(entries[i]!)) continue;
-    const index = entries[i]!.split("/")[1]!;
-    const message = `another record of ${layout.name} has this ${index}`;
-    throw new QuorumKVError(message, { code: "not_unique" }, { index, id: owner.value });
-  }
+  const remove = async (entry: string): Promise<void> => {
+    const key = layout.entryKey(entry, id);
+    if (!isUnique(entry) || (await tx.expects(key, id))) tx.delete(key);
+  };
+  await Promise.all([...new Set(entries)].map(remove));
 }
 
-/** Returns the entries that this code would give a stored record. */
-async function dueEntries<Value>(
+export function notUnique(name: string, entry: string, owner: string): QuorumKVError {
+  const index = entry.split("/")[1]!;
+  const message = `another record of ${name} has this ${index}`;
+  return new QuorumKVError(message, { code: "not_unique" }, { index, id: owner });
+}
+
+/** @throws QuorumKVError `not_unique` */
+export async function checkFree<Value>(
+  tx: Attempt,
   layout: Layout<Value>,
   id: string,
-  record: Seen | null,
-): Promise<string[]> {
-  try {
-    if (!record) return [];
-    return await layout.entries(id, await decode(layout.schema, layout.keyOf(id), record.value));
-  } catch (error) {
-    if (hasCode(error, "invalid_record", "invalid_value", "too_many_index_entries")) return [];
-    throw error;
+  entries: readonly string[],
+): Promise<void> {
+  const keys = entries.map((entry) => layout.entryKey(entry, id));
+  for (const [i, owner] of (await tx.read(keys)).entries()) {
+    if (!owner || owner.value === id) continue;
+    const [other] = await tx.read(layout.ownerKeys(owner));
+    if (await layout.holder(keys[i]!, owner.value, other))
+      throw notUnique(layout.name, entries[i]!, owner.value);
   }
 }
 

@@ -8,7 +8,8 @@ import { type CallOptions, type QuorumKV, QuorumKVError } from "../../client/ind
 import type { Attempt, Tx } from "../attempt.ts";
 import type { Layout } from "../collection/layout.ts";
 import { Collection } from "../collection/records.ts";
-import { isRetryable, pauseAfter } from "../errors.ts";
+import { describe, isRetryable, pauseAfter } from "../errors.ts";
+import { parseJson } from "../json.ts";
 import { encodeId } from "../keys.ts";
 import {
   checkDuration,
@@ -18,8 +19,9 @@ import {
   type Limits,
   limitsOf,
 } from "../options.ts";
-import { decode, encode, parseJson, type Schema } from "../schema.ts";
+import { decode, encode, type Schema } from "../schema.ts";
 import { clientOf, runAttempts } from "../transact.ts";
+import { warnOnce } from "../warnings.ts";
 import { clockOf, type StoreClock } from "./clock.ts";
 import {
   type Claimed,
@@ -95,7 +97,9 @@ export class Queue<Input, Data> {
     const marker = options.once === undefined ? null : `${name}:once/${encodeId(options.once)}`;
     const id: string = crypto.randomUUID();
     const add = async (tx: Attempt): Promise<string | null> => {
-      const { text } = await encode(schema, name, data);
+      const { text } = await encode(schema, name, data, ({ message }) =>
+        warnOnce(tx.kv, message, `JSON of ${name}`),
+      );
       if (new TextEncoder().encode(text).length > maxJobBytes) {
         const message =
           "a job can have at most 128 KiB of JSON: store its data in a key, and enqueue that key";
@@ -312,15 +316,5 @@ export class Queue<Input, Data> {
 
   #dataKey(id: string): string {
     return `${this.#settings.name}:data/${id}`;
-  }
-}
-
-/** A handler can throw anything, and `String` fails for some objects. */
-function describe(error: unknown): string {
-  try {
-    if (error instanceof Error || typeof error === "string") return String(error);
-    return JSON.stringify(error) ?? "an error without a text";
-  } catch {
-    return "an error without a text";
   }
 }

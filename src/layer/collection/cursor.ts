@@ -1,0 +1,54 @@
+/**
+ * The cursors of collections. They extend the cursor of the HTTP API by a last element, which the store ignores. So
+ * code of release 0.5, which passes cursors on unchanged, can continue a list of this code, and the reverse.
+ */
+import { QuorumKVError } from "../../client/index.ts";
+
+export interface Cursor {
+  /** The keys that are left: `from` is inclusive, and `to` exclusive. */
+  readonly from: string;
+  readonly to: string;
+  /** The revision of all pages, if the namespace keeps history. */
+  readonly revision?: number | null | undefined;
+  /** Missing in a cursor of the store. */
+  readonly note?: string | number | undefined;
+}
+
+export const foreignCursor = (): QuorumKVError =>
+  new QuorumKVError(
+    "the cursor belongs to another query: keep the collection, index, where, from, to and reverse for all pages",
+    { code: "bad_cursor" },
+  );
+
+/** Returns the end of the keys with a prefix, whose last character is ASCII. */
+export const endOf = (prefix: string): string =>
+  prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
+
+/** Returns the first text after a key. */
+export const after = (key: string): string => `${key}\0`;
+
+export function formatCursor({ from, to, revision, note }: Cursor): string {
+  const bytes = new TextEncoder().encode(JSON.stringify([1, from, to, revision, note]));
+  const base64 = btoa(String.fromCharCode(...bytes));
+  return base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+}
+
+/** @throws QuorumKVError `bad_cursor` */
+export function parseCursor(text: string): Cursor {
+  try {
+    const binary = atob(text.replaceAll("-", "+").replaceAll("_", "/"));
+    const json = new TextDecoder().decode(Uint8Array.from(binary, (char) => char.charCodeAt(0)));
+    const [, from, to, revision, note] = JSON.parse(json) as [
+      1,
+      unknown,
+      unknown,
+      number?,
+      string?,
+    ];
+    if (typeof from === "string" && typeof to === "string") return { from, to, revision, note };
+  } catch {
+    // Reported below.
+  }
+  const message = "the cursor must be exactly as the previous page has returned it, or null";
+  throw new QuorumKVError(message, { code: "bad_cursor" });
+}

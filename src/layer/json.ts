@@ -1,0 +1,77 @@
+/** Converts values to JSON, and finds what that conversion loses. */
+import { QuorumKVError } from "../client/index.ts";
+import { describe } from "./errors.ts";
+
+/** Returns undefined for text that is not JSON. Editors on Windows begin a file with a byte order mark. */
+export function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text.replace(/^\uFEFF/, ""));
+  } catch {
+    return undefined;
+  }
+}
+
+/** Writes null for a value that JSON lacks, so that `checkPreserved` can name its field. */
+export function toJson(subject: string, value: unknown): string {
+  try {
+    const replace = (_name: string, part: unknown): unknown =>
+      typeof part === "bigint" ? null : part;
+    return JSON.stringify(value, replace) ?? "null";
+  } catch (cause) {
+    const message = `${subject} cannot be JSON: ${describe(cause)}`;
+    throw new QuorumKVError(message, { code: "bad_value" }, {}, { cause });
+  }
+}
+
+/** Receives the error for an object that `toJSON` converts without a loss, such as a date that returns as text. */
+export type OnConversion = (error: QuorumKVError) => void;
+
+export const refuse: OnConversion = (error) => {
+  throw error;
+};
+
+/**
+ * Compares a value with what a read returns for it.
+ *
+ * @throws QuorumKVError `bad_value`, with the path of the first field that differs.
+ */
+export function checkPreserved(
+  subject: string,
+  written: unknown,
+  read: unknown,
+  onConversion: OnConversion,
+  path: readonly string[] = [],
+): void {
+  if (written === read) return;
+  const error = (): QuorumKVError => {
+    const place = path.length > 0 ? `the field ${path.join(".")} of ${subject}` : subject;
+    const message = `${place} (${kindOf(written)}) would be read back as another value (${kindOf(read)}): store only what JSON can express, or what the schema restores from JSON`;
+    return new QuorumKVError(message, { code: "bad_value" }, { path });
+  };
+  const isSameKind = kindOf(written) === kindOf(read);
+  if (typeof (written as Partial<Date> | null)?.toJSON === "function") {
+    if (written instanceof Date && Number.isNaN(written.getTime())) throw error();
+    return isSameKind ? undefined : onConversion(error());
+  }
+  if (!isObject(written) || !isObject(read) || tagOf(written) !== tagOf(read)) throw error();
+  // A Map, or a class with only private fields, has content that JSON does not see.
+  const names = Object.keys(Array.isArray(written) ? Array.from(written) : written);
+  if (names.length === 0 && !Array.isArray(written) && kindOf(written) !== "Object") throw error();
+  for (const name of names) {
+    // A schema can add a method to each value that it reads.
+    if (typeof written[name] === "function" && typeof read[name] === "function") continue;
+    checkPreserved(subject, written[name], read[name], onConversion, [...path, name]);
+  }
+}
+
+const isObject = (value: unknown): value is Record<string, unknown> =>
+  typeof value === "object" && value !== null;
+
+const tagOf = (value: object): string => Object.prototype.toString.call(value);
+
+function kindOf(value: unknown): string {
+  if (isObject(value))
+    return (Object.getPrototypeOf(value) as object | null)?.constructor?.name ?? "Object";
+  const isSpecial = value === null || (typeof value === "number" && !Number.isFinite(value));
+  return isSpecial ? String(value) : typeof value;
+}
