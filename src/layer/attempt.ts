@@ -16,6 +16,8 @@ import {
   type TransactionPutOptions,
 } from "../client/index.ts";
 import { ignore } from "../client/time.ts";
+import { maxSteps } from "./batches.ts";
+import { type GroupCommit, sendCommits } from "./commit.ts";
 import { checkPreserved, parseJson } from "./json.ts";
 import { badParameter, type Limits } from "./options.ts";
 import { warn, warnOnce } from "./warnings.ts";
@@ -39,8 +41,7 @@ export interface Seen {
   readonly expiry: TransactionPutOptions;
 }
 
-/** The store's limit for the conditions of a transaction, and for its operations. */
-export const maxSteps = 128;
+/** The store's limit for the JSON of a transaction. */
 const maxBytes = 1024 * 1024;
 
 /** Code that lacks an `await` gets this many turns of the microtask queue to show itself before a commit. */
@@ -253,7 +254,7 @@ export class Attempt implements Tx {
   }
 
   /** Returns false after a conflict. */
-  async commit(): Promise<boolean> {
+  async commit(group?: GroupCommit): Promise<boolean> {
     this.#isOver = true;
     if (this.#unfinishedTurns > 0 || (await this.#isStillInUse()))
       throw badParameter("the transaction has ended before one of its steps: an await is missing");
@@ -262,12 +263,11 @@ export class Attempt implements Tx {
     if (this.#operations.length > maxSteps) throw tooLarge(`${maxSteps} writes`);
     // The store closes the connection of a body that is much too large, which would look like an outage.
     if (this.#characters > maxBytes) throw tooLarge("1 MiB of JSON");
-    const txn = this.#begin();
-    for (const add of this.#operations) add(txn);
+    const conditions = [...this.#conditions];
     // The expected values do not count against the reads of the function. Those without room are checked just before.
     const expected = [...this.#expected];
     for (const [key, value] of expected.splice(0, maxSteps - this.#conditions.length))
-      txn.check({ key, value });
+      conditions.push({ key, value });
     if (expected.length > 0) {
       const read = { consistency: "linearizable", ...this.limits() } as const;
       const found = await this.kv.get(
@@ -280,7 +280,14 @@ export class Attempt implements Tx {
       }
     }
     try {
-      const { succeeded, failed } = await txn.commit();
+      const commit = {
+        conditions,
+        operations: this.#operations,
+        writtenKeys: new Set(this.#written.keys()),
+        characters: this.#characters,
+      };
+      const { succeeded, failed } = await (group?.send(commit) ??
+        sendCommits(this.kv, [commit], this.limits()));
       this.changedKey = failed?.[0];
       this.wasSurprised ||= failed?.every((key) => this.#expected.has(key)) ?? false;
       if (succeeded) for (const message of this.warnings) warn(this.kv, message);

@@ -5,22 +5,16 @@ import { backoffMs, pause } from "../client/time.ts";
 export const isRetryable = (error: unknown): error is QuorumKVError =>
   error instanceof QuorumKVError && error.retryable;
 
+/** True if a consumer should wait and try again. A full namespace gets room when an operator deletes keys. */
+export const isTransient = (error: unknown): error is QuorumKVError =>
+  isRetryable(error) || hasCode(error, "storage_full");
+
 /** True if a watch has missed changes, and must begin again with a list. */
 export const needsList = (error: unknown): boolean =>
   hasCode(error, "compacted", "future_revision");
 
 /** @throws the error, unless a later attempt can succeed. */
 export function pauseAfter(error: unknown, failures: number, signal?: AbortSignal): Promise<void> {
-  if (!isRetryable(error) && !needsList(error)) throw error;
+  if (!isTransient(error) && !needsList(error)) throw error;
   return pause(backoffMs(failures, 200, 5000, (error as QuorumKVError).retryAfterMs), signal);
-}
-
-/** A callback can throw anything, and `String` fails for some objects. */
-export function describe(error: unknown): string {
-  try {
-    if (error instanceof Error || typeof error === "string") return String(error);
-    return JSON.stringify(error) ?? "an error without a text";
-  } catch {
-    return "an error without a text";
-  }
 }

@@ -1,6 +1,6 @@
 /** Converts values to JSON, and finds what that conversion loses. */
 import { QuorumKVError } from "../client/index.ts";
-import { describe } from "./errors.ts";
+import { describe } from "./describe.ts";
 
 /** Returns undefined for text that is not JSON. Editors on Windows begin a file with a byte order mark. */
 export function parseJson(text: string): unknown {

@@ -1,15 +1,19 @@
 /** `quorumkv/queue`: jobs that run at least once, and whose writes to the store take effect at most once. */
 import type { QuorumKV } from "../client/index.ts";
 import type { Tx } from "./attempt.ts";
-import { Layout } from "./collection/layout.ts";
 import { checkName } from "./keys.ts";
 import { badParameter, checkDuration, checkNames, type Duration } from "./options.ts";
-import { checkTimeout, type DeadLetter, Queue, type Settings } from "./queue/jobs.ts";
-import { anyJson, checkSchema, type Schema } from "./schema.ts";
+import { checkTimeout, Queue } from "./queue/jobs.ts";
+import type { Settings } from "./queue/transitions.ts";
+import { checkSchema, type Schema } from "./schema.ts";
 
 export type { Tx } from "./attempt.ts";
-export type { ConsumerOptions, DrainResult, Effects, Handler, Job } from "./queue/consumer.ts";
-export type { DeadLetter, EnqueueOptions, Queue } from "./queue/jobs.ts";
+export type { QueueStats } from "./queue/admin.ts";
+export type { ConsumerOptions, DrainOptions, DrainResult, RunOptions } from "./queue/consumer.ts";
+export type { EnqueueOptions, Queue } from "./queue/jobs.ts";
+export type { DeadLetter } from "./queue/layout.ts";
+export type { Handler } from "./queue/running-job.ts";
+export { type Effects, type Job, NonRetryableError } from "./queue/transitions.ts";
 export type { Schema } from "./schema.ts";
 export { transact } from "./transact.ts";
 
@@ -30,11 +34,7 @@ export interface QueueDefinition<Input, Data> {
   };
 }
 
-/**
- * Defines a queue, whose keys begin with its name.
- *
- * @experimental The methods may change in a later release. That release still reads the stored keys.
- */
+/** Defines a queue, whose keys begin with its name. */
 export function queue<Input, Data>(
   name: string,
   schema: Schema<Input, Data>,
@@ -54,7 +54,6 @@ export function queue<Input, Data>(
       checkDuration("each of retries", each, "0s", "3660d"),
     ),
     onceForMs: checkDuration("onceFor", onceFor, "1s", "3660d"),
-    dead: new Layout(`${name}:dead`, anyJson as Schema<DeadLetter>),
   };
   return (store: QuorumKV | Tx) => new Queue(store, settings);
 }

@@ -1,6 +1,6 @@
 /** Converts between values and stored JSON, with any validator that implements Standard Schema (standardschema.dev). */
 import { QuorumKVError } from "../client/index.ts";
-import { describe } from "./errors.ts";
+import { describe } from "./describe.ts";
 import { checkPreserved, type OnConversion, parseJson, refuse, toJson } from "./json.ts";
 import { badParameter } from "./options.ts";
 

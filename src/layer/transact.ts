@@ -3,6 +3,7 @@ import { sha256 } from "../adapters/common/sha256.ts";
 import { type CallOptions, hasCode, type QuorumKV, QuorumKVError } from "../client/index.ts";
 import { pause } from "../client/time.ts";
 import { Attempt, type Tx } from "./attempt.ts";
+import type { GroupCommit } from "./commit.ts";
 import { checkPreserved, refuse, toJson } from "./json.ts";
 import { badParameter, checkFunction, type Limits, limitsOf } from "./options.ts";
 
@@ -61,6 +62,7 @@ export async function runAttempts<Result>(
   store: QuorumKV | Tx,
   limits: Limits,
   run: (tx: Attempt) => Result | Promise<Result>,
+  group?: GroupCommit,
 ): Promise<Result> {
   if (store instanceof Attempt) return run(store);
   let refusals = 0;
@@ -69,7 +71,7 @@ export async function runAttempts<Result>(
     tx = new Attempt(clientOf(store), limits, tx);
     try {
       const result = await run(tx);
-      if (await tx.commit()) return result;
+      if (await tx.commit(group)) return result;
     } catch (error) {
       tx.discard();
       // The store refuses an expiry that was kept from a value, and has passed since the read.

@@ -47,7 +47,12 @@ test("A failing job blocks no other, waits for its retry, and ends as a dead let
       "2 Error: bad",
       "2 invalid_record",
     ]);
-    expect(await all.dead.get(id!)).toEqual({ data: -1, attempts: 2, error: "Error: bad" });
+    expect(await all.dead.get(id!)).toEqual({
+      data: -1,
+      attempts: 2,
+      error: "Error: bad",
+      failedAt: expect.stringMatching(/^1970-.*Z$/),
+    });
     expect((await all.dead.get(invalid!))?.data).toBe("of newer code");
     expect(await store.names("jobs")).toHaveLength(2);
   }));

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { collection } from "../../src/layer/collection.ts";
-import { backlog, deployed, jobs } from "./scale-loads.ts";
+import { backlog, deployed, drainRate, jobs, signUps } from "./scale-loads.ts";
 import { type Store, withStore } from "./store.ts";
 
 test("Eight consumers finish a backlog five times as fast as one, with at most 3.5 requests a job", async () => {
@@ -10,6 +10,17 @@ test("Eight consumers finish a backlog five times as fast as one, with at most 3
   // One of the requests is the `enqueue`.
   expect(eight.requests - 1).toBeLessThanOrEqual(3.5);
   expect(one.drainMs / eight.drainMs).toBeGreaterThanOrEqual(5);
+});
+
+test("With concurrency, one consumer runs 60 jobs a second, for less than $1.20 a million", async () => {
+  const { jobsPerSecond, dollars } = await drainRate(640, 1, 32);
+  expect(jobsPerSecond).toBeGreaterThanOrEqual(60);
+  expect(dollars).toBeLessThan(1.2);
+});
+
+test("The consumers that requests start do not multiply, and leave no job behind", async () => {
+  expect((await signUps(30, "run")).requests).toBeLessThanOrEqual(8);
+  expect((await signUps(80, "drain")).requests).toBeLessThanOrEqual(18);
 });
 
 const users = collection("users", z.object({ email: z.string() }), {

@@ -17,7 +17,7 @@ const Task = z.object({
   /** Names the counters `enqueued/NAME` and `done/NAME`. */
   name: z.string(),
   /** The behaviour of the handler. */
-  fate: z.enum(["returns", "throws once", "throws", "overdue once"]),
+  fate: z.enum(["returns", "throws once", "throws", "overdue once", "extends", "gives up"]),
   /** The true time before which no consumer may get the job. */
   earliestMs: z.number(),
 });
@@ -56,7 +56,7 @@ export class Snapshot {
   }
 
   /** Returns the broken invariants. The audit knows the stored keys from the manual, and uses no code of the layer. */
-  audit(): string[] {
+  audit(cancelled: ReadonlySet<string>): string[] {
     const known =
       /^(?:a$|accounts\/|done\/|enqueued\/|users\/|users:(?:unique\/|index\/|indexes$)|tasks:(?:due|data|dead)\/)/;
     const strays = this.#keys.filter(({ name }) => !known.test(name));
@@ -65,7 +65,7 @@ export class Snapshot {
       ...strays.map(({ name }) => `a key is left behind: ${name}`),
       ...(sum === 0 ? [] : [`a transfer has lost an update: the sum is ${sum}`]),
       ...this.#auditIndexes(),
-      ...this.#auditJobs(),
+      ...this.#auditJobs(cancelled),
     ];
   }
 
@@ -89,7 +89,8 @@ export class Snapshot {
     for (const name of entries.keys()) yield `an entry has no record: ${name}`;
   }
 
-  *#auditJobs(): Generator<string> {
+  /** @param cancelled the names of the jobs that a `cancel` may have deleted. */
+  *#auditJobs(cancelled: ReadonlySet<string>): Generator<string> {
     const data = this.under("tasks:data/");
     const due = [...this.under("tasks:due/").keys()].map((receipt) => receipt.split("/")[2]!);
     for (const id of new Set([...due, ...data.keys()])) {
@@ -107,6 +108,7 @@ export class Snapshot {
       const commits = enqueued.get(name)?.value ?? "0";
       if (commits !== "1") yield `the transaction of a job has committed ${commits} times: ${name}`;
       const count = places.filter((each) => each === name).length;
+      if (count === 0 && cancelled.has(name)) continue;
       if (count !== 1) yield `a job is waiting, done or dead ${count} times: ${name}`;
     }
   }

@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from "node:util";
 import { hasCode, type QuorumKV, QuorumKVError } from "../../src/client/index.ts";
 import type { Region } from "../../src/edge/group/regions.ts";
 import { transact, type Tx } from "../../src/layer/collection.ts";
-import type { Effects, Handler, Job } from "../../src/layer/queue.ts";
+import { type Effects, type Handler, type Job, NonRetryableError } from "../../src/layer/queue.ts";
 import { Random } from "../../src/raft/random.ts";
 import { replicas } from "../world/in-world.ts";
 import { Faults } from "./seeded-faults.ts";
@@ -33,6 +33,8 @@ const fates: readonly Task["fate"][] = [
   "throws once",
   "throws",
   "overdue once",
+  "extends",
+  "gives up",
 ];
 
 class HandlerError extends Error {}
@@ -55,6 +57,8 @@ class Run {
   readonly #committed = new Map<string, boolean>();
   /** The signals of the handlers that are running, by the id of their job. */
   readonly #running = new Map<string, AbortSignal>();
+  /** By the name of a job: true if it is cancelled, and false while that is unknown. */
+  readonly #cancelled = new Map<string, boolean>();
   #watched = new Map<string, User>();
   #names = 0;
 
@@ -78,6 +82,7 @@ class Run {
       ...[0, hourMs, -hourMs].map((ms) => withClockLead(ms, () => this.#listen(signal))),
       ...[0, hourMs, -hourMs].map((ms) => withClockLead(ms, () => this.#drain(signal))),
       this.#claimAndDawdle(writing.signal),
+      this.#operate(writing.signal),
       this.#watch(signal),
       this.#repeat(signal, 1500, () => this.#audit()),
     ]);
@@ -120,7 +125,8 @@ class Run {
   async #audit(): Promise<Snapshot> {
     const snapshot = await Snapshot.take(this.#store.kv);
     this.#note("audit");
-    for (const problem of snapshot.audit()) this.#problems.add(problem);
+    for (const problem of snapshot.audit(new Set(this.#cancelled.keys())))
+      this.#problems.add(problem);
     return snapshot;
   }
 
@@ -132,6 +138,9 @@ class Run {
     for (const [name, isCommitted] of this.#committed)
       if (enqueued.has(name) !== isCommitted)
         this.#problems.add(`a writer has got the wrong outcome: ${name}`);
+    for (const [name, isCancelled] of this.#cancelled)
+      if (isCancelled && end.under("done/").has(name))
+        this.#problems.add(`a cancelled job has committed: ${name}`);
     if (!isDeepStrictEqual(this.#watched, end.users))
       this.#problems.add("the map of the watch differs from the store");
     this.#events["job done"] = end.under("done/").size;
@@ -195,17 +204,19 @@ class Run {
   }
 
   /** Enqueues a job in the transaction of other writes. */
-  async #enqueue(kv: QuorumKV, write: (tx: Tx) => Promise<unknown>): Promise<void> {
+  async #enqueue(kv: QuorumKV, write?: (tx: Tx) => Promise<unknown>) {
     const name = String(++this.#names);
     const delayMs = this.#pick([0, 0, 0, 4000]);
     const task = { name, fate: this.#pick(fates), earliestMs: this.#nowMs + delayMs };
     try {
-      await transact(kv, async (tx) => {
-        await tasks(tx).enqueue(task, { delay: `${delayMs}ms` });
+      const id = await transact(kv, async (tx) => {
+        const added = await tasks(tx).enqueue(task, { delay: `${delayMs}ms` });
         tx.increment(`enqueued/${name}`);
-        await write(tx);
+        await write?.(tx);
+        return added!;
       });
       this.#committed.set(name, true);
+      return { id, name };
     } catch (error) {
       if (error instanceof QuorumKVError && error.outcome === "unknown")
         this.#note("enqueue with an unknown outcome");
@@ -214,20 +225,48 @@ class Run {
     }
   }
 
+  /** Runs single jobs, cancels jobs in any state, and retries dead letters. */
+  #operate(signal: AbortSignal): Promise<unknown> {
+    const kv = this.#faults.open("operator", "enam");
+    const onError = (error: unknown) => this.#judge(error);
+    const run = async () =>
+      tasks(kv).run((await this.#enqueue(kv)).id, this.#handler("run", kv), { onError });
+    const cancel = async () => {
+      const { id, name } = await this.#enqueue(kv);
+      await this.#store.world.pause(this.#random.between(0, 1000));
+      this.#cancelled.set(name, false);
+      if (!(await tasks(kv).cancel(id))) return void this.#cancelled.delete(name);
+      this.#cancelled.set(name, true);
+      this.#note("cancelled job");
+    };
+    const retry = async () => (await tasks(kv).retryAll()) > 0 && this.#note("retried letter");
+    return Promise.all([run, cancel, retry].map((step) => this.#repeat(signal, 2000, step)));
+  }
+
   #listen(signal: AbortSignal): Promise<void> {
     const kv = this.#faults.open("listener", this.#pick(replicas));
     return tasks(kv)
-      .listen(this.#handler("listener"), { signal, onError: (error) => this.#judge(error) })
+      .listen(this.#handler("listener", kv), {
+        signal,
+        concurrency: this.#pick([1, 3]),
+        onError: (error) => this.#judge(error),
+      })
       .catch((error: unknown) => void this.#problems.add(`a listener has ended: ${String(error)}`));
   }
 
   #drain(signal: AbortSignal): Promise<void> {
-    const jobs = tasks(this.#faults.open("drain", this.#pick(replicas)));
+    const kv = this.#faults.open("drain", this.#pick(replicas));
     const options = { signal, onError: (error: unknown) => this.#judge(error) };
-    return this.#repeat(signal, 2000, () => jobs.drain(this.#handler("drain"), options));
+    return this.#repeat(signal, 2000, () =>
+      tasks(kv).drain(this.#handler("drain", kv), {
+        ...options,
+        concurrency: this.#pick([1, 4]),
+        maxTime: this.#pick(["300ms", "1m"]),
+      }),
+    );
   }
 
-  #handler(role: string): Handler<Task> {
+  #handler(role: string, kv: QuorumKV): Handler<Task> {
     const leadMs = Date.now() - this.#nowMs;
     const clock = leadMs === 0 ? "right" : leadMs > 0 ? "fast" : "slow";
     return async (job, signal) => {
@@ -239,11 +278,19 @@ class Run {
       );
       this.#checkDue(job);
       this.#running.set(job.id, signal);
+      if (fate === "extends") {
+        const extended = await tasks(kv)
+          .extend(job.receipt, "6s")
+          .catch((error: unknown) => this.#judge(error));
+        if (extended)
+          await this.#store.world.pause(jobTimeoutMs).then(() => this.#note("extended job"));
+      }
       const isOverdue = fate === "overdue once" && isFirst;
       await this.#store.world.pause(isOverdue ? 2 * jobTimeoutMs : this.#random.between(0, 600));
       if (this.#running.get(job.id) === signal) this.#running.delete(job.id);
       if (isOverdue && signal.aborted) this.#note("overdue handler");
       if (fate === "throws" || (fate === "throws once" && isFirst)) throw new HandlerError();
+      if (fate === "gives up") throw new NonRetryableError();
       return this.#effects(job);
     };
   }
@@ -300,6 +347,7 @@ class Run {
   /** Accepts only the errors that the faults explain. */
   #judge(error: unknown): void {
     if (error instanceof HandlerError) this.#note("throwing handler");
+    else if (error instanceof NonRetryableError) this.#note("failure without a retry");
     else if (hasCode(error, "job_timeout")) this.#note("job_timeout");
     else if (error instanceof QuorumKVError && error.retryable) this.#note(`error ${error.code}`);
     else this.#problems.add(`an unexpected error: ${String(error)}`);

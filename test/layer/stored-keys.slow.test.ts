@@ -42,16 +42,25 @@ async function write(kv: QuorumKV): Promise<Stored[]> {
 /** Removes the times and the random ids. */
 const shapes = (keys: Stored[]): string[] =>
   keys
-    .map((key) => JSON.stringify(key).replaceAll(/\/\d{15}\//g, "/TIME/"))
-    .map((text) =>
-      text.replaceAll(/w[\da-z]{3}-\w+/g, "ID").replaceAll(/[\da-f]{8}-[\da-f-]{27}/g, "ID"),
+    .map((key) =>
+      JSON.stringify(key)
+        .replaceAll(/\d{15}\//g, "TIME/")
+        .replace(/1970-[\dT:.-]+Z/, "DATE"),
     )
+    .map((text) => text.replaceAll(/w[\da-z]{3}-\w+|[\da-f]{8}-[\w-]+/g, "ID"))
     .toSorted();
 
 test("Collections and queues write the recorded keys", () =>
   withStore(async ({ kv }) => {
     const keys = await write(kv);
-    expect(shapes(keys)).toEqual(shapes(recorded()));
+    // Release 0.5 ignores these additions: the first receipt of a job, and the time of a dead letter.
+    const expected = recorded();
+    for (const key of expected) {
+      const attempts = key.value === '"delayed"' ? 0 : "new";
+      if (key.name.includes(":data/")) key.metadata = { receipt: `TIME/${attempts}/ID` };
+      if (key.name.includes(":dead/")) key.value = key.value.replace(/}$/, ',"failedAt":"DATE"}');
+    }
+    expect(shapes(keys)).toEqual(shapes(expected));
   }));
 
 test("Collections and queues read the recorded keys", () =>

@@ -6,8 +6,8 @@ const mutants: readonly Mutant[] = [
     name: "commit-ignores-reads",
     what: "a transaction commits although a key that it has read has changed",
     in: "Attempt.commit",
-    find: "this.#begin()",
-    replace: "this.kv.txn(this.limits())",
+    find: "[...this.#conditions]",
+    replace: "[]",
   },
   {
     name: "read-ignores-earlier-reads",
@@ -61,45 +61,44 @@ const mutants: readonly Mutant[] = [
   {
     name: "ack-ignores-receipt",
     what: "a late consumer commits the writes of a job that another consumer has claimed",
-    in: "Queue.#end",
+    in: "Transitions.#leave",
     find: "tx.require({ key, exists: true });",
     replace: "{}",
   },
   {
     name: "retried-ack-ignores-receipt",
     what: "an acknowledgement commits after a conflict, although its receipt has caused that conflict",
-    in: "Queue.#end",
+    in: "Transitions.#leave",
     find: "!(await tx.read([key]))[0]",
     replace: "false",
   },
   {
     name: "move-ignores-receipt",
-    what: "two consumers claim one job, or a late consumer schedules a second retry",
-    in: "Queue.#move",
-    find: ".check({ key, exists: true })",
+    what: "two consumers claim one job, or a late consumer extends it",
+    in: "Transitions.#hold",
+    find: "txn.check({ key, exists: true });",
     replace: "",
   },
   {
     name: "local-clock-finds-due-jobs",
     what: "a consumer with a fast clock claims jobs that are not due",
-    in: "Queue.#pick",
-    find: "this.#clock.earliestMs",
-    replace: "Math.max(Date.now(), this.#clock.earliestMs)",
+    in: "Picker.list",
+    find: "clock.earliestMs",
+    replace: "Math.max(Date.now(), clock.earliestMs)",
   },
   {
     name: "local-clock-sets-timeout",
     what: "a consumer with a slow clock gives its job a timeout in the past",
-    in: "Queue.#claim",
-    find: "this.#clock.latestMs",
-    replace: "Math.min(Date.now(), this.#clock.latestMs)",
+    in: "Transitions.#hold",
+    find: "this.clock.latestMs",
+    replace: "Math.min(Date.now(), this.clock.latestMs)",
   },
   {
     name: "listener-ends-when-compacted",
     what: "a listener does not list again after `compacted`",
-    in: "listen",
-    file: "src/layer/queue/consumer.ts",
-    find: "round.abort();",
-    replace: "round.abort(); if (needsList(error)) throw error;",
+    in: "Consumer.listen",
+    find: "signal.throwIfAborted();",
+    replace: "signal.throwIfAborted(); if (needsList(error)) throw error;",
   },
   {
     name: "watch-skips-compacted-changes",
@@ -139,10 +138,63 @@ const ofEdits: readonly Mutant[] = [
   },
 ];
 
+const ofOperations: readonly (Mutant & { readonly named: string })[] = [
+  {
+    name: "batch-joins-conflicting-commits",
+    what: "two jobs of a batch read and write one key, and lose an update",
+    in: "canJoin",
+    find: "writtenKeys.has(key)",
+    replace: "false",
+    named: "of one batch",
+  },
+  {
+    name: "refused-batch-fails-all",
+    what: "the refused writes of one job fail the others in its batch",
+    in: "GroupCommit.#sendBatch",
+    find: "!isRefused",
+    replace: "true",
+    named: "of one batch",
+  },
+  {
+    name: "retry-ignores-letter",
+    what: "a late retry enqueues a dead letter that has run since",
+    in: "QueueAdmin.#revive",
+    find: ".check({ key: name, revision })",
+    replace: "",
+    named: "late retry",
+  },
+  {
+    name: "ack-overtakes-extension",
+    what: "a consumer acknowledges with a receipt that an extension is replacing",
+    in: "RunningJob.end",
+    find: "this.#extension.then",
+    replace: "Promise.resolve().then",
+    named: "extends",
+  },
+  {
+    name: "overdue-handler-frees-place",
+    what: "an overdue handler does not count against the concurrency",
+    in: "Consumer.#runJob",
+    find: "if (job.handlerEnd)",
+    replace: "if (false)",
+    named: "overdue",
+  },
+  {
+    name: "stopped-drain-begins-jobs",
+    what: "a drain begins the jobs of a claim that returns after its time limit",
+    in: "Consumer.#begin",
+    find: "this.#end.signal.aborted",
+    replace: "false",
+    named: "limits",
+  },
+];
+
+const operated = { caughtBy: "test/layer/operations.slow.test.ts" };
 const edited = { caughtBy: "test/layer/edits.slow.test.ts", named: "with seed 1" };
 
 /** Each one removes a guard of collections or queues. */
 export const layerMutants: readonly PlatformMutant[] = [
   ...mutants.map((mutant) => Object.assign(mutant, seeded)),
+  ...ofOperations.map((mutant) => Object.assign(mutant, operated)),
   ...ofEdits.map((mutant) => Object.assign(mutant, edited)),
 ];

@@ -1,7 +1,7 @@
 /** The keys of a collection, and the index entries of a record. They are a stored format. */
 import { sha256 } from "../../adapters/common/sha256.ts";
 import { hasCode, type ListResult, type QuorumKV, QuorumKVError } from "../../client/index.ts";
-import { describe } from "../errors.ts";
+import { describe } from "../describe.ts";
 import { checkName, decodeId, encodeId, encodeParts, type Parts } from "../keys.ts";
 import { badParameter, checkFlag, checkFunction, checkNames, type Limits } from "../options.ts";
 import { checkSchema, decode, encode, type Encoded, type Schema } from "../schema.ts";

@@ -1,7 +1,7 @@
 /** The two steps of `rewrite`, each for the keys of one transaction: it repairs records, and removes orphaned entries. */
 import { hasCode, type ListEntry, QuorumKVError } from "../../client/index.ts";
 import type { Attempt, Seen } from "../attempt.ts";
-import { describe } from "../errors.ts";
+import { describe } from "../describe.ts";
 import { anyJson, decode } from "../schema.ts";
 import { parseStates } from "./index-states.ts";
 import { entriesOf, type Failure, indexOf, type Layout } from "./layout.ts";

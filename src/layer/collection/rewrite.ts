@@ -3,7 +3,8 @@
  * A page handles its keys in batches (repair.ts), and ends early when it has used up its requests.
  */
 import { type CallOptions, hasCode, type ListKey, type QuorumKV } from "../../client/index.ts";
-import { type Attempt, maxSteps } from "../attempt.ts";
+import type { Attempt } from "../attempt.ts";
+import { batchBytes, toBatches } from "../batches.ts";
 import {
   badParameter,
   checkCount,
@@ -46,9 +47,6 @@ export interface DryRunResult extends RewriteResult {
 
 /** A page of up to 100 records begins no batch after this many requests. The Free plan allows a Worker 50. */
 const requestBudget = 36;
-
-/** The values of a batch fit into one request, also after escaping. */
-const batchBytes = 400_000;
 
 export async function rewritePage<Input, Value>(
   kv: QuorumKV,
@@ -212,25 +210,4 @@ class RewritePage<Value> {
     }
     return batches[0]?.[0]!.name;
   }
-}
-
-/** @param steps the reads or writes of a transaction that each key needs. */
-function toBatches<Key>(
-  keys: readonly Key[],
-  steps: number,
-  bytesOf: (key: Key) => number,
-): Key[][] {
-  const batches: Key[][] = [];
-  let bytes = 0;
-  for (const key of keys) {
-    const last = batches.at(-1);
-    bytes += bytesOf(key);
-    if (last && bytes <= batchBytes && (last.length + 1) * steps < maxSteps) {
-      last.push(key);
-    } else {
-      batches.push([key]);
-      bytes = bytesOf(key);
-    }
-  }
-  return batches;
 }

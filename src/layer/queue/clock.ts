@@ -73,11 +73,17 @@ export class StoreClock {
     return sample ? sample.storeMs + performance.now() - sample.sentMs : Date.now();
   }
 
-  /** Returns a time for a new job. It rises with each call, because the clock of a Worker stands still between requests. */
-  tick(): number {
-    const nowMs = this.#isRecent() ? this.earliestMs : Date.now();
-    const isAhead = this.#lastTickMs >= nowMs && this.#lastTickMs < nowMs + maxDriftMs;
-    this.#lastTickMs = isAhead ? this.#lastTickMs + 1 : Math.ceil(nowMs);
-    return this.#lastTickMs;
+  /** The best estimate without a request. */
+  get nowMs(): number {
+    return this.#isRecent() ? this.earliestMs : Date.now();
+  }
+
+  /** Returns the time for a new job. It never falls, except that a corrected clock must not lengthen a delay. */
+  tick(delayMs: number): number {
+    const { nowMs } = this;
+    this.#lastTickMs = Math.max(this.#lastTickMs, nowMs);
+    return delayMs > 0
+      ? Math.min(this.#lastTickMs, nowMs + maxDriftMs) + delayMs
+      : this.#lastTickMs;
   }
 }

@@ -1,37 +1,32 @@
-/** Runs the handler of a queue: for the jobs that are due, or for all jobs as they become due. */
-import { type QuorumKV, QuorumKVError } from "../../client/index.ts";
+/** Keeps a number of handlers busy: with the jobs that are due, or with all jobs as they become due. */
 import { abortWith, ignore, pause, stop, until } from "../../client/time.ts";
-import type { Tx } from "../attempt.ts";
-import { isRetryable, needsList, pauseAfter } from "../errors.ts";
-import type { StoreClock } from "./clock.ts";
-import { parseReceipt, type Receipt } from "./receipt.ts";
+import { GroupCommit } from "../commit.ts";
+import { isTransient, needsList, pauseAfter } from "../errors.ts";
+import { checkCount, checkDuration, checkFunction, type Duration } from "../options.ts";
+import { warn } from "../warnings.ts";
+import { DueJobs } from "./due-jobs.ts";
+import { firstReceiptOf } from "./layout.ts";
+import { Picker } from "./picker.ts";
+import { type ErrorHandler, type Handler, RunningJob } from "./running-job.ts";
+import { type Claim, Transitions } from "./transitions.ts";
 
-export interface Job<Data> {
-  readonly id: string;
-  readonly data: Data;
-  /** Counts from 1. */
-  readonly attempt: number;
-  /** Valid until the job is acknowledged, has failed, or is claimed again. Another request or process can use it. */
-  readonly receipt: string;
-}
-
-/** Writes that take effect together with the acknowledgement, or not at all. The function runs again after a conflict. */
-export type Effects = (tx: Tx) => unknown;
-
-/** `signal` aborts at the end of the job's timeout. */
-export type Handler<Data> = (
-  job: Job<Data>,
-  signal: AbortSignal,
-) => Effects | void | Promise<Effects | void>;
-
-/** `job` is undefined for an error of the store. */
-export type ErrorHandler = (error: unknown, job?: Pick<Job<unknown>, "id" | "attempt">) => void;
-
-export interface ConsumerOptions {
-  /** Stops the consumer after the job that is running. */
+export interface RunOptions {
+  /** Stops the consumer after the jobs that are running. */
   readonly signal?: AbortSignal | undefined;
   /** Receives each failed attempt, and each error after which `listen` continues. Default: `console.error`. */
   readonly onError?: ErrorHandler | undefined;
+}
+
+export interface ConsumerOptions extends RunOptions {
+  /** The most jobs that run at once. Default 1. */
+  readonly concurrency?: number | undefined;
+}
+
+export interface DrainOptions extends ConsumerOptions {
+  /** The most jobs to begin. */
+  readonly maxJobs?: number | undefined;
+  /** No job begins after this time. */
+  readonly maxTime?: Duration | undefined;
 }
 
 export interface DrainResult {
@@ -39,194 +34,240 @@ export interface DrainResult {
   done: number;
   /** Scheduled for a retry, or turned into a dead letter. */
   failed: number;
-  /** Claimed by another consumer before the result was recorded. */
+  /** Cancelled, or claimed by another consumer before the result was recorded. */
   lost: number;
 }
 
-export interface ClaimHooks extends ConsumerOptions {
-  /** Receives the errors of the jobs that fail without reaching a handler. */
-  readonly onError?: ErrorHandler;
-  readonly onListStart?: () => void;
-  /** Receives the first jobs of a queue in which none is due, and whether more follow. */
-  readonly onIdle?: (waiting: readonly Receipt[], hasMore: boolean) => void;
-}
-
-export interface Claimed<Data> {
-  readonly job: Job<Data>;
-  /** The time, by `performance.now`, from which another consumer may claim the job. */
-  readonly endMs: number;
-}
-
-/** The queue as a consumer uses it. */
-export interface Source<Data> {
-  readonly name: string;
-  readonly timeoutMs: number;
-  claim(hooks: ClaimHooks): Promise<Claimed<Data> | null>;
-  ack(receipt: string, effects?: Effects): Promise<boolean>;
-  fail(receipt: string, error: unknown): Promise<boolean>;
-}
-
-/** The longest pause of an idle listener before a claim. It keeps all listeners from going for a new job together. */
-const maxJitterMs = 250;
+const maxConcurrency = 1000;
 
 /** A listener that has lost a job to another one leaves the next jobs to it, for at most this long. */
 const maxYieldMs = 2000;
 
-/** An idle listener remembers this many waiting jobs, and then lists the first ones again. */
-const maxWaiting = 1000;
+/** An overdue handler counts against the concurrency for this long. It may never return, and must not stop its consumer. */
+const maxOverdueMs = (timeoutMs: number): number => Math.max(60_000, 10 * timeoutMs);
 
-const maxTimerMs = 2 ** 31 - 1;
+export class Consumer<Data> {
+  readonly #jobs: Transitions<Data>;
+  readonly #picker: Picker<Data>;
+  readonly #handler: Handler<Data>;
+  readonly #options: DrainOptions;
+  readonly #concurrency: number;
+  readonly #maxJobs: number;
+  readonly #counts: DrainResult = { done: 0, failed: 0, lost: 0 };
+  /** Aborts when no further job may begin. */
+  readonly #end = new AbortController();
+  /** The jobs whose result is not recorded yet. */
+  readonly #active = new Set<Promise<void>>();
+  /** The timers of the handlers that have outlasted their job. */
+  readonly #overdue = new Set<ReturnType<typeof setTimeout>>();
+  /** The errors of the store that end the consumer. */
+  readonly #errors: unknown[] = [];
+  #isListener = false;
+  #begun = 0;
+  /** The number of times that a job or an overdue handler has ended. */
+  #ended = 0;
+  #wake = ignore;
 
-export const jobTimeout = (name: string, id: string, timeoutMs: number): QuorumKVError =>
-  new QuorumKVError(
-    `job ${id} of ${name} has not finished within its timeout of ${timeoutMs} ms: raise the timeout of the queue, or split the job`,
-    { code: "job_timeout" },
-  );
+  constructor({ kv, settings }: Transitions<Data>, handler: Handler<Data>, options: DrainOptions) {
+    const { concurrency = 1, maxJobs = Infinity, onError = ignore } = options;
+    // Each job would otherwise fail, and use up its attempts.
+    checkFunction("the handler", handler);
+    checkFunction("onError", onError);
+    this.#concurrency = checkCount("concurrency", concurrency, maxConcurrency);
+    this.#maxJobs = maxJobs === Infinity ? maxJobs : checkCount("maxJobs", maxJobs, 1e9);
+    this.#jobs = new Transitions(kv, settings, concurrency > 1 ? new GroupCommit(kv) : undefined);
+    this.#picker = new Picker(this.#jobs);
+    this.#handler = handler;
+    this.#options = options;
+  }
 
-const logTo =
-  (name: string): ErrorHandler =>
-  (error, job) =>
-    console.error(
-      `quorumkv: ${job ? `attempt ${job.attempt} of job ${job.id}` : "a listener"} of ${name} has failed:`,
-      error,
-    );
-
-export async function drain<Data>(
-  source: Source<Data>,
-  handler: Handler<Data>,
-  { onError = logTo(source.name), ...hooks }: ClaimHooks,
-): Promise<DrainResult> {
-  const counts = { done: 0, failed: 0, lost: 0 };
-  const count: ErrorHandler = (error, job) => {
-    counts.failed++;
-    onError(error, job);
-  };
-  while (!hooks.signal?.aborted) {
-    const claimed = await source.claim({ ...hooks, onError: count }).catch((error: unknown) => {
-      if (hooks.signal?.aborted && error === hooks.signal.reason) return null;
-      throw error;
+  /** Runs the first attempt of one job, if that is due. */
+  run(id: string | null): Promise<DrainResult> {
+    const jobs = this.#jobs;
+    return this.#consume(async (signal) => {
+      if (id === null) return;
+      const [data] = await Promise.all([
+        jobs.kv.entry(jobs.keys.data(id), { consistency: "linearizable", signal }),
+        jobs.refreshClock(() => ({ signal })),
+      ]);
+      const first = firstReceiptOf(id, data);
+      if (!first || first.dueMs > jobs.clock.earliestMs) return;
+      for (const claim of await jobs.claim([first], jobs.settings.timeoutMs)) this.#begin(claim);
     });
-    if (claimed === null) break;
-    counts[await run(source, claimed, handler, onError)]++;
   }
-  return counts;
-}
 
-async function run<Data>(
-  source: Source<Data>,
-  { job, endMs }: Claimed<Data>,
-  handler: Handler<Data>,
-  onError: ErrorHandler,
-): Promise<keyof DrainResult> {
-  const timeout = new AbortController();
-  const { signal } = timeout;
-  const overdue = (): QuorumKVError => jobTimeout(source.name, job.id, source.timeoutMs);
-  const timer = setTimeout(() => timeout.abort(overdue()), Math.max(0, endMs - performance.now()));
-  try {
-    // A handler that ignores the signal must not block its consumer.
-    const result = await until(signal, (async () => handler(job, signal))());
-    const effects =
-      typeof result === "function"
-        ? (tx: Tx) => until(signal, Promise.resolve(result(tx)))
-        : undefined;
-    // The job has run, so a short outage must not make it run again.
-    for (let failures = 0, mayBeDone = false; ; failures++) {
-      try {
-        // No other consumer can have the job before the end of its timeout.
-        if ((await source.ack(job.receipt, effects)) || (mayBeDone && !signal.aborted))
-          return "done";
-        break;
-      } catch (error) {
-        if (!isRetryable(error) || signal.aborted) throw error;
-        mayBeDone ||= error.outcome === "unknown";
-        await pauseAfter(error, failures, signal).catch(ignore);
+  drain(): Promise<DrainResult> {
+    return this.#consume(async (signal) => {
+      while (this.#begun < this.#maxJobs) {
+        const ended = await this.#beginDueJobs(signal);
+        // A job that ends can enqueue another one.
+        if (ended !== this.#ended) continue;
+        if (this.#active.size === 0) return;
+        await this.#nextEnd(signal);
       }
-    }
-  } catch (error) {
-    onError(error, job);
-    return (await source.fail(job.receipt, error)) ? "failed" : "lost";
-  } finally {
-    stop(timer);
+    });
   }
-  onError(overdue(), job);
-  return "lost";
-}
 
-/** Drains the queue, and then sleeps until its watch shows a job that is due. */
-export async function listen<Data>(
-  source: Source<Data>,
-  kv: QuorumKV,
-  clock: StoreClock,
-  handler: Handler<Data>,
-  { signal, onError = logTo(source.name) }: ConsumerOptions,
-): Promise<void> {
-  const prefix = `${source.name}:due/`;
-  /** The due times by receipt: those of the last list, and of the changes since it began. */
-  const waiting = new Map<string, number>();
-  const hooks: ClaimHooks = {
-    onError,
-    onListStart: () => waiting.clear(),
-    onIdle(first, hasMore) {
-      for (const { text, dueMs } of first) waiting.set(text, dueMs);
-      // The jobs behind the list must not be forgotten if all listed ones are deleted.
-      if (hasMore) waiting.set("more", first.at(-1)?.dueMs ?? Infinity);
-    },
-  };
-  const leftMs = (): number =>
-    waiting.size === 0
-      ? Infinity
-      : waiting.size > maxWaiting
-        ? 0
-        : Math.min(...waiting.values()) - clock.earliestMs;
-  for (let failures = 0; ; failures++) {
-    const round = new AbortController();
-    const end = round.signal;
-    const detach = abortWith(signal, round);
-    let wake = ignore;
-    const follow = async (from: number): Promise<void> => {
-      for await (const { type, key } of kv.watch({ prefix, from, signal: end })) {
-        const receipt = parseReceipt(key.slice(prefix.length));
-        if (receipt && type === "put") waiting.set(receipt.text, receipt.dueMs);
-        else if (receipt) waiting.delete(receipt.text);
-        wake();
+  async listen(): Promise<void> {
+    this.#isListener = true;
+    await this.#consume(async (signal) => {
+      for (let failures = 0; ; failures++) {
+        const error = await this.#followWatch(() => (failures = 0)).catch(
+          (thrown: unknown) => thrown,
+        );
+        signal.throwIfAborted();
+        if (isTransient(error) && !needsList(error)) this.#report(error);
+        await pauseAfter(error, failures, signal);
       }
-    };
+    });
+  }
+
+  /** Runs jobs as they become due, until the watch or a request fails. */
+  async #followWatch(onIdle: () => void): Promise<never> {
+    const { kv, keys, clock } = this.#jobs;
+    const [round, dueJobs] = [new AbortController(), new DueJobs(clock)];
+    const [{ signal }, detach] = [round, abortWith(this.#end.signal, round)];
     try {
       const { revision } = await kv.list({
-        prefix,
+        prefix: keys.due,
         limit: 1,
         consistency: "linearizable",
-        signal: end,
+        signal,
       });
-      follow(revision).catch((error: unknown) => round.abort(error));
+      dueJobs.follow(kv, keys.due, revision, signal).catch((error: unknown) => round.abort(error));
       for (let isWoken = false; ; isWoken = true) {
-        const startMs = performance.now();
-        const { done, failed } = await drain(source, handler, { ...hooks, signal: end });
-        end.throwIfAborted();
-        failures = 0;
-        // A claim of the other listener takes about as long as the one that was in vain.
-        const inVainMs = isWoken && done + failed === 0 ? performance.now() - startMs : 0;
-        for (let isLeft = false; !isLeft;) {
-          for (let ms = leftMs(); ms > 0; ms = leftMs()) {
-            const woken = new Promise<void>((resolve) => (wake = resolve));
-            // The watch keeps a process alive, and only a waiting job needs a timer.
-            const timer =
-              ms < Infinity ? setTimeout(wake, Math.min(Math.ceil(ms), maxTimerMs)) : null;
-            await until(end, woken).finally(() => stop(timer));
-          }
-          const due = [...waiting].filter(([, dueMs]) => dueMs <= clock.earliestMs);
-          await pause(Math.min(maxYieldMs, 3 * inVainMs) + maxJitterMs * Math.random(), end);
-          isLeft = waiting.size > maxWaiting || due.some(([receipt]) => waiting.has(receipt));
-        }
+        const [startMs, begun] = [performance.now(), this.#begun];
+        await this.#beginDueJobs(signal, dueJobs);
+        onIdle();
+        // The claim of the listener that has won takes about as long as the one that has lost.
+        const lostClaimMs = isWoken && this.#begun === begun ? performance.now() - startMs : 0;
+        await dueJobs.wait(Math.min(maxYieldMs, 3 * lostClaimMs), signal);
       }
-    } catch (error) {
+    } finally {
       detach();
-      if (signal?.aborted) return;
       round.abort();
-      // This throws at once, unless a later attempt can succeed.
-      const paused = pauseAfter(error, failures, signal).catch(ignore);
-      if (!needsList(error)) onError(error);
-      await paused;
     }
+  }
+
+  /** Runs a loop that begins jobs until it ends or is stopped, and then waits for their results. */
+  async #consume(loop: (signal: AbortSignal) => Promise<void>): Promise<DrainResult> {
+    const [end, { maxTime }] = [this.#end, this.#options];
+    const timer =
+      maxTime === undefined
+        ? null
+        : setTimeout(() => end.abort(), checkDuration("maxTime", maxTime, "1ms", "1d"));
+    const detach = abortWith(this.#options.signal, end);
+    try {
+      await loop(end.signal);
+    } catch (error) {
+      if (!end.signal.aborted || error !== end.signal.reason) this.#errors.push(error);
+    }
+    await Promise.all(this.#active);
+    detach();
+    for (const each of [timer, ...this.#overdue]) stop(each);
+    if (this.#errors.length > 0) throw this.#errors[0];
+    return this.#counts;
+  }
+
+  /** Claims jobs as places become free, until none is due. Returns the value that `#ended` had before the last list. */
+  async #beginDueJobs(signal: AbortSignal, dueJobs?: DueJobs): Promise<number> {
+    const { timeoutMs } = this.#jobs.settings;
+    while (this.#begun < this.#maxJobs) {
+      signal.throwIfAborted();
+      const [ended, options] = [
+        this.#ended,
+        { wanted: () => this.#room, timeoutMs, signal, dueJobs },
+      ];
+      if (this.#room === 0) {
+        // A drain waits for its overdue handlers only if other jobs are due.
+        if (this.#active.size === 0 && (await this.#picker.list(options)).due.length === 0)
+          return ended;
+        if (ended === this.#ended) await this.#nextEnd(signal);
+        continue;
+      }
+      const picked = await this.#picker.pick(options);
+      if (picked === null) return ended;
+      for (const claim of picked.claims) this.#begin(claim);
+      for (const { job, error } of picked.dead)
+        this.#report(error, { id: job.id, attempt: job.attempts });
+      this.#begun += picked.dead.length;
+      this.#counts.failed += picked.dead.length;
+    }
+    return this.#ended;
+  }
+
+  /** The number of jobs that may begin now. */
+  get #room(): number {
+    const free = this.#concurrency - this.#active.size - this.#overdue.size;
+    return Math.max(0, Math.min(free, this.#maxJobs - this.#begun));
+  }
+
+  #begin(claim: Claim): void {
+    this.#begun++;
+    const work = this.#end.signal.aborted ? this.#jobs.giveBack(claim) : this.#runJob(claim);
+    const active: Promise<void> = work
+      .catch((error: unknown) => {
+        if (this.#isListener && isTransient(error)) return this.#report(error);
+        this.#errors.push(error);
+        this.#end.abort();
+      })
+      .then(() => {
+        this.#active.delete(active);
+        this.#noteEnd();
+      });
+    this.#active.add(active);
+  }
+
+  async #runJob(claim: Claim): Promise<void> {
+    const job = new RunningJob(this.#jobs, claim);
+    try {
+      const result = await job.run(this.#handler, (error, which) => this.#report(error, which));
+      this.#counts[result]++;
+    } finally {
+      if (job.handlerEnd) this.#keepPlace(claim, job.handlerEnd);
+    }
+  }
+
+  #keepPlace({ receipt, timeoutMs }: Claim, handlerEnd: Promise<unknown>): void {
+    const { kv, settings } = this.#jobs;
+    const release = (): void => {
+      stop(timer);
+      if (this.#overdue.delete(timer)) this.#noteEnd();
+    };
+    const timer = setTimeout(() => {
+      release();
+      warn(
+        kv,
+        `the handler of job ${receipt.id} of ${settings.name} ignores its signal, and no longer counts against the concurrency`,
+      );
+    }, maxOverdueMs(timeoutMs));
+    this.#overdue.add(timer);
+    void handlerEnd.then(release);
+  }
+
+  #noteEnd(): void {
+    this.#ended++;
+    this.#wake();
+  }
+
+  async #nextEnd(signal: AbortSignal): Promise<void> {
+    await until(signal, new Promise<void>((resolve) => (this.#wake = resolve)));
+    // The other jobs of the same commit end a moment later.
+    if (this.#active.size > 0) await pause(0, signal);
+  }
+
+  /** Neither throws nor waits, whatever `onError` does. */
+  #report(...[error, job]: Parameters<ErrorHandler>): void {
+    const subject = job ? `attempt ${job.attempt} of job ${job.id}` : "a listener";
+    const log = (...more: unknown[]): void =>
+      console.error(
+        `quorumkv: ${subject} of ${this.#jobs.settings.name} has failed:`,
+        error,
+        ...more,
+      );
+    const { onError = (): void => log() } = this.#options;
+    (async () => onError(error, job))().catch((thrown: unknown) =>
+      log("\nonError has failed too:", thrown),
+    );
   }
 }

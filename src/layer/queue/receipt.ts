@@ -8,21 +8,27 @@ export interface Receipt {
   readonly text: string;
   /** The time of the store at which a consumer may claim the job; 0 for a new job without a delay. */
   readonly dueMs: number;
+  /** The time in the key, which orders the jobs. */
+  readonly timeMs: number;
   /** The claims so far. */
   readonly attempts: number;
   readonly id: string;
 }
 
+export const formatTime = (timeMs: number): string =>
+  String(Math.max(0, Math.ceil(timeMs))).padStart(15, "0");
+
 /** @param attempts `new` for a job without a delay, whose time only orders it, because the producer's clock may be wrong. */
-export const formatReceipt = (timeMs: number, attempts: number | "new", id: string): string =>
-  `${String(Math.ceil(timeMs)).padStart(15, "0")}/${attempts}/${id}`;
+export const toReceipt = (timeMs: number, attempts: number | "new", id: string): Receipt =>
+  parseReceipt(`${formatTime(timeMs)}/${attempts}/${id}`)!;
 
 /** Returns null for any other text. */
 export function parseReceipt(text: string): Receipt | null {
   const [, time, attempts, id] = /^(\d{15})\/(new|\d{1,9})\/([\w-]{1,64})$/.exec(text) ?? [];
   if (id === undefined) return null;
-  if (attempts === "new") return { text, dueMs: 0, attempts: 0, id };
-  return { text, dueMs: Number(time), attempts: Number(attempts), id };
+  const timeMs = Number(time);
+  if (attempts === "new") return { text, timeMs, dueMs: 0, attempts: 0, id };
+  return { text, timeMs, dueMs: timeMs, attempts: Number(attempts), id };
 }
 
 /** @throws QuorumKVError `bad_receipt` */

@@ -1,0 +1,69 @@
+/** The keys and values of a queue. They are a stored format, which docs/reference/queues.md describes. */
+import type { ListEntry, Transaction } from "../../client/index.ts";
+import { parseJson } from "../json.ts";
+import { encodeId } from "../keys.ts";
+import { parseReceipt, type Receipt } from "./receipt.ts";
+
+export interface FailedAttempt {
+  /** The error with its causes. */
+  readonly error: string;
+  /** The time, in ISO 8601. */
+  readonly failedAt: string;
+}
+
+export interface DeadLetter {
+  readonly data: unknown;
+  readonly attempts: number;
+  readonly error: string;
+  /** Missing in a letter of release 0.5. */
+  readonly failedAt?: string;
+}
+
+export interface ListedJob extends Receipt {
+  /** Only while the job waits for a retry. */
+  readonly failure?: FailedAttempt;
+}
+
+export class QueueKeys {
+  readonly due: string;
+  readonly dead: string;
+  readonly #data: string;
+
+  constructor(name: string) {
+    this.due = `${name}:due/`;
+    this.dead = `${name}:dead/`;
+    this.#data = `${name}:data/`;
+  }
+
+  data(id: string): string {
+    return this.#data + encodeId(id);
+  }
+
+  /** The metadata of the job names its first receipt, so that its id finds a job that no consumer has claimed. */
+  add(
+    tx: { put(key: string, value: string, options?: Parameters<Transaction["put"]>[2]): unknown },
+    { id, text: receipt }: Receipt,
+    json: string,
+  ): void {
+    tx.put(this.data(id), json, { contentType: "application/json", metadata: { receipt } });
+    tx.put(this.due + receipt, "");
+  }
+
+  jobsIn(keys: readonly ListEntry[]): ListedJob[] {
+    return keys.flatMap(({ name, value }) => {
+      const receipt = parseReceipt(name.slice(this.due.length));
+      if (!receipt || value === "") return receipt ?? [];
+      const { error, failedAt } = Object(parseJson(value)) as Partial<FailedAttempt>;
+      const isFailure = typeof error === "string" && typeof failedAt === "string";
+      return isFailure ? { ...receipt, failure: { error, failedAt } } : receipt;
+    });
+  }
+}
+
+export function firstReceiptOf(
+  id: string,
+  data: { readonly metadata: unknown } | null,
+): Receipt | null {
+  const receipt = parseReceipt(String((data?.metadata as { receipt?: unknown } | null)?.receipt));
+  return receipt?.id === id ? receipt : null;
+}

@@ -1,0 +1,161 @@
+/**
+ * Runs the handler for one claimed job, and records its result.
+ *
+ * A handler can also extend or end its job through the queue, with any client. The queue finds the running job by its
+ * receipt, so that the consumer follows the change, and does not mistake it for a timeout.
+ */
+import { ignore, stop, type Timer, until } from "../../client/time.ts";
+import { isTransient, pauseAfter } from "../errors.ts";
+import type { Receipt } from "./receipt.ts";
+import {
+  type Claim,
+  type Effects,
+  type Hold,
+  type Job,
+  jobTimeout,
+  noLimits,
+  type Transitions,
+} from "./transitions.ts";
+
+/** `signal` aborts at the end of the job's timeout. */
+export type Handler<Data> = (
+  job: Job<Data>,
+  signal: AbortSignal,
+) => Effects | void | Promise<Effects | void>;
+
+/** `job` is undefined for an error of the store. */
+export type ErrorHandler = (error: unknown, job?: Pick<Job<unknown>, "id" | "attempt">) => void;
+
+export type Result = "done" | "failed" | "lost";
+
+/** The jobs that run in this isolate, by their first and their current receipt. */
+const running = new Map<string, RunningJob<unknown>>();
+
+/** A Worker's request can be cancelled at any point, and then leaves its jobs in the map for this long. */
+const forgetAfterMs = 60_000;
+
+export const findRunning = (receipt: Receipt): RunningJob<unknown> | undefined =>
+  running.get(receipt.text);
+
+export class RunningJob<Data> {
+  /** Resolves when the handler returns or throws, also after its timeout. Null unless the handler runs. */
+  handlerEnd: Promise<unknown> | null = null;
+  readonly #jobs: Transitions<Data>;
+  readonly #claim: Claim;
+  readonly #timeout = new AbortController();
+  #job: Pick<Job<unknown>, "id" | "attempt" | "receipt">;
+  #hold: Hold;
+  #timer: Timer = null;
+  #result: Result | undefined;
+  /** The last extension, which changes the receipt. Every other step waits for it. */
+  #extension: Promise<unknown> = Promise.resolve();
+  /** The calls that are ending the job. */
+  readonly #endings = new Set<Promise<boolean>>();
+
+  constructor(jobs: Transitions<Data>, claim: Claim) {
+    const { id, attempts, text } = claim.receipt;
+    this.#jobs = jobs;
+    this.#claim = claim;
+    this.#hold = claim;
+    this.#job = { id, attempt: attempts, receipt: text };
+  }
+
+  /** @throws QuorumKVError if the store has not recorded the result. */
+  async run(handler: Handler<Data>, onError: ErrorHandler): Promise<Result> {
+    const [jobs, { signal }] = [this.#jobs, this.#timeout];
+    this.#register();
+    this.#startTimer();
+    try {
+      const handled = jobs.toJob(this.#claim).then((job) => {
+        this.#job = job;
+        return handler(job, signal);
+      });
+      this.handlerEnd = handled.catch(ignore).then(() => (this.handlerEnd = null));
+      const result = await until(signal, handled);
+      const effects: Effects | undefined =
+        typeof result === "function"
+          ? (tx) => until(signal, Promise.resolve(result(tx)))
+          : undefined;
+      if (effects && this.#result === "done")
+        throw new Error(
+          `job ${this.#job.id} is acknowledged already, so the writes that the handler returns do not commit`,
+        );
+      await this.#record("done", (receipt) => jobs.ack(receipt, noLimits, effects));
+      // Before the timeout, only a deliberate call can have ended the job.
+      if (!this.#result && signal.aborted) onError(signal.reason, this.#job);
+    } catch (error) {
+      const isTimeout = signal.aborted && error === signal.reason;
+      if (!(isTimeout && this.#result)) onError(error, this.#job);
+      await this.#record("failed", (receipt) => jobs.fail(receipt, noLimits, error));
+    } finally {
+      stop(this.#timer);
+      for (const { receipt } of [this.#claim, this.#hold]) running.delete(receipt.text);
+    }
+    return this.#result ?? "lost";
+  }
+
+  #register(): void {
+    const limitMs = performance.now() - forgetAfterMs;
+    for (const [receipt, job] of running) if (job.#hold.endMs < limitMs) running.delete(receipt);
+    running.set(this.#claim.receipt.text, this);
+  }
+
+  /** An extension does not touch the timer, which belongs to the consumer's request. */
+  #startTimer(): void {
+    const { endMs, timeoutMs, receipt } = this.#hold;
+    const expire = (): void => {
+      if (this.#hold.endMs > endMs) this.#startTimer();
+      else this.#timeout.abort(jobTimeout(this.#jobs.settings.name, receipt.id, timeoutMs));
+    };
+    this.#timer = setTimeout(expire, Math.max(0, endMs - performance.now()));
+  }
+
+  /** Retries until the timeout, so that a short outage neither runs the job again nor loses its error. */
+  async #record(result: Result, step: (receipt: Receipt) => Promise<boolean>): Promise<void> {
+    const { signal } = this.#timeout;
+    await until(signal, Promise.allSettled(this.#endings)).catch(ignore);
+    for (let failures = 0, mayBeRecorded = false; !this.#result; failures++) {
+      try {
+        await this.end(result, step);
+        // No other consumer can have the job before the end of its timeout.
+        if (mayBeRecorded && !signal.aborted) this.#result ??= result;
+        return;
+      } catch (error) {
+        if (!isTransient(error) || signal.aborted) throw error;
+        mayBeRecorded ||= error.outcome === "unknown";
+        await pauseAfter(error, failures, signal).catch(ignore);
+      }
+    }
+  }
+
+  /** Runs a step that ends the job, with the current receipt. */
+  async end(result: Result, step: (receipt: Receipt) => Promise<boolean>): Promise<boolean> {
+    const ending = this.#extension.then(async () => {
+      const hasEnded = await step(this.#hold.receipt);
+      if (hasEnded) this.#result = result;
+      return hasEnded;
+    });
+    this.#endings.add(ending);
+    return ending.finally(() => this.#endings.delete(ending));
+  }
+
+  noteCancelled(): void {
+    this.#result = "lost";
+  }
+
+  /** Runs a step that extends the job, with the current receipt, unless the job is overdue or ending. */
+  async extend(step: (receipt: Receipt) => Promise<Hold | undefined>): Promise<Hold | undefined> {
+    if (this.#endings.size > 0 || this.#timeout.signal.aborted) return undefined;
+    const extension = this.#extension.then(async () => {
+      const [old, next] = [this.#hold, await step(this.#hold.receipt)];
+      if (!next) return undefined;
+      if (old.receipt.text !== this.#claim.receipt.text) running.delete(old.receipt.text);
+      running.set(next.receipt.text, this);
+      this.#hold = next.endMs > old.endMs ? next : { ...old, receipt: next.receipt };
+      Reflect.set(this.#job, "receipt", next.receipt.text);
+      return next;
+    });
+    this.#extension = extension.catch(ignore);
+    return extension;
+  }
+}

@@ -1,0 +1,244 @@
+/**
+ * Moves jobs from one state to the next in the store.
+ *
+ * Invariant: each transition deletes the key of the job's receipt, and has that key as a condition. So a job is never lost
+ * or doubled, and the writes of its handler commit at most once.
+ */
+import { type QuorumKV, QuorumKVError, type Transaction } from "../../client/index.ts";
+import type { Attempt, Tx } from "../attempt.ts";
+import type { GroupCommit } from "../commit.ts";
+import { describe } from "../describe.ts";
+import { isRetryable, pauseAfter } from "../errors.ts";
+import { parseJson } from "../json.ts";
+import type { Limits } from "../options.ts";
+import { decode, type Schema } from "../schema.ts";
+import { runAttempts } from "../transact.ts";
+import { clockOf, type StoreClock } from "./clock.ts";
+import { firstReceiptOf, type ListedJob, QueueKeys } from "./layout.ts";
+import { parseReceipt, type Receipt, toReceipt } from "./receipt.ts";
+
+/** A job that fails with this error becomes a dead letter at once. */
+export class NonRetryableError extends Error {
+  override name = "NonRetryableError";
+}
+
+export const jobTimeout = (name: string, id: string, timeoutMs: number, more = ""): QuorumKVError =>
+  new QuorumKVError(
+    `job ${id} of ${name} has not finished within its timeout of ${timeoutMs} ms${more}: raise the timeout of the queue, call extend, or split the job`,
+    { code: "job_timeout" },
+  );
+
+/** The checked definition of a queue. */
+export interface Settings<Data> {
+  readonly name: string;
+  readonly schema: Schema<unknown, Data>;
+  readonly timeoutMs: number;
+  readonly retriesMs: readonly number[];
+  readonly onceForMs: number;
+}
+
+export interface Job<Data> {
+  readonly id: string;
+  readonly data: Data;
+  /** Counts from 1. */
+  readonly attempt: number;
+  /** Valid until the job ends, fails, is extended, or is claimed again. Another request or process can use it. */
+  readonly receipt: string;
+}
+
+/** Writes that take effect together with the acknowledgement, or not at all. The function runs again after a conflict. */
+export type Effects = (tx: Tx) => unknown;
+
+/** The right to run a job for a time. */
+export interface Hold {
+  readonly receipt: Receipt;
+  readonly timeoutMs: number;
+  /** The time, by `performance.now`, from which another consumer may claim the job. */
+  readonly endMs: number;
+}
+
+export interface Claim extends Hold {
+  readonly old: ListedJob;
+  readonly json: string;
+}
+
+/** `cancel` looks this often for a job that keeps moving. */
+const maxSearches = 5;
+
+export const noLimits: Limits = () => ({});
+
+export class Transitions<Data> {
+  readonly kv: QuorumKV;
+  readonly settings: Settings<Data>;
+  readonly keys: QueueKeys;
+  readonly clock: StoreClock;
+  readonly #group: GroupCommit | undefined;
+
+  constructor(kv: QuorumKV, settings: Settings<Data>, group?: GroupCommit) {
+    this.kv = kv;
+    this.settings = settings;
+    this.keys = new QueueKeys(settings.name);
+    this.clock = clockOf(kv);
+    this.#group = group;
+  }
+
+  refreshClock(limits: Limits): Promise<void> {
+    return this.clock.refresh(`${this.settings.name}:clock`, limits);
+  }
+
+  /** Claims the jobs that no other consumer has taken. The caller has refreshed the clock. */
+  claim(jobs: readonly ListedJob[], timeoutMs: number, signal?: AbortSignal): Promise<Claim[]> {
+    return this.#hold(jobs, 1, timeoutMs, signal);
+  }
+
+  /** Never shortens the timeout. Returns undefined if the receipt is no longer valid. */
+  async extend(
+    receipt: Receipt,
+    timeoutMs: number,
+    signal?: AbortSignal,
+  ): Promise<Hold | undefined> {
+    await this.refreshClock(() => ({ signal }));
+    return (await this.#hold([receipt], 0, timeoutMs, signal))[0];
+  }
+
+  /** Retries a request whose outcome is unknown, because its jobs would lose an attempt without having run. */
+  async #hold(
+    jobs: readonly ListedJob[],
+    newAttempts: number,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<Claim[]> {
+    const { kv, keys } = this;
+    const [endMs, dueMs] = [performance.now() + timeoutMs, this.clock.latestMs + timeoutMs];
+    const read = { consistency: "linearizable", signal } as const;
+    let claims = jobs.map((old) => {
+      const receipt = toReceipt(Math.max(dueMs, old.dueMs), old.attempts + newAttempts, old.id);
+      return { old, receipt, timeoutMs, endMs, json: "" };
+    });
+    for (let failures = 0, mayBeMine = false; claims.length > 0;) {
+      try {
+        const txn: Transaction = kv.txn({ signal });
+        for (const { old } of claims) txn.get(keys.data(old.id), "text");
+        for (const { old, receipt } of claims) {
+          const key = keys.due + old.text;
+          txn.check({ key, exists: true });
+          txn.delete(key).put(keys.due + receipt.text, "");
+        }
+        const { succeeded, results, failed } = await txn.commit();
+        mayBeMine ||= succeeded;
+        const mine = succeeded ? claims : mayBeMine ? await this.#stored(claims, signal) : [];
+        for (const [i, claim] of mine.entries()) {
+          const json = results[i]?.op === "get" ? (results[i].entry?.value as string | null) : null;
+          claim.json = json ?? (await kv.get(keys.data(claim.old.id), read)) ?? "";
+        }
+        if (mine.length > 0) return mine;
+        claims = claims.filter(({ old }) => !failed!.includes(keys.due + old.text));
+      } catch (error) {
+        mayBeMine ||= isRetryable(error) && error.outcome === "unknown";
+        if (!mayBeMine || performance.now() >= endMs) throw error;
+        await pauseAfter(error, failures++, signal);
+      }
+    }
+    return [];
+  }
+
+  async #stored<Each extends Hold>(
+    holds: Each[],
+    signal: AbortSignal | undefined,
+  ): Promise<Each[]> {
+    const names = holds.map(({ receipt }) => this.keys.due + receipt.text);
+    const found = await this.kv.get(names, { consistency: "linearizable", signal });
+    return holds.filter((_, i) => found.get(names[i]!) === "");
+  }
+
+  /** @throws QuorumKVError `invalid_record`. During a deployment, newer code may understand the job at its next attempt. */
+  async toJob({ receipt: { id, attempts, text }, json }: Claim): Promise<Job<Data>> {
+    const data = await decode(this.settings.schema, this.keys.data(id), json);
+    return { id, data, attempt: attempts, receipt: text };
+  }
+
+  /** Undoes a claim: the job keeps its place and its attempt. */
+  giveBack({ receipt, old }: Claim): Promise<boolean> {
+    return this.#leave(receipt, noLimits, (tx) =>
+      tx.put(this.keys.due + old.text, old.failure ?? ""),
+    );
+  }
+
+  ack(receipt: Receipt, limits: Limits, effects?: Effects): Promise<boolean> {
+    return this.#leave(receipt, limits, async (tx) => {
+      await effects?.(tx);
+      tx.delete(this.keys.data(receipt.id));
+    });
+  }
+
+  /** Schedules the next attempt, or turns the job into a dead letter. */
+  async fail(receipt: Receipt, limits: Limits, thrown: unknown): Promise<boolean> {
+    const [{ id, attempts }, { keys, clock }] = [receipt, this];
+    const waitMs =
+      thrown instanceof NonRetryableError ? undefined : this.settings.retriesMs[attempts - 1];
+    if (waitMs !== undefined) await this.refreshClock(limits);
+    const error = describe(thrown);
+    const failure = { error, failedAt: new Date(clock.nowMs).toISOString() };
+    if (waitMs === undefined) {
+      return this.ack(receipt, limits, async (tx) => {
+        const text = (await tx.get(keys.data(id))) ?? "";
+        const { data = text } = { data: parseJson(text) };
+        const letter = JSON.stringify({ data, attempts, ...failure });
+        tx.put(keys.dead + id, letter, { contentType: "application/json" });
+      });
+    }
+    // The random part spreads the retries of jobs that have failed together.
+    const dueMs = Math.ceil(clock.earliestMs + waitMs * (1 + Math.random() / 4));
+    // An equal key would keep the old receipt valid.
+    const next = toReceipt(dueMs === receipt.dueMs ? dueMs + 1 : dueMs, attempts, id);
+    return this.#leave(receipt, limits, (tx) => tx.put(keys.due + next.text, failure));
+  }
+
+  /** Deletes a waiting or running job. Returns its last receipt, or null if there is no such job. */
+  async cancel(id: string, limits: Limits): Promise<Receipt | null> {
+    for (let searches = 0; searches <= maxSearches; searches++) {
+      const data = await this.kv.entry(this.keys.data(id), {
+        consistency: "linearizable",
+        ...limits(),
+      });
+      if (data === null) return null;
+      const receipt = searches === 0 ? firstReceiptOf(id, data) : await this.#search(id, limits);
+      if (receipt && (await this.ack(receipt, limits))) return receipt;
+    }
+    const message = `job ${id} of ${this.settings.name} has moved during each of ${maxSearches} searches, or has lost its key in ${this.keys.due}`;
+    throw new QuorumKVError(message, { code: "precondition_failed", retryable: true });
+  }
+
+  /** Begins at the end, because a claimed job lies behind the backlog. */
+  async #search(id: string, limits: Limits): Promise<Receipt | null> {
+    const prefix = this.keys.due;
+    for await (const { name } of this.kv.keys({
+      prefix,
+      reverse: true,
+      consistency: "linearizable",
+      ...limits(),
+    }))
+      if (name.endsWith(`/${id}`)) return parseReceipt(name.slice(prefix.length));
+    return null;
+  }
+
+  /** Deletes the key of a receipt, together with other writes. Returns false if the receipt is no longer valid. */
+  #leave({ text }: Receipt, limits: Limits, writes: Effects): Promise<boolean> {
+    const key = this.keys.due + text;
+    const step = async (tx: Attempt): Promise<boolean> => {
+      // Only a conflict needs the read, to learn whether the receipt has caused it.
+      if (!tx.isRetry) tx.require({ key, exists: true });
+      else if (!(await tx.read([key]))[0]) return false;
+      try {
+        await writes(tx);
+      } catch (error) {
+        // The writes may fail only because another consumer has committed them.
+        await tx.confirm();
+        throw error;
+      }
+      tx.delete(key);
+      return true;
+    };
+    return runAttempts(this.kv, limits, step, this.#group);
+  }
+}
