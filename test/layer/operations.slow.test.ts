@@ -12,7 +12,7 @@ const quiet = { onError() {} };
 const range = (length: number) => Array.from({ length }, (_, i) => i);
 const fill = (kv: QuorumKV, count: number) =>
   transact(kv, (tx) => Promise.all(range(count).map(async (n) => (await jobs(tx).enqueue(n))!)));
-const giveUp = () => Promise.reject(new NonRetryableError("no"));
+const giveUp = () => Promise.reject(new NonRetryableError("no".repeat(100)));
 
 test.each([() => JSON.parse("{"), async () => JSON.parse("{")])(
   "A failing onError stops nothing, and the attempt keeps its causes (%#)",
@@ -59,7 +59,7 @@ test("An overdue handler keeps its place, but not for ever", () =>
   withStore(async ({ kv, world }) => {
     await fill(kv, 3);
     const startsMs: number[] = [];
-    await jobs(kv).drain(({ data }) => {
+    await jobs(kv).drain(async ({ data }) => {
       startsMs.push(Date.now());
       return data === 0 ? world.pause(30_000) : new Promise<void>(() => {});
     }, quiet);
@@ -199,20 +199,21 @@ test("A late retry does not run a job that has ended since", () =>
 test("A listener continues when a full namespace has room again", () =>
   withStore(
     async ({ kv, world }) => {
-      await fill(kv, 1);
+      await fill(kv, 2);
       // The leader measures its size once a second, so these puts take it well beyond the limit.
       await Promise.allSettled(range(5).map((n) => kv.put(`ballast/${n}`, "x".repeat(900_000))));
       await world.pause(2000);
+      expect((await jobs(kv).drain(() => JSON.parse("{"), { ...quiet, maxJobs: 1 })).failed).toBe(1);
       const [stop, errors] = [new AbortController(), [] as unknown[]];
-      const listening = jobs(kv).listen(() => stop.abort(), {
+      const listening = jobs(kv).listen(({ attempt }) => (attempt === 1 ? giveUp() : stop.abort()), {
         signal: stop.signal,
         onError: (error) => errors.push(error),
       });
-      await world.pause(10_000);
-      expect(errors[0]).toMatchObject({ code: "storage_full" });
+      await world.pause(5000);
+      expect(errors[1]).toMatchObject({ code: "storage_full" });
       await kv.deletePrefix("ballast/");
       await listening;
-      expect(await kv.count({ prefix: "jobs" })).toBe(0);
+      expect(await kv.count({ prefix: "jobs:due/" })).toBe(1);
     },
     { vars: { STORAGE_BYTES: "2000000" } },
   ));

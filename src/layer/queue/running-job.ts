@@ -5,7 +5,7 @@
  * receipt, so that the consumer follows the change, and does not mistake it for a timeout.
  */
 import { ignore, stop, type Timer, until } from "../../client/time.ts";
-import { isTransient, pauseAfter } from "../errors.ts";
+import { isRetryable, pauseAfter } from "../errors.ts";
 import type { Receipt } from "./receipt.ts";
 import {
   type Claim,
@@ -121,7 +121,7 @@ export class RunningJob<Data> {
         if (mayBeRecorded && !signal.aborted) this.#result ??= result;
         return;
       } catch (error) {
-        if (!isTransient(error) || signal.aborted) throw error;
+        if (!isRetryable(error) || signal.aborted) throw error;
         mayBeRecorded ||= error.outcome === "unknown";
         await pauseAfter(error, failures, signal).catch(ignore);
       }

@@ -4,7 +4,7 @@
  * Invariant: each transition deletes the key of the job's receipt, and has that key as a condition. So a job is never lost
  * or doubled, and the writes of its handler commit at most once.
  */
-import { type QuorumKV, QuorumKVError, type Transaction } from "../../client/index.ts";
+import { hasCode, type QuorumKV, QuorumKVError, type Transaction } from "../../client/index.ts";
 import type { Attempt, Tx } from "../attempt.ts";
 import type { GroupCommit } from "../commit.ts";
 import { describe } from "../describe.ts";
@@ -191,7 +191,13 @@ export class Transitions<Data> {
     const dueMs = Math.ceil(clock.earliestMs + waitMs * (1 + Math.random() / 4));
     // An equal key would keep the old receipt valid.
     const next = toReceipt(dueMs === receipt.dueMs ? dueMs + 1 : dueMs, attempts, id);
-    return this.#leave(receipt, limits, (tx) => tx.put(keys.due + next.text, failure));
+    const schedule = (value: typeof failure | ""): Promise<boolean> =>
+      this.#leave(receipt, limits, (tx) => tx.put(keys.due + next.text, value));
+    return schedule(failure).catch((refusal: unknown) => {
+      // A full namespace still accepts a write that adds no data.
+      if (hasCode(refusal, "storage_full")) return schedule("");
+      throw refusal;
+    });
   }
 
   /** Deletes a waiting or running job. Returns its last receipt, or null if there is no such job. */
