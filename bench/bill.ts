@@ -1,6 +1,6 @@
 /**
- * Bills traffic that arrives at random, in virtual time: `npm run bench:bill`. It writes the prices and the chart of
- * docs/reference/cost.md, and takes about seven minutes. `npm run bench:bill -- ttl get --rates 1,20` only prints some lines.
+ * Bills traffic that arrives at random, in virtual time: `npm run bench -- bill`. It writes the prices and the chart of
+ * docs/reference/cost.md, and takes about seven minutes. `npm run bench -- bill ttl get --rates 1,20` only prints some lines.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,5 +1,5 @@
 /**
- * Measures the share of calls that fail while one region is degraded, in virtual time: `npm run bench:degraded`. Updates
+ * Measures the share of calls that fail while one region is degraded, in virtual time: `npm run bench -- degraded`. Updates
  * docs/internals/geography-simulation.md and its chart.
  *
  * With kinds of faults as arguments, or with `--rate N` (4 calls a second), `--replicas 3|5` or `--seed N` (1), it only prints.

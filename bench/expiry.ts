@@ -1,6 +1,6 @@
 /**
  * Measures how long unrelated requests wait while many keys expire at once, and while a history is deleted:
- * `npm run bench:expiry -- KEYS VALUE_BYTES` (default 10,000 of 1,000 bytes), with one replica and with three.
+ * `npm run bench -- expiry KEYS VALUE_BYTES` (default 10,000 of 1,000 bytes), with one replica and with three.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

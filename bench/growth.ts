@@ -1,5 +1,5 @@
 /**
- * Measures whether puts slow down as a namespace grows: `npm run bench:growth -- [--bytes N] KEYS …` (default
+ * Measures whether puts slow down as a namespace grows: `npm run bench -- growth [--bytes N] KEYS …` (default
  * 1,000 to 1,000,000, with values of 100 bytes). For each number of keys, all written through the log, it prints latency,
  * throughput, processor time, and the time from a restart of all replicas to the first response (the median of 15);
  * then the memory of active groups, for each number in `--groups N,…` (default 1,100,1000).

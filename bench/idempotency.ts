@@ -1,5 +1,5 @@
 /**
- * Measures a replica with many idempotency keys, on SQLite in a file: `npm run bench:idempotency -- [RECORDS]` (default
+ * Measures a replica with many idempotency keys, on SQLite in a file: `npm run bench -- idempotency [RECORDS]` (default
  * 1,000,000). Adds records with UUIDs directly to their table. At a hundredth, a tenth and all of the records, the state machine
  * applies entries of 64 puts with idempotency keys, and starts cold. Then all records expire. Times are CPU times.
  */

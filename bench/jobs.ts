@@ -1,4 +1,4 @@
-/** Bills a million jobs of a queue, in virtual time: `npm run bench:jobs`. It writes the table of docs/reference/queues.md. */
+/** Bills a million jobs of a queue, in virtual time: `npm run bench -- jobs`. It writes the table of docs/reference/queues.md. */
 import {
   type DrainFigures,
   drainRate,

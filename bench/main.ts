@@ -1,80 +1,46 @@
-/**
- * Compares quorumkv with the alternatives on this machine: `npm run bench`. Each round starts all
- * stores again and applies the same loads in turn. Updates docs/reference/performance.md and its chart with
- * the medians of all rounds.
- *
- * `--rounds N` (3), `--seconds S` per load (3), `--only TEXT` only loads whose name contains it;
- * this updates nothing. `--part stores` or `--part cache` measures and updates only the comparison of
- * the stores, or only the gets from the edge cache.
- */
-import { parseArgs } from "node:util";
-import { measureCachedReads } from "./cached-reads.ts";
-import { type Figures, measure } from "./load/measure.ts";
-import { type NamedLoad, allLoads, filling } from "./loads.ts";
-import { writeMeasured } from "./markdown.ts";
-import { hasEtcd } from "./peers/etcd.ts";
-import { writeReport } from "./report.ts";
-import { type SubjectName, startSubject, subjectNames } from "./stores.ts";
-import type { Subject } from "./subject.ts";
+/** Runs one benchmark: `npm run bench -- NAME [ARGUMENT…]`. The first comment of its file describes the arguments. */
+import { spawnSync } from "node:child_process";
+import { join } from "node:path";
 
-const { values } = parseArgs({
-  options: {
-    rounds: { type: "string", default: "3" },
-    seconds: { type: "string", default: "3" },
-    only: { type: "string", default: "" },
-    part: { type: "string" },
-  },
-});
-const { part = values.only === "" ? "all" : "stores" } = values;
-if (!["all", "stores", "cache"].includes(part)) throw new Error("--part must be stores or cache");
-const conditions = { rounds: Number(values.rounds), seconds: Number(values.seconds) };
-const loads = allLoads(conditions.seconds).filter(({ name }) => name.includes(values.only));
-const names = subjectNames.filter((name) => !name.startsWith("etcd") || hasEtcd());
+const simulated = ["--import", new URL("../test/world/register.ts", import.meta.url).href];
 
-const measured = new Map<SubjectName, Map<string, Figures[]>>(
-  names.map((name) => [name, new Map(loads.map((load) => [load.name, []]))]),
-);
+const benchmarks = new Map<string, readonly [about: string, file: string, ...flags: string[]]>([
+  ["throughput", ["rates beside a plain Durable Object and etcd (the default)", "throughput.ts"]],
+  ["bill", ["simulated prices of requests", "bill.ts", ...simulated]],
+  ["compare", ["CPU time beside another commit", "deployed/compare.ts"]],
+  ["degraded", ["simulated failures beside a degraded region", "degraded.ts", ...simulated]],
+  ["deployed", ["CPU time of the leader, the followers and the Worker", "deployed/main.ts"]],
+  ["expiry", ["latency while many values expire", "expiry.ts"]],
+  ["geography", ["simulated latencies between regions", "geography/main.ts", ...simulated]],
+  ["growth", ["puts and restarts by the number of keys", "growth.ts"]],
+  ["idempotency", ["writes beside many idempotency keys", "idempotency.ts", "--expose-gc"]],
+  ["jobs", ["simulated rates and prices of queues", "jobs.ts", ...simulated]],
+  [
+    "load",
+    [
+      "simulated load from many isolates",
+      "scattered/main.ts",
+      "--max-semi-space-size=64",
+      ...simulated,
+    ],
+  ],
+  ["memory", ["memory of the largest requests", "memory.ts"]],
+  ["overload", ["an overload from one isolate", "overload.ts"]],
+  ["start", ["CPU time of a cold start", "start.ts"]],
+  ["state", ["the storage layer alone", "state.ts"]],
+  ["tokens", ["CPU time of a token check", "tokens.ts"]],
+  ["watchers", ["CPU time for each watcher", "watchers.ts"]],
+]);
 
-function note(name: SubjectName, load: NamedLoad, figures: Figures): void {
-  measured.get(name)!.get(load.name)!.push(figures);
-  const { perSecond, p50Ms, p99Ms, failures } = figures;
-  const cells = [load.name, name, `${perSecond.toFixed(0)}/s`, `${p50Ms.toFixed(2)} ms`];
-  const line = `${cells.map((cell) => cell.padEnd(30)).join("")}p99 ${p99Ms.toFixed(2)} ms`;
-  console.log(failures === 0 ? line : `${line}  ${failures} FAILED`);
+const given = process.argv.slice(2);
+const hasName = given[0] === "--help" || given[0]?.startsWith("-") === false;
+const name = hasName ? given.shift()! : "throughput";
+const benchmark = benchmarks.get(name);
+if (benchmark === undefined) {
+  if (name !== "--help") console.error(`There is no benchmark "${name}". The benchmarks are:`);
+  for (const [each, [about]] of benchmarks) console.error(`  ${each.padEnd(13)}${about}`);
+  process.exit(name === "--help" ? 0 : 2);
 }
-
-/**
- * Applies each load to all stores in direct succession, because the speed of a shared machine
- * changes.
- */
-async function measureAll(subjects: ReadonlyMap<SubjectName, Subject>): Promise<void> {
-  let filledBytes = 0;
-  for (const load of loads) {
-    for (const [name, subject] of subjects) {
-      if (load.valueBytes !== filledBytes) await measure(subject, filling(load.valueBytes));
-      note(name, load, await measure(subject, load));
-    }
-    filledBytes = load.valueBytes;
-  }
-}
-
-async function compareStores(): Promise<void> {
-  for (let round = 1; round <= conditions.rounds; round++) {
-    console.log(`round ${round} of ${conditions.rounds}`);
-    const subjects = new Map<SubjectName, Subject>();
-    try {
-      for (const name of names) subjects.set(name, await startSubject(name));
-      await measureAll(subjects);
-    } finally {
-      for (const subject of subjects.values()) await subject.stop();
-    }
-  }
-  if (values.only === "") writeReport(measured, conditions);
-}
-
-if (part !== "cache") await compareStores();
-if (part !== "stores") {
-  const report = await measureCachedReads(conditions);
-  console.log(`\n${report}`);
-  if (values.only === "") writeMeasured("reference/performance.md", report, "cached");
-}
+const [, file, ...flags] = benchmark;
+const command = [...flags, join(import.meta.dirname, file), ...given];
+process.exitCode = spawnSync(process.execPath, command, { stdio: "inherit" }).status ?? 1;

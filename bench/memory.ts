@@ -1,5 +1,5 @@
 /**
- * Measures the memory of one replica for the worst request of each kind: `npm run bench:memory -- VALUES FILTER`
+ * Measures the memory of one replica for the worst request of each kind: `npm run bench -- memory VALUES FILTER`
  * (default 256 values of 1 MiB, and all requests). Without a filter, it writes the table in docs/internals/benchmarks.md.
  *
  * The driver and the storage run in Node, on SQLite in a file. The result is the most heap and array buffer memory that

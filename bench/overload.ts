@@ -1,5 +1,5 @@
 /**
- * Measures overload: `npm run bench:overload`. Determines the peak rate with 256 clients that wait
+ * Measures overload: `npm run bench -- overload`. Determines the peak rate with 256 clients that wait
  * for each response, then offers multiples of it regardless of responses. Updates
  * docs/internals/benchmarks.md.
  *

@@ -1,5 +1,5 @@
 /**
- * Measures the storage code with a large state, on SQLite in a file: `npm run bench:state -- KEYS VALUE_BYTES`
+ * Measures the storage code with a large state, on SQLite in a file: `npm run bench -- state KEYS VALUE_BYTES`
  * (default 500,000 of 1,950 bytes, in their order). Then writes batches of 64 small values to random keys, and prints how
  * long a row of the log blocks the object; and the time from the opening of the storage to the first read, beside that of
  * an empty one.

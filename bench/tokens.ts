@@ -1,8 +1,8 @@
 /**
  * Measures the processor time that workerd takes to check the token of a request and its rights:
- * `npm run bench:tokens`.
+ * `npm run bench -- tokens`.
  */
-import { cpuSeconds } from "./load/measure.ts";
+import { cpuSeconds } from "../test/support/cpu-seconds.ts";
 import { median } from "./median.ts";
 import { startTokenChecks } from "./stores.ts";
 

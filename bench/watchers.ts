@@ -1,10 +1,10 @@
 /**
- * Measures the CPU time that watchers add to a put on workerd: `npm run bench:watchers`. Each replica has its own
+ * Measures the CPU time that watchers add to a put on workerd: `npm run bench -- watchers`. Each replica has its own
  * process. The puts alternate between namespaces with and without watchers, so the ratios come from one run.
  */
 import { get } from "node:http";
 import { startSeparately } from "./deployed/start.ts";
-import { cpuSeconds } from "./load/measure.ts";
+import { cpuSeconds } from "../test/support/cpu-seconds.ts";
 
 const rounds = 4;
 const store = await startSeparately("quorumkv");

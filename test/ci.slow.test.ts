@@ -47,8 +47,8 @@ test("Every test that reads WALKS gets it", () => {
 });
 
 test(".ci/soak runs every benchmark", () => {
-  const benchmarks = Object.keys(scripts).filter((name) => name.startsWith("bench"));
-  expect(captures(read(".ci/soak"), /^ +benchmark (\S+)/gm)).toEqual(benchmarks.toSorted());
+  const benchmarks = captures(read("bench/main.ts"), /\[\s*"(\w+)",\s*\[/g);
+  expect(captures(read(".ci/soak"), /^ +benchmark (\S+)/gm)).toEqual(benchmarks);
 });
 
 test.skipIf(process.platform === "win32")(

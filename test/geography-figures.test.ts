@@ -1,4 +1,4 @@
-/** The figures that the guide to geography copies from the tables which `npm run bench:geography` writes. */
+/** The figures that the guide to geography copies from the tables which `npm run bench -- geography` writes. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";

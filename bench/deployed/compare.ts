@@ -1,5 +1,5 @@
 /**
- * Compares the working tree with a commit, in alternating runs: `npm run bench:compare -- COMMIT`. Prints the median
+ * Compares the working tree with a commit, in alternating runs: `npm run bench -- compare COMMIT`. Prints the median
  * ratios of the leader's processor time and of the throughput.
  *
  * `--rounds N` (5), `--seconds S` per load (2), `--only TEXT` for the loads with that text in their name.

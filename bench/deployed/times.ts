@@ -1,4 +1,5 @@
-import { cpuSeconds, type Load, measure } from "../load/measure.ts";
+import { cpuSeconds } from "../../test/support/cpu-seconds.ts";
+import { type Load, measure } from "../load/measure.ts";
 import type { SeparateStore } from "./start.ts";
 
 /** Processor times in µs for each request. */

@@ -1,5 +1,5 @@
 /**
- * Measures latency between regions: `npm run bench:geography`. Runs the deployed Worker and its
+ * Measures latency between regions: `npm run bench -- geography`. Runs the deployed Worker and its
  * objects in simulated time, so the machine has no influence. Updates docs/internals/geography-simulation.md and its
  * chart.
  *

@@ -2,6 +2,7 @@ import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
+import { cpuSeconds } from "../../test/support/cpu-seconds.ts";
 import type { Subject } from "../subject.ts";
 import type { Job, Measured } from "./job.ts";
 
@@ -30,15 +31,6 @@ export async function measure(subject: Subject, load: Load): Promise<Figures> {
     cpuUs: ((cpuSeconds(pids) - before) / requests) * 1e6,
     memoryMb: pids.reduce((sum, pid) => sum + residentKb(pid), 0) / 1000,
   };
-}
-
-/** Reads processor time of a process and its threads in kernel ticks of 10 ms, see proc(5). */
-export function cpuSeconds(pids: readonly number[]): number {
-  const ticks = pids.map((pid) => {
-    const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]!.split(" ");
-    return Number(fields[11]) + Number(fields[12]);
-  });
-  return ticks.reduce((sum, each) => sum + each, 0) / 100;
 }
 
 const residentKb = (pid: number): number =>

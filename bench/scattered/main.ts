@@ -1,4 +1,4 @@
-/** `npm run bench:load`: scattered traffic on the simulated platform. docs/internals/load-simulation.md describes the options. */
+/** `npm run bench -- load`: scattered traffic on the simulated platform. docs/internals/load-simulation.md describes the options. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";

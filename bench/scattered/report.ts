@@ -42,15 +42,16 @@ async function measureRow(row: Row, run: Run, options: ReportOptions): Promise<s
   const figures = bySeed[0]!.map((_, i) => worstOf(bySeed.map((each) => each[i]!)));
   const cells = [
     row.title,
-    String(slowdown),
+    `${slowdown} ms`,
     figures.map(({ name, value, unit }) => `${name}: ${show(value, unit)}`).join("; "),
     figures
       .flatMap(({ goal, unit }) => (goal === null ? [] : `${goal[0]} ${show(goal[1], unit)}`))
       .join("; "),
-    figures.every(isMet) ? "yes" : "**no**",
+    figures.every(isMet) ? "goal met" : "GOAL MISSED",
   ];
   console.log(`${row.id}: ${cells.slice(2).join(" | ")}`);
-  return cells;
+  // The manual has only the results.
+  return cells.slice(0, 3);
 }
 
 /** Returns a table in Markdown, and prints each row as soon as it is measured. */
@@ -60,5 +61,5 @@ export async function measureRows(
   options: ReportOptions,
 ): Promise<string> {
   const cells = await Promise.all(rows.map((row) => measureRow(row, run, options)));
-  return table(["Load", "Slowdown", "Result", "Goal", "Met"], cells);
+  return table(["Load", "CPU time of a call", "Result"], cells);
 }

@@ -43,7 +43,7 @@ const count = (value: number): string => value.toLocaleString("en-US");
 
 const rate = (load: TrafficLoad, title: string, perSecond: number, slowdown: number): Row => ({
   id: `rate-${load}${slowdown > 1 ? "-slow" : ""}`,
-  title: `${count(perSecond)} ${title}`,
+  title: `${count(perSecond / slowdown)} ${title}`,
   slowdown,
   measure: async (run, conditions) => {
     const phases = [
@@ -104,7 +104,7 @@ const overload: Row = {
 /** No isolate knows of batchers before the jump. */
 const jump = (slowdown: number): Row => ({
   id: `jump${slowdown > 1 ? "-slow" : ""}`,
-  title: `a jump from 100 to ${count(2000)} requests a second`,
+  title: `a jump from ${100 / slowdown} to ${count(2000 / slowdown)} requests a second`,
   slowdown,
   measure: async (run, conditions) => {
     const phases = [
@@ -135,7 +135,7 @@ const failureTitles = {
 
 const survival = (event: keyof typeof failureTitles, perSecond: number, slowdown: number): Row => ({
   id: `${event}-${perSecond}${slowdown > 1 ? "-slow" : ""}`,
-  title: `${failureTitles[event]} at ${count(perSecond)} requests a second`,
+  title: `${failureTitles[event]} at ${count(perSecond / slowdown)} requests a second`,
   slowdown,
   measure: async (run, conditions) => {
     const phase = (await run(failure(event, perSecond, conditions))).phases.at(-1)!;

@@ -1,4 +1,4 @@
-/** The baseline of `bench:start`: a Worker with Hono and one route. */
+/** The baseline of ../start.ts: a Worker with Hono and one route. */
 import { Hono } from "hono";
 
 export default new Hono().get("/v1/ns/:ns/keys/*", (c) => c.text("value"));

@@ -159,7 +159,7 @@ test("a replica with an open event stream is evicted from memory", concurrent, a
   }
 });
 
-/** Founding a group takes a slow disk 250 ms, so `npm run bench:namespaces` tests hundreds. */
+/** Founding a group takes a slow disk 250 ms, so `npm run bench -- namespaces` tests hundreds. */
 const groups = 16;
 
 test(

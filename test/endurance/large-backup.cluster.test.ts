@@ -11,7 +11,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { cpuSeconds } from "../../bench/load/measure.ts";
+import { cpuSeconds } from "../support/cpu-seconds.ts";
 import { findRuntime } from "../../src/cluster/runtime-process.ts";
 import type { ClusterStatus } from "../../src/cluster/start.ts";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";

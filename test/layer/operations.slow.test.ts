@@ -71,7 +71,9 @@ test("A handler that extends its job keeps it, and commits once", () =>
     const { kv, world } = store;
     await fill(kv, 1);
     const late = jobs(
-      store.open({ intercept: (_, send) => send().finally(() => world.pause(1000)) }),
+      store.open({
+        intercept: (_, send) => send().then((response) => world.pause(1000).then(() => response)),
+      }),
     );
     const counts = await jobs(kv).drain(async ({ receipt }) => {
       for (const _ of range(3)) {
@@ -203,12 +205,17 @@ test("A listener continues when a full namespace has room again", () =>
       // The leader measures its size once a second, so these puts take it well beyond the limit.
       await Promise.allSettled(range(5).map((n) => kv.put(`ballast/${n}`, "x".repeat(900_000))));
       await world.pause(2000);
-      expect((await jobs(kv).drain(() => JSON.parse("{"), { ...quiet, maxJobs: 1 })).failed).toBe(1);
+      expect((await jobs(kv).drain(() => JSON.parse("{"), { ...quiet, maxJobs: 1 })).failed).toBe(
+        1,
+      );
       const [stop, errors] = [new AbortController(), [] as unknown[]];
-      const listening = jobs(kv).listen(({ attempt }) => (attempt === 1 ? giveUp() : stop.abort()), {
-        signal: stop.signal,
-        onError: (error) => errors.push(error),
-      });
+      const listening = jobs(kv).listen(
+        ({ attempt }) => (attempt === 1 ? giveUp() : stop.abort()),
+        {
+          signal: stop.signal,
+          onError: (error) => errors.push(error),
+        },
+      );
       await world.pause(5000);
       expect(errors[1]).toMatchObject({ code: "storage_full" });
       await kv.deletePrefix("ballast/");

@@ -1,4 +1,4 @@
-/** Requests of different kinds and costs beside each other. `npm run bench:load` has the runs at full size. */
+/** Requests of different kinds and costs beside each other. `npm run bench -- load` has the runs at full size. */
 import { describe, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
 import type { ClientBatch, ClientBatchResult } from "../../src/protocol/client.ts";

@@ -1,4 +1,4 @@
-/** The limits of the prices in docs/reference/cost.md, with fewer requests than `npm run bench:bill` sends. */
+/** The limits of the prices in docs/reference/cost.md, with fewer requests than `npm run bench -- bill` sends. */
 import { expect, test } from "vitest";
 import { billOf, loads } from "./bill.ts";
 

@@ -1,4 +1,4 @@
-/** The model of an object's speed, on which the tests of scattered traffic and `npm run bench:load` rely. */
+/** The model of an object's speed, on which the tests of scattered traffic and `npm run bench -- load` rely. */
 import { expect, test } from "vitest";
 import { QuorumKVError } from "../../src/client/index.ts";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";

@@ -1,4 +1,4 @@
-/** The limits of latency and price for bounded reads, with shorter runs than `npm run bench:geography`. */
+/** The limits of latency and price for bounded reads, with shorter runs than `npm run bench -- geography`. */
 import { expect, test } from "vitest";
 import { type HotReads, measureHotReads } from "./hot-reads.ts";
 

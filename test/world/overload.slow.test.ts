@@ -1,4 +1,4 @@
-/** Scattered traffic at objects that take 250 calls a second. `npm run bench:load` has the runs at full size. */
+/** Scattered traffic at objects that take 250 calls a second. `npm run bench -- load` has the runs at full size. */
 import { describe, expect, test } from "vitest";
 import { sum } from "./traffic-results.ts";
 import { type PhaseResult, runTraffic, type Traffic } from "./traffic.ts";

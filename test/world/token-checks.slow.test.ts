@@ -1,4 +1,4 @@
-/** Small versions of the rows for tokens and watchers of `npm run bench:load`. */
+/** Small versions of the rows for tokens and watchers of `npm run bench -- load`. */
 import { describe, expect, test } from "vitest";
 import { sum } from "./traffic-results.ts";
 import { runTraffic, type Traffic, type TrafficResult } from "./traffic.ts";

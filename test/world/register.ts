@@ -4,7 +4,7 @@ import { enableCompileCache, registerHooks } from "node:module";
 // Removing the types of all modules takes longer than a short run.
 enableCompileCache();
 
-const url = new URL("../../test/world/cloudflare-workers.ts", import.meta.url).href;
+const url = new URL("./cloudflare-workers.ts", import.meta.url).href;
 
 registerHooks({
   resolve: (specifier, context, next) =>
