@@ -1,5 +1,6 @@
 import { Connection, type ConnectionOptions } from "../client/connection.ts";
 import { QuorumKV } from "../client/quorumkv.ts";
+import { parseJson } from "../layer/json.ts";
 import { namespacePattern, systemNamespace } from "../protocol/limits.ts";
 import { usageError } from "./failure.ts";
 import { escapeControls, escapeLines, formatJson, type Io, type Output } from "./io.ts";
@@ -53,6 +54,15 @@ export class Context {
 
   get url(): string {
     return this.#store.url;
+  }
+
+  /** The prefixes that the token claims to allow; the empty prefix for a root token. The store decides. */
+  get allowedPrefixes(): readonly string[] {
+    const { token } = this.#store;
+    const claims = typeof token === "string" ? (token.split(".")[1] ?? "") : "";
+    const text = Buffer.from(claims, "base64url").toString();
+    const { prefixes } = Object(parseJson(text)) as { readonly prefixes?: unknown };
+    return Array.isArray(prefixes) && prefixes.length > 0 ? prefixes.map(String) : [""];
   }
 
   get kv(): QuorumKV {

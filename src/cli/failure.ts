@@ -9,7 +9,7 @@ export const exitCodes = {
   notFound: 3,
   conflict: 4,
   unknownOutcome: 5,
-  /** Only with `--check`: writes work, but the namespace or the store needs attention. */
+  /** Only with `--check`: writes work, but the namespace, the store or a queue needs attention. */
   degraded: 6,
 } as const;
 

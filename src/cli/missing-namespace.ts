@@ -4,7 +4,7 @@
  */
 import { hasCode, QuorumKVError } from "../client/error.ts";
 import type { Context } from "./context.ts";
-import { Failure, namespaceOf } from "./failure.ts";
+import { exitCodes, Failure, namespaceOf } from "./failure.ts";
 
 const describeMissing = (namespace: string): string =>
   `the namespace ${namespace} does not exist; \`quorumkv ns list\` lists the namespaces`;
@@ -15,6 +15,12 @@ export async function warnIfNamespaceMissing(context: Context): Promise<boolean>
   if (presence.exists(namespace) !== false) return false;
   await warnOfMissing(context, namespace);
   return true;
+}
+
+/** For a command whose empty result would look like good news. Call it after a read. */
+export function failIfNamespaceMissing({ namespace, presence }: Context): void {
+  if (presence.exists(namespace) !== false) return;
+  throw new Failure("namespace_not_found", exitCodes.notFound, describeMissing(namespace));
 }
 
 export const warnOfMissing = (context: Context, namespace: string): Promise<void> =>

@@ -13,6 +13,7 @@ import { addListCommand } from "./commands/list.ts";
 import { addLockCommand } from "./commands/lock.ts";
 import { addMigrateCommand } from "./commands/migrate.ts";
 import { addNamespaceCommands } from "./commands/namespaces.ts";
+import { addQueueCommands } from "./commands/queue.ts";
 import { addRestoreCommand } from "./commands/restore.ts";
 import { addTokenCommands } from "./commands/tokens.ts";
 import { addTransactionCommands } from "./commands/txn.ts";
@@ -78,6 +79,7 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
     addWatchCommand,
     addLockCommand,
     addLeaseCommands,
+    addQueueCommands,
     addExportCommand,
     addImportCommand,
     addRestoreCommand,

@@ -1,5 +1,5 @@
 /** Converts values to JSON, and finds what that conversion loses. */
-import { QuorumKVError } from "../client/index.ts";
+import { QuorumKVError } from "../client/error.ts";
 import { describe } from "./describe.ts";
 
 /** Returns undefined for text that is not JSON. Editors on Windows begin a file with a byte order mark. */

@@ -1,5 +1,5 @@
 /** The parts of keys. They are a stored format: docs/reference/collections.md describes it. */
-import { QuorumKVError } from "../client/index.ts";
+import { QuorumKVError } from "../client/error.ts";
 
 export type Part = string | number | boolean | Date;
 export type Parts = Part | readonly Part[];

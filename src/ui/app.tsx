@@ -12,6 +12,7 @@ import { forgetDrafts } from "./views/keys/drafts.ts";
 import { Keys } from "./views/keys/keys.tsx";
 import { Namespaces } from "./views/namespaces.tsx";
 import { OutageMonitor } from "./views/outage.tsx";
+import { Queues } from "./views/queues.tsx";
 import { Replicas } from "./views/replicas/replicas.tsx";
 import { SignIn } from "./views/sign-in.tsx";
 import { Tokens } from "./views/tokens.tsx";
@@ -117,6 +118,8 @@ function View({ route }: { readonly route: Route }): VNode {
       return <Tokens />;
     case "all-backups":
       return <BackedUpNamespaces />;
+    case "queues":
+      return <Queues key={route.namespace} namespace={route.namespace} />;
     case "usage":
       return <Usage key={route.namespace} namespace={route.namespace} />;
     case "replicas":

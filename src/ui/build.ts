@@ -5,7 +5,7 @@
 import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { build, type Plugin } from "esbuild";
+import { build } from "esbuild";
 
 const root = join(import.meta.dirname, "../..");
 
@@ -19,15 +19,6 @@ function noticeOf(name: string): string {
 }
 
 const head = `// Written by \`npm run build:ui\` from src/ui.\n${["diff", "preact"].map(noticeOf).join("")}`;
-
-/** src/layer/keys.ts takes only the error class from the client's entry point, which would add the whole client. */
-const onlyClientErrors: Plugin = {
-  name: "only-client-errors",
-  setup: (bundler) =>
-    bundler.onResolve({ filter: /\/client\/index\.ts$/ }, () => ({
-      path: join(root, "src/client/error.ts"),
-    })),
-};
 
 export interface UiAssets {
   /** The text of the module. The same source always gives the same text. */
@@ -47,7 +38,6 @@ export async function buildAssets(): Promise<UiAssets> {
     target: "es2024",
     charset: "utf8",
     legalComments: "none",
-    plugins: [onlyClientErrors],
     metafile: true,
     write: false,
   });

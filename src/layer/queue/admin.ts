@@ -1,8 +1,18 @@
-/** Inspects a queue, and retries its dead letters. This needs only its name, so the CLI and the dashboard use it too. */
-import type { ListEntry, ListResult, QuorumKV } from "../../client/index.ts";
-import { toBatches } from "../batches.ts";
+/** Inspects a queue, and retries or deletes its dead letters. This needs only its name, so the CLI and the dashboard use it too. */
+import type {
+  CallOptions,
+  CountOptions,
+  Entry,
+  ListEntry,
+  ListOptions,
+  ListResult,
+  ReadOptions,
+  TransactionOutcome,
+  TransactionPutOptions,
+} from "../../client/index.ts";
+import { maxSteps, toBatches } from "../batches.ts";
 import { parseJson } from "../json.ts";
-import { encodeId } from "../keys.ts";
+import { decodeId, encodeId } from "../keys.ts";
 import type { Limits } from "../options.ts";
 import { type DeadLetter, type FailedAttempt, QueueKeys } from "./layout.ts";
 import { formatTime, parseReceipt } from "./receipt.ts";
@@ -19,16 +29,64 @@ export interface QueueStats {
   readonly lastFailure: (FailedAttempt & { readonly id: string; readonly attempt: number }) | null;
 }
 
+/** The methods of the client that `QueueAdmin` uses. */
+export interface QueueClient {
+  list(options: ListOptions & { readonly values: true }): Promise<ListResult<unknown, ListEntry>>;
+  list(options: ListOptions): Promise<ListResult>;
+  count(options: CountOptions): Promise<number>;
+  entry(key: string, options: ReadOptions<"text">): Promise<Entry | null>;
+  txn(options: CallOptions): QueueTransaction;
+}
+
+export interface QueueTransaction {
+  check(
+    condition: { key: string; revision: number } | { key: string; exists: boolean },
+  ): QueueTransaction;
+  put(
+    key: string,
+    value: string,
+    options?: Pick<TransactionPutOptions, "contentType" | "metadata">,
+  ): unknown;
+  delete(key: string): unknown;
+  commit(): Promise<TransactionOutcome>;
+}
+
+/** A dead letter for display. Null stands for a field that is missing or invalid. */
+export interface ListedLetter {
+  readonly id: string;
+  readonly failedAt: string | null;
+  readonly attempts: number | null;
+  readonly error: string;
+  /** The whole stored text if the letter has no data. */
+  readonly data: unknown;
+}
+
+export interface LetterPage {
+  readonly letters: readonly ListedLetter[];
+  readonly cursor: string | null;
+}
+
+function toListedLetter(encodedId: string, text: string): ListedLetter {
+  const { failedAt, attempts, error, data } = Object(parseJson(text)) as Record<string, unknown>;
+  return {
+    id: decodeId(encodedId) ?? encodedId,
+    failedAt: typeof failedAt === "string" ? failedAt : null,
+    attempts: typeof attempts === "number" ? attempts : null,
+    error: typeof error === "string" && data !== undefined ? error : "(malformed dead letter)",
+    data: data === undefined ? text : data,
+  };
+}
+
 type Letter = Pick<ListEntry, "name" | "value" | "revision">;
 
 export class QueueAdmin {
-  readonly #kv: QuorumKV;
+  readonly #kv: QueueClient;
   readonly #keys: QueueKeys;
   readonly #limits: Limits;
   readonly #nowMs: number;
 
   /** An instance serves one call. @param nowMs the best known time of the store. */
-  constructor(kv: QuorumKV, name: string, limits: Limits = () => ({}), nowMs = Date.now()) {
+  constructor(kv: QueueClient, name: string, limits: Limits = () => ({}), nowMs = Date.now()) {
     this.#kv = kv;
     this.#keys = new QueueKeys(name);
     this.#limits = limits;
@@ -41,7 +99,7 @@ export class QueueAdmin {
     const prefix = keys.due;
     const [page, dead] = await Promise.all([
       kv.list({ prefix, values: true, ...limits() }),
-      kv.count({ prefix: keys.dead, ...limits() }),
+      this.countDead(),
     ]);
     const jobs = keys.jobsIn(page.keys);
     const firstDue = jobs.filter(({ dueMs }) => dueMs <= nowMs);
@@ -58,7 +116,7 @@ export class QueueAdmin {
     }
     const [lastFailure = null] = jobs
       .flatMap(({ id, attempts, failure }) =>
-        failure ? { id, attempt: attempts, ...failure } : [],
+        failure ? { id, attempt: attempts, error: failure.error, failedAt: failure.failedAt } : [],
       )
       .sort((a, b) => b.failedAt.localeCompare(a.failedAt));
     const oldestDueSeconds = firstDue[0]
@@ -93,6 +151,47 @@ export class QueueAdmin {
       if (page.list_complete) return count;
       ({ cursor } = page);
     }
+  }
+
+  countDead(): Promise<number> {
+    return this.#kv.count({ prefix: this.#keys.dead, ...this.#limits() });
+  }
+
+  async hasDead(id: string): Promise<boolean> {
+    return (await this.#kv.entry(this.#keys.dead + encodeId(id), this.#limits())) !== null;
+  }
+
+  /** Returns a page of dead letters, in the order of their ids. */
+  async listDead(cursor: string | null, limit = 100): Promise<LetterPage> {
+    const prefix = this.#keys.dead;
+    const page = await this.#kv.list({ prefix, cursor, limit, values: true, ...this.#limits() });
+    return {
+      letters: page.keys.map(({ name, value }) => toListedLetter(name.slice(prefix.length), value)),
+      cursor: page.list_complete ? null : page.cursor,
+    };
+  }
+
+  /** Returns false if there is no such dead letter. Reads first, because a write could create the namespace. */
+  async deleteDead(id: string): Promise<boolean> {
+    return (await this.hasDead(id)) && (await this.#delete([this.#keys.dead + encodeId(id)])) === 1;
+  }
+
+  /** Passes the dead letters once, and returns the number that it has deleted. */
+  async deleteAllDead(): Promise<number> {
+    const range = { prefix: this.#keys.dead, limit: maxSteps };
+    for (let count = 0, cursor: string | null = null; ;) {
+      const page: ListResult = await this.#kv.list({ ...range, cursor, ...this.#limits() });
+      if (page.keys.length > 0) count += await this.#delete(page.keys.map(({ name }) => name));
+      if (page.list_complete) return count;
+      ({ cursor } = page);
+    }
+  }
+
+  async #delete(names: readonly string[]): Promise<number> {
+    const txn = this.#kv.txn(this.#limits());
+    for (const name of names) txn.delete(name);
+    const { results } = await txn.commit();
+    return results.filter((result) => result.op === "delete" && result.deleted > 0).length;
   }
 
   /** Skips a letter that has changed, that has no data, or whose job is in the queue already, as after an import. */

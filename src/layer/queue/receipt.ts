@@ -2,7 +2,7 @@
  * A waiting or running job has exactly one key `NAME:due/TIME/ATTEMPTS/ID`, whose end is its receipt. A claim moves that key
  * to the end of the timeout. That voids older receipts, and returns the job to the queue without a sweeper.
  */
-import { QuorumKVError } from "../../client/index.ts";
+import { QuorumKVError } from "../../client/error.ts";
 
 export interface Receipt {
   readonly text: string;

@@ -1,7 +1,7 @@
 /** The view of the page. It is in the fragment of the URL, which browsers do not send to the store. */
 export type Route =
   | { readonly page: "namespaces" | "tokens" | "all-backups" }
-  | { readonly page: "usage" | "replicas" | "backups"; readonly namespace: string }
+  | { readonly page: "queues" | "usage" | "replicas" | "backups"; readonly namespace: string }
   | KeysRoute;
 
 export interface KeysRoute {
@@ -30,7 +30,8 @@ export function parseRoute(fragment: string): Route {
   const [, name, page, query] = /^#\/([^/?]+)(?:\/(\w*))?(?:\?(.*))?$/s.exec(fragment) ?? [];
   const namespace = decode(name ?? "");
   if (!namespace) return { page: "namespaces" };
-  if (page === "usage" || page === "replicas" || page === "backups") return { page, namespace };
+  if (page === "queues" || page === "usage" || page === "replicas" || page === "backups")
+    return { page, namespace };
   const parameters = new URLSearchParams(query);
   const prefix = parameters.get("prefix") ?? "";
   return { page: "keys", namespace, prefix, key: parameters.get("key") };

@@ -81,6 +81,7 @@ function tabsOf(route: Route): readonly (readonly [string, Route])[] {
   if (namespace === registry) return [["Replicas", { page: "replicas", namespace }]];
   return [
     ["Keys", route.page === "keys" ? route : keysOf(namespace)],
+    ["Queues", { page: "queues", namespace }],
     ["Usage", { page: "usage", namespace }],
     ["Replicas", { page: "replicas", namespace }],
     ["Backups", { page: "backups", namespace }],

@@ -1,0 +1,182 @@
+import type { Command } from "commander";
+import { toMs } from "../../client/time.ts";
+import { checkName } from "../../layer/keys.ts";
+import { type ListedLetter, QueueAdmin } from "../../layer/queue/admin.ts";
+import { findQueues, isEmpty, type NamedStats, readQueues } from "../../layer/queue/discover.ts";
+import { addYes, confirm, type ConfirmOptions } from "../confirm.ts";
+import type { Context } from "../context.ts";
+import { exitCodes, Failure, usageError } from "../failure.ts";
+import { formatTable } from "../format.ts";
+import { escapeControls } from "../io.ts";
+import { failIfNamespaceMissing } from "../missing-namespace.ts";
+import { parseDuration } from "../parse.ts";
+
+interface ListOptions {
+  readonly check?: boolean;
+  readonly maxAge?: string;
+}
+
+interface LetterOptions extends ConfirmOptions {
+  readonly all?: boolean;
+}
+
+const defaultMaxAge = "5m";
+
+export function addQueueCommands(program: Command, context: Context): void {
+  const queue = program
+    .command("queue")
+    .summary("show queues, and retry or delete dead letters")
+    .description("Show queues, and retry or delete dead letters. The default command is list.");
+  const withLetters = (name: string): Command =>
+    queue
+      .command(name)
+      .argument("<queue>")
+      .argument("[id]", "the id that queue dead has printed")
+      .option("--all", "all dead letters of the queue");
+
+  queue
+    .command("list", { isDefault: true })
+    .description("Prints the figures and the last failure of each queue.")
+    .argument("[queues...]", "default: search for queues with jobs or dead letters")
+    .option(
+      "--check",
+      "exit with 1 if a job is overdue or the search is incomplete, and with 6 for dead letters",
+    )
+    .option(
+      "--max-age <time>",
+      `with --check: how long a job may be due; default: ${defaultMaxAge}`,
+      parseDuration,
+    )
+    .action((names: readonly string[], options: ListOptions) => {
+      // A misspelled command must not pass for an empty queue.
+      if (names.length > 0 && queue.args[0] !== "list")
+        throw usageError(`unknown command '${names[0]}'; to show a queue, use queue list NAME`);
+      return listQueues(context, names, options);
+    });
+
+  queue
+    .command("dead <queue>")
+    .description("Prints each dead letter in one line: id, time, attempts, error and data.")
+    .action((name: string) => listLetters(context, name));
+
+  withLetters("retry")
+    .description("Enqueues dead letters again, with the same ids and all attempts.")
+    .action((name: string, id: string | undefined, options: LetterOptions) =>
+      retryLetters(context, open(context, name), checkChoice(id, options)),
+    );
+
+  addYes(withLetters("delete"))
+    .description("Deletes dead letters. On a terminal, --all asks first.")
+    .action((name: string, id: string | undefined, options: LetterOptions) =>
+      deleteLetters(context, name, checkChoice(id, options), options),
+    );
+}
+
+function open(context: Context, name: string): QueueAdmin {
+  checkName(name);
+  return new QueueAdmin(context.kv, name);
+}
+
+/** Returns null for all dead letters. */
+function checkChoice(id: string | undefined, { all = false }: LetterOptions): string | null {
+  if (all === (id === undefined)) return id ?? null;
+  throw usageError("give either the id of a dead letter or --all");
+}
+
+const formatLetters = (count: number): string => `${count} dead letter${count === 1 ? "" : "s"}`;
+
+const noLetter = (): Failure =>
+  new Failure("key_not_found", exitCodes.notFound, "the queue has no dead letter with this id");
+
+async function listQueues(
+  context: Context,
+  names: readonly string[],
+  { check = false, maxAge }: ListOptions,
+): Promise<void> {
+  if (maxAge !== undefined && !check) throw usageError("--max-age needs --check");
+  for (const name of names) checkName(name);
+  const { queues, complete } =
+    names.length > 0
+      ? { queues: await readQueues(context.kv, names), complete: true }
+      : await findQueues(context.kv, context.allowedPrefixes);
+  failIfNamespaceMissing(context);
+  if (context.json) await context.printJson({ queues, complete });
+  else if (queues.length > 0) await context.print(formatTable([heading, ...queues.map(toRow)]));
+  else await context.tell("found no queue with jobs or dead letters");
+  for (const { name } of queues.filter(isEmpty))
+    await context.tell(`the queue ${name} is empty, or its name is misspelled`);
+  if (!complete) {
+    await context.tell(
+      "warning: the search was incomplete, because the namespace has too many keys; name the queues, as in `quorumkv queue list NAME`",
+    );
+  }
+  if (!check) return;
+  const limit = maxAge ?? defaultMaxAge;
+  const overdue = queues.filter((each) => (each.oldestDueSeconds ?? 0) * 1000 > toMs(limit));
+  const failing = queues.filter(({ dead }) => dead > 0);
+  for (const { name } of overdue)
+    await context.tell(`the queue ${name} has a job that has been due for more than ${limit}`);
+  for (const { name, dead } of failing)
+    await context.tell(`the queue ${name} has ${formatLetters(dead)}`);
+  if (overdue.length > 0 || !complete) context.exitCode = exitCodes.failed;
+  else if (failing.length > 0) context.exitCode = exitCodes.degraded;
+}
+
+const heading = ["queue", "due", "oldest due", "delayed or running", "dead", "last failure"];
+
+const toRow = ({ oldestDueSeconds: age, lastFailure, ...queue }: NamedStats): string[] => [
+  queue.name,
+  String(queue.due),
+  age === null ? "-" : `${Math.round(age)} s`,
+  String(queue.delayedOrRunning),
+  String(queue.dead),
+  lastFailure === null ? "-" : escapeControls(`${lastFailure.failedAt} ${lastFailure.error}`),
+];
+
+const formatLetter = ({ id, failedAt, attempts, error, data }: ListedLetter): string =>
+  [id, failedAt, attempts, error, JSON.stringify(data)]
+    .map((cell) => escapeControls(String(cell ?? "-")))
+    .join("\t");
+
+async function listLetters(context: Context, name: string): Promise<void> {
+  const admin = open(context, name);
+  let cursor: string | null = null;
+  do {
+    const page = await admin.listDead(cursor);
+    failIfNamespaceMissing(context);
+    if (context.json) await context.printJson(...page.letters);
+    else await context.print(...page.letters.map(formatLetter));
+    ({ cursor } = page);
+  } while (cursor !== null);
+}
+
+async function retryLetters(context: Context, admin: QueueAdmin, id: string | null): Promise<void> {
+  const wanted = id === null ? await admin.countDead() : Number(await admin.hasDead(id));
+  failIfNamespaceMissing(context);
+  if (id !== null && wanted === 0) throw noLetter();
+  const retried = Number(await (id === null ? admin.retryAll() : admin.retry(id)));
+  const skipped = Math.max(0, wanted - retried);
+  if (context.json) await context.printJson({ retried, skipped });
+  else await context.tell(`retried ${formatLetters(retried)}`);
+  if (skipped === 0) return;
+  await context.tell(
+    `skipped ${formatLetters(skipped)}: malformed, changed meanwhile, or already in the queue`,
+  );
+  context.exitCode = exitCodes.conflict;
+}
+
+async function deleteLetters(
+  context: Context,
+  name: string,
+  id: string | null,
+  { yes = false }: ConfirmOptions,
+): Promise<void> {
+  const admin = open(context, name);
+  const count = id === null && !yes ? await admin.countDead() : 0;
+  if (count > 0) await confirm(context, `delete ${formatLetters(count)} of the queue ${name}?`);
+  const deleted = Number(await (id === null ? admin.deleteAllDead() : admin.deleteDead(id)));
+  failIfNamespaceMissing(context);
+  if (id !== null && deleted === 0) throw noLetter();
+  if (context.json) await context.printJson({ deleted });
+  else await context.tell(`deleted ${formatLetters(deleted)}`);
+}

@@ -1,0 +1,83 @@
+/** Finds queues by their keys, for the CLI and the dashboard. A queue without jobs and dead letters cannot be found. */
+import type { Limits } from "../options.ts";
+import { QueueAdmin, type QueueClient, type QueueStats } from "./admin.ts";
+
+export interface NamedStats extends QueueStats {
+  readonly name: string;
+}
+
+export interface FoundQueues {
+  readonly queues: readonly NamedStats[];
+  /** False if the search has reached a limit, so that more queues may exist. */
+  readonly complete: boolean;
+}
+
+const maxPages = 50;
+const maxNames = 100;
+const namesAtOnce = 10;
+
+/** Folds the keys `NAME:data/…`, `NAME:dead/…` and `NAME:due/…` into one item, at any depth. */
+const delimiter = ":d";
+
+export const isEmpty = ({ due, delayedOrRunning, dead }: QueueStats): boolean =>
+  due + delayedOrRunning + dead === 0;
+
+export async function readQueues(
+  kv: QueueClient,
+  names: readonly string[],
+  limits?: Limits,
+): Promise<NamedStats[]> {
+  const read = async (name: string): Promise<NamedStats> => ({
+    name,
+    ...(await new QueueAdmin(kv, name, limits).stats()),
+  });
+  const queues: NamedStats[] = [];
+  for (let i = 0; i < names.length; i += namesAtOnce)
+    queues.push(...(await Promise.all(names.slice(i, i + namesAtOnce).map(read))));
+  return queues;
+}
+
+/** @param roots the prefixes to search, such as those that a token may read. */
+export async function findQueues(
+  kv: QueueClient,
+  roots: readonly string[],
+  limits?: Limits,
+): Promise<FoundQueues> {
+  const found = roots.flatMap(nameIn);
+  const ranges: { readonly prefix: string; readonly start?: string }[] = roots
+    .filter((root) => nameIn(root).length === 0)
+    .map((prefix) => ({ prefix }));
+  for (let pages = 0; pages < maxPages && ranges.length > 0; pages++) {
+    const range = ranges.shift()!;
+    const { keys, prefixes = [], ...page } = await kv.list({ ...range, delimiter, ...limits?.() });
+    found.push(...prefixes.flatMap(nameIn));
+    if (page.list_complete) continue;
+    const start = nextCandidate([keys.at(-1)?.name ?? "", prefixes.at(-1) ?? ""].sort()[1]!);
+    const { prefix } = range;
+    if (start === null || !start.startsWith(prefix)) continue;
+    // The rest of a large folder comes last, so that it does not hide the queues after it.
+    const folder = start.slice(0, start.indexOf("/", prefix.length) + 1);
+    if (folder !== "") ranges.unshift({ prefix, start: endOf(folder) });
+    ranges.push({ prefix: folder || prefix, start });
+  }
+  const names = [...new Set(found)].sort();
+  const queues = await readQueues(kv, names.slice(0, maxNames), limits);
+  const complete = ranges.length === 0 && names.length <= maxNames;
+  return { queues: queues.filter((each) => !isEmpty(each)), complete };
+}
+
+const nameIn = (prefix: string): string[] =>
+  /^([\w-]+(?:\/[\w-]+)*):(?:d|due\/?)?$/.exec(prefix)?.slice(1) ?? [];
+
+const endOf = (prefix: string): string =>
+  prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
+
+/** Skips the keys after `last` that no queue can have, such as the rest of `session:…`. Null if that skips all keys. */
+function nextCandidate(last: string): string | null {
+  const name = /^[\w/-]*/.exec(last)![0];
+  if (name === last) return last;
+  // The first character of each range that can continue a name, in the order of keys.
+  const next = ["-", "/", delimiter, "A", "_", "a"].find((each) => name + each > last);
+  if (next !== undefined) return name + next;
+  return name === "" ? null : endOf(name);
+}
