@@ -7,7 +7,7 @@ import {
   type Transaction,
   type TransactionOutcome,
 } from "../client/index.ts";
-import { pause } from "../client/time.ts";
+import { pause, stop } from "../client/time.ts";
 import { maxSteps } from "./batches.ts";
 
 export interface Commit {
@@ -39,6 +39,9 @@ interface Waiting extends Commit {
 
 /** The time for which a commit waits for others. */
 const lingerMs = 5;
+
+/** The longest time for which commits collect behind a request, which can be stalled. */
+const maxWaitMs = 500;
 
 /** Even after escaping, the values of a batch rarely exceed the store's limit. */
 const maxBatchCharacters = 256 * 1024;
@@ -73,7 +76,11 @@ export class GroupCommit {
         if (batch) batch.push(commit);
         else batches.push([commit]);
       }
-      await Promise.all(batches.map((batch) => this.#sendBatch(batch)));
+      const sent = Promise.all(batches.map((batch) => this.#sendBatch(batch)));
+      await new Promise((resolve) => {
+        const timer = setTimeout(resolve, maxWaitMs);
+        void sent.then(() => resolve(stop(timer)));
+      });
     }
     this.#isSending = false;
   }

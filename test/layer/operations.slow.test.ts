@@ -5,7 +5,7 @@ import type { QuorumKV } from "../../src/client/index.ts";
 import { type Handler, NonRetryableError, queue, transact } from "../../src/layer/queue.ts";
 import * as released from "../fixtures/release-0.5/structures.js";
 import { deployed } from "./scale-loads.ts";
-import { codeOf, withStore } from "./store.ts";
+import { codeOf, type Store, withStore } from "./store.ts";
 
 const jobs = queue("jobs", z.number(), { timeout: "10s", retries: ["1h"] });
 const quiet = { onError() {} };
@@ -224,6 +224,78 @@ test("A listener continues when a full namespace has room again", () =>
     },
     { vars: { STORAGE_BYTES: "2000000" } },
   ));
+
+/** Returns a client that runs a step before its first request whose body matches. */
+function interrupted(store: Store, pattern: RegExp, step: () => Promise<unknown>): QuorumKV {
+  let matches = 0;
+  return store.open({
+    intercept: ({ body }, send) =>
+      pattern.test(body) && matches++ === 0 ? step().then(send) : send(),
+  });
+}
+
+test.each(["drain", "claim"])(
+  "A %s that loses its job takes a later one that has no consumer",
+  (method) =>
+    withStore(async (store) => {
+      const [id] = await fill(store.kv, 1);
+      const all = jobs(
+        interrupted(store, /\/new\//, () =>
+          jobs(store.kv).run(id!, () => (tx) => jobs(tx).enqueue(1)),
+        ),
+      );
+      await (method === "drain" ? all.drain(() => {}) : all.claim());
+      expect((await all.stats()).due).toBe(0);
+    }, deployed),
+);
+
+test("A cancelled job does not disturb the order of the others", () =>
+  withStore(async (store) => {
+    const [[id], ran] = [await fill(store.kv, 9), [0]];
+    await jobs(interrupted(store, /\/new\//, () => jobs(store.kv).cancel(id!))).drain(
+      ({ data }) => void ran.push(data),
+    );
+    expect(ran).toEqual(range(9));
+  }, deployed));
+
+test("A stalled commit holds up neither other commits nor a job that becomes due", () =>
+  withStore(async (store) => {
+    await fill(store.kv, 1);
+    await jobs(store.kv).enqueue(1, { delay: "2s" });
+    const kv = interrupted(store, /increment/, () => store.world.pause(8000));
+    const draining = jobs(kv).drain(() => (tx) => tx.increment("n"), { concurrency: 2 });
+    await store.world.pause(5000);
+    expect([await store.kv.get("n"), (await draining).done]).toEqual(["1", 2]);
+  }, deployed));
+
+test("An extension counts although its response arrives after the timeout", () =>
+  withStore(async (store) => {
+    await fill(store.kv, 1);
+    const slow = jobs(interrupted(store, /due/, () => store.world.pause(2000)));
+    const counts = await jobs(store.kv).drain(
+      async ({ receipt }) =>
+        void (await store.world.pause(9000).then(() => slow.extend(receipt, "5m"))),
+      quiet,
+    );
+    expect(counts.done).toBe(1);
+  }, deployed));
+
+test("Writes that do not commit are reported with their true cause", () =>
+  withStore(async ({ kv }) => {
+    await fill(kv, 2);
+    const errors: string[] = [];
+    await queue("jobs", z.number(), { retries: [] })(kv).drain(
+      ({ data, receipt }) => {
+        if (data === 1) void jobs(kv).ack(receipt);
+        return (tx) => tx.get("n").then(() => kv.increment("n"));
+      },
+      { onError: (error) => errors.push(String(error)) },
+    );
+    expect(errors).toEqual([
+      expect.stringContaining("write through tx"),
+      expect.stringContaining("acknowledged already"),
+    ]);
+  }, deployed));
 
 test("Producers and consumers of release 0.5 work beside new ones", () =>
   withStore(async (store) => {

@@ -279,9 +279,12 @@ class Run {
       this.#checkDue(job);
       this.#running.set(job.id, signal);
       if (fate === "extends") {
+        // The signal waits for an extension that is under way, which another consumer can overtake.
+        this.#running.delete(job.id);
         const extended = await tasks(kv)
           .extend(job.receipt, "6s")
           .catch((error: unknown) => this.#judge(error));
+        if (extended) this.#running.set(job.id, signal);
         if (extended)
           await this.#store.world.pause(jobTimeoutMs).then(() => this.#note("extended job"));
       }

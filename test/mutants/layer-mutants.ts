@@ -172,6 +172,14 @@ const ofOperations: readonly (Mutant & { readonly named: string })[] = [
     named: "extends",
   },
   {
+    name: "timeout-ignores-extension",
+    what: "a job times out while its extension is under way",
+    in: "RunningJob.#startTimer",
+    find: "this.#pendingExtensions === 0",
+    replace: "true",
+    named: "An extension counts",
+  },
+  {
     name: "overdue-handler-frees-place",
     what: "an overdue handler does not count against the concurrency",
     in: "Consumer.#runJob",

@@ -4,7 +4,7 @@ import { GroupCommit } from "../commit.ts";
 import { isTransient, needsList, pauseAfter } from "../errors.ts";
 import { checkCount, checkDuration, checkFunction, type Duration } from "../options.ts";
 import { warn } from "../warnings.ts";
-import { DueJobs } from "./due-jobs.ts";
+import { DueJobs, maxTimerMs } from "./due-jobs.ts";
 import { firstReceiptOf } from "./layout.ts";
 import { Picker } from "./picker.ts";
 import { type ErrorHandler, type Handler, RunningJob } from "./running-job.ts";
@@ -103,7 +103,10 @@ export class Consumer<Data> {
         // A job that ends can enqueue another one.
         if (ended !== this.#ended) continue;
         if (this.#active.size === 0) return;
-        await this.#nextEnd(signal);
+        const leftMs = Math.ceil(this.#picker.nextDueMs - this.#jobs.clock.earliestMs);
+        const timer =
+          leftMs < maxTimerMs ? setTimeout(() => this.#wake(), Math.max(0, leftMs)) : null;
+        await this.#nextEnd(signal).finally(() => stop(timer));
       }
     });
   }
@@ -176,7 +179,7 @@ export class Consumer<Data> {
       signal.throwIfAborted();
       const [ended, options] = [
         this.#ended,
-        { wanted: () => this.#room, timeoutMs, signal, dueJobs },
+        { wanted: () => this.#room, timeoutMs, signal, dueJobs, yields: !dueJobs },
       ];
       if (this.#room === 0) {
         // A drain waits for its overdue handlers only if other jobs are due.

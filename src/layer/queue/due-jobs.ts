@@ -10,7 +10,7 @@ const maxJitterMs = 250;
 /** A listener remembers this many jobs, and then lists the first ones again. */
 const maxKnown = 2000;
 
-const maxTimerMs = 2 ** 31 - 1;
+export const maxTimerMs = 2 ** 31 - 1;
 
 export class DueJobs {
   readonly #clock: StoreClock;

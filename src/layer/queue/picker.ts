@@ -1,4 +1,5 @@
 /** Chooses the jobs that a consumer claims: the oldest ones, or random ones while other consumers compete for them. */
+import { pause } from "../../client/time.ts";
 import { maxSteps } from "../batches.ts";
 import type { DueJobs } from "./due-jobs.ts";
 import type { ListedJob } from "./layout.ts";
@@ -10,6 +11,9 @@ const maxBatch = Math.floor(maxSteps / 3);
 /** The number of listed jobs: the usual one, and with rivals that for each wanted job, up to the store's limit. */
 const listed = { min: 64, perJob: 24, max: 1000 } as const;
 
+/** A drain that has lost its jobs leaves newer ones to the other consumers for this long. */
+const yieldMs = 1000;
+
 export interface PickOptions {
   /** Returns the most jobs to claim. It can grow during a list. */
   readonly wanted: () => number;
@@ -17,6 +21,8 @@ export interface PickOptions {
   readonly signal: AbortSignal | undefined;
   /** Aborts the write of the claim too, which can cost its jobs an attempt. */
   readonly commitSignal?: AbortSignal | undefined;
+  /** True for a drain, which ends when other consumers keep up with the queue. */
+  readonly yields?: boolean;
   /** Receives each list, for a listener. */
   readonly dueJobs?: DueJobs | undefined;
 }
@@ -29,31 +35,52 @@ export interface Picked {
 
 export class Picker<Data> {
   readonly #jobs: Transitions<Data>;
-  /** True from a conflict until the queue has no job that is due. */
-  #hasRivals = false;
+  /** The store's time at which the next job of the last list becomes due. */
+  nextDueMs = Infinity;
+  /** The lost claims since this consumer was last alone. */
+  #conflicts = 0;
+  /** The receipts that the last claim has left to others, if it had no conflict. */
+  #untouched: readonly string[] = [];
 
   constructor(jobs: Transitions<Data>) {
     this.#jobs = jobs;
   }
 
+  /** A single conflict can come from a `cancel`, and must not disturb the order. */
+  get #hasRivals(): boolean {
+    return this.#conflicts > 1;
+  }
+
   /**
-   * Returns null if no job is due, or if others have taken all that were. It does not compete for the jobs that have
-   * arrived since, or the drains that requests start would never end under steady traffic.
+   * Returns null if no job is due. If it yields, it also does so when others have taken all jobs that were due, and then
+   * the newer ones too. The drains that requests start would otherwise never end under steady traffic.
    */
   async pick(options: PickOptions): Promise<Picked | null> {
-    for (let seen: ReadonlySet<string> | undefined; ; this.#hasRivals = true) {
+    const idsOf = (jobs: readonly ListedJob[]): Set<string> => new Set(jobs.map(({ id }) => id));
+    for (let seen: ReadonlySet<string> | undefined, hasYielded = false; ;) {
       const { due, isAll } = await this.list(options);
-      const count = Math.min(options.wanted(), maxBatch);
       const left = due.filter(({ id }) => !isAll || (seen?.has(id) ?? true));
-      if (left.length === 0) return null;
-      const start = this.#hasRivals ? count * Math.floor((Math.random() * left.length) / count) : 0;
-      const chosen = left.slice(start, start + count);
-      const picked = await this.#take(chosen, options);
-      const taken = picked.claims.length + picked.dead.length;
-      this.#hasRivals ||= taken < chosen.length;
-      if (taken > 0) return picked;
-      seen = isAll ? new Set(left.map(({ id }) => id)) : undefined;
+      if (left.length > 0) {
+        const picked = await this.#takeSome(left, options);
+        if (picked) return picked;
+        seen = isAll && options.yields ? idsOf(left) : undefined;
+      } else {
+        if (due.length === 0 || hasYielded) return null;
+        [seen, hasYielded] = [idsOf(due), true];
+        await pause(yieldMs, options.signal);
+      }
     }
+  }
+
+  async #takeSome(due: readonly ListedJob[], options: PickOptions): Promise<Picked | null> {
+    const count = Math.min(options.wanted(), maxBatch);
+    const start = this.#hasRivals ? count * Math.floor((Math.random() * due.length) / count) : 0;
+    const chosen = due.slice(start, start + count);
+    const picked = await this.#take(chosen, options);
+    const taken = picked.claims.length + picked.dead.length;
+    if (taken < chosen.length) this.#conflicts++;
+    else this.#untouched = due.toSpliced(start, count).map(({ text }) => text);
+    return taken > 0 ? picked : null;
   }
 
   /** Returns the oldest jobs that are due. */
@@ -72,7 +99,11 @@ export class Picker<Data> {
     if (first.length > 0) await this.#jobs.refreshClock(() => ({ signal }));
     const nowMs = clock.earliestMs;
     const due = first.filter(({ dueMs }) => dueMs <= nowMs);
-    if (due.length === 0) this.#hasRivals = false;
+    const isAlone =
+      this.#untouched.length > 0 && this.#untouched.every((text, i) => due[i]?.text === text);
+    if (isAlone || due.length === 0) this.#conflicts = 0;
+    this.#untouched = [];
+    this.nextDueMs = first.find(({ dueMs }) => dueMs > nowMs)?.dueMs ?? Infinity;
     return { due, isAll: page.list_complete || due.length < first.length };
   }
 

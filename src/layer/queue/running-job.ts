@@ -34,6 +34,9 @@ const running = new Map<string, RunningJob<unknown>>();
 /** A Worker's request can be cancelled at any point, and then leaves its jobs in the map for this long. */
 const forgetAfterMs = 60_000;
 
+/** The timeout waits this long for the response to an extension. */
+const extensionGraceMs = 2000;
+
 export const findRunning = (receipt: Receipt): RunningJob<unknown> | undefined =>
   running.get(receipt.text);
 
@@ -49,6 +52,7 @@ export class RunningJob<Data> {
   #result: Result | undefined;
   /** The last extension, which changes the receipt. Every other step waits for it. */
   #extension: Promise<unknown> = Promise.resolve();
+  #pendingExtensions = 0;
   /** The calls that are ending the job. */
   readonly #endings = new Set<Promise<boolean>>();
 
@@ -76,6 +80,7 @@ export class RunningJob<Data> {
         typeof result === "function"
           ? (tx) => until(signal, Promise.resolve(result(tx)))
           : undefined;
+      await this.#afterEndings();
       if (effects && this.#result === "done")
         throw new Error(
           `job ${this.#job.id} is acknowledged already, so the writes that the handler returns do not commit`,
@@ -86,6 +91,7 @@ export class RunningJob<Data> {
     } catch (error) {
       const isTimeout = signal.aborted && error === signal.reason;
       if (!(isTimeout && this.#result)) onError(error, this.#job);
+      await this.#afterEndings();
       await this.#record("failed", (receipt) => jobs.fail(receipt, noLimits, error));
     } finally {
       stop(this.#timer);
@@ -107,21 +113,33 @@ export class RunningJob<Data> {
       if (this.#hold.endMs > endMs) this.#startTimer();
       else this.#timeout.abort(jobTimeout(this.#jobs.settings.name, receipt.id, timeoutMs));
     };
-    this.#timer = setTimeout(expire, Math.max(0, endMs - performance.now()));
+    // An extension that is under way may have succeeded already.
+    const onTimeout = (): void => {
+      if (this.#pendingExtensions === 0 || this.#hold.endMs > endMs) expire();
+      else this.#timer = setTimeout(expire, extensionGraceMs);
+    };
+    this.#timer = setTimeout(onTimeout, Math.max(0, endMs - performance.now()));
+  }
+
+  #afterEndings(): Promise<unknown> {
+    return until(this.#timeout.signal, Promise.allSettled(this.#endings)).catch(ignore);
   }
 
   /** Retries until the timeout, so that a short outage neither runs the job again nor loses its error. */
   async #record(result: Result, step: (receipt: Receipt) => Promise<boolean>): Promise<void> {
     const { signal } = this.#timeout;
-    await until(signal, Promise.allSettled(this.#endings)).catch(ignore);
+    let lastError: unknown;
     for (let failures = 0, mayBeRecorded = false; !this.#result; failures++) {
       try {
         await this.end(result, step);
         // No other consumer can have the job before the end of its timeout.
-        if (mayBeRecorded && !signal.aborted) this.#result ??= result;
+        if (mayBeRecorded && performance.now() < this.#hold.endMs) this.#result ??= result;
         return;
       } catch (error) {
+        // The timeout has only ended the retries.
+        if (signal.aborted && error === signal.reason) throw lastError ?? error;
         if (!isRetryable(error) || signal.aborted) throw error;
+        lastError = error;
         mayBeRecorded ||= error.outcome === "unknown";
         await pauseAfter(error, failures, signal).catch(ignore);
       }
@@ -153,9 +171,10 @@ export class RunningJob<Data> {
       running.set(next.receipt.text, this);
       this.#hold = next.endMs > old.endMs ? next : { ...old, receipt: next.receipt };
       Reflect.set(this.#job, "receipt", next.receipt.text);
-      return next;
+      return this.#timeout.signal.aborted ? undefined : next;
     });
-    this.#extension = extension.catch(ignore);
+    this.#pendingExtensions++;
+    this.#extension = extension.catch(ignore).then(() => this.#pendingExtensions--);
     return extension;
   }
 }

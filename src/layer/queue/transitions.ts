@@ -127,10 +127,13 @@ export class Transitions<Data> {
         const { succeeded, results, failed } = await txn.commit();
         mayBeMine ||= succeeded;
         const mine = succeeded ? claims : mayBeMine ? await this.#stored(claims, signal) : [];
-        for (const [i, claim] of mine.entries()) {
-          const json = results[i]?.op === "get" ? (results[i].entry?.value as string | null) : null;
-          claim.json = json ?? (await kv.get(keys.data(claim.old.id), read)) ?? "";
-        }
+        await Promise.all(
+          mine.map(async (claim, i) => {
+            const json =
+              results[i]?.op === "get" ? (results[i].entry?.value as string | null) : null;
+            claim.json = json ?? (await kv.get(keys.data(claim.old.id), read)) ?? "";
+          }),
+        );
         if (mine.length > 0) return mine;
         claims = claims.filter(({ old }) => !failed!.includes(keys.due + old.text));
       } catch (error) {
