@@ -1,7 +1,15 @@
 // Runs the client and CLI tests of the previous release against the present code, in a copy of the working tree.
 // Usage: node .ci/previous-tests.mjs NEW_FOLDER [FILTER…], from the project's root. docs/internals/testing.md describes it.
 import { execFileSync, spawnSync } from "node:child_process";
-import { cpSync, existsSync, mkdirSync, readFileSync, realpathSync, symlinkSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  realpathSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { join, relative, resolve } from "node:path";
 
 /** Release 0.5. */
@@ -12,9 +20,18 @@ const folders = ["test/client/", "test/cli/"];
 const intendedDifferences = [
   // The limit is 16 kB.
   "test/client/size.test.ts: The client has at most 13 kB with gzip, and imports nothing",
-  // The commands `cluster left-regions` and `cluster allow-region` are new.
+  // The commands `queue`, `cluster left-regions` and `cluster allow-region` are new.
   "test/cli/foreign-responses.slow.test.ts: the table has every command that uses a store",
 ];
+
+/** The source paths that these tests import, and that have moved since. */
+const moves = {
+  "src/layer/": "src/structures/",
+  "src/cli/local-store.ts": "src/cli/connection/local-store.ts",
+  "src/cli/placement.ts": "src/cli/cluster/placement.ts",
+  "src/cli/shell-quote.ts": "src/cli/arguments/shell-quote.ts",
+  "src/cli/store-messages.ts": "src/cli/connection/store-messages.ts",
+};
 
 const [target, ...filters] = process.argv.slice(2);
 mkdirSync(target);
@@ -27,6 +44,14 @@ for (const path of String(paths).split("\0")) {
   if (!isReplaced && existsSync(path)) cpSync(path, join(copy, path));
 }
 execFileSync("tar", ["-x", "-C", copy], { input: git("archive", commit, ...folders) });
+for (const [from, to] of Object.entries(moves)) {
+  for (const match of String(git("grep", "-lF", from, commit, ...folders))
+    .trim()
+    .split("\n")) {
+    const file = join(copy, match.slice(commit.length + 1));
+    writeFileSync(file, readFileSync(file, "utf8").replaceAll(from, to));
+  }
+}
 symlinkSync(resolve("node_modules"), join(copy, "node_modules"));
 
 const report = join(copy, "report.json");

@@ -5,7 +5,7 @@ import {
   type JobBill,
   signUps,
   trickle,
-} from "../test/layer/scale-loads.ts";
+} from "../test/structures/scale-loads.ts";
 import { table, writeMeasured } from "./markdown.ts";
 
 const count = 300;

@@ -17,8 +17,8 @@ const pages = [
 const paths = {
   quorumkv: [join(root, "src/client/index.ts")],
   "quorumkv/namespaces": [join(root, "src/client/namespaces.ts")],
-  "quorumkv/collection": [join(root, "src/layer/collection.ts")],
-  "quorumkv/queue": [join(root, "src/layer/queue.ts")],
+  "quorumkv/collection": [join(root, "src/structures/collection.ts")],
+  "quorumkv/queue": [join(root, "src/structures/queue.ts")],
   "quorumkv/worker": [join(root, "src/package/worker.ts")],
   "quorumkv/faults": [join(root, "src/cluster/worker-faults.ts")],
   "quorumkv/testing": [join(root, "src/cluster/start.ts")],

@@ -1,13 +1,13 @@
 import { Connection, type ConnectionOptions } from "../client/connection.ts";
 import { QuorumKV } from "../client/quorumkv.ts";
-import { parseJson } from "../layer/json.ts";
+import { parseJson } from "../structures/json.ts";
 import { namespacePattern, systemNamespace } from "../protocol/limits.ts";
 import { usageError } from "./failure.ts";
 import { escapeControls, escapeLines, formatJson, type Io, type Output } from "./io.ts";
-import { locateStore } from "./local-store.ts";
-import { NamespacePresence } from "./namespace-presence.ts";
-import { reachStore } from "./reach.ts";
-import { inTermsOfCli } from "./store-messages.ts";
+import { locateStore } from "./connection/local-store.ts";
+import { NamespacePresence } from "./connection/namespace-presence.ts";
+import { reachStore } from "./connection/reach.ts";
+import { inTermsOfCli } from "./connection/store-messages.ts";
 
 /** The options of all commands that use a store. */
 export interface StoreOptions {

@@ -1,6 +1,6 @@
 import { CommanderError } from "commander";
 import { QuorumKVError } from "../client/error.ts";
-import { inTermsOfCli } from "./store-messages.ts";
+import { inTermsOfCli } from "./connection/store-messages.ts";
 
 /** The exit codes, as docs/reference/cli.md describes them. */
 export const exitCodes = {

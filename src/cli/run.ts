@@ -20,14 +20,14 @@ import { addTransactionCommands } from "./commands/txn.ts";
 import { addValueCommands } from "./commands/values.ts";
 import { addVerifyCommand } from "./commands/verify.ts";
 import { addWatchCommand } from "./commands/watch.ts";
-import { completionScript, type Shell, shells } from "./completion.ts";
+import { completionScript, type Shell, shells } from "./arguments/completion.ts";
 import { Context, type StoreOptions } from "./context.ts";
 import { describeError, exitCodes } from "./failure.ts";
-import { addHelpCommand } from "./help.ts";
+import { addHelpCommand } from "./arguments/help.ts";
 import { formatJson, type Io } from "./io.ts";
-import { refuseKeptOptions } from "./kept-options.ts";
-import { blameMissingNamespace } from "./missing-namespace.ts";
-import { withProxy } from "./proxy.ts";
+import { refuseKeptOptions } from "./arguments/kept-options.ts";
+import { blameMissingNamespace } from "./namespace/missing-namespace.ts";
+import { withProxy } from "./connection/proxy.ts";
 
 /** The commands whose messages cannot wait for their end. */
 const longRunning: ReadonlySet<string> = new Set([

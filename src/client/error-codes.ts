@@ -69,7 +69,7 @@ type ClientCode =
   | "timeout";
 
 /** The codes of collections, queues and `transact`. */
-type LayerCode =
+type StructureCode =
   | "bad_receipt"
   | "index_incomplete"
   | "invalid_record"
@@ -81,7 +81,7 @@ type LayerCode =
   | "transaction_too_large";
 
 /** Every error code that this version knows. A newer store can send others. */
-export type ErrorCode = StoreCode | ClientCode | LayerCode;
+export type ErrorCode = StoreCode | ClientCode | StructureCode;
 
 /** Any text. Unlike `string`, this type lets editors suggest the known codes. */
 export type AnyCode = ErrorCode | (string & {});

@@ -22,8 +22,8 @@ const workerPrograms = {
 const clientPrograms = {
   index: "src/client/index.ts",
   namespaces: "src/client/namespaces.ts",
-  collection: "src/layer/collection.ts",
-  queue: "src/layer/queue.ts",
+  collection: "src/structures/collection.ts",
+  queue: "src/structures/queue.ts",
   unstorage: "src/adapters/unstorage.ts",
   keyv: "src/adapters/keyv.ts",
   "workers-kv": "src/adapters/workers-kv.ts",

@@ -2,7 +2,7 @@
 import { beforeEach, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { QuorumKV } from "../../src/client/index.ts";
-import { collection } from "../../src/layer/collection.ts";
+import { collection } from "../../src/structures/collection.ts";
 import { commandAfter, RestoreUnderTest } from "./restore-under-test.ts";
 
 const User = z.object({ email: z.string() });

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { locateStore } from "../../src/cli/local-store.ts";
+import { locateStore } from "../../src/cli/connection/local-store.ts";
 import { onRealStores } from "../edge/store-under-test.ts";
 import { CliUnderTest } from "./cli-under-test.ts";
 

@@ -1,6 +1,6 @@
 /** `quorumkv cluster optimize` */
 import { expect, test } from "vitest";
-import { formatPlacement } from "../../src/cli/placement.ts";
+import { formatPlacement } from "../../src/cli/cluster/placement.ts";
 import { jsonResult } from "../client/store-response.ts";
 import { CliUnderTest, type Completed } from "./cli-under-test.ts";
 

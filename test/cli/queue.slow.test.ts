@@ -2,7 +2,7 @@
 import { beforeEach, expect, test } from "vitest";
 import { z } from "zod";
 import { QuorumKV } from "../../src/client/index.ts";
-import { queue } from "../../src/layer/queue.ts";
+import { queue } from "../../src/structures/queue.ts";
 import type { Surroundings } from "./cli-under-test.ts";
 import { RestoreUnderTest } from "./restore-under-test.ts";
 

@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { expect, test } from "vitest";
-import { quoteOption } from "../../src/cli/shell-quote.ts";
+import { quoteOption } from "../../src/cli/arguments/shell-quote.ts";
 
 test("bash reads each quoted text as it was, and none has a control character", () => {
   const texts = [

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { inTermsOfCli } from "../../src/cli/store-messages.ts";
+import { inTermsOfCli } from "../../src/cli/connection/store-messages.ts";
 
 const adapt = (message: string): string =>
   inTermsOfCli(message, { namespace: "shop", options: [] });

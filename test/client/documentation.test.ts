@@ -12,8 +12,8 @@ import { asKVNamespace } from "../../src/adapters/workers-kv.ts";
 import { hasCode, QuorumKV, QuorumKVError, type QuorumKVOptions } from "../../src/client/index.ts";
 import { Transaction } from "../../src/client/transaction.ts";
 import { Problem, type ProblemCode, problemKinds } from "../../src/edge/problem.ts";
-import { collection, transact } from "../../src/layer/collection.ts";
-import { queue } from "../../src/layer/queue.ts";
+import { collection, transact } from "../../src/structures/collection.ts";
+import { queue } from "../../src/structures/queue.ts";
 import {
   checkedCall,
   examplesIn,

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { hasCode, QuorumKV } from "../../src/client/index.ts";
-import { collection } from "../../src/layer/collection.ts";
+import { collection } from "../../src/structures/collection.ts";
 import { checkedCall, examplesIn, run, toProgram } from "../support/run-examples.ts";
 import { ClientUnderTest } from "./client-under-test.ts";
 

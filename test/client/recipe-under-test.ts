@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import * as zod from "zod";
 import * as client from "../../src/client/index.ts";
-import * as collection from "../../src/layer/collection.ts";
-import * as queue from "../../src/layer/queue.ts";
-import { type ClientOptions, type Store, withStore } from "../layer/store.ts";
+import * as collection from "../../src/structures/collection.ts";
+import * as queue from "../../src/structures/queue.ts";
+import { type ClientOptions, type Store, withStore } from "../structures/store.ts";
 import { run, toProgram } from "../support/run-examples.ts";
 import type { FailureMode } from "../world/object.ts";
 

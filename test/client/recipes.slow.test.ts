@@ -1,7 +1,7 @@
 /** The recipes of the manual, from the text of their pages: with `timeout: "2s"`, an outage and a failing step. */
 import { describe, expect, test } from "vitest";
-import { transact } from "../../src/layer/collection.ts";
-import { codeOf } from "../layer/store.ts";
+import { transact } from "../../src/structures/collection.ts";
+import { codeOf } from "../structures/store.ts";
 import type { FailureMode } from "../world/object.ts";
 import { readGuide, type RecipeUnderTest, sectionsOf, withRecipe } from "./recipe-under-test.ts";
 

@@ -3,12 +3,12 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { transformSync } from "esbuild";
 import { expect, test } from "vitest";
-import { layerMutants } from "./layer-mutants.ts";
+import { structureMutants } from "./structure-mutants.ts";
 import { mutate } from "./mutant.ts";
 import { mutants as simulatorMutants } from "./mutants.ts";
 import { testedMutants } from "./tested-mutants.ts";
 
-const mutants = [...simulatorMutants, ...testedMutants, ...layerMutants];
+const mutants = [...simulatorMutants, ...testedMutants, ...structureMutants];
 
 test.each(mutants)("Mutant $name still has its place in the code", (mutant) => {
   const { file, source } = mutate(mutant);

@@ -1,7 +1,7 @@
 /** Collections in the dashboard, in Chromium. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { z } from "zod";
-import { collection } from "../../src/layer/collection.ts";
+import { collection } from "../../src/structures/collection.ts";
 import { browserPath } from "../support/browser.ts";
 import { DashboardUnderTest } from "../support/dashboard.ts";
 

@@ -1,7 +1,7 @@
 /** Queues in the dashboard, in Chromium. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { z } from "zod";
-import { queue } from "../../src/layer/queue.ts";
+import { queue } from "../../src/structures/queue.ts";
 import { browserPath } from "../support/browser.ts";
 import { DashboardUnderTest } from "../support/dashboard.ts";
 

@@ -1,8 +1,8 @@
 /** The traffic of whole applications, written as the manual recommends. */
 import { z } from "zod";
 import type { QuorumKV } from "../../src/client/index.ts";
-import { collection, transact } from "../../src/layer/collection.ts";
-import { queue } from "../../src/layer/queue.ts";
+import { collection, transact } from "../../src/structures/collection.ts";
+import { queue } from "../../src/structures/queue.ts";
 import { type Load, type Operation, trafficLoads } from "./traffic-loads.ts";
 
 export interface ApplicationContext {

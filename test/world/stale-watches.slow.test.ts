@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import * as z from "zod/mini";
 import { QuorumKV } from "../../src/client/index.ts";
-import { queue } from "../../src/layer/queue.ts";
+import { queue } from "../../src/structures/queue.ts";
 import { prefixRange } from "../../src/kv/key-range.ts";
 import { toBytes } from "../../src/protocol/codec.ts";
 import { replicaPaths, watchRequestHeader } from "../../src/protocol/replica-call.ts";

@@ -4,7 +4,7 @@
  */
 import type { QuorumKV, ValueBody } from "../../client/index.ts";
 import { escapeKey, mark, unescapeKey } from "./escaped-keys.ts";
-import { sha256 } from "./sha256.ts";
+import { sha256 } from "../../client/sha256.ts";
 
 const maxNameBytes = 2048;
 

@@ -1,6 +1,6 @@
 /** Keys that the users of an application can choose, such as a header. */
 import type { QuorumKV } from "../../client/index.ts";
-import { sha256 } from "./sha256.ts";
+import { sha256 } from "../../client/sha256.ts";
 
 /** In UTF-16, whose units have up to 3 bytes in a key. This leaves room for a prefix. */
 const maxTextLength = 512;

@@ -1,8 +1,8 @@
 import { QuorumKVError } from "../../client/error.ts";
 import type { Query, StoreRequest } from "../../client/request.ts";
 import type { Context } from "../context.ts";
-import { formatKeys } from "../format.ts";
-import { Progress } from "../progress.ts";
+import { formatKeys } from "../terminal/format.ts";
+import { Progress } from "../terminal/progress.ts";
 import { maxWaitMs, retryMs } from "./restore.ts";
 import type { Manifest } from "./source.ts";
 

@@ -2,7 +2,7 @@ import type { Connection } from "../../client/connection.ts";
 import type { StoreRequest } from "../../client/request.ts";
 import type { ImportResult } from "../../files/report/summary.ts";
 import { afterFirstPiece, cancelRestore, type PieceResult } from "../import/send.ts";
-import type { Progress } from "../progress.ts";
+import type { Progress } from "../terminal/progress.ts";
 import type { Manifest } from "./source.ts";
 
 /** The time in which a failed request is repeated, in ms. */

@@ -2,7 +2,7 @@
 import { hasCode } from "../../client/error.ts";
 import type { Context } from "../context.ts";
 import { describeError, exitCodes, Failure } from "../failure.ts";
-import { withoutNoChange } from "../store-messages.ts";
+import { withoutNoChange } from "../connection/store-messages.ts";
 import { createBackup } from "./create.ts";
 import { type Manifest, meansNoBucket } from "./source.ts";
 

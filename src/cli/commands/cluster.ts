@@ -2,15 +2,15 @@ import type { Command } from "commander";
 import type { JsonPlacementStep } from "../../client/placement.ts";
 import type { StoreRequest } from "../../client/request.ts";
 import { countSpareReplicas } from "../../protocol/tolerance.ts";
-import { formatRegion, readStatus, showStatus } from "../cluster-status.ts";
+import { formatRegion, readStatus, showStatus } from "../cluster/cluster-status.ts";
 import type { Context } from "../context.ts";
 import { describeError, usageError } from "../failure.ts";
-import { formatTable } from "../format.ts";
+import { formatTable } from "../terminal/format.ts";
 import { addLeftRegionCommands } from "../overview/left-regions.ts";
 import { addReplaceRegionCommand } from "../overview/replace-region.ts";
 import { showStoreStatus } from "../overview/status.ts";
-import { parseList } from "../parse.ts";
-import { formatStep } from "../placement.ts";
+import { parseList } from "../arguments/parse.ts";
+import { formatStep } from "../cluster/placement.ts";
 
 interface JsonMembers {
   /** The member that a change adds or removes. */

@@ -2,11 +2,11 @@ import { type Command, InvalidArgumentError } from "commander";
 import { QuorumKVError } from "../../client/error.ts";
 import type { StoreRequest } from "../../client/request.ts";
 import { leaseIdPattern, maxLeaseKeys } from "../../protocol/limits.ts";
-import { addYes, canAsk, confirm, type ConfirmOptions } from "../confirm.ts";
+import { addYes, canAsk, confirm, type ConfirmOptions } from "../terminal/confirm.ts";
 import type { Context } from "../context.ts";
-import { formatKeys, formatTime } from "../format.ts";
-import { askIfMissing, noteFirstWrite } from "../missing-namespace.ts";
-import { parseDuration } from "../parse.ts";
+import { formatKeys, formatTime } from "../terminal/format.ts";
+import { askIfMissing, noteFirstWrite } from "../namespace/missing-namespace.ts";
+import { parseDuration } from "../arguments/parse.ts";
 
 interface JsonLease {
   readonly lease: string;

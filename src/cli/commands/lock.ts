@@ -6,8 +6,8 @@ import { maxTimerMs } from "../../client/timeouts.ts";
 import { ChildCommand } from "../child/command.ts";
 import type { Context } from "../context.ts";
 import { exitCodes, Failure, usageError } from "../failure.ts";
-import { noteIfFirstWrite } from "../missing-namespace.ts";
-import { parseDuration } from "../parse.ts";
+import { noteIfFirstWrite } from "../namespace/missing-namespace.ts";
+import { parseDuration } from "../arguments/parse.ts";
 
 interface LockOptions {
   readonly ttl: string;

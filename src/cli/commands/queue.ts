@@ -1,15 +1,20 @@
 import type { Command } from "commander";
 import { toMs } from "../../client/time.ts";
-import { checkName } from "../../layer/keys.ts";
-import { type ListedLetter, QueueAdmin } from "../../layer/queue/admin.ts";
-import { findQueues, isEmpty, type NamedStats, readQueues } from "../../layer/queue/discover.ts";
-import { addYes, confirm, type ConfirmOptions } from "../confirm.ts";
+import { checkName } from "../../structures/keys.ts";
+import { type ListedLetter, QueueAdmin } from "../../structures/queue/admin.ts";
+import {
+  findQueues,
+  isEmpty,
+  type NamedStats,
+  readQueues,
+} from "../../structures/queue/discover.ts";
+import { addYes, confirm, type ConfirmOptions } from "../terminal/confirm.ts";
 import type { Context } from "../context.ts";
 import { exitCodes, Failure, usageError } from "../failure.ts";
-import { formatTable } from "../format.ts";
+import { formatTable } from "../terminal/format.ts";
 import { escapeControls } from "../io.ts";
-import { failIfNamespaceMissing } from "../missing-namespace.ts";
-import { parseDuration } from "../parse.ts";
+import { failIfNamespaceMissing } from "../namespace/missing-namespace.ts";
+import { parseDuration } from "../arguments/parse.ts";
 
 interface ListOptions {
   readonly check?: boolean;

@@ -1,21 +1,21 @@
 import type { Command } from "commander";
 import type { Connection } from "../../client/connection.ts";
 import { QuorumKVError } from "../../client/error.ts";
-import { warnIfIndexed } from "../collections.ts";
-import { addYes, canAsk, confirm, type ConfirmOptions } from "../confirm.ts";
+import { warnIfIndexed } from "../namespace/collections.ts";
+import { addYes, canAsk, confirm, type ConfirmOptions } from "../terminal/confirm.ts";
 import type { Context, StoreOptions } from "../context.ts";
 import { usageError } from "../failure.ts";
-import { formatKeys } from "../format.ts";
-import { addHistoryOptions, type HistoryOptions, readAtRevision } from "../history.ts";
+import { formatKeys } from "../terminal/format.ts";
+import { addHistoryOptions, type HistoryOptions, readAtRevision } from "../namespace/history.ts";
 import { escapeControls } from "../io.ts";
-import { Progress } from "../progress.ts";
+import { Progress } from "../terminal/progress.ts";
 import { Execution, type Observer } from "../restore/apply.ts";
 import { type Counts, countWrites } from "../restore/counts.ts";
 import { Plan } from "../restore/plan.ts";
 import { printStep, reasons, showPlan } from "../restore/preview.ts";
 import { Report } from "../restore/report.ts";
 import { withInterruption } from "../temporary/interruption.ts";
-import { urlOptions } from "../url-option.ts";
+import { urlOptions } from "../arguments/url-option.ts";
 
 interface RestoreOptions extends HistoryOptions, ConfirmOptions, StoreOptions {
   readonly prefix?: string;

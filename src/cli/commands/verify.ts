@@ -1,11 +1,11 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { QuorumKVError } from "../../client/error.ts";
 import { parseDuration } from "../../client/time.ts";
-import { confirm, type ConfirmOptions } from "../confirm.ts";
+import { confirm, type ConfirmOptions } from "../terminal/confirm.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../failure.ts";
 import { escapeLines } from "../io.ts";
-import { parseCount, parseDuration as checkDuration } from "../parse.ts";
+import { parseCount, parseDuration as checkDuration } from "../arguments/parse.ts";
 import { maxDollarsOf } from "../verify/capacity/price.ts";
 import { describeCapacity, exitCodeOfCapacity, formatCapacity } from "../verify/capacity/report.ts";
 import { measureCapacity, minLimits } from "../verify/capacity/run.ts";

@@ -1,5 +1,9 @@
-import { collectionOf, collectionOfStates, maxLookups } from "../../layer/collection/inspect.ts";
-import { findIndexed, warnOfIndexes } from "../collections.ts";
+import {
+  collectionOf,
+  collectionOfStates,
+  maxLookups,
+} from "../../structures/collection/inspect.ts";
+import { findIndexed, warnOfIndexes } from "../namespace/collections.ts";
 import type { Context } from "../context.ts";
 import type { ImportLine } from "./lines.ts";
 

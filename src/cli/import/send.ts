@@ -1,10 +1,10 @@
 import type { Connection } from "../../client/connection.ts";
 import { QuorumKVError } from "../../client/error.ts";
 import type { Query } from "../../client/request.ts";
-import { formatKeys } from "../format.ts";
+import { formatKeys } from "../terminal/format.ts";
 import { InvalidFile } from "../../files/invalid-file.ts";
 import { describeDifferences, type ImportResult } from "../../files/report/summary.ts";
-import { withoutImportCount, withPlaceInFile } from "../store-messages.ts";
+import { withoutImportCount, withPlaceInFile } from "../connection/store-messages.ts";
 import type { ImportLine } from "./lines.ts";
 
 /**

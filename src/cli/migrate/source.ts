@@ -3,7 +3,7 @@ import { pause } from "../../client/time.ts";
 import { parseExactJson } from "../../protocol/json/text.ts";
 import { exitCodes, Failure } from "../failure.ts";
 import { escapeControls, type Io } from "../io.ts";
-import { reasonOf } from "../reach.ts";
+import { reasonOf } from "../connection/reach.ts";
 
 export interface SourceKey {
   readonly name: string;

@@ -2,7 +2,7 @@ import { hasCode } from "../../client/error.ts";
 import type { NamespaceStatus, StatusPage } from "../../protocol/store-status.ts";
 import type { Context } from "../context.ts";
 import { exitCodes, Failure } from "../failure.ts";
-import { Progress } from "../progress.ts";
+import { Progress } from "../terminal/progress.ts";
 
 export interface StoreStatus {
   readonly namespaces: readonly NamespaceStatus[];

@@ -4,11 +4,11 @@ import { hasCode, QuorumKVError } from "../../client/error.ts";
 import { jurisdictionOf } from "../../protocol/limits.ts";
 import { anyRegion } from "../../protocol/settings.ts";
 import type { NamespaceStatus } from "../../protocol/store-status.ts";
-import { confirm, type ConfirmOptions } from "../confirm.ts";
+import { confirm, type ConfirmOptions } from "../terminal/confirm.ts";
 import type { Context } from "../context.ts";
 import { describeError, exitCodes, Failure, usageError } from "../failure.ts";
 import { escapeControls } from "../io.ts";
-import { parseList } from "../parse.ts";
+import { parseList } from "../arguments/parse.ts";
 import { leaveRegion } from "./leave-region.ts";
 import { noteLeftRegion, parseRegion } from "./left-regions.ts";
 import {

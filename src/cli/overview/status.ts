@@ -7,9 +7,9 @@ import {
 } from "../../protocol/store-status.ts";
 import type { Context } from "../context.ts";
 import { exitCodes } from "../failure.ts";
-import { formatKeys, formatTable } from "../format.ts";
+import { formatKeys, formatTable } from "../terminal/format.ts";
 import { escapeControls } from "../io.ts";
-import { megabytes } from "../progress.ts";
+import { megabytes } from "../terminal/progress.ts";
 import {
   formatNamespaces,
   noNamespaces,

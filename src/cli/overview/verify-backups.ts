@@ -6,7 +6,7 @@ import { type BackupEntry, listBackups, type Manifest, pathOf } from "../backup/
 import { restoreAndCompare, type StoredBackup, withRestoreTarget } from "../backup/verify.ts";
 import type { Context } from "../context.ts";
 import { describeError, exitCodes, Failure, usageError } from "../failure.ts";
-import { formatKeys } from "../format.ts";
+import { formatKeys } from "../terminal/format.ts";
 import { escapeControls, type Output } from "../io.ts";
 import { formatNamespaces, noNamespaces } from "./read-status.ts";
 import { WorkList } from "./work-list.ts";

@@ -1,5 +1,5 @@
 import type { Context } from "../context.ts";
-import { Progress } from "../progress.ts";
+import { Progress } from "../terminal/progress.ts";
 import { formatNamespaces } from "./read-status.ts";
 
 /** After so many outages in a row, the cause is probably not in the namespaces, and each further one would wait in vain. */

@@ -1,4 +1,4 @@
-import { formatKeys } from "../format.ts";
+import { formatKeys } from "../terminal/format.ts";
 import type { Action } from "./plan.ts";
 
 /** What has happened to a key. A `conflict` is a key that was left as somebody wrote it after the preview. */

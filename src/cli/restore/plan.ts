@@ -1,6 +1,6 @@
 import type { Connection } from "../../client/connection.ts";
 import { QuorumKVError } from "../../client/error.ts";
-import { describeMissingHistory } from "../history.ts";
+import { describeMissingHistory } from "../namespace/history.ts";
 import { exitCodes, Failure } from "../failure.ts";
 import type { KeyPair } from "./batches.ts";
 import { type Difference, findDifferences, mayOnlyExtend } from "./differences.ts";

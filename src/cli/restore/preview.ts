@@ -1,5 +1,5 @@
 import type { Context } from "../context.ts";
-import { formatKeys } from "../format.ts";
+import { formatKeys } from "../terminal/format.ts";
 import { escapeControls } from "../io.ts";
 import { type Counts, type Effect, noCounts } from "./counts.ts";
 import type { Plan, Reason, Step } from "./plan.ts";

@@ -1,10 +1,10 @@
 import type { Context } from "../context.ts";
 import { describeError, exitCodes, Failure } from "../failure.ts";
-import { formatKeys } from "../format.ts";
-import { isCompacted } from "../history.ts";
+import { formatKeys } from "../terminal/format.ts";
+import { isCompacted } from "../namespace/history.ts";
 import { escapeControls } from "../io.ts";
-import { quoteOption } from "../shell-quote.ts";
-import { withoutNoChange } from "../store-messages.ts";
+import { quoteOption } from "../arguments/shell-quote.ts";
+import { withoutNoChange } from "../connection/store-messages.ts";
 import type { Execution } from "./apply.ts";
 import { type Counts, countWrites, describeWrites } from "./counts.ts";
 import type { Plan } from "./plan.ts";

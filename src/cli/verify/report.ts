@@ -1,5 +1,5 @@
 import { exitCodes } from "../failure.ts";
-import { formatTable } from "../format.ts";
+import { formatTable } from "../terminal/format.ts";
 import type { HistoryVerdict } from "./history.ts";
 import { type Latency, summarise } from "./latency.ts";
 import type { Comparison } from "./replicas.ts";

@@ -2,7 +2,7 @@ import { QuorumKVError } from "../../client/error.ts";
 import type { UsageCounts } from "../../protocol/management.ts";
 import { dollarsOf, workerDollars } from "../../protocol/prices.ts";
 import type { Context } from "../context.ts";
-import { Progress } from "../progress.ts";
+import { Progress } from "../terminal/progress.ts";
 import { withTemporaryNamespace } from "../temporary/namespace.ts";
 import { checkHistory, type HistoryVerdict } from "./history.ts";
 import { runLoad } from "./load.ts";

@@ -18,7 +18,7 @@ export interface ListCursor {
 }
 
 /**
- * Collections read this format, and add an element to it (src/layer/collection/cursor.ts).
+ * Collections read this format, and add an element to it (src/structures/collection/cursor.ts).
  *
  * @throws Problem if the text is not a cursor.
  */

@@ -4,7 +4,7 @@ import {
   collectionsOf,
   readCollections,
   type StoredCollection,
-} from "../../layer/collection/inspect.ts";
+} from "../../structures/collection/inspect.ts";
 import { listSubfolders } from "./folders.ts";
 
 /** Bounds the requests: the most folders that are searched, and the most collections whose entries are listed. */

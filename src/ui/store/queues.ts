@@ -5,7 +5,7 @@ import { type ListEntry, Reader } from "../../client/reader.ts";
 import type { TransactionOutcome } from "../../client/transaction.ts";
 import type { Entry } from "../../client/value.ts";
 import { writeFields } from "../../client/write.ts";
-import type { QueueClient, QueueTransaction } from "../../layer/queue/admin.ts";
+import type { QueueClient, QueueTransaction } from "../../structures/queue/admin.ts";
 
 /** Assembles the methods that queues need, because the whole client is too large for the dashboard. */
 export function queueClientOf(connection: Connection): QueueClient {

@@ -1,7 +1,11 @@
 /** Finds records by the value of a unique index. */
 import type { Connection } from "../../client/connection.ts";
-import { lookUp, type StoredCollection, uniqueEntryKey } from "../../layer/collection/inspect.ts";
-import { encodeId } from "../../layer/keys.ts";
+import {
+  lookUp,
+  type StoredCollection,
+  uniqueEntryKey,
+} from "../../structures/collection/inspect.ts";
+import { encodeId } from "../../structures/keys.ts";
 
 export interface IndexedRecord {
   readonly key: string;

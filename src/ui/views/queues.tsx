@@ -1,8 +1,8 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { checkName } from "../../layer/keys.ts";
-import { QueueAdmin, type QueueClient } from "../../layer/queue/admin.ts";
-import { findQueues, type NamedStats, readQueues } from "../../layer/queue/discover.ts";
+import { checkName } from "../../structures/keys.ts";
+import { QueueAdmin, type QueueClient } from "../../structures/queue/admin.ts";
+import { findQueues, type NamedStats, readQueues } from "../../structures/queue/discover.ts";
 import { formatCount, formatNumber, formatSeconds, formatTime } from "../model/format.ts";
 import { useApp } from "../parts/context.ts";
 import { ConfirmDialog } from "../parts/dialog.tsx";

@@ -1,5 +1,5 @@
 import { exitCodes } from "../../failure.ts";
-import { formatTable } from "../../format.ts";
+import { formatTable } from "../../terminal/format.ts";
 import { limits } from "./limit.ts";
 import { type Capacity, firstRate, type Step, type StoredPuts } from "./run.ts";
 import type { Transfer } from "./transfer.ts";

@@ -1,6 +1,6 @@
 import { pause } from "../../../client/time.ts";
 import type { Output } from "../../io.ts";
-import { Progress } from "../../progress.ts";
+import { Progress } from "../../terminal/progress.ts";
 
 const stepMs = 1000;
 

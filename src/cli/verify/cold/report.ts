@@ -1,5 +1,5 @@
 import { dollarsOf, workerDollars } from "../../../protocol/prices.ts";
-import { formatTable } from "../../format.ts";
+import { formatTable } from "../../terminal/format.ts";
 import { formatSeconds } from "./idle.ts";
 import type { ColdMeasurement, ColdVerification } from "./run.ts";
 

@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import type { Connection } from "../../../client/connection.ts";
-import { collectionOfStates, collectionsOf } from "../../../layer/collection/inspect.ts";
+import { collectionOfStates, collectionsOf } from "../../../structures/collection/inspect.ts";
 import { toSentence } from "../../model/format.ts";
 import { formatTotal } from "../../model/total.ts";
 import { useApp } from "../../parts/context.ts";

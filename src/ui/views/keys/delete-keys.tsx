@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
-import { collectionsOf } from "../../../layer/collection/inspect.ts";
+import { collectionsOf } from "../../../structures/collection/inspect.ts";
 import { formatTotal } from "../../model/total.ts";
 import { useApp } from "../../parts/context.ts";
 import { ConfirmDialog } from "../../parts/dialog.tsx";

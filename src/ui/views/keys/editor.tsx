@@ -1,7 +1,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useId, useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
-import { collectionsOf } from "../../../layer/collection/inspect.ts";
+import { collectionsOf } from "../../../structures/collection/inspect.ts";
 import { indentJson } from "../../model/content.ts";
 import { formatBytes, formatTime } from "../../model/format.ts";
 import { locateJsonError } from "../../model/json.ts";

@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { type StatedFormat, statedFormats } from "../../../files/formats.ts";
 import { describeDifferences } from "../../../files/report/summary.ts";
-import { collectionsOf } from "../../../layer/collection/inspect.ts";
+import { collectionsOf } from "../../../structures/collection/inspect.ts";
 import { formatCount, toSentence } from "../../model/format.ts";
 import { useApp } from "../../parts/context.ts";
 import { ConfirmDialog } from "../../parts/dialog.tsx";

@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import type { Connection } from "../../../client/connection.ts";
-import { repairManual, type StoredCollection } from "../../../layer/collection/inspect.ts";
+import { repairManual, type StoredCollection } from "../../../structures/collection/inspect.ts";
 import { useLoad } from "../../parts/hooks.ts";
 import { KeyText } from "../../parts/text.tsx";
 import { loadCollections } from "../../store/collections.ts";

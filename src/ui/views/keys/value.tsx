@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
-import { collectionsOf } from "../../../layer/collection/inspect.ts";
+import { collectionsOf } from "../../../structures/collection/inspect.ts";
 import { toVisibleText } from "../../model/characters.ts";
 import { decodeText } from "../../model/content.ts";
 import { formatBytes, formatSeconds } from "../../model/format.ts";

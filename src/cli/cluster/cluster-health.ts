@@ -1,0 +1,84 @@
+/** Says in one sentence whether a namespace can be written, and how many more failures it survives. */
+import { countSpareReplicas } from "../../protocol/tolerance.ts";
+
+/** The response of `GET …/cluster`, as far as the health depends on it. */
+export interface GroupState {
+  readonly leader: string | null;
+  /** Left out by release 0.2. */
+  readonly asleep?: boolean;
+  readonly replicas: readonly ReplicaState[];
+  /** Left out by older releases. */
+  readonly warnings?: readonly ClusterWarning[];
+}
+
+export interface ReplicaState {
+  readonly id: string;
+  /** Null if the replica does not respond; `none` if it has no data of the namespace. */
+  readonly role: string | null;
+  /** Null if no replica responds. Left out by release 0.4, whose members all count as voters here. */
+  readonly membership?: string | null;
+  readonly storageBytes: number | null;
+  readonly maxStorageBytes?: number | null;
+  readonly diverged: boolean | null;
+}
+
+export interface ClusterWarning {
+  readonly code: string;
+  readonly replicas: readonly string[];
+  readonly detail: string;
+}
+
+export interface Health {
+  /** Writes fail in all states but `healthy` and `no_spare`. */
+  readonly state: "healthy" | "no_spare" | "no_majority" | "no_leader" | "full";
+  readonly summary: string;
+}
+
+/** Returns the ids of the replicas with a warning of this code. */
+export const replicasWith = (
+  code: string,
+  warnings: readonly ClusterWarning[] = [],
+): ReadonlySet<string> =>
+  new Set(warnings.flatMap((each) => (each.code === code ? each.replicas : [])));
+
+export function healthOf({ leader, asleep = false, replicas, warnings = [] }: GroupState): Health {
+  const voters = replicas.filter(({ membership }) => (membership ?? "voter") === "voter");
+  const responding = voters.filter(({ role }) => role !== null);
+  const present = responding.filter(({ role }) => role !== "none");
+  const behind = replicasWith("missing_copy", warnings);
+  const current = present.filter(
+    ({ id, role, diverged }) =>
+      (role === "leader" || role === "follower") && diverged !== true && !behind.has(id),
+  );
+  const count = (part: readonly ReplicaState[], verb: string): string =>
+    `${part.length} of ${voters.length} replicas ${verb}`;
+  const respond = count(present, present.length < responding.length ? "have joined" : "respond");
+  if (countSpareReplicas(voters.length, present.length) < 0) {
+    return { state: "no_majority", summary: `Writes fail until a majority is back: ${respond}.` };
+  }
+  if (leader === null) {
+    const summary = `Writes fail until an election succeeds: ${respond}, but none leads.`;
+    return { state: "no_leader", summary };
+  }
+  const { storageBytes, maxStorageBytes } = replicas.find(({ id }) => id === leader) ?? {};
+  if ((storageBytes ?? 0) >= (maxStorageBytes ?? Infinity)) {
+    return { state: "full", summary: "Writes that add data fail: the storage is full." };
+  }
+  const spare = countSpareReplicas(voters.length, current.length);
+  const working = current.length < present.length ? count(current, "are up to date") : respond;
+  if (spare > 0) {
+    const isDegraded = replicasWith("degraded_replica", warnings).size > 0;
+    const verdict = current.length === voters.length && !isDegraded ? "Healthy" : "Writes work";
+    const summary = `${verdict}: ${working}, and the namespace survives the loss of ${spare}.`;
+    const caveat = asleep
+      ? " It is asleep, so the links between its replicas were not checked."
+      : "";
+    return { state: "healthy", summary: summary + caveat };
+  }
+  const reason =
+    current.length < voters.length
+      ? working
+      : `the namespace has only ${voters.length === 1 ? "1 replica" : `${voters.length} replicas`}`;
+  const summary = `Survives no further failure: ${reason}, and another loss would stop all writes.`;
+  return { state: "no_spare", summary };
+}

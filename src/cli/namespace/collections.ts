@@ -1,0 +1,35 @@
+/** Warns of writes that bypass the indexes of a collection. */
+import {
+  collectionsOf,
+  readCollections,
+  repairManual,
+  type StoredCollection,
+} from "../../structures/collection/inspect.ts";
+import type { Context } from "../context.ts";
+
+/** Returns the collections with indexes; none if the store does not say at once, as in an outage or without permission. */
+export async function findIndexed(
+  context: Context,
+  names: readonly string[],
+  consistency: "any" | "linearizable",
+): Promise<StoredCollection[]> {
+  const connection = context.connect(context.namespace, 0);
+  const options = { query: { consistency }, timeout: "1s" };
+  const found = await readCollections(connection, names, options).catch(() => []);
+  return found.filter(({ indexes }) => indexes.size > 0);
+}
+
+export const warnOfIndexes = (context: Context, command: string, name: string): Promise<void> =>
+  context.tell(
+    `warning: ${command} does not keep the indexes of the collection ${name} in step with its records, so queries can miss records, and unique values can be duplicated. To repair the indexes, call the collection's rewrite() in your application: see ${repairManual}`,
+  );
+
+/** @param keys keys or prefixes. A prefix that covers a whole collection with its indexes causes no warning. */
+export async function warnIfIndexed(
+  context: Context,
+  command: string,
+  keys: readonly string[],
+): Promise<void> {
+  for (const { name } of await findIndexed(context, collectionsOf(keys), "any"))
+    await warnOfIndexes(context, command, name);
+}

@@ -1,0 +1,162 @@
+import { QuorumKVError } from "../../client/error.ts";
+import type { Connection } from "../../client/connection.ts";
+import { pause } from "../../client/time.ts";
+import type { Context } from "../context.ts";
+import { exitCodes, Failure } from "../failure.ts";
+import { formatTable } from "../terminal/format.ts";
+import { formatBackups, formatRetention, readBackups, readHistory, tryToRead } from "./loss.ts";
+import { megabytes, Progress } from "../terminal/progress.ts";
+
+interface JsonReplica {
+  readonly id: string;
+  readonly region: string;
+  readonly stage: string;
+  readonly storageBytes: number | null;
+}
+
+interface JsonCompaction {
+  readonly index: number;
+  readonly done: boolean;
+  readonly replicas: readonly JsonReplica[];
+  readonly warnings: readonly { readonly detail: string }[];
+}
+
+/** The pause between two polls doubles from `minMs` to `maxMs`. */
+const pollPause = { minMs: 100, maxMs: 2000 } as const;
+
+/** The stages in which a replica makes no progress, each with its cause and what happens next. */
+const obstacles: ReadonlyMap<string, string> = new Map([
+  [
+    "unreachable",
+    "is unreachable, and may still have deleted data; it erases the data by itself within 24 hours after it returns",
+  ],
+  [
+    "waiting",
+    "has not started, because it is behind the leader or an open export still reads old values; it erases the data by itself within 24 hours after that ends",
+  ],
+  ["unsupported", "runs an older release, and keeps deleted data until it is upgraded"],
+]);
+
+const isWorking = ({ stage }: JsonReplica): boolean => stage !== "done" && !obstacles.has(stage);
+
+const mayStartLater = ({ stage }: JsonReplica): boolean =>
+  stage === "waiting" || stage === "unreachable";
+
+/**
+ * Compacts a namespace, waits for its replicas, and prints their sizes.
+ *
+ * @param waitMs how long to wait for unreachable and waiting replicas once no other replica is working.
+ * @throws Failure if a replica has not finished.
+ */
+export async function compact(context: Context, namespace: string, waitMs: number): Promise<void> {
+  const connection = context.connect(namespace);
+  const progress = new Progress(context.io.stderr);
+  /** The first size that each replica has reported. */
+  const sizesBefore = new Map<string, number | null>();
+  let compaction = await requestCompaction(connection, null);
+  try {
+    let deadlineMs = Date.now() + waitMs;
+    for (let poll = 0; ; poll++) {
+      const { replicas, index } = compaction;
+      for (const { id, storageBytes } of replicas)
+        sizesBefore.set(id, sizesBefore.get(id) ?? storageBytes);
+      if (replicas.some(isWorking)) deadlineMs = Date.now() + waitMs;
+      else if (!replicas.some(mayStartLater) || Date.now() >= deadlineMs) break;
+      await progress.show(replicas.map(({ id, stage }) => `replica ${id}: ${stage}`).join(", "));
+      await pause(Math.min(pollPause.minMs * 2 ** poll, pollPause.maxMs));
+      compaction = await requestCompaction(connection, index);
+    }
+  } finally {
+    await progress.end();
+  }
+  const remaining = await findRemaining(context, namespace);
+  await printResult(context, compaction, sizesBefore, remaining);
+  const warnings = compaction.warnings.map(({ detail }) => detail);
+  for (const warning of [...warnings, ...describeRemaining(namespace, remaining)]) {
+    await context.tell(`warning: ${warning}`);
+  }
+  if (!compaction.done) throw incomplete(namespace, compaction);
+}
+
+/** The places that keep deleted values in spite of a compaction. */
+interface Remaining {
+  /** The retention time in seconds; null without a history. */
+  readonly history: number | null | "unknown";
+  /** The number of backups. */
+  readonly backups: number | "unknown";
+}
+
+async function findRemaining(context: Context, namespace: string): Promise<Remaining> {
+  const [history, backups] = await Promise.all([
+    tryToRead(context, namespace, readHistory),
+    tryToRead(context, namespace, readBackups),
+  ]);
+  return { history, backups: backups === "unknown" ? backups : (backups?.length ?? 0) };
+}
+
+function* describeRemaining(namespace: string, { history, backups }: Remaining): Generator<string> {
+  if (history === "unknown") {
+    yield `a history would still have deleted and replaced values; \`quorumkv ns show ${namespace}\` shows whether there is one`;
+  } else if (history !== null) {
+    yield `the history keeps deleted and replaced values readable for ${formatRetention(history)}. To erase them now, for all keys, run \`quorumkv ns create ${namespace} --history none\` and compact again`;
+  }
+  const list = `\`quorumkv backup list -n ${namespace}\``;
+  if (backups === "unknown") {
+    yield `backups may still contain deleted and replaced values; ${list} lists them, with a token that has the read permission`;
+  } else if (backups > 0) {
+    yield `${formatBackups(backups)} may still contain deleted and replaced values; see ${list} and \`quorumkv backup delete\``;
+  }
+}
+
+/** @param index null to start a compaction. */
+async function requestCompaction(
+  connection: Connection,
+  index: number | null,
+): Promise<JsonCompaction> {
+  try {
+    // A compaction changes no key, so a lost response leaves no outcome unknown.
+    const request = { method: "POST", path: "/compact", query: { index }, isWrite: false } as const;
+    return await connection.json<JsonCompaction>(request, "replicas");
+  } catch (cause) {
+    if (!(cause instanceof QuorumKVError) || cause.code !== "route_not_found") throw cause;
+    const message = "the store runs an older release, which cannot compact a namespace on request";
+    throw new Failure(cause.code, exitCodes.failed, message, { cause });
+  }
+}
+
+function printResult(
+  context: Context,
+  compaction: JsonCompaction,
+  sizesBefore: ReadonlyMap<string, number | null>,
+  remaining: Remaining,
+): Promise<void> {
+  const replicas = compaction.replicas.map((replica) => ({
+    ...replica,
+    storageBytesBefore: sizesBefore.get(replica.id) ?? null,
+  }));
+  if (context.json) return context.printJson({ ...compaction, replicas, remaining });
+  const formatSize = (bytes: number | null): string => (bytes === null ? "-" : megabytes(bytes));
+  return context.print(
+    formatTable([
+      ["id", "region", "stage", "before", "after"],
+      ...replicas.map(({ id, region, stage, storageBytesBefore, storageBytes }) => [
+        id,
+        region,
+        stage,
+        formatSize(storageBytesBefore),
+        formatSize(storageBytes),
+      ]),
+    ]),
+  );
+}
+
+function incomplete(namespace: string, { replicas }: JsonCompaction): Failure {
+  const lines = [
+    `the compaction of ${namespace} is incomplete`,
+    ...replicas
+      .filter(({ stage }) => obstacles.has(stage))
+      .map(({ id, stage }) => `replica ${id} ${obstacles.get(stage)}`),
+    `run \`quorumkv ns compact ${namespace}\` again to confirm the erasure`,
+  ];
+  return new Failure("compaction_incomplete", exitCodes.failed, lines.join("\n"));
+}

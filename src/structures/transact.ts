@@ -1,0 +1,89 @@
+/** Runs the function of a transaction until its commit succeeds. */
+import { sha256 } from "../client/sha256.ts";
+import { type CallOptions, hasCode, type QuorumKV, QuorumKVError } from "../client/index.ts";
+import { pause } from "../client/time.ts";
+import { Attempt, type Tx } from "./attempt.ts";
+import type { GroupCommit } from "./commit.ts";
+import { checkPreserved, refuse, toJson } from "./json.ts";
+import { badParameter, checkFunction, type Limits, limitsOf } from "./options.ts";
+
+const maxAttempts = 30;
+
+/** The attempts that may fail because a value is about to expire. Their pauses outlast the usual difference of clocks. */
+const maxRefusals = 8;
+
+export interface TransactOptions extends CallOptions {
+  /** Of all calls with this text within 24 hours, one commits. The others return its result, which must be JSON. */
+  readonly idempotencyKey?: string | undefined;
+}
+
+/** Runs a function, and commits its writes if no key that it has read has changed. After a conflict, the function runs again. */
+export async function transact<Result>(
+  kv: QuorumKV,
+  run: (tx: Tx) => Result | Promise<Result>,
+  options: TransactOptions = {},
+): Promise<Result> {
+  if (kv instanceof Attempt)
+    throw badParameter("transactions cannot be nested: pass tx to the inner function");
+  checkFunction("the second argument of transact", run);
+  const limits = limitsOf("transact", options, "idempotencyKey");
+  const { idempotencyKey } = options;
+  if (idempotencyKey === undefined) return runAttempts(kv, limits, run);
+  if (typeof idempotencyKey !== "string" || idempotencyKey === "")
+    throw badParameter("idempotencyKey must be text of at least one character");
+  const marker = `transact:done/${await sha256(idempotencyKey)}`;
+  return runAttempts(kv, limits, (tx) => runOnce(tx, marker, run));
+}
+
+/** The store's own idempotency keys need an equal request, but a second run of the function would read other values. */
+async function runOnce<Result>(
+  tx: Attempt,
+  marker: string,
+  run: (tx: Tx) => Result | Promise<Result>,
+): Promise<Result> {
+  const done = await tx.get<{ result: Result }>(marker, "json");
+  if (done) return done.result;
+  const outcome = { result: await run(tx) };
+  const subject = "a transaction with an idempotencyKey";
+  const text = toJson(subject, outcome);
+  checkPreserved(subject, outcome, JSON.parse(text), refuse);
+  tx.put(marker, text, { ttl: "24h", contentType: "application/json" });
+  return outcome.result;
+}
+
+export function clientOf(store: QuorumKV | Tx): QuorumKV {
+  const kv = store instanceof Attempt ? store.kv : (store as QuorumKV);
+  if (typeof kv?.txn === "function") return kv;
+  throw badParameter("the store must be a client, like new QuorumKV(url), or the tx of transact");
+}
+
+/** Runs a function in a new transaction, or as a part of the given one. */
+export async function runAttempts<Result>(
+  store: QuorumKV | Tx,
+  limits: Limits,
+  run: (tx: Attempt) => Result | Promise<Result>,
+  group?: GroupCommit,
+): Promise<Result> {
+  if (store instanceof Attempt) return run(store);
+  let refusals = 0;
+  let tx: Attempt | undefined;
+  for (let attempt = 1; ; attempt++) {
+    tx = new Attempt(clientOf(store), limits, tx);
+    try {
+      const result = await run(tx);
+      if (await tx.commit(group)) return result;
+    } catch (error) {
+      tx.discard();
+      // The store refuses an expiry that was kept from a value, and has passed since the read.
+      const mayHaveExpired =
+        tx.hasReadExpiring && hasCode(error, "bad_body") && error.outcome === "not_applied";
+      if (!tx.hasConflict && !(mayHaveExpired && ++refusals < maxRefusals)) throw error;
+    }
+    if (attempt === maxAttempts) {
+      const key = tx.changedKey;
+      const message = `${key ? JSON.stringify(key) : "a key"} has changed during each of ${maxAttempts} attempts of a transaction that reads it. If the function itself writes it through the client, each attempt has done so: write through tx. If other clients do, use increment for a counter`;
+      throw new QuorumKVError(message, { code: "precondition_failed", retryable: true }, { key });
+    }
+    await pause(Math.random() * Math.min(500, 10 * attempt ** 2), limits().signal);
+  }
+}

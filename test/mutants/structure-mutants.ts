@@ -1,0 +1,208 @@
+import type { Mutant } from "./mutant.ts";
+import type { PlatformMutant } from "./platform-mutants.ts";
+
+const mutants: readonly Mutant[] = [
+  {
+    name: "commit-ignores-reads",
+    what: "a transaction commits although a key that it has read has changed",
+    in: "Attempt.commit",
+    find: "[...this.#conditions]",
+    replace: "[]",
+  },
+  {
+    name: "read-ignores-earlier-reads",
+    what: "the function of a transaction sees two revisions",
+    in: "Attempt.#fetch",
+    find: "this.#begin()",
+    replace: "this.kv.txn(this.limits())",
+  },
+  {
+    name: "unique-value-is-not-checked",
+    what: "a record takes a unique value that another record has",
+    in: "writeRecord",
+    find: "await checkFree(tx, layout, id, claimed);",
+    replace: "",
+  },
+  {
+    name: "writes-take-no-turns",
+    what: "two puts in one transaction both find a unique value free",
+    in: "Attempt.inTurn",
+    find: "this.#turn.then(step)",
+    replace: "step()",
+  },
+  {
+    name: "write-keeps-old-entries",
+    what: "a record leaves the index entries of its old value behind",
+    in: "writeRecord",
+    find: "!entries.includes(entry)",
+    replace: "false",
+  },
+  {
+    name: "delete-keeps-entries",
+    what: "a deleted record leaves its index entries behind",
+    in: "deleteRecord",
+    find: "[...entriesOf(old), ...(await layout.dueEntries(id, old))]",
+    replace: "[]",
+  },
+  {
+    name: "entries-never-expire",
+    what: "index entries outlive a record with a TTL",
+    in: "writeRecord",
+    find: "id, expiry);",
+    replace: "id);",
+  },
+  {
+    name: "kept-entries-keep-expiry",
+    what: "an unchanged index entry keeps its expiry when that of its record changes",
+    in: "writeRecord",
+    find: "hasEnd(expiry) || hasEnd(old?.expiry) ? entries : added",
+    replace: "added",
+  },
+  {
+    name: "ack-ignores-receipt",
+    what: "a late consumer commits the writes of a job that another consumer has claimed",
+    in: "Transitions.#leave",
+    find: "tx.require({ key, exists: true });",
+    replace: "{}",
+  },
+  {
+    name: "retried-ack-ignores-receipt",
+    what: "an acknowledgement commits after a conflict, although its receipt has caused that conflict",
+    in: "Transitions.#leave",
+    find: "!(await tx.read([key]))[0]",
+    replace: "false",
+  },
+  {
+    name: "move-ignores-receipt",
+    what: "two consumers claim one job, or a late consumer extends it",
+    in: "Transitions.#hold",
+    find: "txn.check({ key, exists: true });",
+    replace: "",
+  },
+  {
+    name: "local-clock-finds-due-jobs",
+    what: "a consumer with a fast clock claims jobs that are not due",
+    in: "Picker.list",
+    find: "clock.earliestMs",
+    replace: "Math.max(Date.now(), clock.earliestMs)",
+  },
+  {
+    name: "local-clock-sets-timeout",
+    what: "a consumer with a slow clock gives its job a timeout in the past",
+    in: "Transitions.#hold",
+    find: "this.clock.latestMs",
+    replace: "Math.min(Date.now(), this.clock.latestMs)",
+  },
+  {
+    name: "listener-ends-when-compacted",
+    what: "a listener does not list again after `compacted`",
+    in: "Consumer.listen",
+    find: "signal.throwIfAborted();",
+    replace: "signal.throwIfAborted(); if (needsList(error)) throw error;",
+  },
+  {
+    name: "watch-skips-compacted-changes",
+    what: "the watch of a collection continues after `compacted` without a new list",
+    in: "watchRecords",
+    find: "watchRevisions(connectionOf(kv), { prefix, from, signal })",
+    replace: `(async function* () {
+      try { yield* watchRevisions(connectionOf(kv), { prefix, from, signal }); }
+      catch { yield* watchRevisions(connectionOf(kv), { prefix, signal }); }
+    })()`,
+  },
+];
+
+const seeded = { caughtBy: "test/structures/seeded.slow.test.ts", named: "with seed 1" };
+
+const ofEdits: readonly Mutant[] = [
+  {
+    name: "entry-counts-without-value",
+    what: "a query returns a record whose value another tool has changed",
+    in: "Layout.holder",
+    find: "due && this.entryKey(due.entry, id) === entryKey",
+    replace: "true",
+  },
+  {
+    name: "record-removes-foreign-entry",
+    what: "an edited record removes the unique entry that another record has taken since",
+    in: "removeEntries",
+    find: "!isUnique(entry)",
+    replace: "true",
+  },
+  {
+    name: "rewrite-keeps-orphans",
+    what: "a rewrite leaves the entries of deleted records behind",
+    in: "removeOrphans",
+    find: "!dryRun",
+    replace: "false",
+  },
+];
+
+const ofOperations: readonly (Mutant & { readonly named: string })[] = [
+  {
+    name: "batch-joins-conflicting-commits",
+    what: "two jobs of a batch read and write one key, and lose an update",
+    in: "canJoin",
+    find: "writtenKeys.has(key)",
+    replace: "false",
+    named: "of one batch",
+  },
+  {
+    name: "refused-batch-fails-all",
+    what: "the refused writes of one job fail the others in its batch",
+    in: "GroupCommit.#sendBatch",
+    find: "!isRefused",
+    replace: "true",
+    named: "of one batch",
+  },
+  {
+    name: "retry-ignores-letter",
+    what: "a late retry enqueues a dead letter that has run since",
+    in: "QueueAdmin.#revive",
+    find: ".check({ key: name, revision })",
+    replace: "",
+    named: "late retry",
+  },
+  {
+    name: "ack-overtakes-extension",
+    what: "a consumer acknowledges with a receipt that an extension is replacing",
+    in: "RunningJob.end",
+    find: "this.#extension.then",
+    replace: "Promise.resolve().then",
+    named: "extends",
+  },
+  {
+    name: "timeout-ignores-extension",
+    what: "a job times out while its extension is under way",
+    in: "RunningJob.#startTimer",
+    find: "this.#pendingExtensions === 0",
+    replace: "true",
+    named: "An extension counts",
+  },
+  {
+    name: "overdue-handler-frees-place",
+    what: "an overdue handler does not count against the concurrency",
+    in: "Consumer.#runJob",
+    find: "if (job.handlerEnd)",
+    replace: "if (false)",
+    named: "overdue",
+  },
+  {
+    name: "stopped-drain-begins-jobs",
+    what: "a drain begins the jobs of a claim that returns after its time limit",
+    in: "Consumer.#begin",
+    find: "this.#end.signal.aborted",
+    replace: "false",
+    named: "limits",
+  },
+];
+
+const operated = { caughtBy: "test/structures/operations.slow.test.ts" };
+const edited = { caughtBy: "test/structures/edits.slow.test.ts", named: "with seed 1" };
+
+/** Each one removes a guard of collections or queues. */
+export const structureMutants: readonly PlatformMutant[] = [
+  ...mutants.map((mutant) => Object.assign(mutant, seeded)),
+  ...ofOperations.map((mutant) => Object.assign(mutant, operated)),
+  ...ofEdits.map((mutant) => Object.assign(mutant, edited)),
+];
