@@ -37,8 +37,17 @@ test("Failover is the longest gap after a crash of the leader", () => {
   expect(rowsOf(readme, "Failover")).toEqual([[`${(Math.max(...gaps) / 1000).toFixed(1)} s`]]);
 });
 
-test("A namespace takes the rate of requests", () => {
-  const [rate] = rowsOf(readme, "Requests a second, a tenth of them writes")[0]!;
-  const [cells] = rowsOf(load, `${rate} requests a second, a tenth of them puts | 1 |`);
+test("A namespace takes the rate of small requests", () => {
+  const [rate] = rowsOf(readme, "Small requests a second, a tenth of them writes")[0]!;
+  const [cells] = rowsOf(load, `${rate} requests a second, a tenth of them puts | 1 ms |`);
   expect(cells?.join()).toContain("succeed within 1 s: 100 %");
+});
+
+test.each([
+  ["Small requests a second, if objects", "requests a second, a tenth of them puts", 90],
+  ["Operations of a [shop", "operations of a shop", 99],
+])("Slow objects take the rate of the row %s", (row, traffic, percent) => {
+  const [rate] = rowsOf(readme, row)[0]!;
+  const [, result] = rowsOf(load, `${rate} ${traffic} | 4 ms |`)[0]!;
+  expect(Number(/^succeed[^:]*: ([\d.]+) %/.exec(result!)![1])).toBeGreaterThan(percent);
 });
