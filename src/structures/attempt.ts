@@ -18,6 +18,7 @@ import {
 import { ignore } from "../client/time.ts";
 import { maxSteps } from "./batches.ts";
 import { type GroupCommit, sendCommits } from "./commit.ts";
+import { describe } from "./describe.ts";
 import { checkPreserved, parseJson } from "./json.ts";
 import { badParameter, type Limits } from "./options.ts";
 import { warn, warnOnce } from "./warnings.ts";
@@ -55,6 +56,19 @@ const tooLarge = (what: string, cause?: unknown): QuorumKVError =>
     { cause },
   );
 
+/** `await`, `catch` and `Promise.all` all call `then` of a subclass. */
+class TrackedWrite<Result> extends Promise<Result> {
+  isAwaited = false;
+
+  override then<Value, Caught = never>(
+    onValue?: ((result: Result) => Value | PromiseLike<Value>) | null,
+    onError?: ((error: unknown) => Caught | PromiseLike<Caught>) | null,
+  ): Promise<Value | Caught> {
+    this.isAwaited = true;
+    return super.then(onValue, onError);
+  }
+}
+
 export class Attempt implements Tx {
   readonly kv: QuorumKV;
   readonly limits: Limits;
@@ -86,6 +100,7 @@ export class Attempt implements Tx {
   #unfinishedTurns = 0;
   /** The reads of the function that have no result yet. */
   readonly #unfinishedReads = new Set<Promise<unknown>>();
+  readonly #failedWrites = new Map<TrackedWrite<unknown>, unknown>();
   #isOver = false;
   #wasUsedLate = false;
 
@@ -123,6 +138,15 @@ export class Attempt implements Tx {
   track<Result>(read: Promise<Result>): Promise<Result> {
     this.#unfinishedReads.add(read);
     return read.finally(() => this.#unfinishedReads.delete(read));
+  }
+
+  trackWrite<Result>(write: Promise<Result>): Promise<Result> {
+    // No commit is left that could report the error.
+    if (this.#isOver) return write;
+    const tracked = new TrackedWrite<Result>((resolve) => resolve(write));
+    tracked.catch((error: unknown) => this.#failedWrites.set(tracked, error));
+    tracked.isAwaited = false;
+    return tracked;
   }
 
   /** Returns false if the attempt has seen that a key lacks a value. */
@@ -258,6 +282,9 @@ export class Attempt implements Tx {
     this.#isOver = true;
     if (this.#unfinishedTurns > 0 || (await this.#isStillInUse()))
       throw badParameter("the transaction has ended before one of its steps: an await is missing");
+    for (const [write, error] of this.#failedWrites)
+      if (!write.isAwaited)
+        throw badParameter(`an await is missing for a write that has failed: ${describe(error)}`);
     await this.#reading;
     if (this.#operations.length === 0) return true;
     if (this.#operations.length > maxSteps) throw tooLarge(`${maxSteps} writes`);

@@ -57,6 +57,10 @@ export function clientOf(store: QuorumKV | Tx): QuorumKV {
   throw badParameter("the store must be a client, like new QuorumKV(url), or the tx of transact");
 }
 
+/** Returns the promise of a write. Its transaction, if it has one, does not commit if the write fails unnoticed. */
+export const asWrite = <Result>(store: QuorumKV | Tx, write: Promise<Result>): Promise<Result> =>
+  store instanceof Attempt ? store.trackWrite(write) : write;
+
 /** Runs a function in a new transaction, or as a part of the given one. */
 export async function runAttempts<Result>(
   store: QuorumKV | Tx,

@@ -47,8 +47,10 @@ test("Dates are parts, and a new isolate refuses a text in their place", () =>
     const range = { index: "user", where: "ann" } as const;
     expect(await orders(kv).count({ ...range, from: new Date(2027, 0, 2) })).toBe(2);
     expect(await codeOf(orders(kv).list({ ...range, from: new Date("x") }))).toBe("bad_key");
-    const fresh = collection("orders", Order, { strict: true, index })(kv);
-    expect(await codeOf(fresh.list({ ...range, from: "2027" as never }))).toBe("bad_parameter");
+    for (const wrong of [{ from: "2027" }, { where: 1 }] as object[]) {
+      const fresh = collection("orders", Order, { strict: true, index })(kv);
+      expect(await codeOf(fresh.list({ ...range, ...wrong }))).toBe("bad_parameter");
+    }
   }));
 
 test("A cursor of another query is refused", () =>
@@ -105,6 +107,16 @@ test.each<[string, (tx: Tx) => Promise<unknown>]>([
     expect(await store.names("")).toEqual(["a"]);
   }),
 );
+
+test("A transaction writes nothing if a step without await has failed before its end", () =>
+  withStore(async (store) => {
+    const call = transact(store.kv, async (tx) => {
+      void accounts(tx).update("a", () => JSON.parse("{"));
+      await accounts(tx).put("b", { n: 1 });
+    });
+    await expect(call).rejects.toThrow("an await is missing");
+    expect(await store.names("")).toEqual(["a"]);
+  }));
 
 test("A transaction commits beside an unused read, and explains a conflict with its own write", () =>
   withStore(async ({ kv }) => {
@@ -165,26 +177,40 @@ test.each([0, 70_000])(
     }),
 );
 
-test("The first map of `watch` has one revision, although its list has two pages", () =>
-  withStore(async (store) => {
-    for (let page = 0; page < 8; page++) {
-      const txn = store.kv.txn();
-      for (let i = 0; i < 128; i++) txn.put(`accounts/m${page}-${i}`, { n: 0 });
-      await txn.commit();
-    }
-    const kv = store.open({
-      async intercept({ path }, send) {
-        if (!path.includes("cursor=")) return send();
-        await store.kv.txn().put("accounts/a", { n: 1 }).put("accounts/z", { n: -1 }).commit();
-        await store.kv.put("elsewhere", "");
-        return send();
-      },
-    });
-    const [watch, startMs] = [accounts(kv).watch(), Date.now()];
-    expect((await watch.next()).value!.size).toBe(1026);
-    expect(Date.now() - startMs).toBeLessThan(3000);
-    await watch.return();
-  }));
+test.each([
+  { puts: [], deletes: [] },
+  { puts: ["a", "z"], deletes: [] },
+  { puts: ["a"], deletes: ["m7-99"] },
+  { puts: [], deletes: ["m0-0", "m7-99"] },
+])(
+  "The first map of `watch` has one revision, with %o between its two pages",
+  ({ puts, deletes }) =>
+    withStore(async (store) => {
+      for (let page = 0; page < 8; page++) {
+        const txn = store.kv.txn();
+        for (let i = 0; i < 128; i++) txn.put(`accounts/m${page}-${i}`, { n: 0 });
+        await txn.commit();
+      }
+      // The followers of a sleeping namespace report no progress for a write to another key.
+      await store.world.pause(30_000);
+      let laterPages = 0;
+      const kv = store.open({
+        async intercept({ path }, send) {
+          if (!path.includes("cursor=") || laterPages++ > 0) return send();
+          await transact(store.kv, (tx) => {
+            for (const id of puts) tx.put(`accounts/${id}`, { n: 1 });
+            for (const id of deletes) tx.delete(`accounts/${id}`);
+          });
+          await store.kv.put("elsewhere", "");
+          return send();
+        },
+      });
+      const [watch, startMs] = [accounts(kv).watch(), Date.now()];
+      expect((await watch.next()).value!.size).toBe(1024 + puts.length - deletes.length);
+      expect(Date.now() - startMs).toBeLessThan(3000);
+      await watch.return();
+    }, deployed),
+);
 
 test("`list`, `watch` and `rewrite` name a record for which a callback throws, and go on", () =>
   withStore(async ({ kv }) => {
@@ -199,6 +225,7 @@ test("`list`, `watch` and `rewrite` name a record for which a callback throws, a
     for (const all of [bySchema, byIndex]) {
       expect(await codeOf(all.list({ index: "i" }))).toBe("invalid_record");
       expect((await all.list({ index: "i", onInvalid })).items).toHaveLength(2);
+      expect(await codeOf(all.count({ index: "i" }))).toBe("invalid_record");
       failures.push(...(await all.rewrite()).failed);
     }
     failures.push(...(await loose.rewrite({ change: fails })).failed);
@@ -218,18 +245,18 @@ test("Collections and queues in the folder of a collection do not disturb it", (
     expect(await orders(kv).rewrite()).toEqual({ failed: [], cursor: null });
   }));
 
-test("`insert` creates a record once, and `get` reads several", () =>
+test("`insert` creates a record once, and `getMany` reads several", () =>
   withStore(async (store) => {
     const insert = () => codeOf(accounts(store.open()).insert("a", { n: 1 }));
     expect((await Promise.all([insert(), insert()])).toSorted()).toEqual([
       "no error",
       "record_exists",
     ]);
-    expect([...(await accounts(store.kv).get(["b", "a"]))]).toEqual([
+    expect([...(await accounts(store.kv).getMany(["b", "a"]))]).toEqual([
       ["b", null],
       ["a", { n: 1 }],
     ]);
-    expect((await accounts(store.kv).get([])).size).toBe(0);
+    expect((await accounts(store.kv).getMany([])).size).toBe(0);
   }));
 
 test("Transactions with one idempotency key commit once in 24 hours, and share their result", () =>

@@ -305,7 +305,7 @@ test("Producers and consumers of release 0.5 work beside new ones", () =>
     const all = queue("jobs", z.number(), { retries: [0] })(store.kv);
     const id = await old.enqueue(0);
     await old.drain(giveUp, quiet);
-    expect([await all.retry(id!), await all.cancel((await old.enqueue(9))!)]).toEqual([true, true]);
+    expect([await all.retry(id), await all.cancel(await old.enqueue(9))]).toEqual([true, true]);
     for (const n of range(19)) await (n % 2 ? old : all).enqueue(n);
     const handler: Handler<number> = ({ attempt }) =>
       attempt === 1 ? Promise.reject(new Error("again")) : (tx) => tx.increment("n");

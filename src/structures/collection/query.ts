@@ -93,6 +93,7 @@ export async function countRecords<Value>(
   }
   for (let rest: Cursor | null = scan.all; rest;) {
     const page: Scanned<Value> = await scan.read(rest, maxLimit);
+    for (const { record } of page.rows) if ("error" in record) throw record.error;
     count += page.rows.length;
     rest = page.rest;
   }
@@ -204,7 +205,7 @@ class Scan<Value> {
     const { mistakes } = layout;
     const where = toList(this.#query.where ?? []);
     const bounds = [this.#query.from, this.#query.to].filter((bound) => bound !== undefined);
-    if (mistakes.isStrict && bounds.length > 0 && !mistakes.knows(index)) {
+    if (mistakes.isStrict && where.length + bounds.length > 0 && !mistakes.knows(index)) {
       const sample = new Scan(kv, layout, { index: this.#query.index }, this.#limits);
       await sample.read(sample.all, 1);
     }

@@ -14,7 +14,7 @@ import {
   limitsOf,
 } from "../options.ts";
 import { decode, withUnknownFields } from "../schema.ts";
-import { clientOf, runAttempts } from "../transact.ts";
+import { asWrite, clientOf, runAttempts } from "../transact.ts";
 import { checkReadable } from "./index-states.ts";
 import type { Item, Layout, Stored } from "./layout.ts";
 import { countRecords, listRecords, type Page, type Query, type Range } from "./query.ts";
@@ -31,6 +31,8 @@ interface PutOptions extends CallOptions {
   readonly ttl?: Duration | undefined;
 }
 
+type Change<Input, Value> = (old: Value | null) => Input | null | undefined;
+
 type Read = (Stored & { readonly revision?: number }) | null | undefined;
 
 export class Collection<Input, Value, Unique extends string = never, Index extends string = never> {
@@ -42,14 +44,19 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
     this.#layout = layout;
   }
 
-  /** Returns the records by id, with null for a missing one. */
-  get(ids: readonly string[], options?: CallOptions): Promise<Map<string, Value | null>>;
   /** @throws QuorumKVError `invalid_record` if the stored value does not match the schema. */
-  get(id: string, options?: CallOptions): Promise<Value | null>;
-  async get(given: string | readonly string[], options: CallOptions = {}): Promise<unknown> {
-    const ids = (Array.isArray(given) ? given : [given]) as string[];
-    const values = await this.#track(this.#get(ids, limitsOf("get", options)));
-    return Array.isArray(given) ? new Map(ids.map((id, i) => [id, values[i]])) : values[0];
+  async get(id: string, options: CallOptions = {}): Promise<Value | null> {
+    return (await this.#track(this.#get([id], limitsOf("get", options))))[0]!;
+  }
+
+  /** Returns the records by id, with null for a missing one. */
+  async getMany(
+    ids: readonly string[],
+    options: CallOptions = {},
+  ): Promise<Map<string, Value | null>> {
+    if (!Array.isArray(ids)) throw badParameter("getMany needs an array of ids");
+    const values = await this.#track(this.#get(ids, limitsOf("getMany", options)));
+    return new Map(ids.map((id: string, i) => [id, values[i]!]));
   }
 
   async #get(ids: readonly string[], limits: Limits): Promise<(Value | null)[]> {
@@ -103,7 +110,7 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
    * @throws QuorumKVError `invalid_value` or `not_unique`
    */
   put(id: string, given: Input, options: PutOptions = {}): Promise<Value> {
-    return this.#put("put", id, given, options);
+    return asWrite(this.#store, this.#put("put", id, given, options));
   }
 
   /**
@@ -112,7 +119,7 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
    * @throws QuorumKVError `record_exists`
    */
   insert(id: string, given: Input, options: PutOptions = {}): Promise<Value> {
-    return this.#put("insert", id, given, options);
+    return asWrite(this.#store, this.#put("insert", id, given, options));
   }
 
   async #put(
@@ -147,10 +154,18 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
    * Replaces a record with the result of a function, which runs again after a conflict. `undefined` changes nothing,
    * and `null` deletes the record. The record keeps its expiry.
    */
-  async update(
+  update(
     id: string,
-    change: (old: Value | null) => Input | null | undefined,
+    change: Change<Input, Value>,
     options: CallOptions = {},
+  ): Promise<Value | null> {
+    return asWrite(this.#store, this.#update(id, change, options));
+  }
+
+  async #update(
+    id: string,
+    change: Change<Input, Value>,
+    options: CallOptions,
   ): Promise<Value | null> {
     const [layout, key] = [this.#layout, this.#layout.keyOf(id)];
     const { schema } = layout;
@@ -179,7 +194,11 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
   }
 
   /** Returns false if there is no such record. */
-  async delete(id: string, options: CallOptions = {}): Promise<boolean> {
+  delete(id: string, options: CallOptions = {}): Promise<boolean> {
+    return asWrite(this.#store, this.#delete(id, options));
+  }
+
+  async #delete(id: string, options: CallOptions): Promise<boolean> {
     return runAttempts(this.#store, limitsOf("delete", options), (tx) =>
       tx.inTurn(() => deleteRecord(tx, this.#layout, id)),
     );

@@ -55,7 +55,7 @@ export async function repairRecords<Value>(
       fail(keys[i]!, error);
     }
   }
-  await readAhead(tx, layout, writes);
+  await readEntries(tx, layout, writes);
   for (const write of writes) {
     if (await isCurrent(tx, layout, write)) continue;
     try {
@@ -89,7 +89,7 @@ async function plan<Value>(
 }
 
 /** Reads the entries of all records in one request, and the records that these name in another. */
-async function readAhead<Value>(
+async function readEntries<Value>(
   tx: Attempt,
   layout: Layout<Value>,
   writes: readonly Planned[],

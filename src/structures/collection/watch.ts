@@ -46,7 +46,7 @@ class LocalCopy<Value> {
   readonly #records = new Map<string, Value>();
   /** The revisions of the keys that were read ahead of the watch; Infinity for a deleted one. */
   readonly #ahead = new Map<string, number>();
-  /** The newest revision that the list has shown. */
+  /** The newest revision of a listed record. The watch gets its event, but not those of other keys. */
   #listedRevision = 0;
   #hasChanged = true;
 
@@ -62,17 +62,38 @@ class LocalCopy<Value> {
 
   /** Returns the revision of the first page. */
   async load(): Promise<number> {
-    const range = { prefix: this.#layout.prefix, delimiter: "/", ...this.#read };
-    for (let cursor: string | null = null, first: number | undefined; ;) {
-      const page: ListResult<unknown, ListEntry> = await this.#kv.list({
-        ...range,
-        cursor,
-        values: true,
-      });
-      for (const { name, value, revision } of page.keys) await this.apply(name, value, revision);
-      this.#listedRevision = Math.max(page.revision, ...page.keys.map((key) => key.revision));
-      first ??= page.revision;
-      if (page.list_complete) return first;
+    const [revisions, missing] = [new Set<number>(), new Set<string>()];
+    for await (const page of this.#pages()) {
+      revisions.add(page.revision);
+      for (const { name, value, revision } of page.keys) {
+        await this.apply(name, value, revision);
+        if (this.#layout.isRecordKey(name)) missing.add(name);
+      }
+    }
+    if (revisions.size > 1) {
+      // A later page can lack a record whose transaction has also changed an earlier page. A second list shows that change.
+      for await (const page of this.#pages())
+        for (const { name } of page.keys) missing.delete(name);
+      for (const key of missing) this.#ahead.set(key, Infinity);
+    }
+    return Math.min(...revisions);
+  }
+
+  async *#pages(): AsyncGenerator<ListResult<unknown, ListEntry>> {
+    const range = {
+      prefix: this.#layout.prefix,
+      delimiter: "/",
+      values: true,
+      ...this.#read,
+    } as const;
+    for (let cursor: string | null = null; ;) {
+      const page: ListResult<unknown, ListEntry> = await this.#kv.list({ ...range, cursor });
+      this.#listedRevision = Math.max(
+        this.#listedRevision,
+        ...page.keys.map((key) => key.revision),
+      );
+      yield page;
+      if (page.list_complete) return;
       ({ cursor } = page);
     }
   }

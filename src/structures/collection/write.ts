@@ -30,9 +30,10 @@ export async function writeRecord<Value>(
   const key = layout.keyOf(id);
   const [old = null] = await tx.read([key, layout.statesKey]);
   const [named, due] = [entriesOf(old), await layout.dueEntries(id, old)];
-  const isKept = (entry: string): boolean =>
-    named.includes(entry) && due.includes(entry) && tx.mayHave(layout.entryKey(entry, id), id);
-  const added = entries.filter((entry) => isRewrite || !isKept(entry));
+  const kept = entries.filter((entry) => named.includes(entry) && due.includes(entry));
+  // A record that has lost one entry, as by a restore, has probably lost all.
+  const isIntact = !isRewrite && kept.every((entry) => tx.mayHave(layout.entryKey(entry, id), id));
+  const added = entries.filter((entry) => !isIntact || !kept.includes(entry));
   const claimed = added.filter(isUnique);
   await checkFree(tx, layout, id, claimed);
   const states = await statesForWrite(tx, layout);

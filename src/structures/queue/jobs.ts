@@ -13,7 +13,7 @@ import {
   limitsOf,
 } from "../options.ts";
 import { anyJson, encode, type Schema } from "../schema.ts";
-import { clientOf, runAttempts } from "../transact.ts";
+import { asWrite, clientOf, runAttempts } from "../transact.ts";
 import { warnOnce } from "../warnings.ts";
 import { QueueAdmin, type QueueStats } from "./admin.ts";
 import {
@@ -70,7 +70,11 @@ export class Queue<Input, Data> {
   }
 
   /** Returns the id of the job, or null if there has been a job with the same `once`. */
-  async enqueue(data: Input, options: EnqueueOptions = {}): Promise<string | null> {
+  enqueue(data: Input, options: EnqueueOptions = {}): Promise<string | null> {
+    return asWrite(this.#store, this.#enqueue(data, options));
+  }
+
+  async #enqueue(data: Input, options: EnqueueOptions): Promise<string | null> {
     const { name, schema, onceForMs } = this.#jobs.settings;
     const limits = limitsOf("enqueue", options, "delay", "once");
     const delayMs = checkDuration("delay", options.delay ?? 0, "0s", "3660d");
