@@ -36,8 +36,6 @@ const stores = {
 } as const;
 
 interface StartOptions {
-  /** For profilers of the first object, which leads. */
-  readonly inspectorPort?: number;
   /** The folder with `src` and `bench`, from the root of the project. */
   readonly tree?: string;
 }
@@ -45,7 +43,7 @@ interface StartOptions {
 /** Starts a store. */
 export async function startSeparately(
   name: keyof typeof stores,
-  { inspectorPort, tree = "." }: StartOptions = {},
+  { tree = "." }: StartOptions = {},
 ): Promise<SeparateStore> {
   const { object, count, edge, prefix } = stores[name];
   const folder = mkdtempSync(join(tmpdir(), "quorumkv-bench-"));
@@ -59,7 +57,6 @@ export async function startSeparately(
       port,
       script,
       vars,
-      ...(port === ports[0] && inspectorPort !== undefined ? { inspectorPort } : {}),
     });
     await workerd.start();
     return workerd;

@@ -29,7 +29,7 @@ test("restore shows the changes, asks, applies them, and prints the command that
   expect(result.code).toBe(0);
   expect(result.stdout).toBe("change\tchanged\ndelete\tcreated\ncreate\tdeleted\n");
   expect(result.stderr).toContain(
-    `from revision ${bad} back to ${good}: 1 to create, 1 to change, 1 to delete\nquorumkv: warning: for 24 hours, a retry of an undone write with the same idempotency key reports success and changes nothing; to apply such a write again, use a new idempotency key\nquorumkv: restore 3 keys of the namespace ${cli.namespace}? [y/N] `,
+    `from revision ${bad} back to ${good}: 1 to create, 1 to change, 1 to delete\nquorumkv: warning: for up to 24 hours, a retry of an undone write with the same idempotency key reports success and changes nothing; to apply such a write again, use a new idempotency key\nquorumkv: restore 3 keys of the namespace ${cli.namespace}? [y/N] `,
   );
   expect(result.stderr).toContain("restored 3 keys (1 created, 1 changed, 1 deleted)");
   expect(await cli.values()).toEqual(before);

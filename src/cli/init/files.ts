@@ -98,7 +98,7 @@ binding = "CF_VERSION_METADATA"
 required = ["KV_ROOT_TOKEN"]
 
 [vars]
-# The replicas of a new namespace are near its first client.
+# The first client decides the regions of a new namespace. At least one full copy is in North America.
 REGIONS = "auto"
 # Other web pages may not use the store. "https://shop.example" allows those of one site, and "*" all.
 CORS_ORIGINS = ""

@@ -11,7 +11,7 @@ import type { Plan } from "./plan.ts";
 
 /** To the store, this restore is a series of ordinary writes, so it leaves the stored responses valid. */
 const retriesWarning =
-  "for 24 hours, a retry of an undone write with the same idempotency key reports success and changes nothing; to apply such a write again, use a new idempotency key";
+  "for up to 24 hours, a retry of an undone write with the same idempotency key reports success and changes nothing; to apply such a write again, use a new idempotency key";
 
 /** Tells the user what a restore would do or has done, and how to continue or undo it. */
 export class Report {
