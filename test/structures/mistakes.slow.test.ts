@@ -177,6 +177,21 @@ test.each([0, 70_000])(
     }),
 );
 
+/** A watch need not report the revision of a write to another key. */
+function withoutProgress(response: Response): Response {
+  const filter = new TransformStream<Uint8Array, Uint8Array>({
+    transform: (bytes, stream) =>
+      stream.enqueue(
+        Buffer.from(
+          Buffer.from(bytes)
+            .toString()
+            .replaceAll(/event: progress.*?\n\n/gs, ":\n\n"),
+        ),
+      ),
+  });
+  return new Response(response.body!.pipeThrough(filter), response);
+}
+
 test.each([
   { puts: [], deletes: [] },
   { puts: ["a", "z"], deletes: [] },
@@ -191,11 +206,10 @@ test.each([
         for (let i = 0; i < 128; i++) txn.put(`accounts/m${page}-${i}`, { n: 0 });
         await txn.commit();
       }
-      // The followers of a sleeping namespace report no progress for a write to another key.
-      await store.world.pause(30_000);
       let laterPages = 0;
       const kv = store.open({
         async intercept({ path }, send) {
+          if (path.includes("/watch")) return withoutProgress(await send());
           if (!path.includes("cursor=") || laterPages++ > 0) return send();
           await transact(store.kv, (tx) => {
             for (const id of puts) tx.put(`accounts/${id}`, { n: 1 });
@@ -205,7 +219,10 @@ test.each([
           return send();
         },
       });
-      const [watch, startMs] = [accounts(kv).watch(), Date.now()];
+      const [watch, startMs] = [
+        accounts(kv).watch({ signal: AbortSignal.timeout(60_000) }),
+        Date.now(),
+      ];
       expect((await watch.next()).value!.size).toBe(1024 + puts.length - deletes.length);
       expect(Date.now() - startMs).toBeLessThan(3000);
       await watch.return();
