@@ -14,6 +14,10 @@ export function checkName(name: string, allowed = /^[\w-]+(?:\/[\w-]+)*$/): void
   throw badKey(`${JSON.stringify(name)} cannot be a name: use letters, digits, "_" and "-"`);
 }
 
+/** Returns the end of the keys with a prefix, whose last character is ASCII. */
+export const endOf = (prefix: string): string =>
+  prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
+
 export function encodeId(id: string): string {
   if (typeof id !== "string" || id === "" || !id.isWellFormed())
     throw badKey("an id must be valid text of at least one character");

@@ -20,10 +20,6 @@ export const foreignCursor = (): QuorumKVError =>
     { code: "bad_cursor" },
   );
 
-/** Returns the end of the keys with a prefix, whose last character is ASCII. */
-export const endOf = (prefix: string): string =>
-  prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
-
 /** Returns the first text after a key. */
 export const after = (key: string): string => `${key}\0`;
 

@@ -1,9 +1,9 @@
 /** Lists and counts records, by id or by an index. An index entry only proposes a record, and its value decides. */
 import { sha256 } from "../../client/sha256.ts";
 import { type CallOptions, type QuorumKV, QuorumKVError } from "../../client/index.ts";
-import { encodeParts, type Part, type Parts, toList } from "../keys.ts";
+import { encodeParts, endOf, type Part, type Parts, toList } from "../keys.ts";
 import { badParameter, checkCount, checkFunction, type Limits, limitsOf } from "../options.ts";
-import { after, type Cursor, endOf, foreignCursor, formatCursor, parseCursor } from "./cursor.ts";
+import { after, type Cursor, foreignCursor, formatCursor, parseCursor } from "./cursor.ts";
 import { checkReadable } from "./index-states.ts";
 import type { Failure, Item, Layout } from "./layout.ts";
 

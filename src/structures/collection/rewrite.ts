@@ -5,6 +5,7 @@
 import { type CallOptions, hasCode, type ListKey, type QuorumKV } from "../../client/index.ts";
 import type { Attempt } from "../attempt.ts";
 import { batchBytes, toBatches } from "../batches.ts";
+import { endOf } from "../keys.ts";
 import {
   badParameter,
   checkCount,
@@ -14,7 +15,7 @@ import {
   limitsOf,
 } from "../options.ts";
 import { runAttempts } from "../transact.ts";
-import { endOf, foreignCursor, formatCursor, parseCursor } from "./cursor.ts";
+import { foreignCursor, formatCursor, parseCursor } from "./cursor.ts";
 import { beginBuilding, continueBuilding } from "./index-states.ts";
 import { type Failure, isEntry, type Layout } from "./layout.ts";
 import { maxLimit } from "./query.ts";

@@ -1,4 +1,5 @@
 /** Finds queues by their keys, for the CLI and the dashboard. A queue without jobs and dead letters cannot be found. */
+import { endOf } from "../keys.ts";
 import type { Limits } from "../options.ts";
 import { QueueAdmin, type QueueClient, type QueueStats } from "./admin.ts";
 
@@ -68,9 +69,6 @@ export async function findQueues(
 
 const nameIn = (prefix: string): string[] =>
   /^([\w-]+(?:\/[\w-]+)*):(?:d|due\/?)?$/.exec(prefix)?.slice(1) ?? [];
-
-const endOf = (prefix: string): string =>
-  prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
 
 /** Skips the keys after `last` that no queue can have, such as the rest of `session:…`. Null if that skips all keys. */
 function nextCandidate(last: string): string | null {
