@@ -22,6 +22,8 @@ const intendedDifferences = [
   "test/client/size.test.ts: The client has at most 13 kB with gzip, and imports nothing",
   // The commands `queue`, `cluster left-regions` and `cluster allow-region` are new.
   "test/cli/foreign-responses.slow.test.ts: the table has every command that uses a store",
+  // Its mock of `fetch` ignores the signal, and an overdue handler counts against the concurrency.
+  "test/client/recipes.slow.test.ts: Job queue cancels a request to the mail service that hangs",
 ];
 
 /** The source paths that these tests import, and that have moved since. */

@@ -11,7 +11,7 @@ export type { Tx } from "./attempt.ts";
 export type { CollectionOptions, Failure, Item } from "./collection/layout.ts";
 export type { Page, Query } from "./collection/query.ts";
 export type { Collection } from "./collection/records.ts";
-export type { DryRunResult, RewriteOptions, RewriteResult } from "./collection/rewrite.ts";
+export type { RewriteOptions, RewriteResult } from "./collection/rewrite.ts";
 export type { StrictCollection } from "./collection/strict-types.ts";
 export type { Schema } from "./schema.ts";
 export { transact, type TransactOptions } from "./transact.ts";

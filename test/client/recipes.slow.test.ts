@@ -295,7 +295,12 @@ describeRecipe<MailWorker>("Job queue", ({ it, inOutage }) => {
   it("cancels a request to the mail service that hangs", async (recipe) => {
     const signals: AbortSignal[] = [];
     const { sent, enqueue, runCron } = await deploy(recipe, (to, signal) =>
-      to === "slow" ? new Promise(() => signals.push(signal)) : 200,
+      to === "slow"
+        ? new Promise((_, reject) => {
+            signals.push(signal);
+            signal.addEventListener("abort", () => reject(signal.reason));
+          })
+        : 200,
     );
     await enqueue("slow", "bob");
     await runCron();

@@ -18,12 +18,7 @@ import { asWrite, clientOf, runAttempts } from "../transact.ts";
 import { checkReadable } from "./index-states.ts";
 import type { Item, Layout, Stored } from "./layout.ts";
 import { countRecords, listRecords, type Page, type Query, type Range } from "./query.ts";
-import {
-  type DryRunResult,
-  type RewriteOptions,
-  rewritePage,
-  type RewriteResult,
-} from "./rewrite.ts";
+import { type RewriteOptions, rewritePage, type RewriteResult } from "./rewrite.ts";
 import { type WatchOptions, watchRecords } from "./watch.ts";
 import { deleteRecord, isUnique, writeRecord } from "./write.ts";
 
@@ -211,10 +206,7 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
     return watchRecords(clientOf(this.#store), this.#layout, options);
   }
 
-  /** Reports what `rewrite` would change in a page of records. */
-  rewrite(options: RewriteOptions<Input> & { readonly dryRun: true }): Promise<DryRunResult>;
   /** Migrates a page of records, and repairs their indexes. Repeat it with `cursor` until that is null. */
-  rewrite(options?: RewriteOptions<Input>): Promise<RewriteResult>;
   rewrite(options: RewriteOptions<Input> = {}): Promise<RewriteResult> {
     return rewritePage(clientOf(this.#store), this.#layout, options);
   }

@@ -37,13 +37,10 @@ export interface RewriteResult {
   readonly failed: Failure[];
   /** Null after the last page. */
   readonly cursor: string | null;
-}
-
-export interface DryRunResult extends RewriteResult {
-  /** The ids of the records whose value or index entries a rewrite would change. */
-  readonly outdated: string[];
-  /** The keys of the index entries that belong to no record. */
-  readonly orphans: string[];
+  /** Only of a dry run: the ids of the records whose value or index entries a rewrite would change. */
+  readonly outdated?: string[];
+  /** Only of a dry run: the keys of the index entries that belong to no record. */
+  readonly orphans?: string[];
 }
 
 /** A page of up to 100 records begins no batch after this many requests. The Free plan allows a Worker 50. */
@@ -53,7 +50,7 @@ export async function rewritePage<Input, Value>(
   kv: QuorumKV,
   layout: Layout<Value>,
   options: RewriteOptions<Input>,
-): Promise<RewriteResult | DryRunResult> {
+): Promise<RewriteResult> {
   const limits = limitsOf("rewrite", options, "change", "limit", "cursor", "dryRun");
   const { change = (old: unknown): unknown => old, cursor: given = null } = options;
   checkFunction("change", change);
@@ -75,7 +72,7 @@ export async function rewritePage<Input, Value>(
 }
 
 /** Adds the duplicates among the outdated records, whose entries a dry run has not written. */
-function toReport(name: string, findings: Findings): Omit<DryRunResult, "cursor"> {
+function toReport(name: string, findings: Findings): Omit<RewriteResult, "cursor"> {
   const { failed, orphans } = findings;
   const owners = new Map<string, string>();
   const outdated: string[] = [];
