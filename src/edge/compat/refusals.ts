@@ -23,6 +23,10 @@ export const isUnknownDescription = (error: unknown): boolean =>
 /** True if a replica does not know the path of a call. */
 export const isUnknownPath = (error: unknown): boolean => isRefusal(error, 404);
 
+/** True if a Worker of release 0.1 refuses the name of the registry, and so holds none of its replicas. */
+export const isUnknownName = (error: unknown): boolean =>
+  isRefusal(error, 404) && error.message.includes("no replica has");
+
 /** True if a replica or gateway cannot erase data on request. The 404 of an older relay names another path. */
 export const isUnknownErasure = (error: unknown): boolean =>
   isRefusal(error, 404) && error.message.includes(replicaPaths.erase);

@@ -3,6 +3,7 @@ import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
 import type { StatusResult } from "../../../protocol/management.ts";
 import { signpostPrefix } from "../../../protocol/replica-call.ts";
 import { mainSignpostsOf, signpostsOf } from "../../../protocol/signposts.ts";
+import { isUnknownName } from "../../compat/refusals.ts";
 import { type Deadline, pause } from "../../deadline.ts";
 import { maxDelayMs } from "../calls/hedged-call.ts";
 import { isLate } from "../calls/late-response.ts";
@@ -38,7 +39,11 @@ export async function askSignposts(
   const limit = deadline.within(callTimeoutMs).until(ended.signal);
   const responded = new Set<string>();
   const ask = async (id: string): Promise<void> => {
-    const status = await group.status(id, limit).catch(() => null);
+    const status = await group
+      .status(id, limit)
+      .catch((error: unknown): StatusResult | null =>
+        isUnknownName(error) ? { type: "uninitialised" } : null,
+      );
     if (status === null) return;
     responded.add(id);
     if (status.type !== "uninitialised") onFound(id, status);
