@@ -22,13 +22,15 @@ const intendedDifferences = [
   "test/client/size.test.ts: The client has at most 13 kB with gzip, and imports nothing",
   // The commands `queue`, `cluster left-regions` and `cluster allow-region` are new.
   "test/cli/foreign-responses.slow.test.ts: the table has every command that uses a store",
+  // The warning says "for up to 24 hours".
+  "test/cli/restore.slow.test.ts: restore shows the changes, asks, applies them, and prints the command that undoes them",
   // Its mock of `fetch` ignores the signal, and an overdue handler counts against the concurrency.
   "test/client/recipes.slow.test.ts: Job queue cancels a request to the mail service that hangs",
 ];
 
-/** The source paths that these tests import, and that have moved since. */
+/** The paths that these tests import, and that have moved since. */
 const moves = {
-  "src/layer/": "src/structures/",
+  "/layer/": "/structures/",
   "src/cli/local-store.ts": "src/cli/connection/local-store.ts",
   "src/cli/placement.ts": "src/cli/cluster/placement.ts",
   "src/cli/shell-quote.ts": "src/cli/arguments/shell-quote.ts",

@@ -173,7 +173,9 @@ test("a cron trigger drains a queue through a service binding with scoped props"
           { id: "ann", value: { email: "a", mails: 1 } },
           { id: "bob", value: { email: "b", mails: 0 } },
         ],
-        dead: [{ data: "bob", attempts: 1, error: "Error: no mailbox" }],
+        dead: [
+          { data: "bob", attempts: 1, error: "Error: no mailbox", failedAt: expect.any(String) },
+        ],
       });
     }
   } finally {

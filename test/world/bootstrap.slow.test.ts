@@ -276,25 +276,31 @@ test.each([200, 1000])(
     inNewWorld(async (world) => expect(await put(world, "a", "oc")).toBe(201), { coldStartMs }),
 );
 
-test("[B6] After REPLICAS was raised from 1, the new replicas create no second registry or group", () =>
-  inNewWorld(async (world) => {
-    // As in a store that began with one replica.
-    for (const namespace of ["_quorumkv", "shop"]) {
-      const { storage } = await call(world, `${namespace}/1`, replicaPaths.reserve);
-      const record = { members: [{ id: "1", region: "enam" }], storages: [["1", storage]] };
-      await call(world, `${namespace}/1`, replicaPaths.bootstrap, { version: 1, ...record });
-    }
-    await world.succeed("enam", "PUT", "");
-    expect(await put(world, "a")).toBe(201);
-    await world.pause(minuteMs);
-    world.strikeRegion("enam", "dead");
-    world.forget();
-    expect([await put(world, "b"), await get(world, "a")]).toEqual([503, 503]);
-    expect((await world.ask("weur", "PUT", "/v1/ns/other")).status).toBe(503);
-    world.heal();
-    expect((await world.ask("weur", "PUT", "/v1/ns/other")).status).toBe(201);
-    expect(await get(world, "a")).toBe(200);
-  }));
+test.each([true, false])(
+  "[B6] After REPLICAS was raised from 1, the new replicas create no second registry or group; with referrals: %s",
+  (hasReferrals) =>
+    inNewWorld(async (world) => {
+      // A registry of an earlier release has sent no referrals.
+      for (const id of hasReferrals ? [] : ["2", "3", "signpost-enam", "signpost-weur"])
+        world.links.set(`_quorumkv/1 _quorumkv/${id}`, "error");
+      // As in a store that began with one replica.
+      for (const namespace of ["_quorumkv", "shop"]) {
+        const { storage } = await call(world, `${namespace}/1`, replicaPaths.reserve);
+        const record = { members: [{ id: "1", region: "enam" }], storages: [["1", storage]] };
+        await call(world, `${namespace}/1`, replicaPaths.bootstrap, { version: 1, ...record });
+      }
+      await world.succeed("enam", "PUT", "");
+      expect(await put(world, "a")).toBe(201);
+      await world.pause(minuteMs);
+      world.strikeRegion("enam", "dead");
+      world.forget();
+      expect([await put(world, "b"), await get(world, "a")]).toEqual([503, 503]);
+      expect((await world.ask("weur", "PUT", "/v1/ns/other")).status).toBe(503);
+      world.heal();
+      expect((await world.ask("weur", "PUT", "/v1/ns/other")).status).toBe(201);
+      expect(await get(world, "a")).toBe(200);
+    }),
+);
 
 test("[B3] A creation is not resumed if an unrecorded member may have lost the data", () =>
   inNewWorld(async (world) => {
