@@ -2,6 +2,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { stripVTControlCharacters } from "node:util";
 
 /**
@@ -19,6 +20,9 @@ interface Exit {
   readonly stdout: string;
   readonly stderr: string;
 }
+
+/** A signal to the process group can end wrangler this long before this process handles it, in ms. */
+const signalDelayMs = 250;
 
 /** Runs wrangler, one command at a time. */
 export class Wrangler {
@@ -78,7 +82,10 @@ export class Wrangler {
       await this.#run(["deploy", ...args, "--secrets-file", secretsFile], "inherit", {
         WRANGLER_OUTPUT_FILE_PATH: outputFile,
       });
-      return readTargets(outputFile);
+      const targets = readTargets(outputFile);
+      // The signal that has ended the deployment must not end the next command too.
+      if (targets === null && !this.#isInterrupted) await sleep(signalDelayMs);
+      return targets;
     } finally {
       rmSync(folder, { recursive: true, force: true });
     }

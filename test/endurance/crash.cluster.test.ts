@@ -4,6 +4,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { eventually } from "../support/eventually.ts";
 import { retryingFetch } from "../support/retrying-fetch.ts";
 import { StoreClient, Writer, isWritten, findMissingKeys } from "../support/store-client.ts";
 
@@ -101,7 +102,14 @@ test("kill -9 loses no acknowledged put, and leaves the old or the new keys of a
   const [digit, ...others] = await digitsIn(local.url);
   expect(others, "a mixture").toEqual([]);
   expect(possible).toContain(digit);
-  expect((await restore(local.url, "9")).status).toBe(200);
+  // A restore that the kill has interrupted blocks the next one for up to a minute.
+  const restoreUnlessBlocked = async () => {
+    const response = await restore(local.url, "9");
+    return !(await response.text()).includes('"restore_in_progress"') && response.status;
+  };
+  expect(await eventually("a restore can begin", restoreUnlessBlocked, { everyMs: 2000 })).toBe(
+    200,
+  );
   expect(await digitsIn(local.url)).toEqual(["9"]);
   expect(isWritten(await client.put("after", "all is well"))).toBe(true);
 
