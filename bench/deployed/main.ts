@@ -1,6 +1,6 @@
 /**
  * Measures the processor time of objects and edges, each in a process of its own: `npm run
- * bench -- deployed`. That of the object that decides limits the throughput of a namespace. Updates
+ * bench -- deployed`. The leader's CPU time limits the throughput of a namespace. Updates
  * docs/internals/benchmarks.md with the medians of all rounds.
  *
  * `--rounds N` (3), `--seconds S` per load (2).

@@ -1,4 +1,4 @@
-/** What the status and the metrics say about replicas that respond late. */
+/** The status and the metrics of replicas that respond late. */
 import { expect, test, vi } from "vitest";
 import type { EdgeBindings } from "../../src/edge/env.ts";
 import { Tenants } from "./tenants.ts";
