@@ -21,6 +21,15 @@ afterAll(() => cluster.stop());
 
 const others = (id: string): string[] => ["1", "2", "3"].filter((other) => other !== id);
 
+/** Waits until a replica serves the only WebSocket, and returns its id. */
+const replicaOfSocket = (): Promise<string> =>
+  eventually("a replica serves the socket", async () => {
+    const metrics = await (await fetch(`${cluster.url}/metrics?ns=default`)).text();
+    const line = /^quorumkv_replica_watches\{.*replica="(\d)".*type="socket"\} 1$/gm;
+    const ids = Array.from(metrics.matchAll(line), ([, id]) => id!);
+    return ids.length === 1 ? ids[0] : null;
+  });
+
 test("watchers receive every committed change exactly once while leaders fail", async () => {
   const client = new StoreClient(cluster.url);
   const url = `${cluster.url}/v1/ns/default/watch?prefix=w/`;
@@ -58,6 +67,15 @@ test("watchers receive every committed change exactly once while leaders fail", 
   );
   await cluster.heal();
   await progress(10);
+
+  // The socket opened at a follower, which the elections so far may never have made the leader.
+  const serving = await replicaOfSocket();
+  const closes = socket.codes.length;
+  await cluster.kill(serving);
+  await eventually("the socket is closed", () => socket.codes.length > closes);
+  await progress(10);
+  await cluster.restart(serving);
+  await replicaOfSocket();
 
   for (const id of ["1", "2", "3"]) await cluster.kill(id);
   await sleep(100);
