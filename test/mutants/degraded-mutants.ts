@@ -2,7 +2,7 @@ import type { PlatformMutant } from "./platform-mutants.ts";
 
 const caughtBy = "test/world/degraded.slow.test.ts";
 
-/** Errors in the handling of degraded replicas (docs/internals/raft-rules.md, G1 to G7 and N8). */
+/** Errors in the handling of degraded replicas (docs/internals/raft-rules.md, G1 to G8 and N8). */
 export const degradedMutants: readonly PlatformMutant[] = [
   {
     name: "ejection-keeps-messages",
@@ -84,6 +84,33 @@ export const degradedMutants: readonly PlatformMutant[] = [
     replace: "true",
     caughtBy,
     named: "until latency",
+  },
+  {
+    name: "slow-flush-is-cold-start",
+    what: "the edge takes a slow disk for a cold start",
+    in: "WriteWatch.verifyColdStart",
+    find: "batch.wasFlushSlow === true",
+    replace: "false",
+    caughtBy,
+    named: "flush of 700: a put each 4000",
+  },
+  {
+    name: "slow-call-is-cold-start",
+    what: "the edge takes slow calls for cold starts",
+    in: "WriteWatch.verifyColdStart",
+    find: "Date.now() - beganMs >= this.#contactTimeoutMs",
+    replace: "false",
+    caughtBy,
+    named: "latency of 700: a put each",
+  },
+  {
+    name: "cold-start-wakes-group",
+    what: "each slow cold start wakes the group",
+    in: "WriteWatch.verifyColdStart",
+    find: "batch === null",
+    replace: "batch !== null",
+    caughtBy,
+    named: "does not wake the group if it was a cold start",
   },
   {
     name: "every-refusal-is-overload",

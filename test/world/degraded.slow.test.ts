@@ -1,5 +1,6 @@
 /** A region fails in part: its heartbeats arrive, but its calls are slow or fail. */
 import { describe, expect, test } from "vitest";
+import type { ClientBatch } from "../../src/protocol/client.ts";
 import type { PeerRequest } from "../../src/protocol/peer.ts";
 import { systemNamespace } from "../../src/protocol/limits.ts";
 import { whileWorking } from "./clients.ts";
@@ -91,6 +92,59 @@ describe("[G1] [G2] [G4] A degraded leader is replaced, and no call fails afterw
       for (let i = 0; i < 3; i++) await world.ask("weur", "PUT", `/v1/ns/new-${i}`);
       await world.pause(5000);
       expect((await leadershipOf(world, systemNamespace)).leader).toMatch(/[23]/);
+    }));
+});
+
+describe("[G8] A delay that a cold start could explain", () => {
+  /** Only puts are sent, since a read would show a slow call. */
+  async function putAndPause(world: GeographySimulation, pauseMs = 30_000): Promise<void> {
+    await world.succeed("enam", "PUT", "/keys/a", { body: "2" });
+    await world.pause(pauseMs);
+  }
+
+  test.each([
+    { kind: "flush", pauseMs: 4000, isolates: "new", batchers: "off" },
+    { kind: "flush", pauseMs: 30_000, isolates: "old", batchers: "off" },
+    { kind: "flush", pauseMs: 30_000, isolates: "new", batchers: "on" },
+    { kind: "latency", pauseMs: 30_000, isolates: "old", batchers: "off" },
+    { kind: "latency", pauseMs: 30_000, isolates: "new", batchers: "on" },
+  ] as const)(
+    "replaces a leader with $kind of 700: a put each $pauseMs ms, $isolates isolates, batchers $batchers",
+    ({ kind, pauseMs, isolates, batchers }) =>
+      asleep({ vars: { BATCHERS: batchers } }, async (world) => {
+        const degradation = world.degrade({ kind, degree: 700, region: "enam" });
+        for (let i = 0; i < 2; i++) {
+          if (isolates === "new") world.forget();
+          await putAndPause(world, pauseMs);
+        }
+        expect(degradation.hits).toBeGreaterThan(0);
+        expect(await leadershipOf(world)).toEqual({
+          term: 2,
+          leader: expect.stringMatching(/[23]/),
+        });
+      }),
+  );
+
+  test("costs one call and does not wake the group if it was a cold start", () =>
+    asleep({}, async (world) => {
+      await putAndPause(world);
+      const usual = await world.count(() => putAndPause(world));
+      for (const object of world.objects.values()) object.coldStartMs = 700;
+      expect(await world.count(() => putAndPause(world))).toMatchObject({
+        requests: usual.requests + 1,
+        rows: usual.rows,
+      });
+    }));
+
+  test("costs the same call for ten puts at once", () =>
+    asleep({}, async (world) => {
+      for (const object of world.objects.values()) object.coldStartMs = 700;
+      let emptyCalls = 0;
+      world.observeCalls(({ to, request }) => {
+        if (to === "shop/1" && (request as ClientBatch).requests?.length === 0) emptyCalls++;
+      });
+      await Promise.all(Array.from({ length: 10 }, () => putAndPause(world)));
+      expect(emptyCalls).toBe(1);
     }));
 });
 

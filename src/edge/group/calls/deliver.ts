@@ -107,5 +107,5 @@ function deliverWrites(
     () => known.loaded.noteWrite(),
     () => {},
   );
-  return unlessReplaced(group, leader, call);
+  return unlessReplaced(group, leader, call, { hasWrites: true });
 }

@@ -8,14 +8,15 @@
  *
  * All late calls of an isolate share the leader checks. A check wakes a quiescent group, so a call that may
  * wait for a cold start gets more time, unless a follower reports meanwhile that the group is active.
+ * If a write has needed that time, one more call tells a cold start from a degraded leader (G8).
  */
-import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
+import { maxColdStartMs, minInMemoryMs } from "../../../protocol/cold-starts.ts";
 import { ExpectedError } from "../../../protocol/error-log.ts";
 import { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "../client.ts";
 import { writeMsViaLeader } from "../writes/fastest-follower.ts";
 import type { KnownGroup } from "../known-group.ts";
-import { mayBeEvicted } from "../calls/preload.ts";
+import { mayBeEvicted, probe } from "../calls/preload.ts";
 import { crowdedCheckMs } from "./shared-leader-check.ts";
 
 /** A call is late after this many times the usual duration. */
@@ -50,6 +51,8 @@ class WriteWatch {
   readonly #nextCheckMs = new Map<string, number>();
   /** The time until which the leader checks at a voter overlap: shortly after it has named no leader. */
   readonly #overlapUntilMs = new Map<string, number>();
+  /** The time before which no further cold start is verified. */
+  #nextVerificationMs = 0;
 
   constructor(contactTimeoutMs: number) {
     this.#contactTimeoutMs = contactTimeoutMs;
@@ -98,6 +101,18 @@ class WriteWatch {
     );
     this.#overlapUntilMs.set(id, isElecting ? Date.now() + pauseMs : 0);
   }
+
+  /** Calls a leader that is in memory by now, and sends leader checks if it is still slow. The call does not wake the group. */
+  async verifyColdStart(group: ReplicaGroupClient, leader: string): Promise<void> {
+    const { load } = group.known;
+    const beganMs = Date.now();
+    // Its load explains the delay of a leader, and the call would add to it.
+    if (beganMs < this.#nextVerificationMs || load.isBusy || load.isLoadReported) return;
+    this.#nextVerificationMs = beganMs + minInMemoryMs;
+    const batch = await probe(group, leader, new Deadline(2 * maxColdStartMs)).catch(() => null);
+    const isLate = Date.now() - beganMs >= this.#contactTimeoutMs;
+    if (batch === null || isLate || batch.wasFlushSlow === true) checkOtherVoters(group, leader);
+  }
 }
 
 const isolateWatches = new WeakMap<KnownGroup, WriteWatch>();
@@ -111,12 +126,14 @@ function watchOf({ known, settings }: ReplicaGroupClient): WriteWatch {
 /**
  * Waits for a call with writes, and sends leader checks while it is late.
  *
+ * @param hasWrites false for a read that waits as a write does. Reads notice a degraded leader by themselves.
  * @throws Error as soon as another replica leads a newer term. The writes may have taken effect.
  */
 export function unlessReplaced<T>(
   group: ReplicaGroupClient,
   leader: string,
   call: Promise<T>,
+  { hasWrites = false }: { readonly hasWrites?: boolean } = {},
 ): Promise<T> {
   const { known, settings } = group;
   // A missing namespace has no other voters, and short election timeouts end before a contact does.
@@ -145,17 +162,20 @@ export function unlessReplaced<T>(
   };
   let timer = setTimeout(check, lateMs);
   call.then((result) => {
-    if (!mayBeStarting()) watch.noteDuration(Date.now() - beganMs);
+    const tookMs = Date.now() - beganMs;
+    if (!mayBeStarting()) watch.noteDuration(tookMs);
+    else if (hasWrites && tookMs >= Math.max(lateMs, settings.contactTimeoutMs))
+      group.waitUntil(watch.verifyColdStart(group, leader));
     resolve(result);
   }, reject);
   return promise.finally(() => clearTimeout(timer));
 }
 
 /**
- * Asks for a newer leader after the platform has refused a call, since a replica that is stuck can refuse calls for ever.
+ * Asks for a newer leader after a replica was slow, or the platform has refused a call to it: one that is stuck can refuse calls for ever.
  * The request does not wait for the checks, and in an edge only one request in fifty causes them.
  */
-export function checkOtherVoters(group: ReplicaGroupClient, refusing: string): void {
+export function checkOtherVoters(group: ReplicaGroupClient, failing: string): void {
   for (const { id } of group.voters)
-    if (id !== refusing) group.waitUntil(watchOf(group).checkLeader(group, id));
+    if (id !== failing) group.waitUntil(watchOf(group).checkLeader(group, id));
 }
