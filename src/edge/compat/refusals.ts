@@ -23,9 +23,14 @@ export const isUnknownDescription = (error: unknown): boolean =>
 /** True if a replica does not know the path of a call. */
 export const isUnknownPath = (error: unknown): boolean => isRefusal(error, 404);
 
-/** True if a Worker of release 0.1 refuses the name of the registry, and so holds none of its replicas. */
+/**
+ * True if a Worker of release 0.1 refuses a status call for the name of the registry, and so holds none of its replicas.
+ * The 404 of an older relay names another path, and says nothing about the replica behind it.
+ */
 export const isUnknownName = (error: unknown): boolean =>
-  isRefusal(error, 404) && error.message.includes("no replica has");
+  isRefusal(error, 404) &&
+  error.message.includes("no replica has") &&
+  error.message.includes(replicaPaths.status);
 
 /** True if a replica or gateway cannot erase data on request. The 404 of an older relay names another path. */
 export const isUnknownErasure = (error: unknown): boolean =>
