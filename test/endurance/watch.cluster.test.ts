@@ -69,8 +69,8 @@ test("watchers receive every committed change exactly once while leaders fail", 
   await progress(10);
 
   // The socket opened at a follower, which the elections so far may never have made the leader.
-  const serving = await replicaOfSocket();
   const closes = socket.codes.length;
+  const serving = await replicaOfSocket();
   await cluster.kill(serving);
   await eventually("the socket is closed", () => socket.codes.length > closes);
   await progress(10);
