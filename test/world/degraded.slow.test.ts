@@ -136,6 +136,14 @@ describe("[G8] A delay that a cold start could explain", () => {
       });
     }));
 
+  test("costs no call in a group that cannot replace its leader", () =>
+    asleep({ regions: ["enam"] }, async (world) => {
+      await putAndPause(world);
+      const usual = await world.count(() => putAndPause(world));
+      for (const object of world.objects.values()) object.coldStartMs = 700;
+      expect((await world.count(() => putAndPause(world))).requests).toBe(usual.requests);
+    }));
+
   test("costs the same call for ten puts at once", () =>
     asleep({}, async (world) => {
       for (const object of world.objects.values()) object.coldStartMs = 700;

@@ -104,16 +104,22 @@ class WriteWatch {
 
   /** Calls a leader that is in memory by now, and sends leader checks if it is still slow. The call does not wake the group. */
   async verifyColdStart(group: ReplicaGroupClient, leader: string): Promise<void> {
-    const { load } = group.known;
     const beganMs = Date.now();
-    // Its load explains the delay of a leader, and the call would add to it.
-    if (beganMs < this.#nextVerificationMs || load.isBusy || load.isLoadReported) return;
+    if (beganMs < this.#nextVerificationMs || !canBeEjected(group, leader)) return;
     this.#nextVerificationMs = beganMs + minInMemoryMs;
     const batch = await probe(group, leader, new Deadline(2 * maxColdStartMs)).catch(() => null);
     const isLate = Date.now() - beganMs >= this.#contactTimeoutMs;
-    if (batch === null || isLate || batch.wasFlushSlow === true) checkOtherVoters(group, leader);
+    const isSlow = batch === null || isLate || batch.wasFlushSlow === true;
+    // The response may have reported load, or another leader.
+    if (isSlow && canBeEjected(group, leader)) checkOtherVoters(group, leader);
   }
 }
+
+/** True if a replica leads, has no load that explains its delays, and the other voters are a majority. */
+const canBeEjected = (
+  { known: { leader, load }, voters }: ReplicaGroupClient,
+  id: string,
+): boolean => (leader.id ?? id) === id && voters.length > 2 && !load.isBusy && !load.isLoadReported;
 
 const isolateWatches = new WeakMap<KnownGroup, WriteWatch>();
 
