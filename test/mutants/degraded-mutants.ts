@@ -113,6 +113,15 @@ export const degradedMutants: readonly PlatformMutant[] = [
     named: "does not wake the group if it was a cold start",
   },
   {
+    name: "every-slow-start-is-verified",
+    what: "a rare write costs another call although all replicas start slowly",
+    in: "WriteWatch.verifyColdStart",
+    find: "if (!isOutlier) return;",
+    replace: "",
+    caughtBy: "test/world/cold-starts.slow.test.ts",
+    named: "a rare write from an edge that knows the leader",
+  },
+  {
     name: "every-refusal-is-overload",
     what: "a request ends at a replica that refuses calls without any load",
     in: "ReplicaGroupClient.isOverloadedAt",

@@ -125,11 +125,11 @@ describe("[G8] A delay that a cold start could explain", () => {
       }),
   );
 
-  test("costs one call and does not wake the group if it was a cold start", () =>
+  test("costs one call and does not wake the group if it was a cold start of the leader alone", () =>
     asleep({}, async (world) => {
       await putAndPause(world);
       const usual = await world.count(() => putAndPause(world));
-      for (const object of world.objects.values()) object.coldStartMs = 700;
+      world.replica("1").coldStartMs = 900;
       expect(await world.count(() => putAndPause(world))).toMatchObject({
         requests: usual.requests + 1,
         rows: usual.rows,
@@ -140,13 +140,13 @@ describe("[G8] A delay that a cold start could explain", () => {
     asleep({ regions: ["enam"] }, async (world) => {
       await putAndPause(world);
       const usual = await world.count(() => putAndPause(world));
-      for (const object of world.objects.values()) object.coldStartMs = 700;
+      world.replica("1").coldStartMs = 900;
       expect((await world.count(() => putAndPause(world))).requests).toBe(usual.requests);
     }));
 
   test("costs the same call for ten puts at once", () =>
     asleep({}, async (world) => {
-      for (const object of world.objects.values()) object.coldStartMs = 700;
+      world.replica("1").coldStartMs = 900;
       let emptyCalls = 0;
       world.observeCalls(({ to, request }) => {
         if (to === "shop/1" && (request as ClientBatch).requests?.length === 0) emptyCalls++;

@@ -29,6 +29,12 @@ export class LoadedReplicas {
     return this.hasRecentWrite || this.isGroupActive || isRecent(this.#respondedMs.get(id));
   }
 
+  /** True if the last response of the replica is recent, but at least this many ms old. */
+  hasRespondedBefore(id: string, ms: number): boolean {
+    const respondedMs = this.#respondedMs.get(id) ?? -Infinity;
+    return isRecent(respondedMs) && respondedMs <= Date.now() - ms;
+  }
+
   /** Returns true unless a call is already starting the replica. The caller must then make one. */
   beginPreload(id: string): boolean {
     if (isRecent(this.#preloadedMs.get(id))) return false;

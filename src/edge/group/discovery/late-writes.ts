@@ -8,7 +8,7 @@
  *
  * All late calls of an isolate share the leader checks. A check wakes a quiescent group, so a call that may
  * wait for a cold start gets more time, unless a follower reports meanwhile that the group is active.
- * If a write has needed that time, one more call tells a cold start from a degraded leader (G8).
+ * If only the leader has needed that time, one more call tells a cold start from a degraded leader (G8).
  */
 import { maxColdStartMs, minInMemoryMs } from "../../../protocol/cold-starts.ts";
 import { ExpectedError } from "../../../protocol/error-log.ts";
@@ -106,6 +106,12 @@ class WriteWatch {
   async verifyColdStart(group: ReplicaGroupClient, leader: string): Promise<void> {
     const beganMs = Date.now();
     if (beganMs < this.#nextVerificationMs || !canBeEjected(group, leader)) return;
+    // The other voters have started at the same time. If they have taken about as long, all starts are slow.
+    const isOutlier = group.voters.some(
+      ({ id }) =>
+        id !== leader && group.known.loaded.hasRespondedBefore(id, this.#contactTimeoutMs),
+    );
+    if (!isOutlier) return;
     this.#nextVerificationMs = beganMs + minInMemoryMs;
     const batch = await probe(group, leader, new Deadline(2 * maxColdStartMs)).catch(() => null);
     const isLate = Date.now() - beganMs >= this.#contactTimeoutMs;
