@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { Region } from "../../src/edge/group/regions.ts";
 import type { FailureMode } from "./object.ts";
+import { GroupView } from "./walk/group-view.ts";
 import { GeographySimulation } from "./world.ts";
 
 const minuteMs = 60_000;
@@ -89,6 +90,28 @@ describe("A follower that was away", () => {
       await world.pause(15 * minuteMs);
       expect(await revisions(world, "1", "3")).toEqual([2, 2]);
     }));
+
+  test.each([
+    ["a write", "PUT", "/keys/b", 3],
+    ["a linearizable read", "GET", "/keys/a", 2],
+    ["a cluster status", "GET", "/cluster", 2],
+  ])(
+    "[Q12] catches up after %s if the leader has crashed during the write",
+    (_, method, path, revision) =>
+      asleep(async (world) => {
+        world.strike("3", "silent");
+        await put(world, "new");
+        world.restart("1");
+        await healAndWait(world);
+        expect(new GroupView(world).hasInterruptedWrite).toBe(true);
+
+        await world.succeed("enam", method, path);
+        await world.pause(minuteMs);
+        expect(new GroupView(world).hasInterruptedWrite).toBe(false);
+        expect(await revisions(world, "1", "2", "3")).toEqual([revision, revision, revision]);
+        expect(world.alarms).toEqual([]);
+      }),
+  );
 
   test("[H1] catches up by a snapshot", () =>
     asleep(

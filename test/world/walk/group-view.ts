@@ -7,6 +7,15 @@ import type { GeographySimulation } from "../world.ts";
 
 export const idOf = ({ name }: SimulatedObject): string => name.split("/")[1]!;
 
+/** A replica's term, the end of its log, and the last entry in its quiescence record if it has one. */
+type StoredLog = Record<"term" | "last", number> &
+  Record<"quiescentTerm" | "quiescentLast", number | null>;
+
+const storedLogQuery = `
+  SELECT term, max(base_index, (SELECT coalesce(max(last_index), 0) FROM log)) AS last,
+    value ->> '$.last.term' AS quiescentTerm, value ->> '$.last.index' AS quiescentLast
+  FROM raft LEFT JOIN meta ON name = 'rest'`;
+
 /** The group as its disks show it. Looking starts no object, so it does not change a walk. */
 export class GroupView {
   /** The names of the objects that a rebuild has declared lost. They never return. */
@@ -63,6 +72,25 @@ export class GroupView {
     const isConnected = (chosen: readonly SimulatedObject[]): boolean =>
       chosen.every((a) => chosen.every((b) => a === b || !links.has(`${a.name} ${b.name}`)));
     return subsetsOf(healthy).some((chosen) => isQuorum(chosen) && isConnected(chosen));
+  }
+
+  /**
+   * True if the leader has crashed during a quiescent write that a follower lacks, and no replica has begun a newer term.
+   * Such a write sets no alarm (Q12).
+   */
+  get hasInterruptedWrite(): boolean {
+    const logs = this.joined.map((object) => ({
+      object,
+      ...object.disk.exec<StoredLog>(storedLogQuery).one(),
+    }));
+    return logs.some(
+      ({ object, term, last, quiescentTerm, quiescentLast }) =>
+        !object.isInMemory &&
+        quiescentTerm === term &&
+        quiescentLast! < last &&
+        logs.every((other) => other.term <= term) &&
+        logs.some((other) => other.last < last),
+    );
   }
 
   /** True if the voters outside a region are a majority that has its data, and no change of the members is under way. */

@@ -192,6 +192,12 @@ export class Walk {
     await world.pause(dice.pick([400, minute]));
     this.#faults.heal();
     await world.pause(healingMs);
+    // The manual names this case of healing, which needs a request.
+    if (scene.group.hasInterruptedWrite) {
+      scene.history.count("interrupted writes that needed a read");
+      await reads.list(scene.rootPlace(), linearizable, "");
+      await world.pause(healingMs);
+    }
     await checkConvergence(scene, this.#disks, this.#faults.unnoticedLoss);
     await watches.stop();
     // An open watch has an alarm for its periodic check, which may have to ring once more.
