@@ -113,6 +113,16 @@ describe("A follower that was away", () => {
       }),
   );
 
+  test("[Q12] catches up without a request if the leader crashes during a later write", () =>
+    asleep(async (world) => {
+      await leave3Behind(world, "silent");
+      await put(world, "newer");
+      world.restart("1");
+      expect(new GroupView(world).hasInterruptedWrite).toBe(false);
+      await healAndWait(world);
+      expect(await revisions(world, "1", "2", "3")).toEqual([3, 3, 3]);
+    }));
+
   test("[H1] catches up by a snapshot", () =>
     asleep(
       async (world) => {

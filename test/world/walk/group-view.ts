@@ -7,14 +7,14 @@ import type { GeographySimulation } from "../world.ts";
 
 export const idOf = ({ name }: SimulatedObject): string => name.split("/")[1]!;
 
-/** A replica's term, the end of its log, and the last entry in its quiescence record if it has one. */
+/** A replica's term, the end of its log, and the last entry in its quiescence record unless a follower was absent. */
 type StoredLog = Record<"term" | "last", number> &
   Record<"quiescentTerm" | "quiescentLast", number | null>;
 
 const storedLogQuery = `
   SELECT term, max(base_index, (SELECT coalesce(max(last_index), 0) FROM log)) AS last,
     value ->> '$.last.term' AS quiescentTerm, value ->> '$.last.index' AS quiescentLast
-  FROM raft LEFT JOIN meta ON name = 'rest'`;
+  FROM raft LEFT JOIN meta ON name = 'rest' AND value ->> 'absent' IS NULL`;
 
 /** The group as its disks show it. Looking starts no object, so it does not change a walk. */
 export class GroupView {
@@ -79,13 +79,18 @@ export class GroupView {
    * Such a write sets no alarm (Q12).
    */
   get hasInterruptedWrite(): boolean {
-    const logs = this.joined.map((object) => ({
-      object,
-      ...object.disk.exec<StoredLog>(storedLogQuery).one(),
-    }));
+    const { members } = this;
+    // Only these groups have quiescent writes (Q10).
+    if (members.length > 3) return false;
+    const logs = this.joined
+      .filter((object) => members.some(({ id }) => id === idOf(object)))
+      .map((object) =>
+        Object.assign({ object }, object.disk.exec<StoredLog>(storedLogQuery).one()),
+      );
     return logs.some(
       ({ object, term, last, quiescentTerm, quiescentLast }) =>
         !object.isInMemory &&
+        object.lastEnd === "crash" &&
         quiescentTerm === term &&
         quiescentLast! < last &&
         logs.every((other) => other.term <= term) &&
