@@ -1,6 +1,6 @@
 // Installs the packages of package-lock.json unless node_modules already has them. npm runs this before
-// `npm start` and `npm test`, so both work right after `git clone`. It needs no packages itself, and runs
-// on every Node version that package.json allows.
+// `npm start`, `npm test` and `npm pack`, so they work right after `git clone` or `git pull`. It needs no packages
+// itself, and runs on every Node version that package.json allows.
 import { execSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -14,7 +14,10 @@ const lock = createHash("sha256")
   .update(readFileSync(new URL("package-lock.json", root)))
   .digest("hex");
 
-if (process.argv.includes("--done")) {
+// npm also runs the script `prepare` before it packs a clone, whose packages may be those of an older commit.
+const isPacking = ["pack", "publish"].includes(process.env.npm_command ?? "");
+
+if (process.argv.includes("--done") && !isPacking) {
   // npm has just finished an installation, started by this script or by hand.
   writeFileSync(stampFile, lock);
 } else if (readStamp() !== lock) {
@@ -33,7 +36,8 @@ function install() {
   console.log("Installing packages (npm ci) ...");
   try {
     // Some environments omit development dependencies, which include the tools and Node itself.
-    execSync("npm ci --include=dev", { cwd: fileURLToPath(root), stdio: "inherit" });
+    // This command would inherit the option of `npm pack --dry-run`.
+    execSync("npm ci --include=dev --no-dry-run", { cwd: fileURLToPath(root), stdio: "inherit" });
   } catch {
     console.error("npm ci failed; see above.");
     process.exit(1);
