@@ -1,6 +1,6 @@
 // Installs the packages of package-lock.json unless node_modules already has them. npm runs this before
-// `npm start`, `npm test` and `npm pack`, so they work right after `git clone` or `git pull`. It needs no packages
-// itself, and runs on every Node version that package.json allows.
+// `npm start` and `npm test`, so both work right after `git clone`. It needs no packages itself, and runs
+// on every Node version that package.json allows.
 import { execSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
