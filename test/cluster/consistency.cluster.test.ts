@@ -92,7 +92,7 @@ test("session reads return the client's own writes, from the first replica that 
   expect([follower, leader]).toEqual(expect.arrayContaining([...servedBy]));
 });
 
-// How many reads need the leader depends on the machine: test/world/latency-bounds.slow.test.ts checks that.
+// How many reads need the leader depends on the machine: test/service/failover/latency-bounds.slow.test.ts checks that.
 test("a bounded read respects its staleness limit during writes", async () => {
   const written: { readonly value: number; readonly atMs: number }[] = [];
   const writing = new AbortController();

@@ -54,7 +54,7 @@ test("a read with consistency=any is served in the client's region", async () =>
   await expect.poll(async () => (await read()).headers.get("KV-Served-By")).toBe("weur/follower/3");
   const readAtLeader = (): Promise<StoreResponse> =>
     client.send("GET", "/replicas/1/keys/a?consistency=any", undefined, headers);
-  // test/world/latency-bounds.slow.test.ts checks how fast the read in the region is.
+  // test/service/failover/latency-bounds.slow.test.ts checks how fast the read in the region is.
   expect(await least(4, readAtLeader)).toBeGreaterThan(150);
 });
 
@@ -119,7 +119,7 @@ describe("With REGIONS=auto", () => {
     expect((await send("PUT", "apac-ne", "1")).status).toBe(201);
     const { replicas } = await settled({ status: () => automatic.status("orders") });
     expect(replicas.map(({ region }) => region)).toEqual(["apac-ne", "wnam", "apac-se"]);
-    // Replica 1 leads unless its start is slow: test/world/latency-bounds.slow.test.ts checks that.
+    // Replica 1 leads unless its start is slow: test/service/failover/latency-bounds.slow.test.ts checks that.
 
     expect((await send("GET", "weur")).body).toBe("1");
     expect((await send("PUT", "enam", "2")).status).toBe(200);

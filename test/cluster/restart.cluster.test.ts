@@ -1,4 +1,4 @@
-/** Local cluster: re-election after restarts. test/world/latency-bounds.slow.test.ts checks who wins, and how soon. */
+/** Local cluster: re-election after restarts. test/service/failover/latency-bounds.slow.test.ts checks who wins, and how soon. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { settled } from "../support/cluster-status.ts";

@@ -169,7 +169,7 @@ test(
     const cluster = await startCluster({ vars: { ...steadyTimers, HEARTBEAT_MS: "500" } });
     const names = Array.from({ length: groups }, (_, n) => `g${n}`);
     const clients = names.map((name) => StoreClient.retrying(cluster.url, name));
-    // A foundation that times out can take several terms. test/world/latency-bounds.slow.test.ts checks that others take one.
+    // A foundation that times out can take several terms. test/service/failover/latency-bounds.slow.test.ts checks that others take one.
     const terms = () => Promise.all(names.map(async (name) => (await cluster.status(name)).term));
     try {
       const queue = [...clients.entries()];

@@ -127,7 +127,7 @@ test("four clients increment a counter correctly under a lock, although some hol
   await settled(cluster);
 });
 
-// test/world/latency-bounds.slow.test.ts checks how soon they get it.
+// test/service/failover/latency-bounds.slow.test.ts checks how soon they get it.
 test("waiting clients get a lock when it is released and when it expires", async () => {
   const [one, other, third] = clientsNamed("wait", 3) as [
     RetryingClient,

@@ -121,7 +121,7 @@ async function putAtOnceAndLeave(count: number, afterMs: number): Promise<void> 
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
-// test/world/latency-bounds.slow.test.ts checks that it does not wait for them.
+// test/service/failover/latency-bounds.slow.test.ts checks that it does not wait for them.
 test("a request is served behind queued requests of disconnected clients", async () => {
   await ask(1, "PUT", "quick");
   for (let afterMs = 20; afterMs <= 160; afterMs += 20) {

@@ -35,7 +35,7 @@ async function change(client: StoreClient, method: string, path: string, body?: 
 
 const idsOf = ({ members }: Members): string => members.map(({ id }) => id).join(" ");
 
-// test/world/latency-bounds.slow.test.ts checks that no write is refused.
+// test/service/failover/latency-bounds.slow.test.ts checks that no write is refused.
 test("no write is lost while a group grows, shrinks, and has every replica replaced", async () => {
   const cluster = await startCluster({ vars: steadyTimers });
   try {

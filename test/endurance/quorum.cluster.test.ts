@@ -43,7 +43,7 @@ test("five replicas work with two dead, refuse requests with three dead, and los
 
 /**
  * Without a majority no request succeeds, and every response reports the outcome.
- * test/world/latency-bounds.slow.test.ts checks that it arrives within its timeout.
+ * test/service/failover/latency-bounds.slow.test.ts checks that it arrives within its timeout.
  */
 async function expectCorrectRefusals(): Promise<void> {
   const answers = await Promise.all([

@@ -5,7 +5,7 @@ import { leaderOf, settled } from "../support/cluster-status.ts";
 import { steadyTimers } from "../support/steady-timers.ts";
 import { StoreClient, Writer, isWritten, findMissingKeys } from "../support/store-client.ts";
 
-// test/world/latency-bounds.slow.test.ts checks that no write is refused.
+// test/service/failover/latency-bounds.slow.test.ts checks that no write is refused.
 test("no write is lost while the leadership is transferred under load", async () => {
   const cluster = await startCluster({ vars: steadyTimers });
   try {

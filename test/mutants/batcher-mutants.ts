@@ -1,6 +1,6 @@
 import type { PlatformMutant } from "./platform-mutants.ts";
 
-const caughtBy = "test/world/batchers.slow.test.ts";
+const caughtBy = "test/service/load/batchers.slow.test.ts";
 
 /** Errors in batchers (docs/internals/raft-rules.md, N1 to N7). */
 export const batcherMutants: readonly PlatformMutant[] = [

@@ -1,6 +1,6 @@
 import type { PlatformMutant } from "./platform-mutants.ts";
 
-const readCache = "test/world/read-cache.slow.test.ts";
+const readCache = "test/service/reads/read-cache.slow.test.ts";
 
 /** Errors in the cache of the edge, and in the bounded reads of replicas (docs/internals/raft-rules.md, K1 to K8). */
 export const cacheMutants: readonly PlatformMutant[] = [

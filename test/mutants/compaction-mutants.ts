@@ -2,7 +2,7 @@ import type { PlatformMutant } from "./platform-mutants.ts";
 
 const compaction = "test/replica/storage/compaction.slow.test.ts";
 const tree = "test/replica/storage/lsm/tree.slow.test.ts";
-const erasure = "test/world/erasure.slow.test.ts";
+const erasure = "test/service/data/erasure.slow.test.ts";
 
 /** Errors in the compaction of garbage and in the erasure (src/replica/storage/README.md). */
 export const compactionMutants: readonly PlatformMutant[] = [

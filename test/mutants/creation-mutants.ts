@@ -1,8 +1,8 @@
 import type { PlatformMutant } from "./platform-mutants.ts";
 
-const history = "test/world/default-history.slow.test.ts";
-const hanging = "test/world/hanging-region.slow.test.ts";
-const routes = "test/world/bootstrap-routes.slow.test.ts";
+const history = "test/service/creation/default-history.slow.test.ts";
+const hanging = "test/service/failover/hanging-region.slow.test.ts";
+const routes = "test/service/creation/bootstrap-routes.slow.test.ts";
 
 /** Errors in the creation of a namespace: its default history, and the replicas that the edge avoids. */
 export const creationMutants: readonly PlatformMutant[] = [

@@ -1,6 +1,6 @@
 import type { PlatformMutant } from "./platform-mutants.ts";
 
-const caughtBy = "test/world/degraded.slow.test.ts";
+const caughtBy = "test/service/failover/degraded.slow.test.ts";
 
 /** Errors in the handling of degraded replicas (docs/internals/raft-rules.md, G1 to G8 and N8). */
 export const degradedMutants: readonly PlatformMutant[] = [
@@ -118,7 +118,7 @@ export const degradedMutants: readonly PlatformMutant[] = [
     in: "WriteWatch.verifyColdStart",
     find: "if (!isOutlier) return;",
     replace: "",
-    caughtBy: "test/world/cold-starts.slow.test.ts",
+    caughtBy: "test/service/sleep/cold-starts.slow.test.ts",
     named: "a rare write from an edge that knows the leader",
   },
   {

@@ -1,6 +1,6 @@
 import type { PlatformMutant } from "./platform-mutants.ts";
 
-const caughtBy = "test/world/after-failover.slow.test.ts";
+const caughtBy = "test/service/failover/after-failover.slow.test.ts";
 
 /** Errors that delay or fail the first write after a pause. */
 export const failoverMutants: readonly PlatformMutant[] = [

@@ -1,7 +1,7 @@
 import type { PlatformMutant } from "./platform-mutants.ts";
 
 const limits = "test/kv/idempotency-limits.slow.test.ts";
-const window = "test/world/idempotency-window.slow.test.ts";
+const window = "test/service/writes/idempotency-window.slow.test.ts";
 
 /** Errors in the limits for the records of idempotency keys. */
 export const idempotencyMutants: readonly PlatformMutant[] = [

@@ -19,8 +19,8 @@ export const lazyExpiryMutants: readonly Mutant[] = [
   },
 ];
 
-const lazyExpiry = "test/world/lazy-expiry.slow.test.ts";
-const quiescentReads = "test/world/quiescent-reads.slow.test.ts";
+const lazyExpiry = "test/service/sleep/lazy-expiry.slow.test.ts";
+const quiescentReads = "test/service/sleep/quiescent-reads.slow.test.ts";
 
 /** The errors of that kind that the simulator rarely meets or cannot see, such as a higher cost. */
 export const lazyExpiryPlatformMutants: readonly PlatformMutant[] = [
@@ -57,7 +57,7 @@ export const lazyExpiryPlatformMutants: readonly PlatformMutant[] = [
     in: "GroupClock.compareWith",
     find: "Math.abs(leadMs) <= maxSkewMs",
     replace: "true",
-    caughtBy: "test/world/wrong-clocks.slow.test.ts",
+    caughtBy: "test/service/sleep/wrong-clocks.slow.test.ts",
     named: "replica 1 leads by -3600000 ms",
   },
   {
@@ -102,7 +102,7 @@ export const lazyExpiryPlatformMutants: readonly PlatformMutant[] = [
     in: "decideBoot",
     find: "if (event.hasWatchers)",
     replace: "if (event.hasWatchers && !event.isLeader)",
-    caughtBy: "test/world/stale-watches.slow.test.ts",
+    caughtBy: "test/service/watches/stale-watches.slow.test.ts",
     named: "an older edge",
   },
   {
@@ -129,7 +129,7 @@ export const lazyExpiryPlatformMutants: readonly PlatformMutant[] = [
     in: "MajorityClock.areContradictory",
     find: "> maxSkewMs",
     replace: "> Infinity",
-    caughtBy: "test/world/wrong-clocks.slow.test.ts",
+    caughtBy: "test/service/sleep/wrong-clocks.slow.test.ts",
     named: "replica 1 leads by -3600000 ms",
   },
   {

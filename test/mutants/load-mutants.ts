@@ -1,6 +1,6 @@
 import type { PlatformMutant } from "./platform-mutants.ts";
 
-const caughtBy = "test/world/applications.slow.test.ts";
+const caughtBy = "test/service/load/applications.slow.test.ts";
 
 /** Errors in the handling of expensive requests and of deployments. */
 export const loadMutants: readonly PlatformMutant[] = [

@@ -1,6 +1,6 @@
 import type { PlatformMutant } from "./platform-mutants.ts";
 
-const caughtBy = "test/world/fair-locks.slow.test.ts";
+const caughtBy = "test/service/writes/fair-locks.slow.test.ts";
 
 /** Errors in the queues of locks. */
 export const lockQueueMutants: readonly PlatformMutant[] = [

@@ -1,6 +1,6 @@
 import type { PlatformMutant } from "./platform-mutants.ts";
 
-const caughtBy = "test/world/not-applied.slow.test.ts";
+const caughtBy = "test/service/writes/not-applied.slow.test.ts";
 
 /** Errors in the outcome of requests with several steps. */
 export const outcomeMutants: readonly PlatformMutant[] = [
@@ -84,7 +84,7 @@ export const outcomeMutants: readonly PlatformMutant[] = [
     in: "createForWrite",
     find: "group.effects.noteCreationForWrite();",
     replace: "",
-    caughtBy: "test/world/interrupted-creation.slow.test.ts",
+    caughtBy: "test/service/creation/interrupted-creation.slow.test.ts",
     named: "survives a short fault",
   },
   {

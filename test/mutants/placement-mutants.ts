@@ -1,7 +1,7 @@
 import type { PlatformMutant } from "./platform-mutants.ts";
 
-const regions = "test/world/member-regions.slow.test.ts";
-const signposts = "test/world/signposts.slow.test.ts";
+const regions = "test/service/placement/member-regions.slow.test.ts";
+const signposts = "test/service/creation/signposts.slow.test.ts";
 
 /** Errors that misplace a member, hide a group or begin a second one. */
 export const placementMutants: readonly PlatformMutant[] = [

@@ -1,14 +1,14 @@
 import type { Mutant } from "./mutant.ts";
 
-/** A mistake in code that the simulator replaces, with the file of test/world that must catch it. */
+/** A mistake in code that the simulator replaces, with the file of test/service that must catch it. */
 export interface PlatformMutant extends Mutant {
   readonly caughtBy: string;
   /** Runs only the tests with this text in their name. */
   readonly named?: string;
 }
 
-const coldStarts = "test/world/cold-starts.slow.test.ts";
-const callerLimits = "test/world/caller-limits.slow.test.ts";
+const coldStarts = "test/service/sleep/cold-starts.slow.test.ts";
+const callerLimits = "test/service/failover/caller-limits.slow.test.ts";
 const passiveFollower = "test/replica/reads/passive-follower.test.ts";
 
 /** Errors about cold starts and the limits of the runtime (docs/internals/raft-rules.md, E20, E24, R24 and R29). */

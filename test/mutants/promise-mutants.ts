@@ -1,9 +1,9 @@
 import type { PlatformMutant } from "./platform-mutants.ts";
 
-const revocations = "test/world/revocations.slow.test.ts";
+const revocations = "test/service/tokens/revocations.slow.test.ts";
 const walks = "test/world/walk/revocations.slow.test.ts";
 const restoredData = "test/kv/restored-data.slow.test.ts";
-const restoredRetries = "test/world/restored-retries.slow.test.ts";
+const restoredRetries = "test/service/writes/restored-retries.slow.test.ts";
 
 /** Errors that let a revoked token work. */
 export const revocationMutants: readonly PlatformMutant[] = [
@@ -141,7 +141,7 @@ export const restoreMutants: readonly PlatformMutant[] = [
     in: "RestoreGuard.admit",
     find: "waitMs === 0",
     replace: "false",
-    caughtBy: "test/world/concurrent-restores.slow.test.ts",
+    caughtBy: "test/service/data/concurrent-restores.slow.test.ts",
     named: "two simultaneous restores",
   },
   {

@@ -1,11 +1,11 @@
 import type { PlatformMutant } from "./platform-mutants.ts";
 
-const alarmReasons = "test/world/alarm-reasons.slow.test.ts";
-const bootstrap = "test/world/bootstrap.slow.test.ts";
-const healing = "test/world/healing.slow.test.ts";
-const referrals = "test/world/referrals.slow.test.ts";
-const relay = "test/world/relay.slow.test.ts";
-const staleWatches = "test/world/stale-watches.slow.test.ts";
+const alarmReasons = "test/service/sleep/alarm-reasons.slow.test.ts";
+const bootstrap = "test/service/creation/bootstrap.slow.test.ts";
+const healing = "test/service/failover/healing.slow.test.ts";
+const referrals = "test/service/creation/referrals.slow.test.ts";
+const relay = "test/service/failover/relay.slow.test.ts";
+const staleWatches = "test/service/watches/stale-watches.slow.test.ts";
 
 /** Errors in the bootstrap, healing and relays (docs/internals/raft-rules.md, B1 to B6, H1 to H7, F1, Q1 and Q2). */
 export const recoveryMutants: readonly PlatformMutant[] = [

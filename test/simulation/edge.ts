@@ -147,7 +147,7 @@ export class SimulatedEdge {
     return new Promise((resolve, reject) => {
       const { signal, body } = init;
       const fail = (): void => reject(signal?.reason ?? new Error("the call failed"));
-      // Tests in test/world cover relays and the registry.
+      // Tests in test/service cover relays and the registry.
       const isSimulated = path !== replicaPaths.relay && path !== replicaPaths.fence;
       if (signal?.aborted || !isSimulated) return fail();
       signal?.addEventListener("abort", fail);

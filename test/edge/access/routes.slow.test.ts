@@ -164,7 +164,7 @@ async function resultOf(store: GuardedStore, request: SampleRequest, { authorize
   }
   const code = status === 401 ? "unauthorized" : "forbidden";
   expect(await problemIn(response)).toMatchObject({ code, outcome: "not_applied" });
-  // These reads run beside the check of a token. test/world/revocations.slow.test.ts checks that they show nothing.
+  // These reads run beside the check of a token. test/service/tokens/revocations.slow.test.ts checks that they show nothing.
   const mayReadAhead =
     name === "a revoked token" && ["getKey", "getMany", "listKeys"].includes(request.id);
   const hasReachedReplica = store.calls.some((each) => each.startsWith(store.namespace));

@@ -1,4 +1,4 @@
-/** The replicas that an edge asks for a session: test/world/reads.slow.test.ts shows how fast they respond. */
+/** The replicas that an edge asks for a session: test/service/reads/reads.slow.test.ts shows how fast they respond. */
 import { expect, test } from "vitest";
 import { EdgeUnderTest } from "../edge-under-test.ts";
 import { inVirtualTime } from "../virtual-time.ts";

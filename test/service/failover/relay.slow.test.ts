@@ -1,0 +1,159 @@
+/** An edge that cannot reach a healthy leader, but reaches a follower. */
+import { describe, expect, test } from "vitest";
+import { toBytes } from "../../../src/protocol/codec.ts";
+import { replicaPaths } from "../../../src/protocol/replica-call.ts";
+import type { LinkFault } from "../../world/network.ts";
+import { GeographySimulation } from "../../world/world.ts";
+
+function cutOff(
+  fault: LinkFault,
+  sleepMs: string,
+  work: (world: GeographySimulation) => Promise<void>,
+): Promise<void> {
+  const regions = ["enam", "wnam", "weur"] as const;
+  const world = new GeographySimulation({ regions, vars: { SLEEP_AFTER_MS: sleepMs } });
+  return world.run(async () => {
+    for (const from of ["enam", "eeur"] as const)
+      await world.succeed(from, "PUT", "/keys/n", { body: "0" });
+    await world.pause(30_000);
+    world.links.set("eeur shop/1", fault);
+    await work(world);
+  });
+}
+
+const increment = (world: GeographySimulation) =>
+  world.succeed("eeur", "POST", "/txn", {
+    body: JSON.stringify({ then: [{ op: "increment", key: "n", by: 1 }] }),
+  });
+
+const read = (world: GeographySimulation) => world.succeed("eeur", "GET", "/keys/n");
+
+/** Returns the number of relayed calls during `work`. */
+async function relayed(world: GeographySimulation, work: () => Promise<unknown>): Promise<number> {
+  let calls = 0;
+  world.observeCalls(({ path }) => void (path === replicaPaths.relay && calls++));
+  await work();
+  // A follower can report a write before the relayed call ends.
+  await world.pause(1000);
+  return calls;
+}
+
+const cases = (["request", "response", "error"] as const).flatMap((fault) =>
+  ["0", "1000"].map((sleepMs) => [fault, sleepMs] as const),
+);
+
+describe.each(cases)("With a fault of each %s and SLEEP_AFTER_MS=%s,", (fault, sleepMs) => {
+  test.each(["knows the leader", "is new"])(
+    "[F1] an edge that %s writes once through a follower, and deposes no leader",
+    (edge) =>
+      cutOff(fault, sleepMs, async (world) => {
+        if (edge === "is new") world.forget();
+        await increment(world);
+        for (let i = 0; i < 6; i++) {
+          await world.pause(4000);
+          expect((await increment(world)).ms).toBeLessThan(1000);
+        }
+        expect((await read(world)).text).toBe("7");
+        expect(await world.describe(world.replica("1"))).toMatchObject({ role: "leader", term: 1 });
+      }),
+  );
+
+  test("[F1] a read shows the newest write", () =>
+    cutOff(fault, sleepMs, async (world) => {
+      let slowReads = 0;
+      for (const body of ["1", "2", "3", "4", "5"]) {
+        await world.succeed("enam", "PUT", "/keys/n", { body });
+        const { text, ms } = await read(world);
+        expect(text).toBe(body);
+        if (ms >= 1000) slowReads++;
+      }
+      // One read has to find the relay.
+      expect(slowReads).toBeLessThanOrEqual(1);
+    }));
+});
+
+test("[F1] Many concurrent writes pass one relay", () =>
+  cutOff("error", "1000", async (world) => {
+    await increment(world);
+    await Promise.all(Array.from({ length: 200 }, () => increment(world)));
+    expect((await read(world)).text).toBe("201");
+  }));
+
+test("[F1] A relay with too many calls refuses some, and leaves no outcome unknown", () =>
+  cutOff("error", "1000", async (world) => {
+    await increment(world);
+    // A transaction with a read is sent in a call of its own.
+    const then = [
+      { op: "increment", key: "n", by: 1 },
+      { op: "get", key: "n" },
+    ];
+    const responses: ReturnType<typeof world.ask>[] = [];
+    for (let i = 0; i < 300; i++) {
+      responses.push(world.ask("eeur", "POST", "/txn", { body: JSON.stringify({ then }) }));
+      await world.pause(20);
+    }
+    const codes = (await Promise.all(responses)).map(({ text }) => JSON.parse(text).code ?? "ok");
+    expect(new Set(codes)).toEqual(new Set(["ok", "overloaded"]));
+    expect(Number((await read(world)).text)).toBe(1 + codes.filter((code) => code === "ok").length);
+  }));
+
+test("A request that reaches a limit of the runtime during its search says so at once", () =>
+  cutOff("error", "0", async (world) => {
+    for (const id of ["2", "3"]) world.links.set(`eeur shop/${id}`, "limit");
+    world.forget();
+    const { text, ms } = await world.ask("eeur", "PUT", "/keys/n", { body: "1" });
+    expect(JSON.parse(text)).toMatchObject({
+      detail: expect.stringContaining("no further subrequests"),
+    });
+    expect(ms).toBeLessThan(1000);
+  }));
+
+test("[F1] Calls are direct again after the link has recovered", () =>
+  cutOff("request", "1000", async (world) => {
+    expect(await relayed(world, () => increment(world))).toBeGreaterThan(0);
+    world.mend();
+    await world.pause(60_000);
+    // The relay may still be needed for this write.
+    expect(await relayed(world, () => increment(world))).toBeGreaterThan(0);
+    expect(await relayed(world, () => increment(world))).toBe(0);
+  }));
+
+test("[F1] Another follower takes over if the relay dies", () =>
+  cutOff("error", "1000", async (world) => {
+    let relay = "";
+    world.observeCalls(({ to, path }) => void (path === replicaPaths.relay && (relay = to)));
+    await increment(world);
+    await increment(world);
+    world.objects.get(relay)!.strike("dead");
+    await increment(world);
+    expect((await read(world)).text).toBe("3");
+  }));
+
+test.each([
+  ["an id that is no member", { to: "9" }, 409],
+  ["itself", { to: "2" }, 409],
+  ["a path for peers", { path: replicaPaths.peer }, 400],
+  ["another relay", { path: replicaPaths.relay }, 400],
+])("[F1] A replica relays no call to %s", (_, fields, status) =>
+  cutOff("error", "1000", async (world) => {
+    const request = {
+      version: 1,
+      to: "1",
+      path: replicaPaths.checkLeader,
+      timeoutMs: 1000,
+      ...fields,
+    };
+    const init = { method: "POST", body: toBytes(request) };
+    expect((await world.callObject("shop/2", replicaPaths.relay, init)).status).toBe(status);
+    expect(world.objects.has("shop/9")).toBe(false);
+  }),
+);
+
+test("Requests that search for a leader at the same time share their leader checks", () =>
+  cutOff("error", "0", async (world) => {
+    world.strike("1", "dead");
+    let pokes = 0;
+    world.observeCalls(({ path }) => void (path === replicaPaths.checkLeader && pokes++));
+    await Promise.all(Array.from({ length: 100 }, () => increment(world)));
+    expect(pokes).toBeLessThan(100);
+  }));

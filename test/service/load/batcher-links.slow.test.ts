@@ -1,0 +1,65 @@
+/** Requests through a batcher succeed again after its calls to the leader, or to all replicas, get no response. */
+import { expect, test } from "vitest";
+import { inWorld } from "../../world/in-world.ts";
+
+/** With election timeouts this short, late writes send no leader checks (discovery/late-writes.ts). */
+const shortTimers = { HEARTBEAT_MS: "100", ELECTION_MIN_MS: "400", ELECTION_MAX_MS: "800" };
+const timers = { deployed: {}, short: shortTimers };
+const weather = { roundTripMs: () => 10, jitter: 0 };
+
+// The requests of a batch end sooner than its call to the leader.
+test.each([
+  ["PUT", "deployed"],
+  ["GET", "deployed"],
+  ["PUT", "short"],
+  ["GET", "short"],
+] as const)(
+  "%s succeeds after the leader of a sleeping group hangs, with %s timers",
+  (method, name) =>
+    inWorld(
+      { weather, vars: { ...timers[name], BATCHERS: "on", SLEEP_AFTER_MS: "200" } },
+      async (world) => {
+        const send = () =>
+          world.ask("enam", method, "/keys/a?timeout=1s", method === "PUT" ? { body: "2" } : {});
+        // The batcher learns the leader.
+        await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
+        await world.pause(3000);
+        world.strike("1", "silent");
+        const endMs = world.agenda.nowMs + 8000;
+        let { status } = await send();
+        while (status !== 200 && world.agenda.nowMs < endMs)
+          ({ status } = await world.pause(100).then(send));
+        expect(status).toBe(200);
+      },
+    ),
+);
+
+test.each(["request", "response", "error"] as const)(
+  "An edge leaves a batcher that reaches no replica (%s)",
+  (fault) =>
+    inWorld({ weather, vars: { BATCHERS: "on" } }, async (world) => {
+      for (const batcher of world.batchers())
+        for (const { name } of world.replicas()) world.links.set(`${batcher.name} ${name}`, fault);
+      const put = () => world.ask("enam", "PUT", "/keys/a", { body: "2" });
+      const endMs = world.agenda.nowMs + 15_000;
+      let { status } = await put();
+      while (status !== 200 && world.agenda.nowMs < endMs) ({ status } = await put());
+      expect(status).toBe(200);
+      expect((await world.succeed("enam", "GET", "/keys/a")).text).toBe("2");
+    }),
+);
+
+test.each([350, 700, 1200])(
+  "[N10] A new isolate writes beside a batcher whose calls take %i ms longer",
+  (degree) =>
+    inWorld({ coldStartMs: 0, vars: { BATCHERS: "on" } }, async (world) => {
+      const fault = world.degrade({ region: "enam", kind: "latency", degree, isTwoWay: true });
+      for (let n = 0; n < 5; n++) {
+        await world.ask("weur", "PUT", "/keys/a", { body: "1" });
+        await world.pause(4000);
+      }
+      await world.pause(15_000);
+      await world.succeed("enam", "PUT", "/keys/a?timeout=3s", { body: "2", isolate: 5 });
+      expect(fault.hits).toBeGreaterThan(0);
+    }),
+);
