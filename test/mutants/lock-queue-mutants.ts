@@ -1,6 +1,7 @@
 import type { PlatformMutant } from "./platform-mutants.ts";
 
 const caughtBy = "test/service/writes/fair-locks.slow.test.ts";
+const walks = "test/world/walk/locks.slow.test.ts";
 
 /** Errors in the queues of locks. */
 export const lockQueueMutants: readonly PlatformMutant[] = [
@@ -30,5 +31,23 @@ export const lockQueueMutants: readonly PlatformMutant[] = [
     replace: "isInTurn",
     caughtBy,
     named: "does not wait behind others",
+  },
+  {
+    name: "waiter-never-in-turn",
+    what: "no waiting request gets a lock, not even a free one",
+    in: "LockQueue.beginAttempt",
+    find: "this.#first === place",
+    replace: "false",
+    caughtBy: walks,
+    named: "gives a lock to its waiters",
+  },
+  {
+    name: "refused-waiter-never-in-turn",
+    what: "a request that has found the lock held does not get it after the release",
+    in: "LockQueue.beginAttempt",
+    find: "this.#first === place",
+    replace: "known === undefined && this.#first === place",
+    caughtBy: walks,
+    named: "gives a lock to its waiters",
   },
 ];

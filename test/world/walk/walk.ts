@@ -12,6 +12,7 @@ import {
   checkIdle,
   checkStatus,
 } from "./checks/healing.ts";
+import { checkWaiters } from "./checks/locks.ts";
 import { beginOutage } from "./checks/outage.ts";
 import { checkCancellation, checkProgress, sendFirstAttempts } from "./checks/progress.ts";
 import { Clients } from "./clients/clients.ts";
@@ -211,6 +212,7 @@ export class Walk {
     checkIdle(scene);
     await reads.list(scene.rootPlace(), linearizable, "");
     if (plan.isSparse) await sendFirstAttempts(scene, this.#clients);
+    await checkWaiters(scene, this.#clients);
     await watches.catchUp();
   }
 

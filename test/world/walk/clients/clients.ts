@@ -21,6 +21,7 @@ export class Clients {
   readonly reads: Reads;
   readonly writes: Writes;
   readonly watches: Watches;
+  readonly leases: Leases;
   readonly tokens: Tokens;
   readonly operator: Operator;
   readonly #scene: Scene;
@@ -44,6 +45,7 @@ export class Clients {
     this.reads = reads;
     this.writes = writes;
     this.watches = watches;
+    this.leases = leases;
     this.tokens = tokens;
     this.operator = operator;
     // Each walk stresses other features, and leaves some out.

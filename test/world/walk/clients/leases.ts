@@ -1,10 +1,17 @@
-import { type Attempt, isOk, mayBeApplied } from "../history.ts";
+import { type Attempt, type Call, isOk, mayBeApplied } from "../history.ts";
 import { expand } from "../markers.ts";
 import type { Place, Scene } from "../scene.ts";
 import { second } from "../time.ts";
-import { type Http, revisionOf } from "./http.ts";
-import { lockKeys, type Values } from "./values.ts";
+import { type ApiRequest, type Http, revisionOf } from "./http.ts";
+import { type Lock, lockKeys, type Values } from "./values.ts";
 import { answerWith, type Writer } from "./writer.ts";
+
+interface LockRequest extends Pick<ApiRequest, "fault"> {
+  readonly key: string;
+  readonly ttlMs: number;
+  /** By default, a third of the requests wait for a few seconds. */
+  readonly waitMs?: number;
+}
 
 /** Grants, renews and ends leases and locks. */
 export class Leases {
@@ -52,26 +59,40 @@ export class Leases {
   }
 
   async useLock(at: Place): Promise<void> {
-    const { dice, history } = this.#scene;
+    const { dice, history, plan } = this.#scene;
     const held = dice.pick(this.#values.locks.slice(-2));
-    if (held === undefined || dice.chance(50)) return this.#acquireLock(at, dice.pick(lockKeys));
-    const { key, token, lease } = held;
-    const request = { path: `/locks/${key}`, query: { token } };
-    if (dice.chance(50)) {
-      const call = await this.#writer.send(at, {
-        ...request,
-        method: "PUT",
-        txn: { if: [{ key, revision: token }], then: [] },
-        toAnswer: () => ({ branch: "then", results: [], revision: null, hasChanged: false }),
-        protections: [null],
-      });
-      return void history.leases.get(lease)!.renewals.push(call);
+    if (held === undefined || dice.chance(50)) {
+      const key = dice.pick(lockKeys);
+      const { lock } = await this.acquireLock(at, { key, ttlMs: dice.pick(plan.ttls.slice(0, 3)) });
+      if (lock !== null) this.#values.locks.push(lock);
+      return;
     }
+    if (!dice.chance(50)) return this.releaseLock(at, held);
+    const { key, token, lease } = held;
+    const call = await this.#writer.send(at, {
+      method: "PUT",
+      path: `/locks/${key}`,
+      query: { token },
+      txn: { if: [{ key, revision: token }], then: [] },
+      toAnswer: () => ({ branch: "then", results: [], revision: null, hasChanged: false }),
+      protections: [null],
+    });
+    history.leases.get(lease)!.renewals.push(call);
+  }
+
+  async releaseLock(
+    at: Place,
+    { key, token, lease }: Lock,
+    fault?: ApiRequest["fault"],
+  ): Promise<void> {
+    const { history } = this.#scene;
     const txn = { if: [{ key, create_revision: token }], then: [{ op: "delete", key } as const] };
     const attempts: Attempt[] = [];
     await this.#writer.send(at, {
-      ...request,
       method: "DELETE",
+      path: `/locks/${key}`,
+      query: { token },
+      fault,
       txn,
       toAnswer: (call) => answerWith(call, 1, true),
       protections: [null, "Idempotency-Key"],
@@ -85,9 +106,12 @@ export class Leases {
     });
   }
 
-  async #acquireLock(at: Place, key: string): Promise<void> {
+  /** Returns the call, and the lock if the call has got it. */
+  async acquireLock(
+    at: Place,
+    { key, ttlMs, waitMs, fault }: LockRequest,
+  ): Promise<{ call: Call; lock: Lock | null }> {
     const { dice } = this.#scene;
-    const ttlMs = dice.pick(this.#scene.plan.ttls.slice(0, 3));
     const lifetime = { lease: "?" };
     const put = {
       op: "put",
@@ -100,7 +124,8 @@ export class Leases {
     const request = {
       method: "POST",
       path: `/locks/${key}`,
-      query: { ttl: ttlMs / second, wait: dice.pick([0, 0, 8]) },
+      query: { ttl: ttlMs / second, wait: (waitMs ?? dice.pick([0, 0, 8000])) / second },
+      fault,
       headers,
       body: expand(put.value),
     };
@@ -118,18 +143,19 @@ export class Leases {
         txn: { if: [], then: [{ op: "delete", key }] },
         attempts: [{ call, answer: "unknown" }],
       });
-    // The lock of a named holder stays closed after the deletion of its key.
+    // The keys cannot explain two refusals: another waiter is ahead in the queue, or a named holder still has the lock
+    // after the deletion of its key. checks/locks.ts checks that the store does not refuse every waiter.
     if (call.json?.current_revision === null)
       this.#scene.history.writes.splice(
         this.#scene.history.writes.findLastIndex((write) => write.txn === txn),
         1,
       );
-    if (!isOk(call)) return;
+    if (!isOk(call)) return { call, lock: null };
     const { token, lease } = call.json;
     if (token !== revisionOf(call))
       this.#scene.history.find("lock", `${call.name} has the token ${token}`);
     lifetime.lease = lease;
     this.#scene.history.leases.set(lease, { ttlMs, renewals: [call], revocations: [] });
-    this.#values.locks.push({ key, token, lease });
+    return { call, lock: { key, token, lease } };
   }
 }

@@ -11,6 +11,12 @@ export const allKeys = [...valueKeys, ...counterKeys, ...lockKeys];
 
 export type Put = Operation & { op: "put" };
 
+export interface Lock {
+  readonly key: string;
+  readonly token: number;
+  readonly lease: string;
+}
+
 /** The parameters of a request for a lifetime. */
 export const lifetimeFields = (lifetime: Lifetime): Record<string, string | number> => {
   if (lifetime === null || "lease" in lifetime) return { ...lifetime };
@@ -43,7 +49,7 @@ export class Values {
   readonly etags = new Map<string, number>();
   /** The leases and locks that were granted, from the oldest. */
   readonly leases: string[] = [];
-  readonly locks: { key: string; token: number; lease: string }[] = [];
+  readonly locks: Lock[] = [];
   readonly #latest = new Map<string, string[]>();
 
   constructor(scene: Scene) {
