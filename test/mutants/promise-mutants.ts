@@ -145,6 +145,15 @@ export const restoreMutants: readonly PlatformMutant[] = [
     named: "two simultaneous restores",
   },
   {
+    name: "new-leader-discards-restore",
+    what: "a new leader lets a restore begin before it has applied the first command of another one",
+    in: "Writes.#needsPresentRestore",
+    find: "this.isNewLeader",
+    replace: "false",
+    caughtBy: "test/service/data/concurrent-restores.slow.test.ts",
+    named: "has not applied the start of a restore",
+  },
+  {
     name: "lost-request-id-confirmed",
     what: "a retry with a request id gets its recorded result although the write is lost",
     in: "retryAfterRestore",

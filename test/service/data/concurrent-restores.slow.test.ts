@@ -1,5 +1,7 @@
 /** A restore does not discard another one that is in progress. */
 import { expect, test } from "vitest";
+import type { Region } from "../../../src/edge/group/regions.ts";
+import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { inWorld } from "../../world/in-world.ts";
 import { Tenants } from "../../world/tenants.ts";
 import type { GeographySimulation as World } from "../../world/world.ts";
@@ -9,9 +11,14 @@ const keyAndEnd = (value: string): string =>
   `{"key":"a","value":"${value}"}\n{"done":true,"count":1,"revision":3}\n`;
 
 /** Returns the code of the error, or "ok". */
-async function restore(world: World, body: string, query = ""): Promise<string> {
+async function restore(
+  world: World,
+  body: string,
+  query = "",
+  from: Region = "weur",
+): Promise<string> {
   const path = `/import?replace${query}`;
-  return JSON.parse((await world.ask("weur", "POST", path, { body })).text).code ?? "ok";
+  return JSON.parse((await world.ask(from, "POST", path, { body })).text).code ?? "ok";
 }
 
 test("The second of two simultaneous restores is refused, and succeeds afterwards", () =>
@@ -26,10 +33,27 @@ test("The second of two simultaneous restores is refused, and succeeds afterward
 test("A restore keeps its place after a failover", () =>
   inWorld({}, async (world) => {
     expect(await restore(world, header, "&restore=monday&piece=1")).toBe("ok");
-    // The followers do not know yet that the piece is committed.
     world.strike("1", "dead");
     expect(await restore(world, header + keyAndEnd("second"))).toBe("restore_in_progress");
     expect(await restore(world, keyAndEnd("first"), "&restore=monday&piece=2")).toBe("ok");
+  }));
+
+test("A new leader that has not applied the start of a restore refuses another restore", () =>
+  inWorld({}, async (world) => {
+    // The followers learn of a commit with the next entry. So the leader must crash after the restore's first command.
+    const crash = Promise.withResolvers<void>();
+    world.observeCalls(({ path, response }) => {
+      if (path !== replicaPaths.client || !JSON.stringify(response).includes("pieceBegun")) return;
+      world.observeCalls(null);
+      world.strike("1", "dead");
+      crash.resolve();
+    });
+    const first = restore(world, header + keyAndEnd("first"), "", "enam");
+    await crash.promise;
+    // This client is beside the next leader, so its request arrives before that leader has committed an entry.
+    const second = restore(world, header + keyAndEnd("second"), "", "wnam");
+    expect(await Promise.all([first, second])).toEqual(["ok", "restore_in_progress"]);
+    expect((await world.succeed("weur", "GET", "/keys/a")).text).toBe("first");
   }));
 
 test("The CLI waits a minute for an abandoned restore, and then takes its place", () =>
