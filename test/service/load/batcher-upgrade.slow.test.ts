@@ -94,7 +94,7 @@ describe.each(["0.3", "0.4"])("Beside release %s", async (release) => {
 });
 
 describe.each(releasesSince("0.5"))("Beside release %s, which has batchers", async (release) => {
-  const recording = new URL(`../../fixtures/release-${release}`, import.meta.url);
+  const recording = new URL(`../../fixtures/release-${release}/`, import.meta.url);
   const old = (await import(new URL("worker.js", recording).pathname)) as Build;
   const builds = { old, new: { default: present, Replica } };
 
