@@ -12,30 +12,15 @@ import {
 } from "node:fs";
 import { join, relative, resolve } from "node:path";
 
-/** Release 0.5. */
-const commit = "66653456";
+/** Release 0.6. */
+const commit = "756dc9da";
 const folders = ["test/client/", "test/cli/"];
 
 /** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
-const intendedDifferences = [
-  // The limit is 16 kB.
-  "test/client/size.test.ts: The client has at most 13 kB with gzip, and imports nothing",
-  // The commands `queue`, `cluster left-regions` and `cluster allow-region` are new.
-  "test/cli/foreign-responses.slow.test.ts: the table has every command that uses a store",
-  // The warning says "for up to 24 hours".
-  "test/cli/restore.slow.test.ts: restore shows the changes, asks, applies them, and prints the command that undoes them",
-  // Its mock of `fetch` ignores the signal, and an overdue handler counts against the concurrency.
-  "test/client/recipes.slow.test.ts: Job queue cancels a request to the mail service that hangs",
-];
+const intendedDifferences = [];
 
 /** The paths that these tests import, and that have moved since. */
-const moves = {
-  "/layer/": "/structures/",
-  "src/cli/local-store.ts": "src/cli/connection/local-store.ts",
-  "src/cli/placement.ts": "src/cli/cluster/placement.ts",
-  "src/cli/shell-quote.ts": "src/cli/arguments/shell-quote.ts",
-  "src/cli/store-messages.ts": "src/cli/connection/store-messages.ts",
-};
+const moves = {};
 
 const [target, ...filters] = process.argv.slice(2);
 mkdirSync(target);

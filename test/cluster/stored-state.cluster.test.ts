@@ -6,7 +6,15 @@ import { gunzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
 import type { ClusterStatus } from "../../src/cluster/start.ts";
-import { ann, bob, mails, users } from "../fixtures/stored-application.ts";
+import {
+  ann,
+  bob,
+  firstOrder,
+  mails,
+  orderOnce,
+  orders,
+  users,
+} from "../fixtures/stored-application.ts";
 import {
   type Answered,
   type Exchanges,
@@ -175,10 +183,10 @@ describe.each(releases)("the state stored by release %s", (release) => {
     });
   }
 
-  if (releasesSince("0.5").includes(release)) {
-    const connect = (): QuorumKV =>
-      new QuorumKV({ url: workerd.url, namespace: "application", retryMs: 50_000 });
+  const connect = (): QuorumKV =>
+    new QuorumKV({ url: workerd.url, namespace: "application", retryMs: 50_000 });
 
+  if (releasesSince("0.5").includes(release)) {
     test("a collection has its records and indexes", async () => {
       const kv = connect();
       const items = [
@@ -205,6 +213,15 @@ describe.each(releases)("the state stored by release %s", (release) => {
       expect((await jobs.dead.list()).items).toMatchObject([
         { value: { data: "dead", attempts: 2, error: "Error: refused" } },
       ]);
+    });
+  }
+
+  if (releasesSince("0.6").includes(release)) {
+    test("a transaction with an idempotency key returns its stored result, and an index has its date", async () => {
+      const kv = connect();
+      expect(await orderOnce(kv, "second")).toBe("first");
+      const { items } = await orders(kv).list({ index: "at", where: firstOrder.at });
+      expect(items).toEqual([{ id: "first", value: firstOrder }]);
     });
   }
 
@@ -236,6 +253,7 @@ describe.each(releases)("the state stored by release %s", (release) => {
       "0.3": "4102444801.455",
       "0.4": "4102444800.73",
       "0.5": "4102444802.296",
+      "0.6": "4102444802.155",
     }[release];
     expect(await names()).toContain(`{"name":"${namespace}","created":${created}`);
     const tag = (await client.get("a")).headers.get("ETag")!;

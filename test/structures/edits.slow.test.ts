@@ -5,7 +5,7 @@ import { hasCode, type QuorumKV } from "../../src/client/index.ts";
 import { collection, transact } from "../../src/structures/collection.ts";
 import { Random } from "../../src/raft/random.ts";
 import { runInWorld } from "../cli/cli-in-world.ts";
-import * as released from "../fixtures/release-0.5/structures.js";
+import { releasedStructures } from "../fixtures/released-structures.ts";
 import { codeOf, type Store, withStore } from "./store.ts";
 
 const User = z.object({ email: z.string(), team: z.string(), note: z.string().optional() });
@@ -233,33 +233,36 @@ test.each([false, true])(
     }),
 );
 
-test("Code of release 0.5 shares records, unique values and cursors with this code", () =>
-  withStore(async (store) => {
-    const old = released.collection("users", User, indexes)(store.open({}, released.QuorumKV));
-    const both = [old, collection("users", User, indexes)(store.kv)];
-    await fill(store, 4);
-    let cursor: string | null = null;
-    for (let n = 0; n === 0 || cursor !== null; n++)
-      ({ cursor } = await both[n % 2]!.rewrite({ cursor, limit: 1 }));
-    for (const reverse of [false, true]) {
-      const ids: string[] = [];
-      for (let n = 0; n === 0 || cursor !== null; n++) {
-        const page = await both[n % 2]!.list({
-          index: "team",
-          from: "a",
-          reverse,
-          cursor,
-          limit: 1,
-        });
-        ids.push(...idsOf(page));
-        ({ cursor } = page);
+test.each(releasedStructures)(
+  "Code of release %s shares records, unique values and cursors with this code",
+  (_, released) =>
+    withStore(async (store) => {
+      const old = released.collection("users", User, indexes)(store.open({}, released.QuorumKV));
+      const both = [old, collection("users", User, indexes)(store.kv)];
+      await fill(store, 4);
+      let cursor: string | null = null;
+      for (let n = 0; n === 0 || cursor !== null; n++)
+        ({ cursor } = await both[n % 2]!.rewrite({ cursor, limit: 1 }));
+      for (const reverse of [false, true]) {
+        const ids: string[] = [];
+        for (let n = 0; n === 0 || cursor !== null; n++) {
+          const page = await both[n % 2]!.list({
+            index: "team",
+            from: "a",
+            reverse,
+            cursor,
+            limit: 1,
+          });
+          ids.push(...idsOf(page));
+          ({ cursor } = page);
+        }
+        expect(reverse ? ids.toReversed() : ids).toEqual(["1000", "1001", "1002", "1003"]);
       }
-      expect(reverse ? ids.toReversed() : ids).toEqual(["1000", "1001", "1002", "1003"]);
-    }
-    for (const [one, other] of [both, both.toReversed()]) {
-      await one!.put("x", { email: "x", team: "red" });
-      expect(await codeOf(other!.put("y", { email: "x", team: "red" }))).toBe("not_unique");
-      await other!.delete("x");
-      expect(await store.kv.count({ prefix: "users:" })).toBe(9);
-    }
-  }));
+      for (const [one, other] of [both, both.toReversed()]) {
+        await one!.put("x", { email: "x", team: "red" });
+        expect(await codeOf(other!.put("y", { email: "x", team: "red" }))).toBe("not_unique");
+        await other!.delete("x");
+        expect(await store.kv.count({ prefix: "users:" })).toBe(9);
+      }
+    }),
+);

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import type { QuorumKV } from "../../src/client/index.ts";
 import { type Handler, NonRetryableError, queue, transact } from "../../src/structures/queue.ts";
-import * as released from "../fixtures/release-0.5/structures.js";
+import { releasedStructures } from "../fixtures/released-structures.ts";
 import { deployed } from "./scale-loads.ts";
 import { codeOf, type Store, withStore } from "./store.ts";
 
@@ -297,22 +297,25 @@ test("Writes that do not commit are reported with their true cause", () =>
     ]);
   }, deployed));
 
-test("Producers and consumers of release 0.5 work beside new ones", () =>
-  withStore(async (store) => {
-    const old = released.queue("jobs", z.number(), { retries: [0] })(
-      store.open({}, released.QuorumKV),
-    );
-    const all = queue("jobs", z.number(), { retries: [0] })(store.kv);
-    const id = await old.enqueue(0);
-    await old.drain(giveUp, quiet);
-    expect([await all.retry(id), await all.cancel(await old.enqueue(9))]).toEqual([true, true]);
-    for (const n of range(19)) await (n % 2 ? old : all).enqueue(n);
-    const handler: Handler<number> = ({ attempt }) =>
-      attempt === 1 ? Promise.reject(new Error("again")) : (tx) => tx.increment("n");
-    const counts = await Promise.all([
-      old.drain(handler, quiet),
-      all.drain(handler, { ...quiet, concurrency: 2 }),
-    ]);
-    expect(counts.map(({ done }) => done > 0)).toEqual([true, true]);
-    expect([await store.kv.get("n"), await store.names("jobs")]).toEqual(["20", []]);
-  }, deployed));
+test.each(releasedStructures)(
+  "Producers and consumers of release %s work beside new ones",
+  (_, released) =>
+    withStore(async (store) => {
+      const old = released.queue("jobs", z.number(), { retries: [0] })(
+        store.open({}, released.QuorumKV),
+      );
+      const all = queue("jobs", z.number(), { retries: [0] })(store.kv);
+      const id = await old.enqueue(0);
+      await old.drain(giveUp, quiet);
+      expect([await all.retry(id), await all.cancel(await old.enqueue(9))]).toEqual([true, true]);
+      for (const n of range(19)) await (n % 2 ? old : all).enqueue(n);
+      const handler: Handler<number> = ({ attempt }) =>
+        attempt === 1 ? Promise.reject(new Error("again")) : (tx) => tx.increment("n");
+      const counts = await Promise.all([
+        old.drain(handler, quiet),
+        all.drain(handler, { ...quiet, concurrency: 2 }),
+      ]);
+      expect(counts.map(({ done }) => done > 0)).toEqual([true, true]);
+      expect([await store.kv.get("n"), await store.names("jobs")]).toEqual(["20", []]);
+    }, deployed),
+);
