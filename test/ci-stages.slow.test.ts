@@ -1,5 +1,5 @@
 /** .ci/stages.sh: a failure that it loses would let CI pass. */
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { text } from "node:stream/consumers";
 import { describe, expect, test } from "vitest";
@@ -50,6 +50,12 @@ describe.skipIf(process.platform === "win32")("Stages that run side by side", ()
     expect(output).toMatch(/=== After one[^]*=== After two/);
     expect(output.split("=== Failures")[1]!.match(/^\w+/gm)).toEqual(failed);
     expect(code).toBe(1);
+  });
+
+  test("print the ratio of the total time to that of npm test", () => {
+    const script = `source .ci/stages.sh; SECONDS=0; stage "npm test" eval SECONDS=1000; SECONDS=11500; finish`;
+    const output = execFileSync("bash", ["-c", script], { cwd: inRoot("."), encoding: "utf8" });
+    expect(output).toMatch(/ s {2}in total\n +11\.5 {2}times as long as npm test\n/);
   });
 
   test("fail if a job is killed", async () => {

@@ -1,32 +1,13 @@
 /** Each of these mutants must fail the test that it names. */
 import { availableParallelism } from "node:os";
 import { test, vi } from "vitest";
-import { seedOfSource } from "../support/source-seed.ts";
-import { structureMutants } from "./structure-mutants.ts";
 import { mutate } from "./mutant.ts";
 import { runTests, verdictOf } from "./run-tests.ts";
-import { testedMutants } from "./tested-mutants.ts";
+import { allTestedMutants, mutantsNamed } from "./select-mutants.ts";
 
 vi.setConfig({ maxConcurrency: availableParallelism(), testTimeout: 1_200_000 });
 
-const all = [...testedMutants, ...structureMutants];
-
-function mutantsNamed(name: string) {
-  if (name === "structures") return structureMutants;
-  if (name === "sample") {
-    const remainder = seedOfSource() % 10;
-    return testedMutants.filter((_, i) => i % 10 === remainder);
-  }
-  const mutant = all.find((each) => each.name === name);
-  if (mutant !== undefined) return [mutant];
-  throw new Error(`MUTANTS takes structures, sample and the names of mutants, not "${name}"`);
-}
-
-/**
- * MUTANTS=NAME,… runs only these mutants. `structures` stands for the mutants of collections and queues, and `sample`
- * for a tenth of the others.
- */
-const wanted = process.env["MUTANTS"]?.split(",").flatMap(mutantsNamed) ?? all;
+const wanted = process.env["MUTANTS"]?.split(",").flatMap(mutantsNamed) ?? allTestedMutants;
 // The longest jobs begin first, so that no processor is left idle at the end.
 const byFile = [...Map.groupBy(wanted, ({ caughtBy }) => caughtBy)].toSorted(
   ([, a], [, b]) => b.length - a.length,

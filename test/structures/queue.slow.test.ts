@@ -228,25 +228,29 @@ function startListeners(store: Store, count: number) {
   return { ranMs, errors, stop: () => (stop.abort(), Promise.all(listeners)) };
 }
 
-test("Idle listeners send no requests, before a job, after it, and while a delayed one waits", () =>
-  withStore(async (store) => {
-    const { kv, world } = store;
-    const { ranMs, errors, stop } = startListeners(store, 4);
-    const idle = () => world.pause(5000).then(() => store.count(() => world.pause(300_000)));
-    expect(await idle()).toBe(0);
-    const startMs = Date.now();
-    await jobs(kv).enqueue(1);
-    expect(await idle()).toBe(0);
-    const delayedMs = Date.now() + 600_000;
-    await jobs(kv).enqueue(2, { delay: "10m" });
-    expect(await idle()).toBe(0);
-    await world.pause(300_000);
-    await stop();
-    expect(ranMs.get(1)! - startMs).toBeLessThan(3000);
-    expect(ranMs.get(2)! - delayedMs).toSatisfy((ms: number) => ms >= 0 && ms < 3000);
-    expect(errors).toEqual([]);
-    expect(await store.count(() => world.pause(60_000))).toBe(0);
-  }));
+test(
+  "Idle listeners send no requests, before a job, after it, and while a delayed one waits",
+  { tags: "soak" },
+  () =>
+    withStore(async (store) => {
+      const { kv, world } = store;
+      const { ranMs, errors, stop } = startListeners(store, 4);
+      const idle = () => world.pause(5000).then(() => store.count(() => world.pause(300_000)));
+      expect(await idle()).toBe(0);
+      const startMs = Date.now();
+      await jobs(kv).enqueue(1);
+      expect(await idle()).toBe(0);
+      const delayedMs = Date.now() + 600_000;
+      await jobs(kv).enqueue(2, { delay: "10m" });
+      expect(await idle()).toBe(0);
+      await world.pause(300_000);
+      await stop();
+      expect(ranMs.get(1)! - startMs).toBeLessThan(3000);
+      expect(ranMs.get(2)! - delayedMs).toSatisfy((ms: number) => ms >= 0 && ms < 3000);
+      expect(errors).toEqual([]);
+      expect(await store.count(() => world.pause(60_000))).toBe(0);
+    }),
+);
 
 test("A listener runs the job of a dead consumer, and one behind a page of deleted jobs", () =>
   withStore(async (store) => {

@@ -5,12 +5,16 @@ import { collection } from "../../src/structures/collection.ts";
 import { backlog, deployed, drainRate, jobs, signUps } from "./scale-loads.ts";
 import { type Store, withStore } from "./store.ts";
 
-test("Eight consumers finish a backlog five times as fast as one, with at most 3.5 requests a job", async () => {
-  const [one, eight] = [await backlog(200, 1), await backlog(200, 8)];
-  // One of the requests is the `enqueue`.
-  expect(eight.requests - 1).toBeLessThanOrEqual(3.5);
-  expect(one.drainMs / eight.drainMs).toBeGreaterThanOrEqual(5);
-});
+test(
+  "Eight consumers finish a backlog five times as fast as one, with at most 3.5 requests a job",
+  { tags: "soak" },
+  async () => {
+    const [one, eight] = [await backlog(200, 1), await backlog(200, 8)];
+    // One of the requests is the `enqueue`.
+    expect(eight.requests - 1).toBeLessThanOrEqual(3.5);
+    expect(one.drainMs / eight.drainMs).toBeGreaterThanOrEqual(5);
+  },
+);
 
 test("With concurrency, one consumer runs 60 jobs a second, for less than $1.20 a million", async () => {
   const { jobsPerSecond, dollars } = await drainRate(640, 1, 32);
@@ -18,10 +22,14 @@ test("With concurrency, one consumer runs 60 jobs a second, for less than $1.20 
   expect(dollars).toBeLessThan(1.2);
 });
 
-test("The consumers that requests start do not multiply, and leave no job behind", async () => {
-  expect((await signUps(30, "run")).requests).toBeLessThanOrEqual(8);
-  expect((await signUps(80, "drain")).requests).toBeLessThanOrEqual(18);
-});
+test(
+  "The consumers that requests start do not multiply, and leave no job behind",
+  { tags: "soak" },
+  async () => {
+    expect((await signUps(30, "run")).requests).toBeLessThanOrEqual(8);
+    expect((await signUps(80, "drain")).requests).toBeLessThanOrEqual(18);
+  },
+);
 
 const users = collection("users", z.object({ email: z.string() }), {
   unique: { email: (user) => user.email },
@@ -67,21 +75,25 @@ async function costsOf(store: Store) {
 /** `STRUCTURE_HISTORY=24h` measures a namespace with history, which takes longer than CI can afford. */
 const vars = { ...deployed.vars, DEFAULT_HISTORY: process.env["STRUCTURE_HISTORY"] ?? "none" };
 
-test("list, find and claim cost the same with 1,000 and 100,000 records and finished jobs", async () => {
-  const [few, many] = await withStore(
-    async (store) => {
-      await users(store.kv).put("ann", { email: "ann" });
-      await fill(store, 0, 1000);
-      const first = await costsOf(store);
-      await fill(store, 1000, 100_000);
-      return [first, await costsOf(store)] as const;
-    },
-    { ...deployed, vars },
-  );
-  for (const name of ["list", "find", "claim"] as const) {
-    const { requests, calls, rowsRead } = few[name];
-    expect(many[name], name).toMatchObject({ requests, calls });
-    // More keys have more levels in storage, and a smaller share of them is cached.
-    expect(many[name].rowsRead, name).toBeLessThanOrEqual(rowsRead + 5);
-  }
-});
+test(
+  "list, find and claim cost the same with 1,000 and 100,000 records and finished jobs",
+  { tags: "soak" },
+  async () => {
+    const [few, many] = await withStore(
+      async (store) => {
+        await users(store.kv).put("ann", { email: "ann" });
+        await fill(store, 0, 1000);
+        const first = await costsOf(store);
+        await fill(store, 1000, 100_000);
+        return [first, await costsOf(store)] as const;
+      },
+      { ...deployed, vars },
+    );
+    for (const name of ["list", "find", "claim"] as const) {
+      const { requests, calls, rowsRead } = few[name];
+      expect(many[name], name).toMatchObject({ requests, calls });
+      // More keys have more levels in storage, and a smaller share of them is cached.
+      expect(many[name].rowsRead, name).toBeLessThanOrEqual(rowsRead + 5);
+    }
+  },
+);

@@ -27,7 +27,7 @@ export const releasesBefore = (next: Release): readonly Release[] =>
   releases.slice(0, releases.indexOf(next));
 
 /** The releases of the mixed groups in test/upgrade. */
-export const recentReleases = releasesSince("0.4");
+export const recentReleases = releases.slice(-1);
 
 /** The releases of the mixed groups in test/upgrade/old. */
 export const oldReleases = releases.filter((release) => !recentReleases.includes(release));

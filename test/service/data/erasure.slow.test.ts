@@ -220,12 +220,13 @@ test("A history that is turned on during its deletion loses its old values, and 
     expect((await send(world, "GET", `/keys/k0?revision=${revision}`)).text).toBe("x");
   }));
 
-test("A compaction covers a history that was turned on during its deletion", () =>
+test("A compaction covers a history that was turned on during its deletion", { tags: "soak" }, () =>
   asleep(async (world) => {
     await restartLongHistory(world);
     expect(await compact(world, 60)).toBe(true);
     expect(holders(world)).toEqual([]);
-  }));
+  }),
+);
 
 test("A follower without room for a snapshot does not keep its leader from erasing", () =>
   asleep(async (world) => {

@@ -125,20 +125,24 @@ describe("[G8] A delay that a cold start could explain", () => {
       }),
   );
 
-  test("replaces the leader although a put of the isolate was cancelled at any step", async () => {
-    let steps = Infinity;
-    for (let atStep = 0; atStep <= steps; atStep++)
-      await asleep({}, async (world) => {
-        world.degrade({ kind: "flush", degree: 700, region: "enam" });
-        const fault = atStep === 0 ? null : ({ type: "cancel", atStep } as const);
-        const first = world.begin("enam", "PUT", "/keys/a", { body: "2", fault });
-        await world.pause(30_000);
-        if (fault === null) steps = first.steps;
-        await putAndPause(world);
-        expect((await leadershipOf(world)).term, `step ${atStep}`).toBe(2);
-      });
-    expect(steps).toBeGreaterThan(1);
-  });
+  test(
+    "replaces the leader although a put of the isolate was cancelled at any step",
+    { tags: "soak" },
+    async () => {
+      let steps = Infinity;
+      for (let atStep = 0; atStep <= steps; atStep++)
+        await asleep({}, async (world) => {
+          world.degrade({ kind: "flush", degree: 700, region: "enam" });
+          const fault = atStep === 0 ? null : ({ type: "cancel", atStep } as const);
+          const first = world.begin("enam", "PUT", "/keys/a", { body: "2", fault });
+          await world.pause(30_000);
+          if (fault === null) steps = first.steps;
+          await putAndPause(world);
+          expect((await leadershipOf(world)).term, `step ${atStep}`).toBe(2);
+        });
+      expect(steps).toBeGreaterThan(1);
+    },
+  );
 
   test("costs one call and does not wake the group if it was a cold start of the leader alone", () =>
     asleep({}, async (world) => {

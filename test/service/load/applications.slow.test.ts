@@ -149,7 +149,7 @@ describe("With 500 isolates that know of no load", () => {
     expect(jump!.gapMs).toBeLessThanOrEqual(2000);
   });
 
-  test("a deployment under puts causes only a short gap", async () => {
+  test("a deployment under puts causes only a short gap", { tags: "soak" }, async () => {
     const rate = { perSecond: 300, seconds: 1.5 };
     const phases = [rate, { ...rate, seconds: 2.5, event: "deployment" }] as const;
     const [, deployment] = await run({ load: "puts", isolates: 500, phases });

@@ -31,7 +31,7 @@ test("Batchers start above 140 requests a second, and stop again at 90", async (
   expect([quiet!, busy!, after!].map(batcherCount)).toEqual([0, 5, 0]);
 });
 
-test("100 requests a second from 1,000 isolates start no batcher", async () => {
+test("100 requests a second from 1,000 isolates start no batcher", { tags: "soak" }, async () => {
   const phases = [3, 10].map((seconds) => ({ perSecond: 100, seconds }));
   const results = await run({ slowdown: 1, isolates: 1000, phases });
   expect(results.map(batcherCount)).toEqual([0, 0]);
@@ -42,12 +42,16 @@ test("One isolate batches by itself", async () => {
   expect([batcherCount(phase!), phase!.failedShare]).toEqual([0, 0]);
 });
 
-test("Batchers refuse no request while a leader that has hung is replaced", async () => {
-  const rate = { perSecond: 600, seconds: 1.5 };
-  const phases = [rate, { ...rate, seconds: 3.5, event: "hanging-leader" }] as const;
-  const [, failover] = await run({ slowdown: 1, isolates: 30, phases });
-  expect([failover!.responses["overloaded"] ?? 0, failover!.failedShare]).toEqual([0, 0]);
-});
+test(
+  "Batchers refuse no request while a leader that has hung is replaced",
+  { tags: "soak" },
+  async () => {
+    const rate = { perSecond: 600, seconds: 1.5 };
+    const phases = [rate, { ...rate, seconds: 3.5, event: "hanging-leader" }] as const;
+    const [, failover] = await run({ slowdown: 1, isolates: 30, phases });
+    expect([failover!.responses["overloaded"] ?? 0, failover!.failedShare]).toEqual([0, 0]);
+  },
+);
 
 describe("At twice the rate that a replica takes", () => {
   const before = { perSecond: 500, seconds: 1.5 };
@@ -68,44 +72,52 @@ describe("At twice the rate that a replica takes", () => {
     },
   );
 
-  test("the clients of a region continue when its batchers die", async () => {
+  test("the clients of a region continue when its batchers die", { tags: "soak" }, async () => {
     const [, failure] = await run({ phases: [before, { ...before, event: "dead-batchers" }] });
     expect(failure!.failedShare).toBe(0);
     expect(failure!.gapMsByRegion.enam).toBeLessThan(1000);
   });
 
-  test("the new isolates of a deployment find the batchers", async () => {
+  test("the new isolates of a deployment find the batchers", { tags: "soak" }, async () => {
     const phases = [before, { ...before, seconds: 3, event: "deployment" }, before] as const;
     const [, deployment, after] = await run({ phases });
     expect([deployment!.failedShare, after!.failedShare]).toEqual([0, 0]);
     expect(mostCalls(after!)).toBeLessThan(250);
   });
 
-  test("a group without batchers refuses the excess, and keeps its leader", async () => {
-    const phases = [
-      { perSecond: 100, seconds: 1 },
-      { ...before, seconds: 2 },
-      { ...before, seconds: 2 },
-    ];
-    const results = await run({ phases, hasRetries: false, vars: { BATCHERS: "off" } });
-    expect(sum(results.map(({ newTerms }) => newTerms))).toBe(0);
-    expect(results[2]!.goodput).toBeGreaterThan(150);
-    expect(mostCalls(results[2]!)).toBeLessThan(500);
-  });
+  test(
+    "a group without batchers refuses the excess, and keeps its leader",
+    { tags: "soak" },
+    async () => {
+      const phases = [
+        { perSecond: 100, seconds: 1 },
+        { ...before, seconds: 2 },
+        { ...before, seconds: 2 },
+      ];
+      const results = await run({ phases, hasRetries: false, vars: { BATCHERS: "off" } });
+      expect(sum(results.map(({ newTerms }) => newTerms))).toBe(0);
+      expect(results[2]!.goodput).toBeGreaterThan(150);
+      expect(mostCalls(results[2]!)).toBeLessThan(500);
+    },
+  );
 });
 
-test("Batchers refuse the puts that the leader cannot take, and keep its queue short", async () => {
-  const burst = { perSecond: 2000, seconds: 1.5 };
-  const calm = { perSecond: 200, seconds: 1.5 };
-  const phases = await run({
-    load: "puts",
-    slowdown: 5,
-    hasRetries: false,
-    phases: [{ perSecond: 500, seconds: 1 }, burst, burst, { ...calm, seconds: 3 }, calm],
-  });
-  const [, , overload, , after] = phases;
-  expect(overload!.codes["overloaded"]).toBeGreaterThan(0);
-  expect(overload!.goodput).toBeGreaterThan(700);
-  expect(sum(phases.map(({ replicas, newTerms }) => replicas["1"]!.refused + newTerms))).toBe(0);
-  expect(after!.failedShare).toBe(0);
-});
+test(
+  "Batchers refuse the puts that the leader cannot take, and keep its queue short",
+  { tags: "soak" },
+  async () => {
+    const burst = { perSecond: 2000, seconds: 1.5 };
+    const calm = { perSecond: 200, seconds: 1.5 };
+    const phases = await run({
+      load: "puts",
+      slowdown: 5,
+      hasRetries: false,
+      phases: [{ perSecond: 500, seconds: 1 }, burst, burst, { ...calm, seconds: 3 }, calm],
+    });
+    const [, , overload, , after] = phases;
+    expect(overload!.codes["overloaded"]).toBeGreaterThan(0);
+    expect(overload!.goodput).toBeGreaterThan(700);
+    expect(sum(phases.map(({ replicas, newTerms }) => replicas["1"]!.refused + newTerms))).toBe(0);
+    expect(after!.failedShare).toBe(0);
+  },
+);

@@ -2,13 +2,17 @@
 import { expect, test } from "vitest";
 import { type HotReads, measureHotReads } from "../../world/hot-reads.ts";
 
-test("Hot reads far from all replicas take no time, and hardly any calls", async () => {
-  const load = { perSecond: 100, bound: "1s", warmUpSeconds: 200, seconds: 40 };
-  const { p99Ms, calls, dollars } = await measureHotReads({ ...load, from: "sam" });
-  expect(p99Ms).toBeLessThan(2);
-  expect(calls).toBeLessThan(0.05);
-  expect(dollars).toBeLessThan(0.35);
-});
+test(
+  "Hot reads far from all replicas take no time, and hardly any calls",
+  { tags: "soak" },
+  async () => {
+    const load = { perSecond: 100, bound: "1s", warmUpSeconds: 200, seconds: 40 };
+    const { p99Ms, calls, dollars } = await measureHotReads({ ...load, from: "sam" });
+    expect(p99Ms).toBeLessThan(2);
+    expect(calls).toBeLessThan(0.05);
+    expect(dollars).toBeLessThan(0.35);
+  },
+);
 
 test.each(["enam", "weur"] as const)(
   "[K7] 50 isolates in %s that each read rarely get the latency of the nearest replica",

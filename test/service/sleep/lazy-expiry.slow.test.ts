@@ -399,7 +399,7 @@ describe("[X4] Without another request", () => {
     },
   );
 
-  test("more values than one tick removes do not wait for a list", async () => {
+  test("more values than one tick removes do not wait for a list", { tags: "soak" }, async () => {
     await evicted(async (world) => {
       await Promise.all(
         Array.from({ length: 2000 }, (_, i) =>

@@ -182,6 +182,7 @@ async function addTenants(store: Tenants, count: number) {
 
 test(
   "With 10,000 namespaces, each request makes few calls, and the totals are complete",
+  { tags: "soak" },
   () =>
     new Tenants().run(["shop"], async (store) => {
       const state = await addTenants(store, 10_000);

@@ -21,6 +21,7 @@ function expectNoFailureAndTimelyRevocation({ phases, revocations }: TrafficResu
 describe("All requests succeed, and a revoked token is refused within 10 s,", () => {
   test(
     "with more token checks than a replica takes, while the leader of the registry dies",
+    { tags: "soak" },
     async () => {
       const result = await run({
         load: "gets",
@@ -43,6 +44,7 @@ describe("All requests succeed, and a revoked token is refused within 10 s,", ()
 
   test(
     "with 20,000 revoked tokens at five requests a second",
+    { tags: "soak" },
     async () => {
       const result = await run({
         load: "gets",
@@ -77,6 +79,7 @@ test.each(["gets", "cached-gets", "puts"] as const)(
 // The goal is $15, which is the price of one call in 7.8 s from each isolate, without any call between replicas.
 test(
   "Idle watchers with a scoped token in 300 isolates cost at most $22 a month, and $12 for the checks of their replicas",
+  { tags: "soak" },
   async () => {
     const { phases, lostWatchers } = await run({
       load: "gets",

@@ -63,16 +63,20 @@ async function expectAgreement(world: World): Promise<void> {
   expect(others).toEqual([hash, hash]);
 }
 
-test("Large responses do not shorten the 24 hours, also while a replica is down", () =>
-  inWorld({}, async (world) => {
-    // A new leader does not learn the version of the dead replica.
-    world.replica("3").strike("dead");
-    world.deploy();
-    await put(world, "a", "2");
-    expect(await pay(world, "payment")).toBe("executed");
-    await readMuch(world);
-    expect(await pay(world, "payment")).toBe("replayed");
-  }));
+test(
+  "Large responses do not shorten the 24 hours, also while a replica is down",
+  { tags: "soak" },
+  () =>
+    inWorld({}, async (world) => {
+      // A new leader does not learn the version of the dead replica.
+      world.replica("3").strike("dead");
+      world.deploy();
+      await put(world, "a", "2");
+      expect(await pay(world, "payment")).toBe("executed");
+      await readMuch(world);
+      expect(await pay(world, "payment")).toBe("replayed");
+    }),
+);
 
 test("The retry of a transaction whose response was discarded fails as applied, for 24 hours", () =>
   inWorld(small, async (world) => {
@@ -103,21 +107,25 @@ test("Large responses are erased, whether they are discarded or expire", () =>
     expect(found).toEqual([0, 0, 0]);
   }));
 
-test("Idempotency keys do not fill a small storage, and the status shows their window", () =>
-  inWorld(small, async (world) => {
-    const sentMs: number[] = [];
-    await payMany(world, 1400, async () => {
-      await world.pause(500);
-      sentMs.push(world.agenda.nowMs);
-    });
-    const { replicas, warnings } = await statusOf(world);
-    const sinceMs = world.agenda.nowMs - 1000 * replicas[0].load.idempotencyWindowSeconds;
-    const kept = 20 * sentMs.filter((ms) => ms >= sinceMs).length;
-    expect(kept).toBeGreaterThan(300);
-    expect(warnings).toMatchObject([{ code: "short_idempotency_window" }]);
-    expect(await pay(world, longName(1400 - Math.floor(0.8 * kept)))).toBe("replayed");
-    expect(await pay(world, longName(1400 - Math.floor(1.2 * kept)))).toBe("executed");
-  }));
+test(
+  "Idempotency keys do not fill a small storage, and the status shows their window",
+  { tags: "soak" },
+  () =>
+    inWorld(small, async (world) => {
+      const sentMs: number[] = [];
+      await payMany(world, 1400, async () => {
+        await world.pause(500);
+        sentMs.push(world.agenda.nowMs);
+      });
+      const { replicas, warnings } = await statusOf(world);
+      const sinceMs = world.agenda.nowMs - 1000 * replicas[0].load.idempotencyWindowSeconds;
+      const kept = 20 * sentMs.filter((ms) => ms >= sinceMs).length;
+      expect(kept).toBeGreaterThan(300);
+      expect(warnings).toMatchObject([{ code: "short_idempotency_window" }]);
+      expect(await pay(world, longName(1400 - Math.floor(0.8 * kept)))).toBe("replayed");
+      expect(await pay(world, longName(1400 - Math.floor(1.2 * kept)))).toBe("executed");
+    }),
+);
 
 test("Records give way to writes without idempotency keys, but a full namespace keeps some", () =>
   inWorld(small, async (world) => {
@@ -173,23 +181,27 @@ describe("Beside release 0.5", () => {
     );
   }
 
-  test("the replicas agree during a rolling upgrade, and then keep the earlier idempotency keys", () =>
-    withUpgrade({}, async (world, upgrade) => {
-      await pay(world, "forgotten");
-      await upgrade("edge", "1", "2");
-      await world.ask("enam", "POST", "/cluster/leader", {
-        body: JSON.stringify({ replica: "1" }),
-      });
-      await readMuch(world);
-      // The old replica forgets the idempotency key, so all must.
-      expect(await pay(world, "forgotten")).toBe("executed");
-      await expectAgreement(world);
-      await upgrade("3");
-      await readMuch(world, "later view", 3);
-      expect(await pay(world, "view 1")).toBe("idempotency_key_reused not_applied");
-      expect(await pay(world, "view 0")).toBe("executed");
-      await expectAgreement(world);
-    }));
+  test(
+    "the replicas agree during a rolling upgrade, and then keep the earlier idempotency keys",
+    { tags: "soak" },
+    () =>
+      withUpgrade({}, async (world, upgrade) => {
+        await pay(world, "forgotten");
+        await upgrade("edge", "1", "2");
+        await world.ask("enam", "POST", "/cluster/leader", {
+          body: JSON.stringify({ replica: "1" }),
+        });
+        await readMuch(world);
+        // The old replica forgets the idempotency key, so all must.
+        expect(await pay(world, "forgotten")).toBe("executed");
+        await expectAgreement(world);
+        await upgrade("3");
+        await readMuch(world, "later view", 3);
+        expect(await pay(world, "view 1")).toBe("idempotency_key_reused not_applied");
+        expect(await pay(world, "view 0")).toBe("executed");
+        await expectAgreement(world);
+      }),
+  );
 
   test("an old replica that a new leader has not heard from stays in the group", () =>
     withUpgrade({}, async (world, upgrade) => {

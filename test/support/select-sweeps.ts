@@ -1,0 +1,38 @@
+/** Runs with each file of the project `sweeps`. SWEEPS=sample runs only the sample of sweeps.ts, and SWEEPS=rest the other cases. */
+import { type RunnerTask, type RunnerTestCase, type RunnerTestFile, beforeAll } from "vitest";
+import { allTestedMutants } from "../mutants/select-mutants.ts";
+import { seedOfSource } from "./source-seed.ts";
+import { sampleOf } from "./sweeps.ts";
+
+const part = process.env["SWEEPS"];
+if (part !== undefined && part !== "sample" && part !== "rest")
+  throw new Error(`SWEEPS takes sample or rest, not "${part}"`);
+
+const testsIn = (task: RunnerTask): RunnerTestCase[] =>
+  task.type === "test" ? [task] : task.tasks.flatMap(testsIn);
+
+function sampleIn(file: RunnerTestFile): ReadonlySet<RunnerTestCase> {
+  const cases = testsIn(file).map((test) => ({
+    test,
+    name: test.fullTestName.replaceAll(" > ", " "),
+    place: JSON.stringify(test.location ?? test.id),
+    isForSoak: test.tags?.includes("soak") === true,
+  }));
+  const named = allTestedMutants
+    .filter(({ caughtBy }) => caughtBy === file.name)
+    .map((mutant) => mutant.named ?? "");
+  return new Set(Array.from(sampleOf(cases, named, seedOfSource()), ({ test }) => test));
+}
+
+if (part !== undefined) {
+  // oxlint-disable-next-line no-empty-pattern -- Vitest requires a pattern for the fixtures.
+  beforeAll(({}, { file }) => {
+    const sample = sampleIn(file);
+    for (const test of testsIn(file)) {
+      if (sample.has(test) === (part === "sample")) continue;
+      test.mode = "skip";
+      // The reporters have got the mode before this hook.
+      test.result = { state: "skip" };
+    }
+  });
+}
