@@ -20,10 +20,12 @@ import { Applier } from "../../src/replica/applier.ts";
 import type { Driver } from "../../src/replica/driver.ts";
 import type { Storage } from "../../src/replica/ports.ts";
 import { logLimits } from "../../src/replica/storage/log-compaction.ts";
+import { DurableStorage } from "../../src/replica/storage/storage.ts";
 import { executeBatch } from "../support/active-member.ts";
 import { DriverHarness, withMembers } from "../support/driver-harness.ts";
 import { MemoryDisk } from "../support/memory-storage.ts";
 import { RetainedMemory } from "../support/retained-memory.ts";
+import { MemoryDatabase } from "../support/sqlite.ts";
 import { startDriver } from "../support/start-driver.ts";
 
 const longValue = new Uint8Array(1024 * 1024).fill(7);
@@ -415,4 +417,25 @@ test("The feed keeps fewer recent changes in memory if they are large", () => {
   );
   for (const revision of [1, 450]) follower.applier.feed.eventsAfter(revision, allKeys);
   expect(follower.changeReads).toEqual([1]);
+});
+
+test("Replaced values leave the memory while the rows in use fit into their cache", () => {
+  const storage = new DurableStorage({ sql: new MemoryDatabase(), sync: () => Promise.resolve() });
+  const limits = { dedupWindow: 32_768, entriesPerConsistencyCheck: 256 };
+  const applier = new Applier(storage, limits, () => {});
+  const value = new Uint8Array(10_000);
+  const overwrite = (rounds: number): void => {
+    for (let round = 0; round < rounds; round++) {
+      const index = asIndex(applier.machine.state.appliedIndex + 1);
+      const data = toBytes(times(50, (i) => put(`k/${i}`, value)));
+      applier.apply([{ index, term: asTerm(1), type: "command", data }], []);
+    }
+  };
+  overwrite(10);
+  const memory = new RetainedMemory();
+  overwrite(60);
+  memory.sample();
+  expect(memory.peakMb, "MB after 30 MB of values").toBeLessThan(4);
+  // The caches are reachable until here.
+  expect(storage.state.table.get("k/0")?.version).toBe(70);
 });

@@ -2,7 +2,7 @@
  * Caches the present rows of one generation that were loaded or written last. A lookup in the
  * database takes as long as all other work that a put does in the state machine.
  *
- * Beyond its size, the cache drops the row that was added first; a hit does not change the order.
+ * Beyond its size, the cache drops the rows that were added first; a hit does not change the order.
  * The generation must update the cache with each put and delete, or reads would return old rows.
  */
 
@@ -11,6 +11,12 @@ import { type Cache, isolateCaches } from "../cache-budget.ts";
 
 /** The limit for the cached rows of one generation. */
 const maxCacheBytes = 4 * 1024 * 1024;
+
+/**
+ * A full cache shrinks to this size at once, because each new iterator first passes the gaps of all deleted rows.
+ * The cache must not keep an iterator instead: V8 would keep every earlier table of the map for it, with the replaced rows.
+ */
+const trimmedBytes = maxCacheBytes - 128 * 1024;
 
 /** The approximate size of a cached row besides its key, value and metadata. */
 const rowOverheadBytes = 300;
@@ -22,11 +28,6 @@ const maxCachedValueBytes = 16 * 1024;
 export class RowCache implements Cache {
   /** The cached rows, oldest first. */
   readonly #rows = new Map<string, Row>();
-  /**
-   * An iterator that stays at the oldest row. A new iterator would first pass the gaps of all
-   * deleted rows: thousands, in a map that stays full.
-   */
-  #oldestKeys = this.#rows.keys();
   #bytes = 0;
 
   get(key: string): Row | null {
@@ -38,14 +39,12 @@ export class RowCache implements Cache {
     if (row.value.byteLength > maxCachedValueBytes) return;
     this.#rows.set(key, row);
     this.#bytes += sizeOf(key, row);
-    while (this.#bytes > maxCacheBytes) this.#deleteOldest();
+    if (this.#bytes > maxCacheBytes) this.#trim();
     isolateCaches.charge(this, this.#bytes);
   }
 
   clear(): void {
     this.#rows.clear();
-    // The old iterator would keep the old rows.
-    this.#oldestKeys = this.#rows.keys();
     this.#bytes = 0;
   }
 
@@ -56,11 +55,11 @@ export class RowCache implements Cache {
     this.#bytes -= sizeOf(key, row);
   }
 
-  #deleteOldest(): void {
-    const { value: oldest } = this.#oldestKeys.next();
-    // An iterator that has ended shows no later rows.
-    if (oldest === undefined) this.#oldestKeys = this.#rows.keys();
-    else this.delete(oldest);
+  #trim(): void {
+    for (const oldest of this.#rows.keys()) {
+      if (this.#bytes <= trimmedBytes) return;
+      this.delete(oldest);
+    }
   }
 }
 
