@@ -241,3 +241,17 @@ describe("After an unexpected error of the edge", () => {
     expect([response.status, response.body]).toEqual([500, null]);
   });
 });
+
+test("An isolate logs a mistake once, but does not remember it for each of many names", async () => {
+  const log = vi.spyOn(console, "error").mockImplementation(() => {});
+  const edge = EdgeUnderTest.withLeader();
+  const listBackups = (i: number) =>
+    edge.fetch(`/v1/ns/tenant-${i}/backups`, {}, { BACKUPS: undefined });
+  for (const i of [0, 0])
+    expect((await problemIn(await listBackups(i))).code).toBe("misconfigured");
+  expect(log).toHaveBeenCalledTimes(1);
+  for (let i = 1; i <= 100; i++) await listBackups(i);
+  log.mockClear();
+  await listBackups(0);
+  expect(log).toHaveBeenCalledTimes(1);
+});
