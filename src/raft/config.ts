@@ -55,8 +55,8 @@ export interface RaftConfig {
   /** The most bytes of committed entries that the state machine gets at once. */
   readonly maxApplyBytes: number;
   /**
-   * The bytes of entries at the end of the log that are kept in memory, so that followers can be
-   * served without reading storage.
+   * The most bytes of durable entries that stay in memory until they are applied and sent to the
+   * followers. Entries beyond it are read from storage again.
    */
   readonly logCacheBytes: number;
 }

@@ -15,7 +15,8 @@
  *   along the log, which the search for a conflict relies on.
  * - `commitIndex` never decreases, and committed entries are never truncated (C5).
  * - The tail is the end of the log and contains at least all entries that are not durable (D7), so
- *   the core never reads entries from storage before they are written.
+ *   the core never reads entries from storage before they are written. A slice continues from storage
+ *   into the tail, so an entry that has left memory costs no further message.
  * - A truncation also lowers `durableIndex`. Otherwise new entries would count as durable because
  *   older ones were at the same indexes.
  * - The list of configurations is never empty: it has the one as of `base`, and all later ones in
@@ -73,6 +74,8 @@ export class RaftLog {
   readonly #tail: Entry[] = [];
   #tailBytes = 0;
   #last: EntryId;
+  /** All entries from this index on have the term of `last`, so their terms need no storage. */
+  #lastTermFrom: LogIndex;
   /** The configuration as of `base`, followed by those in the log. */
   #configurations: readonly IndexedConfiguration[];
   #commitIndex: LogIndex;
@@ -85,6 +88,7 @@ export class RaftLog {
     this.#cacheBytes = cacheBytes;
     this.#base = reader.base;
     this.#last = reader.last;
+    this.#lastTermFrom = reader.last.index;
     this.#configurations = reader.configurations;
     assert(this.#configurations.length > 0, "the log contains no configuration");
     this.#durableIndex = reader.last.index;
@@ -144,7 +148,7 @@ export class RaftLog {
   /** The term at `index`; null if the index lies outside of the log. */
   termAt(index: LogIndex): Term | null {
     if (index < this.base.index || index > this.#last.index) return null;
-    if (index === this.#last.index) return this.#last.term;
+    if (index >= this.#lastTermFrom) return this.#last.term;
     if (index === this.base.index) return this.base.term;
     return this.#tailEntryAt(index)?.term ?? this.#reader.termAt(index);
   }
@@ -184,12 +188,12 @@ export class RaftLog {
       `entries ${from}..${to} are not in the log`,
     );
     const tailStart = this.#tailStart();
-    if (from < tailStart) {
-      return this.#reader.slice(from, minIndex(to, offset(tailStart, -1)), maxBytes);
-    }
-    const entries: Entry[] = [];
-    let bytes = 0;
-    for (let index = from; index <= to; index = offset(index, 1)) {
+    const lastStored = minIndex(to, offset(tailStart, -1));
+    const entries = from < tailStart ? this.#reader.slice(from, lastStored, maxBytes) : [];
+    const next = offset(from, entries.length);
+    if (next < tailStart) return entries;
+    let bytes = entries.reduce((sum, { data }) => sum + data.byteLength, 0);
+    for (let index = next; index <= to; index = offset(index, 1)) {
       const entry = this.#tailEntryAt(index)!;
       bytes += entry.data.byteLength;
       if (entries.length > 0 && bytes > maxBytes) break;
@@ -211,6 +215,7 @@ export class RaftLog {
       );
       this.#tail.push(entry);
       this.#tailBytes += entry.data.byteLength;
+      if (entry.term > this.#last.term) this.#lastTermFrom = entry.index;
       this.#last = { term: entry.term, index: entry.index };
       if (entry.type !== "configuration") continue;
       const { index, configuration } = entry;
@@ -257,6 +262,17 @@ export class RaftLog {
     if (dropCount > 0) this.#dropTail(dropCount);
   }
 
+  /** True if the entry at `index` is in memory. */
+  isInMemory(index: LogIndex): boolean {
+    return this.#tailEntryAt(index) !== undefined;
+  }
+
+  /** Drops the durable entries up to `index` from memory. */
+  releaseTo(index: LogIndex): void {
+    const count = minIndex(index, this.#durableIndex) - this.#tailStart() + 1;
+    if (count > 0) this.#dropTail(count);
+  }
+
   /** Drops the oldest entries from memory. */
   #dropTail(count: number): void {
     for (const entry of this.#tail.splice(0, count)) this.#tailBytes -= entry.data.byteLength;
@@ -291,6 +307,7 @@ export class RaftLog {
     this.#dropTail(this.#tail.length);
     this.#base = id;
     this.#last = id;
+    this.#lastTermFrom = index;
     this.#commitIndex = index;
     this.#durableIndex = minIndex(this.#durableIndex, index);
   }
@@ -305,6 +322,7 @@ export class RaftLog {
     this.#durableIndex = minIndex(this.#durableIndex, offset(from, -1));
     const term = this.#termBefore(from);
     this.#last = { term, index: offset(from, -1) };
+    this.#lastTermFrom = minIndex(this.#lastTermFrom, this.#last.index);
     this.#configurations = this.#configurations.filter(({ index }) => index < from);
   }
 

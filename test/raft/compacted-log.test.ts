@@ -7,13 +7,13 @@ describe("a log that begins after 1/100, as after a snapshot", () => {
   test("[L13] a follower with the complete log continues from its end", () => {
     const n1 = leader(start);
     expect(n1.sent.at(-1)).toMatchObject({ prev: { term: 1, index: 102 } });
-    expect(acceptAll(n1, 103, ["n2"])).toEqual(["apply 1/101..1/102", "apply 2/103"]);
+    expect(acceptAll(n1, 103, ["n2"])).toEqual(["apply 1/101..2/103"]);
   });
 
   test("[L13] a follower whose log ends at the base receives all later entries", () => {
     const n1 = leader(start);
     expect(n1.receive("n2->n1 appendEntriesResponse t2 conflict at 102 hint 1/100")).toEqual([
-      "send n1->n2 appendEntriesRequest t2 prev 1/100 entries 1/101..1/102 commit 100",
+      "send n1->n2 appendEntriesRequest t2 prev 1/100 entries 1/101..2/103 commit 100",
     ]);
   });
 
@@ -23,8 +23,7 @@ describe("a log that begins after 1/100, as after a snapshot", () => {
     n1.receive("n2->n1 appendEntriesResponse t2 conflict at 100 hint 1/98");
     n1.wait(10);
     expect(acceptAll(n1, 101, ["n2"])).toEqual([
-      "send n1->n2 appendEntriesRequest t2 prev 1/101 entries 1/102 commit 100",
-      "send n1->n2 appendEntriesRequest t2 prev 1/102 entries 2/103 commit 100",
+      "send n1->n2 appendEntriesRequest t2 prev 1/101 entries 1/102..2/103 commit 100",
     ]);
   });
 

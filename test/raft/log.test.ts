@@ -148,6 +148,21 @@ describe("slices", () => {
     expect(made.slice(1, 3, maxBytes)).toBe(expected);
   });
 
+  test.each([
+    [0, "1/1"],
+    [19, "1/1"],
+    [29, "1/1..1/2"],
+    [30, "1/1..1/3"],
+    [34, "1/1..1/3"],
+    [35, "1/1..1/4"],
+  ])("[D7] [L9] of %i bytes continue from storage into memory: %s", (maxBytes, expected) => {
+    const made = new TestLog([]);
+    made.write(made.log.append(sized(10, 10, 10, 5)));
+    made.sync();
+    made.log.releaseTo(asIndex(2));
+    expect(made.slice(1, 4, maxBytes)).toBe(expected);
+  });
+
   test("[L9] contain any number of entries without data", () => {
     const made = new TestLog([]);
     made.log.append(sized(10, 0, 0));
@@ -187,7 +202,9 @@ describe("the durable index", () => {
     expect(made.slice(1, 3)).toBe("1/1..1/3");
     made.storage.sync();
     made.log.durableTo(asIndex(2));
-    expect(made.slice(1, 3)).toBe("1/1..1/2");
+    made.log.releaseTo(asIndex(3));
+    expect([1, 2, 3].filter((index) => made.log.isInMemory(asIndex(index)))).toEqual([3]);
+    expect(made.slice(1, 3)).toBe("1/1..1/3");
     expect(made.slice(3, 3)).toBe("1/3");
   });
 });

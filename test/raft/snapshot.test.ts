@@ -11,10 +11,7 @@ describe("a leader whose log begins after 1/100", () => {
   const alive = (n1: LoneReplica, match = 90): string[] =>
     n1.receive(`n2->n1 appendEntriesResponse t2 match ${match}`);
 
-  const rest = [
-    "send n1->n2 appendEntriesRequest t2 prev 1/100 entries 1/101..1/102 commit 100",
-    "send n1->n2 appendEntriesRequest t2 prev 1/102 entries 2/103 commit 100",
-  ];
+  const rest = ["send n1->n2 appendEntriesRequest t2 prev 1/100 entries 1/101..2/103 commit 100"];
 
   /** Follower n2 needs entries from 91 on, so it gets a snapshot. */
   function shipping(): LoneReplica {
@@ -33,7 +30,7 @@ describe("a leader whose log begins after 1/100", () => {
     expect(answer(n1, 1, "stored")).toEqual([chunk(2, 1, " last")]);
     expect(n1.storage.openExports).toBe(1);
     expect(answer(n1, 2, "match 100")).toEqual(rest);
-    expect(progressOf(n1, "n2")).toBe("replicate 100 104 2");
+    expect(progressOf(n1, "n2")).toBe("replicate 100 104 1");
     expect(n1.storage.openExports).toBe(0);
   });
 
@@ -186,7 +183,7 @@ describe("a leader whose log begins after 1/100", () => {
       n1.propose([1]);
       acceptAll(n1, 104, ["n3"]);
       expect(n1.compact(n1.raft.appliedIndex)).toEqual([]);
-      expect(answer(n1, 2, "match 100")).toHaveLength(2);
+      expect(answer(n1, 2, "match 100")).toEqual([expect.stringContaining("1/101..2/104")]);
       expect(n1.compact(n1.raft.appliedIndex)).toEqual([]);
       acceptAll(n1, 104, ["n2"]);
       expect(n1.compact(n1.raft.appliedIndex)).toEqual(["persist #4 compact to 2/104"]);

@@ -153,9 +153,8 @@ describe("a follower in term 2 with the log 1/1..1/6", () => {
       expect(n1.receive(chunk(2))).toEqual([
         "persist #6 chunk 2, repair 1/5, audit nothing",
         stored(2, "match 7"),
-        "apply 1/6",
+        "apply 1/6..2/7",
         "persist #7 audit 6=1:good",
-        "apply 2/7",
       ]);
       expect(n1.raft.log).toMatchObject({ base: { index: 0 }, last: { index: 8 }, commitIndex: 7 });
       expect(n1.raft).toMatchObject({ appliedIndex: 7, audit: { divergedIndex: null } });

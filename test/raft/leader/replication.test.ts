@@ -134,7 +134,7 @@ describe("delayed, repeated and reordered responses", () => {
     const n1 = leader({ term: 1, log: [1, 1, 1] });
     const refusal = "n2->n1 appendEntriesResponse t2 conflict at 3 hint 1/1";
     expect(n1.receive(refusal)).toEqual([
-      "send n1->n2 appendEntriesRequest t2 prev 1/1 entries 1/2..1/3 commit 0",
+      "send n1->n2 appendEntriesRequest t2 prev 1/1 entries 1/2..2/4 commit 0",
     ]);
     expect(n1.receive(refusal)).toEqual([]);
   });
