@@ -62,8 +62,10 @@ export class EarlyCommit {
    * committed those entries.
    */
   withhold(count: number): void {
-    const { index } = this.#context.log.last;
-    for (let i = 1; i <= count; i++) this.#withheld.push(offset(index, i - count));
+    const { last, commitIndex } = this.#context.log;
+    // A busy leader withholds every entry, and perhaps no client ever waits at a follower.
+    this.#withheld = this.#withheld.filter((each) => each > commitIndex);
+    for (let i = 1; i <= count; i++) this.#withheld.push(offset(last.index, i - count));
   }
 
   /** The followers that can commit an entry that clients wait for as soon as they are told. */
