@@ -52,8 +52,8 @@ export interface Reservation {
   readonly storages: ReadonlyMap<string, StorageId>;
   /** True if all members, and all replicas of the settings, have reported that they know no group. */
   readonly isComplete: boolean;
-  /** False if all members that have responded run release 0.5 or an earlier one. */
-  readonly acceptsPlacedIds: boolean;
+  /** The replicas that have reserved their storage and run a release after 0.5, which knows placed ids and referrals. */
+  readonly upgraded: ReadonlySet<string>;
   /** The highest id that a lost group of this name may have used; 0 without one. */
   readonly lastUsedId: number;
 }
@@ -85,7 +85,7 @@ async function reserveOnce(
   const survey = new Survey(group);
   const { promise, resolve } = Promise.withResolvers<BootstrapObstacle | null>();
   const asked = new Set<string>();
-  let acceptsPlacedIds = false;
+  const upgraded = new Set<string>();
   let lastUsedId = 0;
   const ask = async (id: string): Promise<void> => {
     if (asked.has(id)) return;
@@ -93,11 +93,13 @@ async function reserveOnce(
     pending.add(id);
     try {
       const isMember = members.some((member) => member.id === id);
-      const status = await (isMember ? group.reserve(id, deadline) : group.status(id, deadline));
+      // Only a reservation shows whether an entry replica can store the referral to placed ids.
+      const isReserved = isMember || (hasPlacedId(members) && usual.some((each) => each.id === id));
+      const status = await (isReserved ? group.reserve(id, deadline) : group.status(id, deadline));
       if (status.type === "status" || !isWithoutGroup(status)) return resolve("exists");
       survey.add(id, status);
       for (const voter of membersIn(status)) void ask(voter.id);
-      acceptsPlacedIds ||= status.acceptsPlacedIds === true;
+      if (status.acceptsPlacedIds === true) upgraded.add(id);
       if (status.type === "uninitialised")
         lastUsedId = Math.max(lastUsedId, status.lastUsedId ?? 0);
       if (isMember) storages.set(id, status.storage!);
@@ -115,9 +117,26 @@ async function reserveOnce(
   for (const id of Array.from(pending)) void ask(id);
   const obstacle = await promise;
   const isComplete = survey.verdict(usual) === "allEmpty";
-  const reservation = { storages: new Map(storages), isComplete, acceptsPlacedIds, lastUsedId };
+  const reservation = { storages: new Map(storages), isComplete, upgraded, lastUsedId };
   ended.abort();
   return obstacle ?? reservation;
+}
+
+/**
+ * Like `reserveMembers`, before the registry records the members. An edge of release 0.5 completes a recorded creation without
+ * referrals. So placed ids need a member that sends its referral by itself, and an entry replica that stores it.
+ */
+export async function reserveFirstMembers(
+  group: ReplicaGroupClient,
+  members: readonly Member[],
+  deadline: Deadline,
+): Promise<Reservation | BootstrapObstacle> {
+  const reservation = await reserveMembers(group, members, deadline);
+  if (typeof reservation === "string" || !hasPlacedId(members)) return reservation;
+  const { upgraded, isComplete } = reservation;
+  const isUpgraded = ({ id }: Member): boolean => upgraded.has(id);
+  if (members.some(isUpgraded) && group.members.some(isUpgraded)) return reservation;
+  return isComplete || upgraded.size === 0 ? "older" : "unreachable";
 }
 
 /** The record of a new group. Its first member leads first. */
