@@ -64,7 +64,7 @@ export const lazyExpiryPlatformMutants: readonly PlatformMutant[] = [
     name: "versions-not-stored",
     what: "a restarted leader asks for the versions of its peers before each write with ttl",
     in: "PeerVersions.#setShown",
-    find: "wasNewest !== this.#isNewest([peer, version])",
+    find: "this.#stored.isNeeded()",
     replace: "false",
     caughtBy: lazyExpiry,
     named: "[X1]",

@@ -2,8 +2,8 @@
  * Chooses the version of the calls to each peer, so that a group works while its replicas run
  * different releases. A call uses the newest version, or, if the peer refuses that, the newest that
  * both know. One call in 10 s then tests whether the peer was upgraded. A new instance begins with the
- * newest version again. Only the peers that have shown that version are stored, so that a leader
- * need not ask them after each eviction.
+ * newest version again. A quiescent leader stores the versions, so that it need not ask its peers after each
+ * eviction, and does not take an older peer for one that is out of reach.
  *
  * If a new version has messages that the one before cannot express, their translation belongs here.
  */
@@ -18,11 +18,15 @@ import type { PeerTransport } from "../ports.ts";
 /** The time after which a peer that refused the newest version is called in it again, in ms. */
 const retryMs = 10_000;
 
-/** The stored version of each peer that knows the newest one. After an upgrade, the numbers show that they are outdated. */
+/**
+ * The stored version of each peer. The newest version counts for good. An older one counts only with the same `newest` and `term`
+ * in the row: an earlier release has stored its own newest version, and a replica that does not lead misses the upgrades of its peers.
+ */
 export interface StoredVersions {
   readonly load: () => Readonly<Record<NodeId, number>> | null;
   /** False while a new version may wait, because its write would delay an election or a commit. */
   readonly isNeeded: () => boolean;
+  readonly term: () => number;
   readonly save: (versions: Readonly<Record<NodeId, number>>) => void;
 }
 
@@ -39,8 +43,10 @@ export class PeerVersions {
   readonly #known: readonly number[];
   /** Peers that refused the newest version. */
   readonly #older = new Map<NodeId, { readonly version: number; retryAtMs: number }>();
-  /** True if the set of peers with the newest version differs from the stored one. */
-  #isUnsaved = false;
+  /** The peers that have shown a version to this instance. */
+  readonly #heardFrom = new Set<NodeId>();
+  /** The stored row, as JSON. */
+  #savedRow = "{}";
   /** The newest version that each peer has shown to know; null until `#shown` has loaded it. */
   #loadedShown: Map<NodeId, number> | null = null;
   readonly #stored: StoredVersions | undefined;
@@ -68,9 +74,11 @@ export class PeerVersions {
     return this.#known.at(-1)!;
   }
 
-  /** The newest version that a peer has shown to know; null before its first message. */
-  versionOf(peer: NodeId): number | null {
-    return this.#shown.get(peer) ?? null;
+  /** The newest version that a peer has shown to know; see `PeerTransport`. */
+  versionOf(peer: NodeId, { mustBeFresh } = { mustBeFresh: false }): number | null {
+    const version = this.#shown.get(peer);
+    const isOutdated = mustBeFresh && !this.#isNewest(version) && !this.#heardFrom.has(peer);
+    return isOutdated ? null : (version ?? null);
   }
 
   /**
@@ -107,26 +115,34 @@ export class PeerVersions {
 
   /** Loaded on first use, since most instances only serve a read. */
   get #shown(): Map<NodeId, number> {
-    this.#loadedShown ??= new Map(
-      Object.entries(this.#stored?.load() ?? {}).filter(this.#isNewest),
+    if (this.#loadedShown !== null) return this.#loadedShown;
+    const row = this.#stored?.load() ?? {};
+    const { newest, term, ...versions } = row;
+    const isCurrent = newest === this.#known.at(-1) && term === this.#stored?.term();
+    this.#savedRow = JSON.stringify(row);
+    const trusted = Object.entries(versions).filter(
+      ([, each]) => isCurrent || this.#isNewest(each),
     );
-    return this.#loadedShown;
+    return (this.#loadedShown = new Map(trusted));
   }
 
   #setShown(peer: NodeId, version: number): void {
-    const wasNewest = this.#shown.get(peer) === this.#known.at(-1);
-    this.#shown.set(peer, version);
-    const hasChanged = wasNewest !== this.#isNewest([peer, version]);
-    this.#isUnsaved ||= hasChanged;
     // A peer that was rolled back must not count as upgraded after a restart.
-    const isRolledBack = hasChanged && wasNewest;
-    if (!this.#isUnsaved || !(isRolledBack || this.#stored?.isNeeded() === true)) return;
-    this.#isUnsaved = false;
-    this.#stored?.save(Object.fromEntries([...this.#shown].filter(this.#isNewest)));
+    const isRolledBack = this.#isNewest(this.#shown.get(peer)) && !this.#isNewest(version);
+    this.#shown.set(peer, version);
+    this.#heardFrom.add(peer);
+    if (this.#stored === undefined || !(isRolledBack || this.#stored.isNeeded())) return;
+    const hasOlder = [...this.#shown.values()].some((each) => !this.#isNewest(each));
+    const validity = hasOlder && { newest: this.#known.at(-1)!, term: this.#stored.term() };
+    const row = { ...Object.fromEntries(this.#shown), ...validity };
+    if (JSON.stringify(row) === this.#savedRow) return;
+    this.#savedRow = JSON.stringify(row);
+    this.#stored.save(row);
   }
 
-  readonly #isNewest = ([, version]: readonly [NodeId, number]): boolean =>
-    version === this.#known.at(-1);
+  #isNewest(version: number | undefined): boolean {
+    return version === this.#known.at(-1);
+  }
 }
 
 /**

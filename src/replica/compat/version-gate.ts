@@ -62,7 +62,7 @@ export class VersionGate {
   get #areAllKnown(): boolean {
     const { raft, peers } = this.#ports;
     return membersOf(raft.log.configuration).every(
-      ({ id }) => id === raft.config.id || peers.versionOf(id) !== null,
+      ({ id }) => id === raft.config.id || peers.versionOf(id, { mustBeFresh: true }) !== null,
     );
   }
 }

@@ -21,7 +21,7 @@ import { allMembersSpeak, groupSpeaks } from "../compat/peer-versions.ts";
 import type { PeerTransport, StateStorage, Storage } from "../ports.ts";
 
 export interface RecordQuotaPorts {
-  readonly raft: Pick<Raft, "log" | "config">;
+  readonly raft: Pick<Raft, "log" | "config" | "followers" | "absentFollowers">;
   readonly peers: Pick<PeerTransport, "versionOf">;
   readonly machine: Pick<StateMachine, "state">;
   readonly storage: Pick<Storage, "usedBytes"> & {
@@ -46,6 +46,9 @@ const reserve = 0.1;
 
 /** Without a write that has an idempotency key, the records may exceed their limits by this factor. */
 const tolerance = 1.05;
+
+/** A member of unknown version counts as out of reach once it has left the leader's calls without a response for this time, in ms. */
+const outOfReachMs = 5000;
 
 /** The stored records, including the invalid ones that are not deleted yet. */
 interface Usage {
@@ -125,14 +128,20 @@ export class RecordQuota {
   }
 
   /**
-   * A command with limits cuts off a member of an older release. So a member of unknown version, which may only be slow to
-   * respond, is disregarded only once `fixedLimits` come near. Records that have a horizon have cut off such members already.
+   * A command with limits cuts off a member of an older release. So a member of unknown version is disregarded only
+   * if it is out of reach, and `fixedLimits` come near. Records that have a horizon have cut off such members already.
    */
   #canUseLimits(usage: Usage): boolean {
     const { raft, peers } = this.#ports;
     if (usage.hasHorizon || allMembersSpeak(features.recordLimits, raft, peers)) return true;
     const isNear = usage.count > fixedLimits.count / 2 || usage.bytes > fixedLimits.bytes / 2;
-    return isNear && groupSpeaks(features.recordLimits, raft, peers);
+    const mayRespond = [...raft.followers].some(
+      ([id, { lastSentMs, lastHeardMs }]) =>
+        peers.versionOf(id) === null &&
+        lastSentMs - lastHeardMs < outOfReachMs &&
+        raft.absentFollowers?.includes(id) !== true,
+    );
+    return isNear && !mayRespond && groupSpeaks(features.recordLimits, raft, peers);
   }
 
   #measure(): Usage {

@@ -85,10 +85,14 @@ describe("The version that a peer has shown to know", () => {
 });
 
 describe("The stored versions of peers", () => {
+  const validity = { newest: 5, term: 7 };
+
   /** A disk with these versions. Each call of `start` returns the versions of a new instance. */
   function onDisk(first: Record<string, number> | null = null, isNeeded = () => true) {
     const saved: Readonly<Record<string, number>>[] = [];
+    const raft = { term: 7 };
     const stored: StoredVersions = {
+      term: () => raft.term,
       load: () => saved.at(-1) ?? first,
       isNeeded,
       save: (versions) => void saved.push(versions),
@@ -99,24 +103,33 @@ describe("The stored versions of peers", () => {
         () => {},
         { known: [3, 4, 5], stored },
       );
-    return { saved, start };
+    return { saved, raft, start };
   }
 
-  test("are known after a restart if they are the newest", () => {
-    const { start } = onDisk();
+  test("are known after a restart; older ones only in the same term", () => {
+    const { raft, start } = onDisk();
     const before = start();
     before.heard("2", 5);
     before.heard("3", 4);
-    const after = start();
-    expect([after.versionOf("2"), after.versionOf("3")]).toEqual([5, null]);
+    const known = () => ["2", "3", "newest", "term"].map((peer) => start().versionOf(peer));
+    expect(known()).toEqual([5, 4, null, null]);
+    raft.term++;
+    expect(known()).toEqual([5, null, null, null]);
+    start().heard("3", 4);
+    expect(known()).toEqual([5, 4, null, null]);
   });
 
-  test("are written once for each peer, also across restarts", () => {
+  test("are written once for each peer and version, also across restarts", () => {
     const { saved, start } = onDisk();
     for (const versions of [start(), start()])
       for (const version of [4, 5, 5, 3])
         for (const peer of ["2", "3"]) versions.heard(peer, version);
-    expect(saved).toEqual([{ 2: 5 }, { 2: 5, 3: 5 }]);
+    expect(saved).toEqual([
+      { 2: 4, ...validity },
+      { 2: 4, 3: 4, ...validity },
+      { 2: 5, 3: 4, ...validity },
+      { 2: 5, 3: 5 },
+    ]);
   });
 
   test("wait until they are needed, unless a peer was rolled back", () => {
@@ -125,27 +138,31 @@ describe("The stored versions of peers", () => {
     const versions = start();
     versions.refused("3", 5, [3, 4]);
     versions.heard("2", 5);
-    expect(saved).toEqual([{}]);
+    expect(saved).toEqual([{ 3: 4, ...validity }]);
     isNeeded = true;
     versions.heard("2", 5);
-    expect(saved).toEqual([{}, { 2: 5 }]);
+    expect(saved.slice(1)).toEqual([{ 2: 5, 3: 4, ...validity }]);
   });
 
-  test("lose a peer that was rolled back, until it is upgraded again", () => {
+  test("show that a peer was rolled back, until it is upgraded again", () => {
     const { saved, start } = onDisk({ 2: 5, 3: 5 });
     const versions = start();
     versions.refused("2", 5, [3, 4]);
     versions.heard("2", 4);
-    expect([versions.versionOf("2"), start().versionOf("2")]).toEqual([4, null]);
+    expect([versions.versionOf("2"), start().versionOf("2")]).toEqual([4, 4]);
     versions.heard("2", 5);
-    expect(saved).toEqual([{ 3: 5 }, { 2: 5, 3: 5 }]);
+    expect(saved).toEqual([
+      { 2: 4, 3: 5, ...validity },
+      { 2: 5, 3: 5 },
+    ]);
   });
 
   test.each([
-    ["an older", 4],
-    ["a newer", 6],
-  ])("do not count if %s release has written them", (_, version) => {
-    const { saved, start } = onDisk({ 2: version, 3: version });
+    ["an older", { 2: 4, 3: 4 }],
+    ["an older", { 2: 4, 3: 3, newest: 4, term: 7 }],
+    ["a newer", { 2: 6, 3: 6 }],
+  ])("do not count if %s release has written them: %j", (_, row) => {
+    const { saved, start } = onDisk(row);
     const versions = start();
     expect([versions.versionOf("2"), versions.versionFor("2")]).toEqual([null, 5]);
     versions.heard("2", 5);
