@@ -3,7 +3,7 @@
  * change of it, in storage and in memory.
  *
  * Invariants:
- * - The constructor writes nothing and reads few rows, because it runs after every eviction.
+ * - The constructor reads few rows, because it runs after every eviction. It writes only to convert the rows of an earlier release.
  * - No request creates tables before the creation of the namespace has begun.
  * - An object joins a group at most once, and never after it has left one.
  * - The removal notice is stored before the data is deleted.
@@ -32,12 +32,15 @@ import {
 } from "./membership-state.ts";
 import { MissingNamespace } from "./missing/missing-namespace.ts";
 import {
+  convertReferral,
+  discardReferral,
   fence,
   forgetGroup,
   isFenced,
   loadLastUsedId,
   loadReferral,
   loadReservedStorage,
+  type Place,
   reserveStorage,
   saveReferral,
 } from "./missing/reservation.ts";
@@ -108,6 +111,7 @@ export class Membership {
     if (notice !== null) this.#state = new FormerMember(this.name.id, notice);
     else if (identity === null) this.#state = this.#withoutGroup();
     else this.#state = this.#startMember(identity, storage!);
+    if (storage !== null && this.#state instanceof WithoutGroup) convertReferral(sql, this.#place);
   }
 
   get state(): MembershipState {
@@ -175,7 +179,7 @@ export class Membership {
     const state = this.#state;
     if (referral === undefined) return;
     if (state instanceof WithoutGroup) {
-      saveReferral(objectStorage.sql, referral, clock.wallMs());
+      saveReferral(objectStorage.sql, this.#place, referral, clock.wallMs());
       // They wait for a group that has begun elsewhere.
       watches.closeAll();
     } else if (state instanceof FormerMember) {
@@ -208,6 +212,10 @@ export class Membership {
     console.log(`replica ${this.fullName} has left its group${reason}`);
   }
 
+  get #place(): Place {
+    return { id: this.name.id, entryIds: this.#ports.settings.members.map(({ id }) => id) };
+  }
+
   #withoutGroup(): MembershipState {
     const { settings, callPeer, objectStorage } = this.#ports;
     return new WithoutGroup(this.name.id, new MissingNamespace(settings, callPeer, this.name), {
@@ -234,6 +242,7 @@ export class Membership {
       ...(isInitialMember ? {} : { joinedMs: clock.wallMs() }),
     };
     saveIdentity(objectStorage.sql, identity);
+    discardReferral(objectStorage.sql);
     const member = this.#startMember(identity, storage);
     this.#state = member;
     // The bootstrap or the message that follows starts the timers.

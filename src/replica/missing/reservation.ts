@@ -5,12 +5,15 @@
  * has lost its storage no longer has that id, so it cannot bootstrap the group a second time. A _fence_ marks
  * a replica of the registry that a smaller, existing registry may never have had as a member. A _referral_ names
  * the voters of a group to which the object does not belong (H7).
+ *
+ * Release 0.5 does not read the row "referral". After a rollback, it would find all entry replicas empty, and serve a group without
+ * them as an empty namespace. So these replicas store their referral as a removal notice with the flag `isNoMember`.
  */
 import type { ForgetRequest, Referral } from "../../protocol/management.ts";
 import type { StorageId } from "../../protocol/peer.ts";
 import { isReplicaId } from "../../protocol/replica-call.ts";
 import { deleteMeta, readMeta, writeMeta } from "../object/meta.ts";
-import { compareReferrals, haveSameVoters } from "../object/removal.ts";
+import { compareReferrals, type Departure, haveSameVoters } from "../object/removal.ts";
 import { newStorageId } from "../peers/storages.ts";
 import type { SqlDatabase } from "../ports.ts";
 import { hasTables, prepareTables } from "../storage/tables/schema.ts";
@@ -41,17 +44,60 @@ interface StoredReferral extends Referral {
   readonly storedMs: number;
 }
 
-export const loadReferral = (sql: SqlDatabase): StoredReferral | null =>
-  hasTables(sql) ? readMeta(sql, "referral") : null;
+/** Releases 0.5 and 0.6 keep the flag and the time when they replace the referral. */
+type ReferralNotice = Required<Pick<Departure, "referral">> &
+  Departure &
+  Pick<StoredReferral, "storedMs">;
+
+/** The id of an object, and those of the entry replicas. */
+export interface Place {
+  readonly id: string;
+  readonly entryIds: readonly string[];
+}
+
+export function loadReferral(sql: SqlDatabase): StoredReferral | null {
+  if (!hasTables(sql)) return null;
+  const notice = readMeta<ReferralNotice>(sql, "left");
+  if (notice === null) return readMeta(sql, "referral");
+  return { ...notice.referral, storedMs: notice.storedMs };
+}
 
 /** Stores a referral, unless the object knows these voters already, or newer ones. */
-export function saveReferral(sql: SqlDatabase, referral: Referral, wallMs: number): void {
+export function saveReferral(
+  sql: SqlDatabase,
+  place: Place,
+  referral: Referral,
+  wallMs: number,
+): void {
   const known = loadReferral(sql);
   // The referral of a creation has no index. It renews the time, because a deletion discards old referrals.
   const isKnown = known !== null && haveSameVoters(known, referral) && referral.index > 0;
   if (isKnown || (known !== null && compareReferrals(referral, known) < 0)) return;
   prepareTables(sql);
-  writeMeta(sql, "referral", { ...referral, storedMs: wallMs } satisfies StoredReferral);
+  writeReferral(sql, place, { ...referral, storedMs: wallMs });
+}
+
+/** Moves a referral of release 0.6 to the row in which this release would have stored it. */
+export function convertReferral(sql: SqlDatabase, place: Place): void {
+  const stored = readMeta<StoredReferral>(sql, "referral");
+  if (stored !== null && needsNotice(place, stored)) writeReferral(sql, place, stored);
+}
+
+const needsNotice = ({ id, entryIds }: Place, { voters }: Referral): boolean =>
+  entryIds.includes(id) && !voters.some((voter) => entryIds.includes(voter.id));
+
+function writeReferral(sql: SqlDatabase, place: Place, stored: StoredReferral): void {
+  const { storedMs, ...referral } = stored;
+  // A notice that names no member and no id cannot make a peer leave its group.
+  const notice: ReferralNotice = { members: [], nextId: 1, referral, storedMs, isNoMember: true };
+  const isNotice = needsNotice(place, referral);
+  writeMeta(sql, isNotice ? "left" : "referral", isNotice ? notice : stored);
+  deleteMeta(sql, isNotice ? "referral" : "left");
+}
+
+/** Only for an object without a group. */
+export function discardReferral(sql: SqlDatabase): void {
+  for (const name of ["referral", "left"] as const) deleteMeta(sql, name);
 }
 
 export const loadLastUsedId = (sql: SqlDatabase): number | null =>
@@ -65,7 +111,7 @@ export function forgetGroup(
   wallMs: number,
 ): void {
   const known = loadReferral(sql);
-  if (known !== null && wallMs - known.storedMs >= minAgeMs) deleteMeta(sql, "referral");
+  if (known !== null && wallMs - known.storedMs >= minAgeMs) discardReferral(sql);
   if (!isReplicaId(id)) return;
   prepareTables(sql);
   writeMeta(sql, "last_used_id", lastUsedId);

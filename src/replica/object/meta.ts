@@ -59,9 +59,9 @@ export type MetaName =
   | "last_used_id"
   /** The first storage id that the replica has learnt of each peer. */
   | "storages"
-  /** The peers that have shown the newest peer version, with its number. */
+  /** The version that each peer has shown: see compat/peer-versions.ts. */
   | "versions"
-  /** The notice of the removal of the replica. */
+  /** The notice of the removal of the replica, or a referral in that form. */
   | "left"
   /** The time at which the alarms of the replica were last throttled. */
   | "held_back"

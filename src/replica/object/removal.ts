@@ -18,6 +18,8 @@ export interface Departure extends RemovalNotice {
   /** Set if the replica has left because it had lost its storage. The group may still count it as a member. */
   readonly isLost?: true;
   readonly referral?: Referral;
+  /** Set if the record only holds the referral of an object that has never been a member: see missing/reservation.ts. */
+  readonly isNoMember?: true;
 }
 
 /** Negative if `a` is of an earlier moment in the life of the group than `b`, and positive if it is of a later one. */
@@ -40,7 +42,10 @@ export const haveSameVoters = (a: Referral, b: Referral): boolean =>
   a.voters.every(({ id }) => includesMember(b.voters, id));
 
 /** Returns what was stored when this replica was removed from its group; null if it never was. */
-export const loadRemovalNotice = (sql: SqlDatabase): Departure | null => readMeta(sql, "left");
+export function loadRemovalNotice(sql: SqlDatabase): Departure | null {
+  const notice = readMeta<Departure>(sql, "left");
+  return notice?.isNoMember === true ? null : notice;
+}
 
 export const saveRemovalNotice = (sql: SqlDatabase, notice: Departure): void =>
   writeMeta(sql, "left", notice);
