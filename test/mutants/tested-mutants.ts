@@ -3,6 +3,7 @@ import { cacheMutants } from "./cache-mutants.ts";
 import { compactionMutants } from "./compaction-mutants.ts";
 import { creationMutants } from "./creation-mutants.ts";
 import { degradedMutants } from "./degraded-mutants.ts";
+import { deploymentMutants } from "./deployment-mutants.ts";
 import { failoverMutants } from "./failover-mutants.ts";
 import { idempotencyMutants } from "./idempotency-mutants.ts";
 import { loadMutants } from "./load-mutants.ts";
@@ -34,4 +35,5 @@ export const testedMutants: readonly PlatformMutant[] = [
   ...creationMutants,
   ...placementMutants,
   ...idempotencyMutants,
+  ...deploymentMutants,
 ];

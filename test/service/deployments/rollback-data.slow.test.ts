@@ -1,0 +1,107 @@
+/**
+ * The present code stores every kind of data, and an older release opens it. A change of a stored format fails these tests,
+ * and needs a new line in docs/guides/upgrade.md#roll-back.
+ */
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { QuorumKV } from "../../../src/client/index.ts";
+import { sendWrites } from "../../fixtures/send-writes.ts";
+import { namespaces, store as wholeStore } from "../../fixtures/stored-requests.ts";
+import { type Exchange, answerOf, initOf } from "../../fixtures/stored-state.ts";
+import { Deployment, minuteMs } from "./releases.ts";
+
+beforeEach(() => {
+  for (const level of ["log", "warn"] as const)
+    vi.spyOn(console, level).mockImplementation(() => {});
+});
+afterEach(() => void vi.restoreAllMocks());
+
+const parts = [
+  ...Object.entries(namespaces).map(([name, requests]) => [`/v1/ns/${name}`, requests] as const),
+  ["", wholeStore] as const,
+];
+
+const below = (base: string, requests: readonly Exchange[]): Exchange[] =>
+  requests.map((request) => Object.assign({}, request, { path: base + request.path }));
+
+async function send({ world }: Deployment, request: Exchange) {
+  const { status, headers, text } = await world.ask(
+    "enam",
+    request.method,
+    request.path,
+    initOf(request),
+  );
+  return { status, headers, body: text };
+}
+
+/** Fills the store, and returns the requests that read it. */
+async function fill(store: Deployment): Promise<Exchange[]> {
+  const { world } = store;
+  const fetch = (url: string, init: RequestInit = {}) => {
+    const { pathname, search } = new URL(url);
+    return world.fetch("enam", init.method ?? "GET", pathname + search, init);
+  };
+  const reads = [];
+  for (const [base, requests] of parts) {
+    const namespace = base.split("/").at(-1)!;
+    await requests.application?.(new QuorumKV({ url: "http://store.test", namespace, fetch }));
+    const sendHere = (request: Exchange) => send(store, below(base, [request])[0]!);
+    reads.push(...below(base, await sendWrites(requests, sendHere, (ms) => world.pause(ms))));
+  }
+  return reads;
+}
+
+async function answersTo(store: Deployment, requests: readonly Exchange[]) {
+  const answers = [];
+  for (const request of requests) {
+    const { body, ...rest } = answerOf(await send(store, request));
+    // After a restart, a lease lasts for its full duration again, and the newest counts of requests are lost.
+    const text = JSON.stringify(body).replace(/"expires":[\d.]+|"clients":.*"next"/, "");
+    answers.push({ request: `${request.method} ${request.path}`, ...rest, body: text });
+  }
+  return answers;
+}
+
+async function expectEqualReplicas(store: Deployment): Promise<void> {
+  await store.world.pause(minuteMs);
+  for (const name of Object.keys(namespaces)) {
+    const { replicas = [{ stateHash: "deleted" }] } = JSON.parse(
+      (await store.ask("GET", `/v1/ns/${name}/cluster`)).text,
+    );
+    const hashes = new Set(replicas.map(({ stateHash }: { stateHash: string }) => stateHash));
+    expect([...hashes], name).toEqual([expect.any(String)]);
+  }
+}
+
+test("After a rollback to 0.6, and after the next upgrade, the store has all data", () =>
+  new Deployment("present", { LOG_BYTES: "20000" }).run(async (store) => {
+    const reads = await fill(store);
+    const before = await answersTo(store, reads);
+    store.deploy("0.6");
+    expect(await answersTo(store, reads)).toEqual(before);
+
+    const later = parts.flatMap(([base, requests]) => below(base, requests.later ?? []));
+    const written = await answersTo(store, later);
+    expect(written.filter(({ status }) => status >= 500)).toEqual([]);
+    await expectEqualReplicas(store);
+    // The other requests would now change the data.
+    const gets = reads.filter(({ method }) => method === "GET");
+    const changed = await answersTo(store, gets);
+    expect(before).not.toEqual(expect.arrayContaining(changed));
+    store.deploy("present");
+    expect(await answersTo(store, gets)).toEqual(changed);
+    await expectEqualReplicas(store);
+  }));
+
+test("After a rollback to 0.5, each read has its result or fails", { tags: "soak" }, () =>
+  new Deployment("present", { LOG_BYTES: "20000" }).run(async (store) => {
+    const reads = (await fill(store)).filter(
+      ({ method, path }) => method === "GET" && /\/(?:keys|export)/.test(path),
+    );
+    const before = await answersTo(store, reads);
+    store.deploy("0.5");
+    const after = await answersTo(store, reads);
+    expect(after.map((answer, i) => (answer.status >= 500 ? before[i] : answer))).toEqual(before);
+    store.deploy("present");
+    expect(await answersTo(store, reads)).toEqual(before);
+  }),
+);
