@@ -8,9 +8,9 @@ export const deploymentMutants: readonly PlatformMutant[] = [
   {
     name: "placed-ids-beside-old-entries",
     what: "the registry records placed ids although no entry replica can store their referral",
-    in: "reserveFirstMembers",
-    find: " && group.members.some(isUpgraded)",
-    replace: "",
+    in: "reserveOnce",
+    find: "canRefer = !isPlaced",
+    replace: "canRefer = true",
     caughtBy: gradual,
     named: "if all entry replicas run",
   },

@@ -1,5 +1,6 @@
 import { systemNamespace } from "../../protocol/limits.ts";
 import type { BootstrapRecord } from "../../protocol/management.ts";
+import { hasPlacedId } from "../../protocol/member-ids.ts";
 import type { Member } from "../../raft/types.ts";
 import type { Deadline } from "../deadline.ts";
 import {
@@ -10,7 +11,6 @@ import {
   referEntryReplicas,
   registryOf,
   type Reservation,
-  reserveFirstMembers,
   reserveMembers,
   toRecord,
 } from "../group/creation/bootstrap.ts";
@@ -47,10 +47,10 @@ export async function createGroup(
   const preparing = prepareRegistry(registry, deadline.until(unneeded.signal));
   // An early return does not wait for it.
   preparing.catch(() => {});
-  const reservation = await reserveFirstMembers(group, members, deadline);
-  if (typeof reservation === "string") {
+  const reservation = await reserveMembers(group, members, deadline);
+  if (typeof reservation === "string" || (hasPlacedId(members) && !reservation.acceptsPlacedIds)) {
     unneeded.abort();
-    return reservation;
+    return typeof reservation === "string" ? reservation : "older";
   }
   const [located] = await Promise.all([locating, preparing]);
   let record = toRecord(located, reservation);

@@ -9,6 +9,7 @@
  * Release 0.5 does not read the row "referral". After a rollback, it would find all entry replicas empty, and serve a group without
  * them as an empty namespace. So these replicas store their referral as a removal notice with the flag `isNoMember`.
  */
+import { logError } from "../../protocol/error-log.ts";
 import type { ForgetRequest, Referral } from "../../protocol/management.ts";
 import type { StorageId } from "../../protocol/peer.ts";
 import { isReplicaId } from "../../protocol/replica-call.ts";
@@ -80,7 +81,12 @@ export function saveReferral(
 /** Moves a referral of release 0.6 to the row in which this release would have stored it. */
 export function convertReferral(sql: SqlDatabase, place: Place): void {
   const stored = readMeta<StoredReferral>(sql, "referral");
-  if (stored !== null && needsNotice(place, stored)) writeReferral(sql, place, stored);
+  try {
+    if (stored !== null && needsNotice(place, stored)) writeReferral(sql, place, stored);
+  } catch (error) {
+    // An object that may not write, as at a limit of the account, must still refer to its group.
+    logError("the conversion of a referral", error);
+  }
 }
 
 const needsNotice = ({ id, entryIds }: Place, { voters }: Referral): boolean =>

@@ -129,7 +129,8 @@ export class RecordQuota {
 
   /**
    * A command with limits cuts off a member of an older release. So a member of unknown version is disregarded only
-   * if it is out of reach, and `fixedLimits` come near. Records that have a horizon have cut off such members already.
+   * if it is out of reach, and `fixedLimits` come near. Records that have a horizon always get limits: a member that was rolled
+   * back could judge their retries differently, and must be cut off rather than diverge.
    */
   #canUseLimits(usage: Usage): boolean {
     const { raft, peers } = this.#ports;

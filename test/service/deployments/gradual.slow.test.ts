@@ -89,6 +89,31 @@ describe("[B7] A creation with chosen regions beside release 0.5", () => {
   );
 });
 
+test.each([
+  ["reservation", "/status"],
+  ["referral", "/reserve"],
+])(
+  "[B7] A creation with chosen regions waits for an entry replica that is briefly down at its %s",
+  (_, before) =>
+    new Deployment("present", { REPLICAS: "1" }).run(async (store) => {
+      const { world } = store;
+      await store.ask("GET", "/v1/ns/placed/keys/a");
+      const entry = world.replica("1", "placed");
+      const strike = (): void => {
+        world.observeCalls(null);
+        entry.strike("dead");
+        void world.pause(700).then(() => entry.strike(null));
+      };
+      world.observeCalls(({ to, path }) => {
+        if (to === entry.name && path === before) void world.pause(1).then(strike);
+      });
+      const body = '{"regions":["weur","eeur","oc"],"replicas":3}';
+      const created = await store.ask("PUT", "/v1/ns/placed", body);
+      expect(created.status, created.text).toBe(201);
+      expect(entry.lastEnd).toBe("crash");
+    }),
+);
+
 describe("A replica of release 0.5 stays in a namespace with many idempotency records", () => {
   const write = (world: World, name: string, key = "a") =>
     world.succeed("enam", "POST", "/txn", {

@@ -44,7 +44,7 @@ export type BootstrapObstacle =
   | "exists"
   /** Too few replicas have responded. */
   | "unreachable"
-  /** A replica runs release 0.3 or an earlier one, in which replica 1 alone creates groups. */
+  /** A replica runs release 0.3 or an earlier one, in which replica 1 alone creates groups; or placed ids meet release 0.5. */
   | "older";
 
 export interface Reservation {
@@ -52,13 +52,18 @@ export interface Reservation {
   readonly storages: ReadonlyMap<string, StorageId>;
   /** True if all members, and all replicas of the settings, have reported that they know no group. */
   readonly isComplete: boolean;
-  /** The replicas that have reserved their storage and run a release after 0.5, which knows placed ids and referrals. */
-  readonly upgraded: ReadonlySet<string>;
+  /** False if all members that have responded run release 0.5 or an earlier one. */
+  readonly acceptsPlacedIds: boolean;
   /** The highest id that a lost group of this name may have used; 0 without one. */
   readonly lastUsedId: number;
 }
 
-/** Lets the members store their storage ids. Also asks the other replicas that an existing group could have. */
+/**
+ * Lets the members store their storage ids. Also asks the other replicas that an existing group could have.
+ *
+ * Placed ids need an entry replica that can store their referral, which only its own reservation shows. That must be known
+ * before the registry has the record, because an edge of release 0.5 completes a recorded creation without referrals.
+ */
 export async function reserveMembers(
   group: ReplicaGroupClient,
   members: readonly Member[],
@@ -85,7 +90,9 @@ async function reserveOnce(
   const survey = new Survey(group);
   const { promise, resolve } = Promise.withResolvers<BootstrapObstacle | null>();
   const asked = new Set<string>();
-  const upgraded = new Set<string>();
+  let acceptsPlacedIds = false;
+  const isPlaced = hasPlacedId(members);
+  let canRefer = !isPlaced;
   let lastUsedId = 0;
   const ask = async (id: string): Promise<void> => {
     if (asked.has(id)) return;
@@ -93,13 +100,14 @@ async function reserveOnce(
     pending.add(id);
     try {
       const isMember = members.some((member) => member.id === id);
-      // Only a reservation shows whether an entry replica can store the referral to placed ids.
-      const isReserved = isMember || (hasPlacedId(members) && usual.some((each) => each.id === id));
+      const isEntry = group.members.some((member) => member.id === id);
+      const isReserved = isMember || (isPlaced && isEntry);
       const status = await (isReserved ? group.reserve(id, deadline) : group.status(id, deadline));
       if (status.type === "status" || !isWithoutGroup(status)) return resolve("exists");
       survey.add(id, status);
       for (const voter of membersIn(status)) void ask(voter.id);
-      if (status.acceptsPlacedIds === true) upgraded.add(id);
+      acceptsPlacedIds ||= isMember && status.acceptsPlacedIds === true;
+      canRefer ||= isEntry && status.acceptsPlacedIds === true;
       if (status.type === "uninitialised")
         lastUsedId = Math.max(lastUsedId, status.lastUsedId ?? 0);
       if (isMember) storages.set(id, status.storage!);
@@ -111,32 +119,18 @@ async function reserveOnce(
     pending.delete(id);
     const hasMajority = survey.isProbablyMissing(members);
     // A replica that has just timed out would do so again.
-    const isOver = [...pending].every((each) => hasMajority && group.routes.isUnreachable(each));
+    const isSkipped = (each: string): boolean =>
+      hasMajority && canRefer && group.routes.isUnreachable(each);
+    const isOver = [...pending].every(isSkipped);
     if (isOver) resolve(hasMajority ? null : "unreachable");
   };
   for (const id of Array.from(pending)) void ask(id);
   const obstacle = await promise;
   const isComplete = survey.verdict(usual) === "allEmpty";
-  const reservation = { storages: new Map(storages), isComplete, upgraded, lastUsedId };
+  const reservation = { storages: new Map(storages), isComplete, acceptsPlacedIds, lastUsedId };
   ended.abort();
+  if (obstacle === null && !canRefer) return isComplete ? "older" : "unreachable";
   return obstacle ?? reservation;
-}
-
-/**
- * Like `reserveMembers`, before the registry records the members. An edge of release 0.5 completes a recorded creation without
- * referrals. So placed ids need a member that sends its referral by itself, and an entry replica that stores it.
- */
-export async function reserveFirstMembers(
-  group: ReplicaGroupClient,
-  members: readonly Member[],
-  deadline: Deadline,
-): Promise<Reservation | BootstrapObstacle> {
-  const reservation = await reserveMembers(group, members, deadline);
-  if (typeof reservation === "string" || !hasPlacedId(members)) return reservation;
-  const { upgraded, isComplete } = reservation;
-  const isUpgraded = ({ id }: Member): boolean => upgraded.has(id);
-  if (members.some(isUpgraded) && group.members.some(isUpgraded)) return reservation;
-  return isComplete || upgraded.size === 0 ? "older" : "unreachable";
 }
 
 /** The record of a new group. Its first member leads first. */
@@ -168,18 +162,22 @@ export async function referEntryReplicas(
 ): Promise<BootstrapObstacle | null> {
   if (!hasPlacedId(members)) return null;
   const referral = { voters: members, epoch: 1, nextId: idAbove(members), index: 0 };
-  const reachable = group.members.filter(({ id }) => !group.routes.isUnreachable(id));
-  const limit = deadline.within(callTimeoutMs);
-  const statuses = await Promise.all(
-    (reachable.length > 0 ? reachable : group.members).map(({ id }) =>
-      group.refer(id, referral, limit).catch(() => null),
-    ),
-  );
-  // An edge of release 0.3 creates a group without a record.
-  if (statuses.some((status) => status !== null && !isWithoutGroup(status))) return "exists";
   const isReferring = (status: StatusResult | null): boolean =>
     members.every(({ id }) => membersIn(status).some((each) => each.id === id));
-  return statuses.some(isReferring) ? null : "unreachable";
+  for await (const n of deadline.attempts(maxBackoffMs)) {
+    const reachable = group.members.filter(({ id }) => !group.routes.isUnreachable(id));
+    const limit = deadline.within(callTimeoutMs);
+    const statuses = await Promise.all(
+      (n === 0 && reachable.length > 0 ? reachable : group.members).map(({ id }) =>
+        group.refer(id, referral, limit).catch(() => null),
+      ),
+    );
+    // An edge of release 0.3 creates a group without a record.
+    if (statuses.some((status) => status !== null && !isWithoutGroup(status))) return "exists";
+    if (statuses.some(isReferring)) return null;
+    if (!statuses.includes(null) || !group.canReplicasRun) break;
+  }
+  return "unreachable";
 }
 
 /** Sends a record to its intact members, one after the other, until one has joined the group. */
