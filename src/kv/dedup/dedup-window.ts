@@ -1,4 +1,5 @@
-import { compactResult, type RecordedResult, estimateRecordBytes } from "./recorded-result.ts";
+import { RecordIndex } from "./record-index.ts";
+import { type RecordedResult, estimateRecordBytes } from "./recorded-result.ts";
 
 /** The result of a request, and its number in the sequence of all commands. */
 export interface RequestRecord {
@@ -25,52 +26,56 @@ export const maxDedupWindowBytes = 16 * 1024 * 1024;
  * seen before it first sent the request. If the request took effect earlier, its record has a
  * higher number. So once records above the floor have left the window, this request's record may be
  * among them, and it is refused as expired rather than applied again.
+ *
+ * Memory has only an index and the newest records, which most retries need. The retry of an older request reads its record from storage.
  */
 export class DedupWindow {
-  readonly #load: () => Iterable<RequestRecord>;
+  readonly #load: (from?: number) => Iterable<RequestRecord>;
   readonly #size: number;
-  /**
-   * The records by request id, oldest first. They are loaded on first use, because most times that
-   * a replica starts it writes nothing.
-   */
-  #records: Map<string, RequestRecord> | null = null;
-  /**
-   * An iterator that stays behind the oldest record between calls. A new iterator would pass a gap
-   * for each record that has left since the map was last rebuilt: tens of thousands.
-   */
-  #byAge: Iterator<RequestRecord, undefined> | null = null;
-  #oldest: RequestRecord | undefined;
-  #bytes = 0;
+  /** The records are loaded on first use, because most times that a replica starts it writes nothing. */
+  #isLoaded = false;
+  /** Null without records. */
+  #index: RecordIndex | null = null;
+  /** The newest records, in a ring by their sequence numbers. */
+  #recent: RequestRecord[] = [];
+  readonly #recentSize: number;
   /** The number of the newest record that was evicted for its size. */
   #lastEvictedSequence = 0;
   #unsaved: RequestRecord[] = [];
 
   /**
-   * @param load reads the stored records, in the order of the sequence. It may return more than the
-   * window holds.
+   * @param load reads the stored records, in the order of the sequence: those of the window, or those from a sequence
+   * number on. It may return earlier ones too.
    * @param size the number of records. Must be the same on all replicas, for ever.
    */
-  constructor(load: () => Iterable<RequestRecord>, size: number) {
+  constructor(load: (from?: number) => Iterable<RequestRecord>, size: number) {
     this.#load = load;
     this.#size = size;
+    this.#recentSize = Math.ceil(size / 32);
   }
 
   find(requestId: string): RecordedResult | null {
-    return this.#loadedRecords().get(requestId)?.result ?? null;
+    this.#loadRecords();
+    for (const sequence of this.#index?.candidatesFor(requestId) ?? []) {
+      const record = this.#recordAt(sequence);
+      if (record?.requestId === requestId) return record.result;
+    }
+    return null;
   }
 
   /** True if a request without a record may have had one, so that it must not be applied. */
   isExpired(floor: number, sequence: number): boolean {
-    this.#loadedRecords();
+    this.#loadRecords();
     return sequence - floor > this.#size || floor < this.#lastEvictedSequence;
   }
 
   add(record: RequestRecord): void {
-    this.#insert(this.#loadedRecords(), record);
+    this.#loadRecords();
+    this.#insert(record);
     this.#unsaved.push(record);
   }
 
-  /** The records since the last call, to be stored in the same transaction as their effects. */
+  /** The records since the last call, to be stored in the same transaction as their effects, and before the next `find`. */
   takeUnsaved(): readonly RequestRecord[] {
     const unsaved = this.#unsaved;
     this.#unsaved = [];
@@ -79,38 +84,38 @@ export class DedupWindow {
 
   /** Forgets all records in memory. Must be called after the stored records have been replaced. */
   reset(): void {
-    this.#records = null;
-    this.#byAge = null;
-    this.#oldest = undefined;
-    this.#bytes = 0;
+    this.#isLoaded = false;
+    this.#index = null;
+    this.#recent = [];
     this.#lastEvictedSequence = 0;
     this.#unsaved = [];
   }
 
-  #loadedRecords(): Map<string, RequestRecord> {
-    if (this.#records === null) {
-      this.#records = new Map();
-      for (const record of this.#load()) this.#insert(this.#records, record);
+  #recordAt(sequence: number): RequestRecord | null {
+    const recent = this.#recent[sequence % this.#recentSize];
+    if (recent?.sequence === sequence) return recent;
+    const isUnsaved = sequence >= (this.#unsaved[0]?.sequence ?? Infinity);
+    for (const record of isUnsaved ? this.#unsaved : this.#load(sequence)) {
+      if (record.sequence === sequence) return record;
     }
-    return this.#records;
+    return null;
+  }
+
+  #loadRecords(): void {
+    if (this.#isLoaded) return;
+    this.#isLoaded = true;
+    for (const record of this.#load()) this.#insert(record);
   }
 
   /** Adds the newest record and removes those that leave the window. */
-  #insert(records: Map<string, RequestRecord>, added: RequestRecord): void {
-    const compact = compactResult(added.result);
-    const record = compact === added.result ? added : { ...added, result: compact };
-    records.set(record.requestId, record);
-    this.#bytes += estimateRecordBytes(record.requestId, record.result);
-    this.#byAge ??= records.values();
-    this.#oldest ??= this.#byAge.next().value;
-    while (this.#oldest !== undefined && this.#oldest !== record) {
-      const { requestId, sequence, result } = this.#oldest;
-      const isOutside = sequence <= record.sequence - this.#size;
-      if (!isOutside && this.#bytes <= maxDedupWindowBytes) return;
-      records.delete(requestId);
-      this.#bytes -= estimateRecordBytes(requestId, result);
-      if (!isOutside) this.#lastEvictedSequence = sequence;
-      this.#oldest = this.#byAge.next().value;
+  #insert(record: RequestRecord): void {
+    const { requestId, sequence, result } = record;
+    const index = (this.#index ??= new RecordIndex(sequence));
+    while (index.first <= sequence - this.#size) index.removeFirst();
+    index.add(requestId, sequence, estimateRecordBytes(requestId, result));
+    this.#recent[sequence % this.#recentSize] = record;
+    while (index.bytes > maxDedupWindowBytes) {
+      if (index.removeFirst()) this.#lastEvictedSequence = index.first - 1;
     }
   }
 }

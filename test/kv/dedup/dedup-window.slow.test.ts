@@ -1,4 +1,4 @@
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import {
   type RequestRecord,
   DedupWindow,
@@ -8,6 +8,7 @@ import {
 import { estimateRecordBytes } from "../../../src/kv/dedup/recorded-result.ts";
 import { RetainedMemory } from "../../support/retained-memory.ts";
 import { StateMachineHarness, describeRow } from "../../support/state-machine-harness.ts";
+import { StoredMachine } from "../../support/stored-machine.ts";
 
 describe.each([
   ["without a restart", () => {}],
@@ -180,11 +181,19 @@ describe("A window of large records", () => {
   });
 
   test("contains the same records after loading", () => {
+    const from = (sequence: number): RequestRecord[] => all.slice(sequence - 1, sequence);
     const [grown, loaded] = [
-      new DedupWindow(() => [], dedupWindowSize),
-      new DedupWindow(() => all, dedupWindowSize),
+      new DedupWindow(
+        (sequence) => (sequence === undefined ? [] : from(sequence)),
+        dedupWindowSize,
+      ),
+      new DedupWindow(
+        (sequence) => (sequence === undefined ? all : from(sequence)),
+        dedupWindowSize,
+      ),
     ];
     for (const record of all) grown.add(record);
+    grown.takeUnsaved();
     for (let floor = 0; floor < all.length; floor += 97) {
       expect(loaded.isExpired(floor, all.length)).toBe(grown.isExpired(floor, all.length));
     }
@@ -214,4 +223,81 @@ test("Records of long transactions with high revisions take about their estimate
   memory.sample();
   expect(memory.peakMb * 1e6).toBeLessThan(1.25 * maxDedupWindowBytes);
   expect(window.find("14000")).not.toBeNull();
+});
+
+const putRecord = (sequence: number, requestId = `request ${sequence}`): RequestRecord => ({
+  requestId,
+  sequence,
+  result: { type: "put", created: true, revision: sequence },
+});
+
+test("A full window takes less than 0.7 MB, also after further windows", () => {
+  const window = new DedupWindow(() => [], dedupWindowSize);
+  const memory = new RetainedMemory(0);
+  for (let sequence = 1; sequence <= 5 * dedupWindowSize; sequence++) {
+    window.add(putRecord(sequence, String(sequence).padStart(36, "0")));
+    window.takeUnsaved();
+  }
+  memory.sample();
+  expect(memory.peakMb).toBeLessThan(0.7);
+  expect(window.find(String(5 * dedupWindowSize).padStart(36, "0"))).not.toBeNull();
+});
+
+test("Request ids with the same hash keep their own results", () => {
+  // These pairs collide in FNV-1a.
+  const stored = [putRecord(1, "costarring"), putRecord(2, "liquid"), putRecord(3, "declinate")];
+  for (let sequence = 4; sequence <= 50; sequence++) stored.push(putRecord(sequence));
+  const loads: (number | undefined)[] = [];
+  const window = new DedupWindow((from) => (loads.push(from), stored), 64);
+  expect(["costarring", "liquid", "macallums"].map((id) => window.find(id))).toEqual([
+    stored[0]!.result,
+    stored[1]!.result,
+    null,
+  ]);
+  expect(loads).toEqual([undefined, 2, 1, 2, 3]);
+});
+
+test("The window has exactly the newest records, whether they are saved or not, and across gaps", () => {
+  const size = 3000;
+  const [all, stored]: RequestRecord[][] = [[], []];
+  const window = new DedupWindow(
+    (from = 0) => stored!.slice(stored!.findIndex(({ sequence }) => sequence >= from)),
+    size,
+  );
+  for (let i = 1, sequence = 1; i <= 9000; i++, sequence += i % 2500 === 0 ? i / 2 : 1) {
+    all!.push(putRecord(sequence));
+    window.add(all!.at(-1)!);
+    if (i % 700 === 0) stored!.push(...window.takeUnsaved());
+    if (i % 499 !== 0) continue;
+    const sample = all!.filter(
+      (each, n) => n % 37 === 0 || Math.abs(sequence - size - each.sequence) < 3,
+    );
+    expect(sample.map(({ requestId }) => window.find(requestId))).toEqual(
+      sample.map((each) => (each.sequence > sequence - size ? each.result : null)),
+    );
+  }
+});
+
+test("A retry finds its result in the stored rows, and a new request reads none of them", () => {
+  const machine = new StoredMachine();
+  const put = (n: number) =>
+    ({
+      type: "put",
+      requestId: `request ${n}`,
+      floor: n - 1,
+      key: "a",
+      value: new Uint8Array(1),
+      contentType: null,
+    }) as const;
+  for (let from = 1; from <= 10_000; from += 500) {
+    machine.apply(Array.from({ length: 500 }, (_, i) => put(from + i)));
+    if (from < 8000) machine.settle();
+  }
+  const exec = vi.spyOn(machine.sql, "exec");
+  expect(machine.applier.machine.findPrevious("request 10001")).toBeNull();
+  expect(machine.applier.machine.findPrevious("request 9500")).not.toBeNull();
+  expect(exec).not.toHaveBeenCalled();
+  const retried = [1, 500, 501, 2500, 2501, 4096, 4097, 8000, 8001, 8500];
+  expect(machine.apply(retried.map(put))).toMatchObject(retried.map((revision) => ({ revision })));
+  expect(machine.applier.machine.state.revision).toBe(10_000);
 });
