@@ -2,10 +2,9 @@
 import { execFile, spawnSync } from "node:child_process";
 import { relative } from "node:path";
 import { promisify } from "node:util";
-import { beforeAll, describe, expect, test } from "vitest";
+import { beforeAll, expect, test } from "vitest";
 import { allTestedMutants, mutantsNamed } from "./mutants/select-mutants.ts";
 import { filesIn, inRoot, read } from "./support/imports.ts";
-import { sampleOf } from "./support/sweeps.ts";
 
 const { scripts } = JSON.parse(read("package.json")) as { scripts: Record<string, string> };
 const testFiles = filesIn("test").filter((path) => /\.test\.\w+$/.test(path));
@@ -13,11 +12,20 @@ const testFiles = filesIn("test").filter((path) => /\.test\.\w+$/.test(path));
 const captures = (text: string, pattern: RegExp): string[] =>
   Array.from(text.matchAll(pattern), ([, captured]) => captured!);
 
-/** The projects of which a script runs all files. */
+/** The projects that a script runs, each with the variable or filter that selects a part of it. */
 function projectsOf(script: string): string[] {
   const text = read(script).replace(/npm test$/m, scripts["test"]!);
-  const options = captures(text, /^ *stage ".*vitest run((?: --project \S+)+)$/gm);
-  return captures(options.join(""), /--project (\S+)/g);
+  return captures(
+    text,
+    /^ *stage "(.*vitest run(?: --project \S+)+(?: '--tags-filter=\S+)?)$/gm,
+  ).flatMap((stage) => {
+    const part = /SWEEPS=\w+|--tags-filter=[!\w]+/.exec(stage)?.[0];
+    return captures(stage, /--project (\S+)/g).map((project) =>
+      part === undefined || (part.startsWith("SWEEPS") && project !== "sweeps")
+        ? project
+        : `${project} ${part}`,
+    );
+  });
 }
 
 let listed: { path: string; project: string }[];
@@ -36,69 +44,25 @@ test("Every test file belongs to exactly one project", () => {
   expect(listed.map(({ path }) => path).toSorted()).toEqual(testFiles.toSorted());
 });
 
-test("Every project runs in exactly one stage, apart from the two parts of sweeps and walks", () => {
-  const projects = new Set(listed.map(({ project }) => project));
+test("Every project runs in exactly one stage, or in two parts that complement each other", () => {
+  const tagged = ["--tags-filter=!soak", "--tags-filter=soak"];
+  const parts: Record<string, string[]> = {
+    sweeps: ["SWEEPS=sample", "SWEEPS=rest"],
+    package: tagged,
+    workerd: tagged,
+  };
+  const projects = [...new Set(listed.map(({ project }) => project))];
+  const expected = projects.flatMap(
+    (name) => parts[name]?.map((part) => `${name} ${part}`) ?? name,
+  );
   const staged = [".ci/run", ".ci/soak"].flatMap(projectsOf);
-  expect(staged.toSorted()).toEqual([...projects, "sweeps", "walks"].toSorted());
+  expect(staged.toSorted()).toEqual(expected.toSorted());
 });
 
 test("The parts of the mutants in .ci/soak have each mutant once", () => {
   const parts = captures(read(".ci/soak"), /\{ mutants (\S+); \}/g);
   const names = (mutants: typeof allTestedMutants) => mutants.map(({ name }) => name).toSorted();
   expect(names(parts.flatMap(mutantsNamed))).toEqual(names(allTestedMutants));
-});
-
-describe("The sample of the sweeps", () => {
-  /** Runs a file with the value of SWEEPS in a script. Returns the names of the tests that have run, and of the others. */
-  async function runAsIn(script: string, ...selection: string[]) {
-    const [SWEEPS] = captures(read(script), /SWEEPS=(\S+) .*--project sweeps/g);
-    const run = [
-      "node_modules/vitest/vitest.mjs",
-      "run",
-      "--project=sweeps",
-      "--reporter=tap-flat",
-    ];
-    const { stdout } = await promisify(execFile)(process.execPath, [...run, ...selection], {
-      cwd: inRoot("."),
-      env: { ...process.env, SWEEPS },
-    });
-    const names = (pattern: RegExp) =>
-      captures(stdout, pattern).map((name) => name.replaceAll(" > ", " "));
-    return { passed: names(/^ok \d+ - (.*) # time=/gm), skipped: names(/^ok \d+ - (.*) # SKIP/gm) };
-  }
-
-  test("has the cases that mutants name, and .ci/soak runs exactly the cases that it skips", async () => {
-    const file = "test/service/sleep/wrong-clocks.slow.test.ts";
-    const sample = await runAsIn(".ci/run", file);
-    const rest = await runAsIn(".ci/soak", file);
-    expect(rest).toEqual({ passed: sample.skipped, skipped: sample.passed });
-    const named = allTestedMutants.filter(({ caughtBy }) => caughtBy === file);
-    const isNamed = (name: string): boolean => named.some((each) => name.includes(each.named!));
-    expect(sample.passed.filter(isNamed).length).toBeGreaterThan(1);
-    expect(sample.skipped.length).toBeGreaterThan(1);
-    expect(sample.skipped.filter(isNamed)).toEqual([]);
-  });
-
-  test("has no test with the tag soak", async () => {
-    const file = "test/structures/scale.slow.test.ts";
-    const { passed, skipped } = await runAsIn(".ci/run", file, "--tags-filter=soak");
-    expect(passed).toEqual([]);
-    expect(skipped).toContainEqual(expect.stringContaining("100,000 records"));
-  });
-
-  test("has a fifth of each sweep, but at least one case, and reaches each case within five seeds", () => {
-    const cases = [1, 2, 4, 5, 20].flatMap((size) =>
-      Array.from({ length: size }, (_, i) => ({
-        name: `${i} of ${size}`,
-        place: `${size}`,
-        isForSoak: false,
-      })),
-    );
-    const samples = [7, 8, 9, 10, 11].map((seed) => Array.from(sampleOf(cases, [], seed)));
-    for (const sample of samples)
-      expect(sample.map(({ place }) => place).join()).toBe("1,2,4,5,20,20,20,20");
-    expect(new Set(samples.flat())).toEqual(new Set(cases));
-  });
 });
 
 test("Every test that reads WALKS gets it", () => {

@@ -27,7 +27,7 @@ export function distancesFrom(start: string): ReadonlyMap<string, number> {
   return distances;
 }
 
-/** The files of the Vitest projects `node`, `slow`, `sweeps` and `walks`. */
+/** The files of the Vitest projects in Node. */
 export function nodeTestFiles(): string[] {
   const { include, exclude } = nodeTests.test;
   const paths = globSync(include, { cwd: inRoot("."), exclude });

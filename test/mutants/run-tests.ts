@@ -1,4 +1,4 @@
-/** Runs tests of the projects `node`, `slow`, `sweeps` and `walks` on changed source files, and judges the result. */
+/** Runs tests of the projects in Node on changed source files, and judges the result. */
 import type { MutatedFile } from "./mutant.ts";
 import { runJob } from "./run-job.ts";
 import { type Verdict, survived, undecided } from "./verdict.ts";

@@ -2,7 +2,7 @@
  * Divides the tests of the project `sweeps` between .ci/run and .ci/soak.
  *
  * A _sweep_ is the cases that one call of `test` in the source defines: by `test.each`, `describe.each` or a loop.
- * A plain test is a sweep of one case, so it is always in the sample unless it has the tag `soak`.
+ * The plain tests of a file together are one more sweep.
  */
 
 export interface Case {
@@ -26,9 +26,10 @@ export function sampleOf<Each extends Case>(
   named: readonly string[],
   seed: number,
 ): ReadonlySet<Each> {
+  const places = Map.groupBy(cases, ({ place }) => place);
   const sweeps = Map.groupBy(
     cases.filter(({ isForSoak }) => !isForSoak),
-    ({ place }) => place,
+    ({ place }) => (places.get(place)!.length > 1 ? place : null),
   );
   const chosen = [...sweeps.values()].flatMap((sweep) => {
     const step = Math.min(stride, sweep.length);

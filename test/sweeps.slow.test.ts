@@ -1,0 +1,67 @@
+/** The division of the sweeps between .ci/run and .ci/soak: a case in neither would never fail. */
+import { execFile } from "node:child_process";
+import { promisify } from "node:util";
+import { describe, expect, test } from "vitest";
+import { allTestedMutants } from "./mutants/select-mutants.ts";
+import { inRoot, read } from "./support/imports.ts";
+import { sampleOf } from "./support/sweeps.ts";
+
+const captures = (text: string, pattern: RegExp): string[] =>
+  Array.from(text.matchAll(pattern), ([, captured]) => captured!);
+
+describe("The sample of the sweeps", () => {
+  /** Runs a file with the value of SWEEPS in a script. Returns the names of the tests that have run, and of the others. */
+  async function runAsIn(script: string, ...selection: string[]) {
+    const [SWEEPS] = captures(read(script), /SWEEPS=(\S+) .*--project sweeps/g);
+    const run = [
+      "node_modules/vitest/vitest.mjs",
+      "run",
+      "--project=sweeps",
+      "--reporter=tap-flat",
+    ];
+    const { stdout } = await promisify(execFile)(process.execPath, [...run, ...selection], {
+      cwd: inRoot("."),
+      env: { ...process.env, SWEEPS },
+    });
+    const names = (pattern: RegExp) =>
+      captures(stdout, pattern).map((name) => name.replaceAll(" > ", " "));
+    return { passed: names(/^ok \d+ - (.*) # time=/gm), skipped: names(/^ok \d+ - (.*) # SKIP/gm) };
+  }
+
+  test("has the cases that mutants name, and .ci/soak runs exactly the cases that it skips", async () => {
+    const file = "test/service/sleep/wrong-clocks.slow.test.ts";
+    const sample = await runAsIn(".ci/run", file);
+    const rest = await runAsIn(".ci/soak", file);
+    expect(rest).toEqual({ passed: sample.skipped, skipped: sample.passed });
+    const named = allTestedMutants.filter(({ caughtBy }) => caughtBy === file);
+    const isNamed = (name: string): boolean => named.some((each) => name.includes(each.named!));
+    expect(sample.passed.filter(isNamed).length).toBeGreaterThan(1);
+    expect(sample.skipped.length).toBeGreaterThan(1);
+    expect(sample.skipped.filter(isNamed)).toEqual([]);
+  });
+
+  test("has no test with the tag soak", async () => {
+    const file = "test/structures/scale.slow.test.ts";
+    const { passed, skipped } = await runAsIn(".ci/run", file, "--tags-filter=soak");
+    expect(passed).toEqual([]);
+    expect(skipped).toContainEqual(expect.stringContaining("100,000 records"));
+  });
+
+  test("has a fifth of each sweep, but at least one case, and reaches each case within five seeds", () => {
+    const cases = [2, 4, 5, 20].flatMap((size) =>
+      Array.from({ length: size }, (_, i) => ({
+        name: `${i} of ${size}`,
+        place: `${size}`,
+        isForSoak: false,
+      })),
+    );
+    for (let i = 0; i < 10; i++)
+      cases.push({ name: "plain", place: `line ${i}`, isForSoak: false });
+    const samples = [7, 8, 9, 10, 11].map((seed) => Array.from(sampleOf(cases, [], seed)));
+    for (const sample of samples)
+      expect(sample.map(({ name }) => name.split(" ").at(-1)).join()).toBe(
+        "2,4,5,20,20,20,20,plain,plain",
+      );
+    expect(new Set(samples.flat())).toEqual(new Set(cases));
+  });
+});
