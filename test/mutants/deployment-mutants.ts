@@ -9,7 +9,7 @@ export const deploymentMutants: readonly PlatformMutant[] = [
     name: "placed-ids-beside-old-entries",
     what: "the registry records placed ids although no entry replica can store their referral",
     in: "reserveOnce",
-    find: "canRefer = !isPlaced",
+    find: "canRefer = !needsReferral",
     replace: "canRefer = true",
     caughtBy: gradual,
     named: "if all entry replicas run",

@@ -47,10 +47,10 @@ export async function createGroup(
   const preparing = prepareRegistry(registry, deadline.until(unneeded.signal));
   // An early return does not wait for it.
   preparing.catch(() => {});
-  const reservation = await reserveMembers(group, members, deadline);
-  if (typeof reservation === "string" || (hasPlacedId(members) && !reservation.acceptsPlacedIds)) {
+  const reservation = await reserveMembers(group, members, deadline, hasPlacedId(members));
+  if (typeof reservation === "string") {
     unneeded.abort();
-    return typeof reservation === "string" ? reservation : "older";
+    return reservation;
   }
   const [located] = await Promise.all([locating, preparing]);
   let record = toRecord(located, reservation);

@@ -78,6 +78,19 @@ describe("[B7] A creation with chosen regions beside release 0.5", () => {
       }),
   );
 
+  test("that an edge of 0.6 has recorded gives way to no other group while all entry replicas run that release", () =>
+    new Deployment("present").run(async (store) => {
+      keepOld(store, ["1", "2", "3"]);
+      store.edge = "0.6";
+      expect((await create(store)).status).toBe(503);
+      store.edge = "present";
+      expect((await store.ask("PUT", `${base}/keys/a`, "1")).status).toBe(503);
+      expect(store.world.replicas("placed").filter((each) => each.hasMeta("group"))).toEqual([]);
+      store.deploy("present");
+      expect((await store.ask("PUT", `${base}/keys/a`, "1")).status).toBe(201);
+      expect((await store.ask("GET", `${base}/cluster/members`)).text).toContain('"500"');
+    }));
+
   test.each([[["1", "2"]], [["2", "3", "600", "1000"]]])(
     "succeeds if only %j run that release",
     (ids) =>

@@ -52,8 +52,6 @@ export interface Reservation {
   readonly storages: ReadonlyMap<string, StorageId>;
   /** True if all members, and all replicas of the settings, have reported that they know no group. */
   readonly isComplete: boolean;
-  /** False if all members that have responded run release 0.5 or an earlier one. */
-  readonly acceptsPlacedIds: boolean;
   /** The highest id that a lost group of this name may have used; 0 without one. */
   readonly lastUsedId: number;
 }
@@ -61,16 +59,22 @@ export interface Reservation {
 /**
  * Lets the members store their storage ids. Also asks the other replicas that an existing group could have.
  *
- * Placed ids need an entry replica that can store their referral, which only its own reservation shows. That must be known
- * before the registry has the record, because an edge of release 0.5 completes a recorded creation without referrals.
+ * @param needsReferral true if the registry is about to record placed ids. An entry replica must then show by a reservation that it
+ * can store their referral, because an edge of release 0.5 completes a recorded creation without referrals.
  */
 export async function reserveMembers(
   group: ReplicaGroupClient,
   members: readonly Member[],
   deadline: Deadline,
+  needsReferral = false,
 ): Promise<Reservation | BootstrapObstacle> {
   for await (const _ of deadline.attempts(maxBackoffMs)) {
-    const reservation = await reserveOnce(group, members, deadline.within(callTimeoutMs));
+    const reservation = await reserveOnce(
+      group,
+      members,
+      needsReferral,
+      deadline.within(callTimeoutMs),
+    );
     if (reservation !== "unreachable" || !group.canReplicasRun) return reservation;
   }
   return "unreachable";
@@ -79,6 +83,7 @@ export async function reserveMembers(
 async function reserveOnce(
   group: ReplicaGroupClient,
   members: readonly Member[],
+  needsReferral: boolean,
   limit: Deadline,
 ): Promise<Reservation | BootstrapObstacle> {
   const usual = [...members, ...group.members];
@@ -91,8 +96,7 @@ async function reserveOnce(
   const { promise, resolve } = Promise.withResolvers<BootstrapObstacle | null>();
   const asked = new Set<string>();
   let acceptsPlacedIds = false;
-  const isPlaced = hasPlacedId(members);
-  let canRefer = !isPlaced;
+  let canRefer = !needsReferral;
   let lastUsedId = 0;
   const ask = async (id: string): Promise<void> => {
     if (asked.has(id)) return;
@@ -101,7 +105,7 @@ async function reserveOnce(
     try {
       const isMember = members.some((member) => member.id === id);
       const isEntry = group.members.some((member) => member.id === id);
-      const isReserved = isMember || (isPlaced && isEntry);
+      const isReserved = isMember || (needsReferral && isEntry);
       const status = await (isReserved ? group.reserve(id, deadline) : group.status(id, deadline));
       if (status.type === "status" || !isWithoutGroup(status)) return resolve("exists");
       survey.add(id, status);
@@ -127,10 +131,11 @@ async function reserveOnce(
   for (const id of Array.from(pending)) void ask(id);
   const obstacle = await promise;
   const isComplete = survey.verdict(usual) === "allEmpty";
-  const reservation = { storages: new Map(storages), isComplete, acceptsPlacedIds, lastUsedId };
+  const reservation = { storages: new Map(storages), isComplete, lastUsedId };
   ended.abort();
-  if (obstacle === null && !canRefer) return isComplete ? "older" : "unreachable";
-  return obstacle ?? reservation;
+  if (obstacle !== null || !needsReferral || (acceptsPlacedIds && canRefer))
+    return obstacle ?? reservation;
+  return isComplete || !acceptsPlacedIds ? "older" : "unreachable";
 }
 
 /** The record of a new group. Its first member leads first. */
