@@ -28,7 +28,7 @@ export class ModelComparison {
     this.#inventory = new StorageChecker(this.model, this.#history, new Corruptions());
     const { state } = this.#storage;
     const { table, leases, uploads, history, restores, machine } = state;
-    this.#window = new DedupWindow(() => machine.requestRecords(), windowSize);
+    this.#window = new DedupWindow((from) => machine.requestRecords(from), windowSize);
     const idempotency = new IdempotencyRecords(state.idempotencyRecords);
     const dedupWindow = this.#window;
     const deleteState = (): void => state.deleteAll();

@@ -96,8 +96,9 @@ class MemoryMachine implements StoredMachine {
     return this.#content.machine;
   }
 
-  *requestRecords(): Iterable<RequestRecord> {
-    for (const { records } of this.#content.batches) yield* records;
+  *requestRecords(from = 0): Iterable<RequestRecord> {
+    for (const { state, records } of this.#content.batches)
+      if (state.sequence >= from) yield* records;
   }
 
   save(

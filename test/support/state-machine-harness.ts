@@ -103,7 +103,7 @@ export class StateMachineHarness {
     this.#storage = this.#disk.open();
     const { state } = this.#storage;
     const { table, leases, uploads, history, restores, machine } = state;
-    this.#window = new DedupWindow(() => machine.requestRecords(), dedupWindowSize);
+    this.#window = new DedupWindow((from) => machine.requestRecords(from), dedupWindowSize);
     const idempotency = new IdempotencyRecords(state.idempotencyRecords);
     this.#machine = new StateMachine(
       {

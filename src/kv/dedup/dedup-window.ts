@@ -1,5 +1,6 @@
+import { assert } from "../../assert.ts";
 import { RecordIndex } from "./record-index.ts";
-import { type RecordedResult, estimateRecordBytes } from "./recorded-result.ts";
+import { compactResult, type RecordedResult, estimateRecordBytes } from "./recorded-result.ts";
 
 /** The result of a request, and its number in the sequence of all commands. */
 export interface RequestRecord {
@@ -39,6 +40,9 @@ export class DedupWindow {
   /** The newest records, in a ring by their sequence numbers. */
   #recent: RequestRecord[] = [];
   readonly #recentSize: number;
+  /** The older records that were read last, by their sequence numbers. The retries of one batch need neighbouring records. */
+  readonly #reread = new Map<number, RequestRecord>();
+  readonly #hashSeed: number;
   /** The number of the newest record that was evicted for its size. */
   #lastEvictedSequence = 0;
   #unsaved: RequestRecord[] = [];
@@ -47,8 +51,10 @@ export class DedupWindow {
    * @param load reads the stored records, in the order of the sequence: those of the window, or those from a sequence
    * number on. It may return earlier ones too.
    * @param size the number of records. Must be the same on all replicas, for ever.
+   * @param hashSeed see `RecordIndex`. No result depends on it.
    */
-  constructor(load: (from?: number) => Iterable<RequestRecord>, size: number) {
+  constructor(load: (from?: number) => Iterable<RequestRecord>, size: number, hashSeed = 0) {
+    this.#hashSeed = hashSeed;
     this.#load = load;
     this.#size = size;
     this.#recentSize = Math.ceil(size / 32);
@@ -58,7 +64,7 @@ export class DedupWindow {
     this.#loadRecords();
     for (const sequence of this.#index?.candidatesFor(requestId) ?? []) {
       const record = this.#recordAt(sequence);
-      if (record?.requestId === requestId) return record.result;
+      if (record.requestId === requestId) return record.result;
     }
     return null;
   }
@@ -87,35 +93,56 @@ export class DedupWindow {
     this.#isLoaded = false;
     this.#index = null;
     this.#recent = [];
+    this.#reread.clear();
     this.#lastEvictedSequence = 0;
     this.#unsaved = [];
   }
 
-  #recordAt(sequence: number): RequestRecord | null {
+  #recordAt(sequence: number): RequestRecord {
     const recent = this.#recent[sequence % this.#recentSize];
     if (recent?.sequence === sequence) return recent;
-    const isUnsaved = sequence >= (this.#unsaved[0]?.sequence ?? Infinity);
-    for (const record of isUnsaved ? this.#unsaved : this.#load(sequence)) {
-      if (record.sequence === sequence) return record;
+    if (!this.#reread.has(sequence)) this.#readAround(sequence);
+    const record = this.#reread.get(sequence);
+    // Without its record, the retry would be applied again. A new instance builds its index from the stored records.
+    assert(record !== undefined, `the record of write ${sequence} is neither stored nor unsaved`);
+    return record;
+  }
+
+  #readAround(sequence: number): void {
+    const from = sequence - (sequence % this.#recentSize);
+    this.#reread.clear();
+    for (const records of [this.#load(from), this.#unsaved]) {
+      for (const record of records) {
+        if (record.sequence >= from + this.#recentSize) return;
+        if (record.sequence >= from) this.#reread.set(record.sequence, compact(record));
+      }
     }
-    return null;
   }
 
   #loadRecords(): void {
     if (this.#isLoaded) return;
-    this.#isLoaded = true;
+    // An earlier attempt may have failed halfway.
+    this.reset();
     for (const record of this.#load()) this.#insert(record);
+    this.#isLoaded = true;
   }
 
   /** Adds the newest record and removes those that leave the window. */
   #insert(record: RequestRecord): void {
     const { requestId, sequence, result } = record;
-    const index = (this.#index ??= new RecordIndex(sequence));
+    // After a long gap, as after the deletion of a namespace, no record stays.
+    if (sequence - (this.#index?.first ?? 0) >= 2 * this.#size) this.#index = null;
+    const index = (this.#index ??= new RecordIndex(sequence, this.#hashSeed));
     while (index.first <= sequence - this.#size) index.removeFirst();
     index.add(requestId, sequence, estimateRecordBytes(requestId, result));
-    this.#recent[sequence % this.#recentSize] = record;
+    this.#recent[sequence % this.#recentSize] = compact(record);
     while (index.bytes > maxDedupWindowBytes) {
       if (index.removeFirst()) this.#lastEvictedSequence = index.first - 1;
     }
   }
+}
+
+function compact(record: RequestRecord): RequestRecord {
+  const result = compactResult(record.result);
+  return result === record.result ? record : { ...record, result };
 }

@@ -22,10 +22,13 @@ export class RecordIndex {
   readonly #pages = new Map<number, Page>();
   /** The sequence number of the newest record in each bucket. */
   readonly #newest = new Float64Array(2 ** bucketBits);
+  readonly #seed: number;
   #first: number;
   #bytes = 0;
 
-  constructor(first: number) {
+  /** @param seed keeps clients from choosing request ids with one hash. */
+  constructor(first: number, seed: number) {
+    this.#seed = seed;
     this.#first = first;
   }
 
@@ -42,7 +45,7 @@ export class RecordIndex {
   /** Adds the newest record. The index can span up to 65,535 sequence numbers. */
   add(requestId: string, sequence: number, bytes: number): void {
     const page = this.#pageOf(sequence) ?? this.#addPage(sequence);
-    const [slot, hash] = [sequence % pageSize, hashOf(requestId)];
+    const [slot, hash] = [sequence % pageSize, hashOf(requestId, this.#seed)];
     const previous = this.#newest[bucketOf(hash)]!;
     this.#newest[bucketOf(hash)] = sequence;
     page.hashes[slot] = hash;
@@ -62,7 +65,7 @@ export class RecordIndex {
 
   /** Returns the sequence numbers of the records whose request id has the same hash, newest first. */
   candidatesFor(requestId: string): number[] {
-    const hash = hashOf(requestId);
+    const hash = hashOf(requestId, this.#seed);
     const candidates: number[] = [];
     for (let sequence = this.#newest[bucketOf(hash)]!; sequence >= this.#first;) {
       const { hashes, links } = this.#pageOf(sequence)!;
@@ -88,12 +91,13 @@ export class RecordIndex {
   }
 }
 
-/** FNV-1a. A collision only costs a read of the other record. */
-function hashOf(text: string): number {
-  let hash = 0x81_1c_9d_c5;
+/** FNV-1a, with the seed in its offset basis. A collision only costs a read of the other record. */
+function hashOf(text: string, seed: number): number {
+  let hash = 0x81_1c_9d_c5 ^ seed;
   for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01_00_01_93);
-  return hash >>> 0;
+  // The last character would hardly change the high bits.
+  return Math.imul(hash, 0x9e_37_79_b1) >>> 0;
 }
 
-/** The low bits, since the last character hardly changes the high ones. */
-const bucketOf = (hash: number): number => hash % 2 ** bucketBits;
+/** The high bits, since only they depend on the whole seed. */
+const bucketOf = (hash: number): number => hash >>> (32 - bucketBits);

@@ -47,7 +47,17 @@ function outcomeOf(result: OperationResult): number | boolean {
   }
 }
 
-/** The estimated size of a record. It decides which records leave the window, so it must be the same in all releases. */
+/**
+ * Returns an equivalent result that takes no more memory than estimated. V8 allocates each large
+ * number separately in an array that also has booleans, so booleans become 0 and 1.
+ */
+export function compactResult(result: RecordedResult): RecordedResult {
+  return result.type === "transacted"
+    ? { ...result, outcomes: result.outcomes.map(Number) }
+    : result;
+}
+
+/** Estimated bytes of a record in memory. */
 export function estimateRecordBytes(requestId: string, result: RecordedResult): number {
   const items = result.type === "transacted" ? result.outcomes.length + result.failed.length : 0;
   return 2 * requestId.length + 200 + 8 * items;

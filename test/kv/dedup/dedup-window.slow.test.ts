@@ -181,7 +181,7 @@ describe("A window of large records", () => {
   });
 
   test("contains the same records after loading", () => {
-    const from = (sequence: number): RequestRecord[] => all.slice(sequence - 1, sequence);
+    const from = (sequence: number): RequestRecord[] => all.slice(Math.max(0, sequence - 1));
     const [grown, loaded] = [
       new DedupWindow(
         (sequence) => (sequence === undefined ? [] : from(sequence)),
@@ -203,7 +203,7 @@ describe("A window of large records", () => {
   });
 });
 
-test("Records of long transactions with high revisions take about their estimated memory", () => {
+test("Records of long transactions with high revisions take less than 2.5 MB", () => {
   function* load(): Iterable<RequestRecord> {
     for (let sequence = 1; sequence <= 14_000; sequence++) {
       const outcomes = Array.from({ length: 128 }, (_, i) => i === 0 || 2 ** 40 + sequence + i);
@@ -218,10 +218,10 @@ test("Records of long transactions with high revisions take about their estimate
     }
   }
   const window = new DedupWindow(load, dedupWindowSize);
-  const memory = new RetainedMemory();
+  const memory = new RetainedMemory(0);
   expect(window.find("1")).toBeNull();
   memory.sample();
-  expect(memory.peakMb * 1e6).toBeLessThan(1.25 * maxDedupWindowBytes);
+  expect(memory.peakMb).toBeLessThan(2.5);
   expect(window.find("14000")).not.toBeNull();
 });
 
@@ -254,7 +254,7 @@ test("Request ids with the same hash keep their own results", () => {
     stored[1]!.result,
     null,
   ]);
-  expect(loads).toEqual([undefined, 2, 1, 2, 3]);
+  expect(loads).toEqual([undefined, 2, 0, 2]);
 });
 
 test("The window has exactly the newest records, whether they are saved or not, and across gaps", () => {
@@ -278,8 +278,27 @@ test("The window has exactly the newest records, whether they are saved or not, 
   }
 });
 
-test("A retry finds its result in the stored rows, and a new request reads none of them", () => {
-  const machine = new StoredMachine();
+test("A window whose stored record is missing fails instead of applying the retry", () => {
+  const stored = Array.from({ length: 50 }, (_, i) => putRecord(i + 1));
+  const window = new DedupWindow((from) => (from === undefined ? stored : []), 64);
+  expect(() => window.find("request 1")).toThrow("the record of write 1");
+});
+
+test("A window is loaded again after a failed read, and skips a gap of any length", () => {
+  let fails = true;
+  const window = new DedupWindow(function* () {
+    yield putRecord(1);
+    if (fails) throw new Error("cannot be read");
+    yield putRecord(2);
+  }, dedupWindowSize);
+  expect(() => window.find("request 2")).toThrow("cannot be read");
+  fails = false;
+  expect(window.find("request 2")).not.toBeNull();
+  window.add(putRecord(2 ** 40));
+  expect(window.find("request 2")).toBeNull();
+});
+
+test("Retries find their results in the rows of a full window, and read each row about once", () => {
   const put = (n: number) =>
     ({
       type: "put",
@@ -289,15 +308,33 @@ test("A retry finds its result in the stored rows, and a new request reads none 
       value: new Uint8Array(1),
       contentType: null,
     }) as const;
-  for (let from = 1; from <= 10_000; from += 500) {
-    machine.apply(Array.from({ length: 500 }, (_, i) => put(from + i)));
-    if (from < 8000) machine.settle();
+  const putsFrom = (from: number, length: number) =>
+    Array.from({ length }, (_, i) => put(from + i));
+  const count = 40_000;
+  const first = new StoredMachine();
+  for (let from = 1; from <= count; from += 500) {
+    first.apply(putsFrom(from, 500));
+    if (from < count - 2000) first.settle();
   }
-  const exec = vi.spyOn(machine.sql, "exec");
-  expect(machine.applier.machine.findPrevious("request 10001")).toBeNull();
-  expect(machine.applier.machine.findPrevious("request 9500")).not.toBeNull();
+  const oldest = count - dedupWindowSize + 1;
+  const retried = [oldest, 8000, 8001, 8191, 8192, 20_000, 38_000, 38_001, 38_500, count];
+  const expectResults = (machine: StoredMachine): void =>
+    expect(machine.apply([oldest - 1, ...retried].map(put))).toMatchObject([
+      { type: "expired" },
+      ...retried.map((revision) => ({ revision })),
+    ]);
+  expectResults(first);
+  first.settle();
+  const restarted = new StoredMachine(first.sql);
+  expectResults(restarted);
+
+  const { machine } = restarted.applier;
+  const exec = vi.spyOn(restarted.sql, "exec");
+  expect(machine.findPrevious(`request ${count + 1}`)).toBeNull();
+  expect(machine.findPrevious(`request ${count - 500}`)).not.toBeNull();
   expect(exec).not.toHaveBeenCalled();
-  const retried = [1, 500, 501, 2500, 2501, 4096, 4097, 8000, 8001, 8500];
-  expect(machine.apply(retried.map(put))).toMatchObject(retried.map((revision) => ({ revision })));
-  expect(machine.applier.machine.state.revision).toBe(10_000);
+  for (const { requestId } of putsFrom(30_000, 256))
+    expect(machine.findPrevious(requestId)).not.toBeNull();
+  expect(exec).toHaveBeenCalledTimes(2);
+  expect(machine.state.revision).toBe(count);
 });
