@@ -7,10 +7,10 @@ export TEST_BROWSER=chromium TEST_PROMETHEUS=prometheus
 
 changes_at_start=$(git status --porcelain)
 
-# Ends the script after a failure, since every later stage would fail too.
+# install_dependencies PROGRAM…: ends the script after a failure, since every later stage would fail too.
 install_dependencies() {
   stage "Install" npm ci
-  stage "Install programs" install_programs chromium prometheus
+  [[ $# = 0 ]] || stage "Install programs" install_programs "$@"
   if has_failed; then finish; fi
 }
 

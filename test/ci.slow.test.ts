@@ -45,11 +45,9 @@ test("Every test file belongs to exactly one project", () => {
 });
 
 test("Every project runs in exactly one stage, or in two parts that complement each other", () => {
-  const tagged = ["--tags-filter=!soak", "--tags-filter=soak"];
   const parts: Record<string, string[]> = {
     sweeps: ["SWEEPS=sample", "SWEEPS=rest"],
-    package: tagged,
-    workerd: tagged,
+    package: ["--tags-filter=!soak", "--tags-filter=soak"],
   };
   const projects = [...new Set(listed.map(({ project }) => project))];
   const expected = projects.flatMap(

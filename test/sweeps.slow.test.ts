@@ -47,21 +47,10 @@ describe("The sample of the sweeps", () => {
     expect(skipped).toContainEqual(expect.stringContaining("100,000 records"));
   });
 
-  test("has a fifth of each sweep, but at least one case, and reaches each case within five seeds", () => {
-    const cases = [2, 4, 5, 20].flatMap((size) =>
-      Array.from({ length: size }, (_, i) => ({
-        name: `${i} of ${size}`,
-        place: `${size}`,
-        isForSoak: false,
-      })),
-    );
-    for (let i = 0; i < 10; i++)
-      cases.push({ name: "plain", place: `line ${i}`, isForSoak: false });
+  test("has a fifth of the cases, and reaches each case within five seeds", () => {
+    const cases = Array.from({ length: 20 }, (_, i) => ({ name: `case ${i}`, isForSoak: false }));
     const samples = [7, 8, 9, 10, 11].map((seed) => Array.from(sampleOf(cases, [], seed)));
-    for (const sample of samples)
-      expect(sample.map(({ name }) => name.split(" ").at(-1)).join()).toBe(
-        "2,4,5,20,20,20,20,plain,plain",
-      );
+    expect(samples.map(({ length }) => length)).toEqual([4, 4, 4, 4, 4]);
     expect(new Set(samples.flat())).toEqual(new Set(cases));
   });
 });

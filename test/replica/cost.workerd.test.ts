@@ -11,8 +11,6 @@ import { QuietGroup } from "./quiet-group.ts";
 /**
  * The operations of all replicas of a group of three. An increase raises the bill: change a number
  * only if the reason is known, and correct docs/reference/cost.md, where the next tests fail.
- *
- * @module-tag soak
  */
 const table = `
 | | requests | between replicas | rows written | rows read | alarms set | alarms fired | bytes |

@@ -15,13 +15,14 @@ function sampleIn(file: RunnerTestFile): ReadonlySet<RunnerTestCase> {
   const cases = testsIn(file).map((test) => ({
     test,
     name: test.fullTestName.replaceAll(" > ", " "),
-    place: JSON.stringify(test.location ?? test.id),
     isForSoak: test.tags?.includes("soak") === true,
   }));
   const named = allTestedMutants
     .filter(({ caughtBy }) => caughtBy === file.name)
     .map((mutant) => mutant.named ?? "");
-  return new Set(Array.from(sampleOf(cases, named, seedOfSource()), ({ test }) => test));
+  // Otherwise one seed would choose the first test of every file, and another none of the short files.
+  const seed = seedOfSource() + file.name.length;
+  return new Set(Array.from(sampleOf(cases, named, seed), ({ test }) => test));
 }
 
 if (part !== undefined) {

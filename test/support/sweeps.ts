@@ -1,23 +1,17 @@
-/**
- * Divides the tests of the project `sweeps` between .ci/run and .ci/soak.
- *
- * A _sweep_ is the cases that one call of `test` in the source defines: by `test.each`, `describe.each` or a loop.
- * The plain tests of a file together are one more sweep.
- */
+/** Divides the tests of the project `sweeps` between .ci/run and .ci/soak. */
 
 export interface Case {
   /** The titles of the test and its suites, joined by spaces. */
   readonly name: string;
-  /** The place in the source that defines the test. */
-  readonly place: string;
   readonly isForSoak: boolean;
 }
 
-/** The sample has one in so many cases of a sweep. */
+/** The sample has one in so many cases. */
 const stride = 5;
 
 /**
- * Returns the cases of a file that .ci/run runs: those that a mutant names, and at least one of each sweep.
+ * Returns the cases of a file that .ci/run runs: those that a mutant names, and a fifth of the others. Five consecutive
+ * cases, as in a table of faults, have one in each sample, and five consecutive seeds reach all cases.
  *
  * @param named the parts of names with which mutants select tests of this file.
  */
@@ -26,17 +20,7 @@ export function sampleOf<Each extends Case>(
   named: readonly string[],
   seed: number,
 ): ReadonlySet<Each> {
-  const places = Map.groupBy(cases, ({ place }) => place);
-  const sweeps = Map.groupBy(
-    cases.filter(({ isForSoak }) => !isForSoak),
-    ({ place }) => (places.get(place)!.length > 1 ? place : null),
-  );
-  const chosen = [...sweeps.values()].flatMap((sweep) => {
-    const step = Math.min(stride, sweep.length);
-    return sweep.filter((_, i) => i % step === seed % step);
-  });
-  return new Set([
-    ...chosen,
-    ...cases.filter(({ name }) => named.some((part) => name.includes(part))),
-  ]);
+  const isChosen = ({ name, isForSoak }: Each, i: number): boolean =>
+    named.some((part) => name.includes(part)) || (!isForSoak && i % stride === seed % stride);
+  return new Set(cases.filter(isChosen));
 }

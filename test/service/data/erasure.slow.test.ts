@@ -11,6 +11,8 @@ import { GeographySimulation, type WorldOptions } from "../../world/world.ts";
 
 const hourMs = 3_600_000;
 const secret = "Ada-Lovelace-1815";
+/** For a group that stays awake for hours, which would take long to simulate. */
+const rareHeartbeats = { HEARTBEAT_MS: "5000", ELECTION_MIN_MS: "20000", ELECTION_MAX_MS: "40000" };
 
 beforeEach(() => void vi.spyOn(console, "warn").mockImplementation(() => {}));
 afterEach(() => void vi.restoreAllMocks());
@@ -229,21 +231,24 @@ test("A compaction covers a history that was turned on during its deletion", { t
 );
 
 test("A follower without room for a snapshot does not keep its leader from erasing", () =>
-  asleep(async (world) => {
-    world.strike("3", "dead");
-    await put(world, "kept", "2");
-    await world.pause(24 * hourMs);
-    await putAndDelete(world);
-    await world.pause(17.9 * hourMs);
-    vi.spyOn(SnapshotRoom.prototype, "accepts").mockImplementation(
-      ({ type }) => type !== "installSnapshotRequest",
-    );
-    world.strike("3", null);
-    await put(world, "kept", "3");
-    // The erasure begins after 18 hours, and keeps the log for the follower for two more.
-    await world.pause(2.5 * hourMs);
-    expect(holders(world)).toEqual([]);
-  }));
+  asleep(
+    async (world) => {
+      world.strike("3", "dead");
+      await put(world, "kept", "2");
+      await world.pause(24 * hourMs);
+      await putAndDelete(world);
+      await world.pause(17.9 * hourMs);
+      vi.spyOn(SnapshotRoom.prototype, "accepts").mockImplementation(
+        ({ type }) => type !== "installSnapshotRequest",
+      );
+      world.strike("3", null);
+      await put(world, "kept", "3");
+      // The erasure begins after 18 hours, and keeps the log for the follower for two more.
+      await world.pause(2.5 * hourMs);
+      expect(holders(world)).toEqual([]);
+    },
+    { vars: rareHeartbeats },
+  ));
 
 test("A follower erases the chunks of a snapshot that a delayed message has made unnecessary", () =>
   inWorld({}, async (world) => {
