@@ -49,14 +49,14 @@ describe.each(["0.5", "0.6"] as const)("[H7] After a rollback to %s", (release) 
       await expectRoundTrip(store);
     }));
 
-  test.each(["/keys/a", "/cluster"])(
+  test.each([`${base}/keys/a`, `${base}/cluster`, "/v1/status?deleted"])(
     "a namespace with chosen regions of release 0.6 serves its data, if the present release has had a GET of %s",
     (path) =>
       new Deployment("0.6").run(async (store) => {
         await create(store);
         await store.world.pause(minuteMs);
         store.deploy("present");
-        await store.ask("GET", base + path);
+        expect((await store.ask("GET", path)).status).toBe(200);
         await expectRoundTrip(store);
       }),
   );
