@@ -17,7 +17,7 @@ function projectsOf(script: string): string[] {
   const text = read(script).replace(/npm test$/m, scripts["test"]!);
   return captures(
     text,
-    /^ *stage "(.*vitest run(?: --project \S+)+(?: '--tags-filter=\S+)?)$/gm,
+    /^ *stage "(.*vitest run(?: --shard=\S+)?(?: --project \S+)+(?: '--tags-filter=\S+)?)$/gm,
   ).flatMap((stage) => {
     const part = /SWEEPS=\w+|--tags-filter=[!\w]+/.exec(stage)?.[0];
     return captures(stage, /--project (\S+)/g).map((project) =>
@@ -55,6 +55,12 @@ test("Every project runs in exactly one stage, or in two parts that complement e
   );
   const staged = [".ci/run", ".ci/soak"].flatMap(projectsOf);
   expect(staged.toSorted()).toEqual(expected.toSorted());
+});
+
+test("The shards of the sweeps in .ci/soak are complete", () => {
+  const shards = captures(read(".ci/soak"), /\{ sweeps (\S+); \}/g);
+  expect(shards).not.toEqual([]);
+  expect(shards).toEqual(shards.map((_, i) => `${i + 1}/${shards.length}`));
 });
 
 test("The parts of the mutants in .ci/soak have each mutant once", () => {
