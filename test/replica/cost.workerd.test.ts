@@ -28,22 +28,22 @@ const table = `
 | 1 get at level \`any\` | 1 | 0 | 0 | 0 | 0 | 0 | 415 |
 | one hour asleep | 0 | 0 | 0 | 0 | 0 | 0 | 0 |
 | 1 get while the group is asleep in memory | 3 | 0 | 0 | 0 | 0 | 0 | 796 |
-| the same after eviction from memory | 3 | 0 | 0 | 90 | 0 | 0 | 796 |
-| the same from an edge that knows no leader | 3 | 0 | 0 | 98 | 0 | 0 | 1456 |
-| 1 scrape of \`/metrics\` after eviction | 3 | 0 | 0 | 86 | 0 | 0 | 3180 |
+| the same after eviction from memory | 3 | 0 | 0 | 86 | 0 | 0 | 796 |
+| the same from an edge that knows no leader | 3 | 0 | 0 | 92 | 0 | 0 | 1456 |
+| 1 scrape of \`/metrics\` after eviction | 3 | 0 | 0 | 82 | 0 | 0 | 3180 |
 | a request that wakes the group, until it sleeps again | 10 | 8 | 2 | 1 | 7 | 2 | 3787 |
-| a request that wakes the group after eviction | 10 | 8 | 2 | 99 | 7 | 2 | 3861 |
-| 1 get that the leader confirms, after eviction | 3 | 2 | 0 | 94 | 0 | 0 | 823 |
-| 98 puts, each while the group is asleep in memory | 294 | 196 | 404 | 355 | 0 | 0 | 155778 |
-| 98 puts, each after eviction from memory | 490 | 196 | 404 | 19067 | 0 | 0 | 208786 |
-| 49 of them from an edge that knows no leader | 294 | 98 | 202 | 9538 | 0 | 0 | 113631 |
-| 1 put with an \`Idempotency-Key\` after eviction | 5 | 2 | 4 | 136 | 0 | 0 | 2416 |
-| 49 of them with \`ttl\` | 245 | 98 | 199 | 10618 | 0 | 0 | 116605 |
-| 1 put after eviction, from an isolate that was idle for over a minute | 6 | 2 | 4 | 292 | 0 | 0 | 2432 |
+| a request that wakes the group after eviction | 10 | 8 | 2 | 93 | 7 | 2 | 3861 |
+| 1 get that the leader confirms, after eviction | 3 | 2 | 0 | 90 | 0 | 0 | 823 |
+| 98 puts, each while the group is asleep in memory | 294 | 196 | 404 | 350 | 0 | 0 | 155778 |
+| 98 puts, each after eviction from memory | 490 | 196 | 404 | 18769 | 0 | 0 | 208784 |
+| 49 of them from an edge that knows no leader | 294 | 98 | 202 | 9389 | 0 | 0 | 113631 |
+| 1 put with an \`Idempotency-Key\` after eviction | 5 | 2 | 4 | 131 | 0 | 0 | 2416 |
+| 49 of them with \`ttl\` | 245 | 98 | 199 | 10373 | 0 | 0 | 116605 |
+| 1 put after eviction, from an isolate that was idle for over a minute | 6 | 2 | 4 | 287 | 0 | 0 | 2432 |
 | the same, with \`SLEEP_AFTER_MS\` at 10000 | 46 | 44 | 2 | 93 | 31 | 26 | 17682 |
 | 15 seconds awake without requests | 60 | 60 | 0 | 0 | 40 | 40 | 23040 |
 | 32 puts in a batch | 2 | 1 | 2 | 2 | 0 | 0 | 12862 |
-| 32 puts and 32 gets in a batch | 3 | 2 | 3 | 4 | 0 | 0 | 38514 |
+| 32 puts and 32 gets in a batch | 3 | 2 | 3 | 3 | 0 | 0 | 38483 |
 `;
 
 /** The settings of wrangler.toml. */
