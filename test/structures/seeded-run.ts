@@ -66,6 +66,7 @@ class Run {
   readonly #cancelled = new Map<string, boolean>();
   #watched = new Map<string, User>();
   #names = 0;
+  #deck: Task["fate"][] = [];
 
   constructor(store: Store, seed: number) {
     this.#store = store;
@@ -209,10 +210,16 @@ class Run {
   }
 
   /** Enqueues a job in the transaction of other writes. */
+  /** Deals the fates like a deck of cards, so that no run misses one by chance. */
+  #nextFate(): Task["fate"] {
+    if (this.#deck.length === 0) this.#deck = [...fates];
+    return this.#deck.splice(this.#random.between(0, this.#deck.length - 1), 1)[0]!;
+  }
+
   async #enqueue(kv: QuorumKV, write?: (tx: Tx) => Promise<unknown>) {
     const name = String(++this.#names);
     const delayMs = this.#pick([0, 0, 0, 4000]);
-    const task = { name, fate: this.#pick(fates), earliestMs: this.#nowMs + delayMs };
+    const task = { name, fate: this.#nextFate(), earliestMs: this.#nowMs + delayMs };
     try {
       const id = await transact(kv, async (tx) => {
         const added = await tasks(tx).enqueue(task, { delay: `${delayMs}ms` });
