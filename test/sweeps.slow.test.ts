@@ -23,8 +23,7 @@ describe("The sample of the sweeps", () => {
       cwd: inRoot("."),
       env: { ...process.env, SWEEPS },
     });
-    const names = (pattern: RegExp) =>
-      captures(stdout, pattern).map((name) => name.replaceAll(" > ", " "));
+    const names = (pattern: RegExp) => captures(stdout, pattern);
     return { passed: names(/^ok \d+ - (.*) # time=/gm), skipped: names(/^ok \d+ - (.*) # SKIP/gm) };
   }
 

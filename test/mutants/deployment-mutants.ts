@@ -39,7 +39,7 @@ export const deploymentMutants: readonly PlatformMutant[] = [
     find: "needsNotice(place, referral)",
     replace: "false",
     caughtBy: rollback,
-    named: "to 0.5 a namespace with chosen regions serves",
+    named: "to 0.5 > a namespace with chosen regions serves",
   },
   {
     name: "referral-outlives-join",

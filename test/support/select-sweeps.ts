@@ -14,7 +14,7 @@ const testsIn = (task: RunnerTask): RunnerTestCase[] =>
 function sampleIn(file: RunnerTestFile): ReadonlySet<RunnerTestCase> {
   const cases = testsIn(file).map((test) => ({
     test,
-    name: test.fullTestName.replaceAll(" > ", " "),
+    name: test.fullTestName,
     isForSoak: test.tags?.includes("soak") === true,
   }));
   const named = allTestedMutants

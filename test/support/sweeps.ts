@@ -1,7 +1,7 @@
 /** Divides the tests of the project `sweeps` between .ci/run and .ci/soak. */
 
 export interface Case {
-  /** The titles of the test and its suites, joined by spaces. */
+  /** The titles of the test and its suites, joined by " > ". */
   readonly name: string;
   readonly isForSoak: boolean;
 }
