@@ -1,13 +1,14 @@
 /**
  * Measures the share of calls that fail beside faults and noise, in virtual time: `npm run bench -- degraded`. Without names
- * and options, it runs everything, and updates docs/internals/geography-simulation.md and its chart. `--help` lists the arguments.
+ * and options, it runs everything, and updates docs/internals/geography-simulation.md and its charts. `--help` lists the arguments.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { degradationKinds } from "../test/world/degradation.ts";
+import { drawBars } from "./bars.ts";
 import { cases } from "./degraded/cases.ts";
-import { compare, detailsOf, tableOfCases } from "./degraded/comparison.ts";
+import { chartOfCases, compare, detailsOf, tableOfCases } from "./degraded/comparison.ts";
 import { measureKind, tableOfKinds } from "./degraded/degrees.ts";
 import { Threads } from "./degraded/threads.ts";
 import { docs, writeMeasured } from "./markdown.ts";
@@ -118,4 +119,5 @@ if (isAll && Object.keys(values).every((name) => name === "jobs") && process.exi
   writeMeasured(page, tableOfKinds(charts), "degraded");
   writeMeasured(page, tableOfCases(comparisons), "cases");
   writeFileSync(join(docs, "internals/degraded.svg"), drawCharts(charts, 3));
+  writeFileSync(join(docs, "internals/cases.svg"), drawBars(chartOfCases(comparisons)));
 }

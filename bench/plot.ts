@@ -17,9 +17,14 @@ export function drawCharts(charts: readonly Chart[], columns = charts.length): s
     const [x, y] = [(i % columns) * width, Math.floor(i / columns) * rowHeight];
     return `<g transform="translate(${x},${y})">${drawChart(chart)}${legend(chart)}</g>`;
   });
-  const box = `viewBox="0 0 ${columns * width} ${Math.ceil(charts.length / columns) * rowHeight}"`;
+  return toSvg(columns * width, Math.ceil(charts.length / columns) * rowHeight, drawn);
+}
+
+/** Puts elements on a white background of the given size. */
+export function toSvg(across: number, down: number, elements: readonly string[]): string {
+  const box = `viewBox="0 0 ${across} ${down}"`;
   const style = 'font-family="sans-serif" font-size="12" fill="#333"';
-  return `<svg xmlns="http://www.w3.org/2000/svg" ${box} ${style}><rect width="100%" height="100%" fill="#fff"/>${drawn.join("")}</svg>\n`;
+  return `<svg xmlns="http://www.w3.org/2000/svg" ${box} ${style}><rect width="100%" height="100%" fill="#fff"/>${elements.join("")}</svg>\n`;
 }
 
 /** The legend, with two entries in each row. */
