@@ -3,6 +3,7 @@ import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { documentedRows } from "./support/documented-rows.ts";
+import { manualFiles } from "./support/manual-files.ts";
 
 const root = join(import.meta.dirname, "..");
 const pages = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"].concat(
@@ -89,6 +90,7 @@ test("The panels of the Grafana dashboard do not overlap", () => {
 
 /** The files in a folder and those below it, except the programs of earlier releases. */
 function filesOf(folder: string): string[] {
+  if (folder === "docs") return manualFiles().map((name) => join(folder, name));
   return readdirSync(join(root, folder), { recursive: true, encoding: "utf8" })
     .map((name) => join(folder, name))
     .filter((name) => !name.startsWith(join("test", "fixtures")));

@@ -1,13 +1,14 @@
 /** The TypeScript examples of the manual compile in strict mode, as users would copy them. */
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { compileExamples } from "./support/examples.ts";
+import { manualFiles } from "./support/manual-files.ts";
 
 const root = join(import.meta.dirname, "..");
 const pages = [
   "README.md",
-  ...readdirSync(join(root, "docs"), { recursive: true, encoding: "utf8" })
+  ...manualFiles()
     .filter((name) => name.endsWith(".md"))
     // Tests in test/package compile these pages, with the packages and files that they need.
     .filter((name) => name !== "guides/integrations.md" && name !== "guides/tutorial.md")

@@ -1,17 +1,13 @@
 /** The commands in README.md and docs have only arguments and options that exist. */
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { exitCodes } from "../../src/cli/failure.ts";
+import { manualFiles } from "../support/manual-files.ts";
 import { CliUnderTest } from "./cli-under-test.ts";
 
 const root = join(import.meta.dirname, "../..");
-const manual = [
-  "README.md",
-  ...readdirSync(join(root, "docs"), { recursive: true, encoding: "utf8" }).map((name) =>
-    join("docs", name),
-  ),
-]
+const manual = ["README.md", ...manualFiles().map((name) => join("docs", name))]
   .filter((name) => name.endsWith(".md"))
   .map((name) => readFileSync(join(root, name), "utf8"))
   .join("\n");

@@ -1,11 +1,12 @@
 /** The wrangler.toml of a new project, after the changes that the manual asks for. */
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { unstable_readConfig as readConfig } from "wrangler";
 import { projectFiles } from "../../src/cli/init/files.ts";
 import { parseSettings } from "../../src/protocol/settings.ts";
+import { manualFiles } from "../support/manual-files.ts";
 
 const root = join(import.meta.dirname, "../..");
 const folder = mkdtempSync(join(tmpdir(), "quorumkv-init-"));
@@ -54,7 +55,7 @@ test("the template has each commented setting of the repository's wrangler.toml"
 });
 
 /** The TOML blocks of the manual, except for whole files. */
-const fragments = readdirSync(join(root, "docs"), { recursive: true, encoding: "utf8" })
+const fragments = manualFiles()
   .filter((page) => page.endsWith(".md"))
   .flatMap((page) => {
     const blocks = readFileSync(join(root, "docs", page), "utf8").matchAll(/```toml\n([^`]*)```/g);

@@ -3,7 +3,8 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, posix, relative } from "node:path";
 import { beforeAll, expect, inject, test } from "vitest";
-import { root, run } from "./user-project.ts";
+import { manualFiles } from "../support/manual-files.ts";
+import { run } from "./user-project.ts";
 
 /** The text of each packed file, by its path in the package. */
 const packed = new Map<string, string>();
@@ -28,7 +29,7 @@ test("the package has the build and the whole manual, and no source files", () =
     "SECURITY.md",
     "package.json",
   ]);
-  const manual = filesIn(join(root, "docs")).filter((path) => !/\.ts$|^tsconfig/.test(path));
+  const manual = manualFiles().filter((path) => !/^[^/]+\.ts$|^tsconfig/.test(path));
   expect(paths.filter((path) => path.startsWith("docs/"))).toEqual(
     manual.map((path) => `docs/${path}`),
   );
