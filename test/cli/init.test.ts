@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { projectFiles } from "../../src/cli/init/files.ts";
 import { checkEmpty } from "../../src/cli/init/folder.ts";
+import { copyContents } from "../../src/cli/init/pack.ts";
 import { CliUnderTest } from "./cli-under-test.ts";
 
 const cli = new CliUnderTest();
@@ -91,4 +92,12 @@ test("a new project does not log every request and alarm of its replicas", () =>
   expect(files["wrangler.toml"]).toMatch(
     /^\[observability\.logs\]\n[^[]*^invocation_logs = false$/m,
   );
+});
+
+test("The copy that init packs leaves out the packages and secrets of an installed example", async () => {
+  const [from, to] = [join(parent, "example"), join(parent, "copy")];
+  mkdirSync(join(from, "node_modules/vite"), { recursive: true });
+  for (const name of ["README.md", ".dev.vars"]) writeFileSync(join(from, name), "");
+  await copyContents(from, to);
+  expect(readdirSync(to)).toEqual(["README.md"]);
 });

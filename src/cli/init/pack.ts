@@ -47,10 +47,14 @@ async function pack(copy: string, folder: string, signal: AbortSignal): Promise<
 }
 
 /** Copies no file modes: the copy of a read-only installation could not be deleted. npm makes `bin` executable. */
-async function copyContents(from: string, to: string): Promise<void> {
+export async function copyContents(from: string, to: string): Promise<void> {
   if (!(await stat(from)).isDirectory()) return writeFile(to, await readFile(from));
   await mkdir(to);
-  for (const name of await readdir(from)) await copyContents(join(from, name), join(to, name));
+  for (const name of await readdir(from)) {
+    // An example that was started in the clone has its own packages, secrets and data.
+    if (name === "node_modules" || name.startsWith(".")) continue;
+    await copyContents(join(from, name), join(to, name));
+  }
 }
 
 async function runNpm(
