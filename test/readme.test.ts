@@ -1,4 +1,4 @@
-/** The tables of README.md have the figures that the benchmarks have written to the manual. */
+/** README.md has the figures that the benchmarks have written to the manual. */
 import { expect, test } from "vitest";
 import { read } from "./support/imports.ts";
 
@@ -12,17 +12,15 @@ const rowsOf = (page: string, start: string): string[][] =>
 const readme = read("README.md");
 const cost = read("docs/reference/cost.md");
 const load = read("docs/reference/load.md");
+const performance = read("docs/reference/performance.md");
 const scattered = /<!-- scattered -->[^]*<!-- \/scattered -->/.exec(cost)![0];
 
 test.each([
   ["Read", "get", 1],
   ["Write", "put", 0],
-])("%s has the latency and the prices of scattered traffic", (name, method, column) => {
+])("%s has the prices of scattered traffic", (name, method, column) => {
   expect(rowsOf(scattered, "Requests a second")).toEqual([["1", "10", "100"]]);
-  const [at1, at10, at100] = rowsOf(scattered, `${method} |`)[0]!.map((cell) =>
-    cell.split(/ \(|\)/),
-  );
-  expect(rowsOf(readme, `${name}, median at 10 a second`)).toEqual([[at10![1]]]);
+  const [at1, , at100] = rowsOf(scattered, `${method} |`)[0]!.map((cell) => cell.split(/ \(|\)/));
   const others = ["Workers KV |", "one Durable Object |"].map(
     (row) => rowsOf(cost, row)[0]![column],
   );
@@ -30,24 +28,41 @@ test.each([
   expect(rowsOf(readme, `${name}s |`)).toEqual([prices]);
 });
 
-test("Failover is the longest gap after a crash of the leader", () => {
-  const gaps = rowsOf(load, "the leader dies at").map((cells) =>
-    Number(/longest gap: ([\d,]+) ms/.exec(cells.join())![1]!.replace(",", "")),
-  );
-  expect(rowsOf(readme, "Failover")).toEqual([[`${(Math.max(...gaps) / 1000).toFixed(1)} s`]]);
+test.each([
+  ["read", 0],
+  ["write", 1],
+])("The median %s is the range over the regions, for both stores", (name, column) => {
+  const ranges = rowsOf(performance, "12 calls a second |").map(([, ...cells]) => {
+    const medians = [0, 2, 4].map((region) => Number.parseInt(cells[region + column]!, 10));
+    return `${Math.min(...medians)} to ${Math.max(...medians)} ms`;
+  });
+  expect(rowsOf(readme, `Median ${name}`)).toEqual([ranges]);
+});
+
+test.each(["leader killed", "leader frozen"])("%s has the longest gaps of both stores", (fault) => {
+  const gaps = rowsOf(performance, `${fault} |`).map(([, gap]) => gap);
+  expect(rowsOf(readme, `No writes, ${fault}`)).toEqual([gaps]);
+});
+
+test("The description of the chart has the worst case of the store", () => {
+  const cases = /<!-- cases -->[^]*<!-- \/cases -->/.exec(
+    read("docs/internals/geography-simulation.md"),
+  )![0];
+  const failed = rowsOf(cases, "`").map((cells) => Number.parseFloat(cells[2]!));
+  expect(readme).toContain(`up to ${Math.round(Math.max(...failed))} % for quorumkv`);
 });
 
 test("A namespace takes the rate of small requests", () => {
-  const [rate] = rowsOf(readme, "Small requests a second, a tenth of them writes")[0]!;
+  const [, rate] = /serves ([\d,]+) small requests a second/.exec(readme)!;
   const [cells] = rowsOf(load, `${rate} requests a second, a tenth of them puts | 1 ms |`);
   expect(cells?.join()).toContain("succeed within 1 s: 100 %");
 });
 
 test.each([
-  ["Small requests a second, if objects", "requests a second, a tenth of them puts", 90],
-  ["Operations of a [shop", "operations of a shop", 99],
-])("Slow objects take the rate of the row %s", (row, traffic, percent) => {
-  const [rate] = rowsOf(readme, row)[0]!;
+  [/it serves\s([\d,]+),/, "requests a second, a tenth of them puts", 90],
+  [/([\d,]+) operations of a \[shop/, "operations of a shop", 99],
+])("Slow objects take the rate in %s", (pattern, traffic, percent) => {
+  const [, rate] = pattern.exec(readme)!;
   const [, result] = rowsOf(load, `${rate} ${traffic} | 4 ms |`)[0]!;
   expect(Number(/^succeed[^:]*: ([\d.]+) %/.exec(result!)![1])).toBeGreaterThan(percent);
 });
