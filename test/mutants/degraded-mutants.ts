@@ -59,6 +59,15 @@ export const degradedMutants: readonly PlatformMutant[] = [
     named: "its own overload",
   },
   {
+    name: "queued-probe-fails",
+    what: "the leader is ejected for the queue that its batchers allow",
+    in: "LeaderExamination.#probeLeader",
+    find: "this.isLeaderLoaded",
+    replace: "false",
+    caughtBy,
+    named: "may be its queue",
+  },
+  {
     name: "probes-never-end",
     what: "probes continue as long as they fail",
     in: "LeaderExamination.#continues",

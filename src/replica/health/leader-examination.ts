@@ -36,6 +36,9 @@ const durations = {
   suspicion: 5,
   /** A leader's report of high load counts for this long. */
   load: 4,
+  /** The probe of a loaded leader has probably waited in its queue if it ends between these two times. */
+  minQueued: 0.8,
+  maxQueued: 1.5,
   /** For this long, each ejection doubles `suspicion` for other leaders. A load that leaders do not report would otherwise make them rotate. */
   backoff: 1200,
 } as const;
@@ -241,12 +244,30 @@ export class LeaderExamination {
       this.#noteOpinion(findings, voter, response?.suspectedTerm);
     };
     const voters = hasFailed ? this.#otherVoters(leader) : [];
-    const [response] = await Promise.all([
-      peers.probe(leader, { writes }),
+    const [result] = await Promise.all([
+      this.#probeLeader(leader, writes),
       ...voters.map(probeVoter),
     ]);
-    if (response === null) failuresMs.push(sentMs);
-    return response !== null;
+    if (result === "failed") failuresMs.push(sentMs);
+    if (result === "queued") {
+      // The queue explains the earlier failures too, and the next leader would get the same queue.
+      failuresMs.length = 0;
+      voterFailures.clear();
+    }
+    return result !== "failed";
+  }
+
+  async #probeLeader(leader: NodeId, writes: boolean): Promise<"passed" | "queued" | "failed"> {
+    const { clock, driver, peers } = this.#ports;
+    const { contactTimeoutMs } = driver.raft.config;
+    const isLoaded = this.isLeaderLoaded;
+    const timeoutMs = isLoaded ? this.#ms("maxQueued") + this.#ms("round") : contactTimeoutMs;
+    const sentMs = clock.nowMs();
+    const response = await peers.probe(leader, { writes }, timeoutMs);
+    const tookMs = clock.nowMs() - sentMs;
+    if (isLoaded && tookMs >= this.#ms("minQueued"))
+      return tookMs < this.#ms("maxQueued") ? "queued" : "failed";
+    return response === null ? "failed" : "passed";
   }
 
   #noteOpinion(findings: Findings, voter: NodeId, suspectedTerm: number | undefined): void {

@@ -317,6 +317,27 @@ describe("The leader stays", () => {
     }));
 });
 
+test.each([
+  { delayMs: 500, newTerms: 0, result: "may be its queue, and the leader stays" },
+  { delayMs: 750, newTerms: 1, result: "is too long for a queue, and the leader is replaced" },
+])("[G3] Behind loaded batchers, a delay of $delayMs ms $result", async ({ delayMs, newTerms }) => {
+  const event = (world: GeographySimulation): void => {
+    world.degrade({ ...slowLeader, degree: delayMs });
+    void checkLeader(world, 9);
+  };
+  const { phases } = await runTraffic({
+    load: "large-values",
+    isolates: 10,
+    slowdown: 1,
+    vars: { BATCHERS: "on" },
+    phases: [
+      { perSecond: 60, seconds: 1 },
+      { perSecond: 60, seconds: 9, event },
+    ],
+  });
+  expect(phases[1]!.newTerms).toBe(newTerms);
+});
+
 test("[G1] Probes end after the last leader check, although they still fail", () =>
   asleep({}, async (world) => {
     world.links.set("shop/2 shop/1", "request");
