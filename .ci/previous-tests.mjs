@@ -18,6 +18,8 @@ const folders = ["test/client/", "test/cli/"];
 
 /** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
 const intendedDifferences = [
+  // This test lists all commands, and `status` is new.
+  "test/cli/foreign-responses.slow.test.ts: the table has every command that uses a store",
   // Through a binding, the store's parameter `timeout` is 50 ms below the call's timeout. These tests expect four fifths of it.
   "test/client/timeout.test.ts: With a binding the store gets a time within its limits",
   ...[
