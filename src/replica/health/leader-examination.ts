@@ -249,11 +249,8 @@ export class LeaderExamination {
       ...voters.map(probeVoter),
     ]);
     if (result === "failed") failuresMs.push(sentMs);
-    if (result === "queued") {
-      // The queue explains the earlier failures too, and the next leader would get the same queue.
-      failuresMs.length = 0;
-      voterFailures.clear();
-    }
+    // A queue is sometimes longer, which explains a few failures. The next leader would get the same queue.
+    if (result === "queued") failuresMs.shift();
     return result !== "failed";
   }
 

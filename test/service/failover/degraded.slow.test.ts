@@ -319,7 +319,7 @@ describe("The leader stays", () => {
 
 test.each([
   { delayMs: 500, newTerms: 0, result: "may be its queue, and the leader stays" },
-  { delayMs: 750, newTerms: 1, result: "is too long for a queue, and the leader is replaced" },
+  { delayMs: 700, newTerms: 1, result: "is too long for a queue, and the leader is replaced" },
 ])("[G3] Behind loaded batchers, a delay of $delayMs ms $result", async ({ delayMs, newTerms }) => {
   const event = (world: GeographySimulation): void => {
     world.degrade({ ...slowLeader, degree: delayMs });
