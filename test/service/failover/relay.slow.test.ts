@@ -118,6 +118,19 @@ test("[F1] Calls are direct again after the link has recovered", () =>
     expect(await relayed(world, () => increment(world))).toBe(0);
   }));
 
+test("[F1] Calls are direct again after the link has recovered, also without a pause", () =>
+  cutOff("request", "0", async (world) => {
+    const writeForAMinute = async (): Promise<void> => {
+      for (let i = 0; i < 30; i++) await Promise.all([increment(world), world.pause(2000)]);
+    };
+    // By the end, no call is left that the recovered link could still deliver.
+    await writeForAMinute();
+    expect(await relayed(world, () => increment(world))).toBeGreaterThan(0);
+    world.mend();
+    await writeForAMinute();
+    expect(await relayed(world, () => increment(world))).toBe(0);
+  }));
+
 test("[F1] Another follower takes over if the relay dies", () =>
   cutOff("error", "1000", async (world) => {
     let relay = "";
