@@ -28,7 +28,10 @@ export function serverOf({ fetch }: CliUnderTest): Server {
       body: body.length === 0 ? null : body,
     });
     response.writeHead(result.status, Object.fromEntries(result.headers)).flushHeaders();
-    Readable.from(result.body ?? []).pipe(response);
+    // Without the cancellation, the timers of a watch would go on, and reach the fake clock of a later test file.
+    const parts = result.body === null ? Readable.from([]) : Readable.fromWeb(result.body);
+    response.on("close", () => parts.destroy());
+    parts.pipe(response);
   };
   return createServer((request, response) => void serve(request, response));
 }
