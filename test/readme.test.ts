@@ -58,11 +58,14 @@ test("A namespace takes the rate of small requests", () => {
   expect(cells?.join()).toContain("succeed within 1 s: 100 %");
 });
 
-test.each([
-  [/it serves\s([\d,]+),/, "requests a second, a tenth of them puts", 90],
-  [/([\d,]+) operations of a \[shop/, "operations of a shop", 99],
-])("Slow objects take the rate in %s", (pattern, traffic, percent) => {
-  const [, rate] = pattern.exec(readme)!;
-  const [, result] = rowsOf(load, `${rate} ${traffic} | 4 ms |`)[0]!;
-  expect(Number(/^succeed[^:]*: ([\d.]+) %/.exec(result!)![1])).toBeGreaterThan(percent);
+test("Slow objects take the rate of small requests", () => {
+  const [, rate] = /it serves\s([\d,]+),/.exec(readme)!;
+  const [, result] = rowsOf(load, `${rate} requests a second, a tenth of them puts | 4 ms |`)[0]!;
+  expect(Number(/^succeed[^:]*: ([\d.]+) %/.exec(result!)![1])).toBeGreaterThan(90);
+});
+
+test("Slow objects serve the share of a shop's operations", () => {
+  const [, share, rate] = /([\d.]+) % of ([\d,]+) operations of a \[shop/.exec(readme)!;
+  const [, result] = rowsOf(load, `${rate} operations of a shop | 4 ms |`)[0]!;
+  expect(Number(/^succeed: ([\d.]+) %/.exec(result!)![1]).toFixed(1)).toBe(share);
 });
