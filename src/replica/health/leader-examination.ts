@@ -39,6 +39,8 @@ const durations = {
   /** The probe of a loaded leader has probably waited in its queue if it ends between these two times. */
   minQueued: 0.8,
   maxQueued: 1.5,
+  /** The timeout of that probe. It exceeds `maxQueued`, since a timer can fire early. */
+  loadedProbe: 1.52,
   /** For this long, each ejection doubles `suspicion` for other leaders. A load that leaders do not report would otherwise make them rotate. */
   backoff: 1200,
 } as const;
@@ -258,7 +260,7 @@ export class LeaderExamination {
     const { clock, driver, peers } = this.#ports;
     const { contactTimeoutMs } = driver.raft.config;
     const isLoaded = this.isLeaderLoaded;
-    const timeoutMs = isLoaded ? this.#ms("maxQueued") + this.#ms("round") : contactTimeoutMs;
+    const timeoutMs = isLoaded ? this.#ms("loadedProbe") : contactTimeoutMs;
     const sentMs = clock.nowMs();
     const response = await peers.probe(leader, { writes }, timeoutMs);
     const tookMs = clock.nowMs() - sentMs;
