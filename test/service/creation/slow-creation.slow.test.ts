@@ -26,3 +26,21 @@ describe.each([500, 1200, 1500])("If each creation takes %i ms", (creationMs) =>
     });
   });
 });
+
+test("A slow first attempt does not count against the write after the creation", () => {
+  const world = new GeographySimulation({ regions: replicas, vars, coldStartMs: 0 });
+  return world.run(async () => {
+    const create = async (name: string, timeoutMs: number) => {
+      const path = `/v1/ns/${name}/keys/a?timeout=${timeoutMs}`;
+      await world.ask("enam", "GET", path);
+      const slow = world.degrade({ region: "enam", kind: "latency", degree: 800 });
+      const creating = world.ask("enam", "PUT", path, { headers: { "If-None-Match": "*" } });
+      await world.pause(100);
+      world.recover(slow);
+      return creating;
+    };
+    await create("first", 5000);
+    const { ms } = await create("second", 5000);
+    expect((await create("third", Math.ceil(ms) + 500)).status).toBe(201);
+  });
+});

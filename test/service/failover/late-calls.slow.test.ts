@@ -287,3 +287,17 @@ test("[G7] Five replicas serve all calls beside a slow region and a lossy one", 
   expect(late.failures).toEqual([]);
   expect(late.writeMs.p50).toBeLessThan(500);
 });
+
+test("[W2] A write to a deleted namespace gets no copy, whose loss would forbid the creation", () =>
+  warm({}, async (world) => {
+    await world.succeed("enam", "DELETE", "?confirm=shop");
+    await get(world, 5000);
+    world.degrade({ ...fromEdge, to: "enam", degree: 600 });
+    const writing = increment(world, 5000);
+    await world.pause(100);
+    const lossy = world.degrade({ ...fromEdge, to: "enam", kind: "loss", degree: 1 });
+    await world.pause(450);
+    world.recover(lossy);
+    expect((await writing).status).toBe(200);
+    expect(await finalCount(world)).toBe("1");
+  }));

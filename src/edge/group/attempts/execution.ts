@@ -39,7 +39,7 @@ import { isBatchable, isLarge } from "../calls/batchable.ts";
 import { sendAlone } from "./deliver.ts";
 import { queueOf } from "./queue.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
-import { isLate } from "../calls/lateness.ts";
+import { dueMs, isLate } from "../calls/lateness.ts";
 import { nearestVoters } from "../calls/hedged-call.ts";
 import { checkOtherVoters, lateMsOf, mayBeStarting } from "../discovery/late-calls.ts";
 import { isClientRetry, isWrite, type RequestDraft } from "../draft.ts";
@@ -224,6 +224,8 @@ export class Execution {
       (id) => id !== leader && health.hasRespondedSince(id, startMs) && !health.isUnreachable(id),
     );
     const n = this.#copyCount;
+    // A lost copy would make a write ambiguous, which then must not create its namespace again.
+    if (known.leader.isDeleted && isWrite(this.#draft)) return null;
     if (leader === null || relays.length === 0 || mayBeStarting(this.#group, leader)) return null;
     if (n === copyPauses.length || !this.progress.hasTime() || !known.load.takeCopy()) return null;
     const paths = [leader, ...relays];
@@ -264,9 +266,11 @@ export class Execution {
     if (isAmbiguous(attempt)) progress.noteUnknownOutcome();
     if (attempt.result.type === "shed" && "replica" in target) this.#noteShed(target.replica);
     if (!hasResponse(attempt)) return attempt;
-    // A batcher's search for a missing group does not predict the time of the direct call that follows.
-    if ("replica" in target || attempt.result.type !== "missing")
-      progress.noteLatency(Date.now() - startMs);
+    // The cold starts and searches before the result `missing` do not predict the time of the call after the creation.
+    const latencyMs = Date.now() - startMs;
+    if (attempt.result.type !== "missing") progress.noteLatency(latencyMs);
+    else if ("replica" in target)
+      progress.noteLatency(Math.min(latencyMs, dueMs(this.#group, target.replica, "late")));
     known.noteSequence(sequence, servedBy.epoch);
     known.noteState(servedBy.replica, { epoch: servedBy.epoch, revision });
     return attempt;

@@ -27,9 +27,15 @@ type Presence =
 export class KnownLeader {
   #presence: Presence = { type: "unknown" };
   #reader: string | null = null;
+  #isDeleted = false;
 
   get presence(): Presence["type"] {
     return this.#presence.type;
+  }
+
+  /** True if the group exists, but its namespace was deleted. */
+  get isDeleted(): boolean {
+    return this.#isDeleted;
   }
 
   /** The leader of the group; null if none is known. */
@@ -72,8 +78,10 @@ export class KnownLeader {
     { servedBy, results, leader }: Pick<ClientBatchResult, "servedBy" | "results" | "leader">,
     bootstrapReplicaId: string,
   ): void {
-    const { replica, term } = servedBy;
+    const { replica, term, role, deletedAt } = servedBy;
     const [result] = results;
+    // A follower that names no deletion may not have applied it yet.
+    if (deletedAt !== undefined || role === "leader") this.#isDeleted = role === "none";
     if (result?.type === "notLeader") return this.observeHint(leader ?? result.leader, term);
     if (leader === replica) return this.#noteLeader(replica, term);
     if (leader !== undefined) return this.observeHint(leader, term);
