@@ -98,6 +98,23 @@ describe("[H8] A new isolate finds a healthy majority", () => {
       await expectService(world);
     }));
 
+  test.each(["", "&consistency=bounded&max_staleness=1s"])(
+    "within 2 s if two entry replicas are gone, and the third hangs (%s)",
+    (level) =>
+      inStore({ coldStartMs: 0 }, async (world) => {
+        await add(
+          world,
+          "shop",
+          { replaces: "1", region: "eeur" },
+          { replaces: "2", region: "weur" },
+        );
+        await add(world, "shop", { replaces: "3", region: "weur" });
+        for (const id of ["1", "2"]) world.strike(id, "dead");
+        world.strike("3", "silent");
+        expect((await ask(world, "GET", `/keys/a?timeout=2s${level}`)).status).toBe(200);
+      }),
+  );
+
   test("if the main signposts are lost too, also of the registry", () =>
     inStore({}, async (world) => {
       const { token } = await createToken(world);

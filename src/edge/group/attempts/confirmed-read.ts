@@ -36,7 +36,7 @@ import { Deadline } from "../../deadline.ts";
 import { nearestVoters, waitUnlessLate } from "../calls/hedged-call.ts";
 import { dueMs, mayBeEvicted, reaches, roundTripTo } from "../calls/lateness.ts";
 import { unlessReplaced } from "../discovery/late-calls.ts";
-import { bypassSilentEntries } from "../discovery/signposts.ts";
+import { bypassSilentEntries, noteLostEntries } from "../discovery/signposts.ts";
 import type { GroupLoad } from "../known/group-load.ts";
 import { sortByLatency } from "../regions.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
@@ -126,10 +126,13 @@ export class ConfirmedRead {
     const nearest = (await this.#isStarting(id, response)) ? null : await response;
     if (nearest !== null && hasResults(nearest) && nearest.claim === undefined) return nearest;
     if (this.#fatalError !== null) return this.#fail();
-    const batch =
-      (nearest && (await this.#readAtFewest(nearest))) ??
-      (await this.#readAtAll(this.#group.voters.map((voter) => voter.id)));
-    return batch ?? this.#fail();
+    const batch = nearest && (await this.#readAtFewest(nearest));
+    if (batch !== null) return batch;
+    const reading = this.#readAtAll(this.#group.voters.map((voter) => voter.id));
+    let lost = 0;
+    for (const read of this.#reads.values())
+      void read.then((each) => each ?? noteLostEntries(this.#group, ++lost, this.#deadline));
+    return (await reading) ?? this.#fail();
   }
 
   /** Reads at the known leader or reader, and at all voters if that fails. */

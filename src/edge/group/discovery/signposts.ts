@@ -72,6 +72,16 @@ export async function hasReferral(
   return isFound || (isConclusive ? false : null);
 }
 
+/**
+ * Asks the signposts in the background once a read has failed at a majority of the entry replicas. The group may have left
+ * them, and a search would begin only after the last of them has timed out.
+ */
+export function noteLostEntries(group: ReplicaGroupClient, lost: number, deadline: Deadline): void {
+  const isMajority = lost === Math.floor(group.members.length / 2) + 1;
+  if (isMajority && group.known.voters.length === 0 && !deadline.isOver)
+    group.waitUntil(hasReferral(group, "main", deadline));
+}
+
 /** Entry replicas that share a region count as silent after this time, in ms. */
 const silentEntriesMs = 600;
 

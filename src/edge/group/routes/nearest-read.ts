@@ -10,7 +10,7 @@ import type { AcceptedState, ConsistencyLevel } from "../../../protocol/client.t
 import { ifCompleted } from "../attempt.ts";
 import { askNearest, nearestVoters } from "../calls/hedged-call.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
-import { hasReferral } from "../discovery/signposts.ts";
+import { noteLostEntries } from "../discovery/signposts.ts";
 import { type Attempts, onlyTo } from "../attempts/execution.ts";
 import type { KnownGroup } from "../known/known-group.ts";
 import type { Region } from "../regions.ts";
@@ -24,28 +24,26 @@ interface NearestRead {
   readonly canHedge: boolean;
 }
 
+/** A route waits for at most half of the remaining time, so that any number of hanging replicas leaves time for the next. */
+const waitMsOf = ({ progress }: Attempts): number =>
+  Math.min(progress.attemptMs, progress.deadline.leftMs / 2);
+
 /** Asks the voters in order of their distance. Returns null if none serves the read in time. */
 export function readAtNearest(
   group: ReplicaGroupClient,
   execution: Attempts,
   { level, from, canHedge }: NearestRead,
 ): Promise<Completed | null> {
-  const { attemptMs, deadline } = execution.progress;
+  const { deadline } = execution.progress;
   const [nearest] = nearestVoters(group, from);
   const also =
     canHedge && !isKnownToServe(group.known, nearest!, level) ? group.known.leader.server : null;
   let failures = 0;
   return askNearest(group, { from, canHedge, also }, async (replica) => {
-    // The route waits for at most half of the remaining time, so that any number of hanging replicas
-    // leaves time for the next.
-    const waitMs = Math.min(attemptMs, deadline.leftMs / 2);
+    const waitMs = waitMsOf(execution);
     const attempt = await execution.run(onlyTo({ replica, level, waitMs }));
     if (attempt?.result.type === "shed") execution.progress.throwIfFatal(attempt);
-    // The group may have left its entry replicas, and a search would begin only after the last of them has timed out.
-    const isMajorityLost =
-      attempt?.result.type === "lost" && ++failures === Math.floor(group.members.length / 2) + 1;
-    if (isMajorityLost && group.known.voters.length === 0)
-      group.waitUntil(hasReferral(group, "main", deadline));
+    if (attempt?.result.type === "lost") noteLostEntries(group, ++failures, deadline);
     return ifCompleted(attempt);
   });
 }
@@ -65,7 +63,7 @@ export async function readBoundedAtNearest(
   // Only one replica serves a namespace that does not exist.
   if (group.known.leader.presence === "missing") return null;
   const replica = nearestVoters(group, from)[0]!;
-  const attempt = await execution.run(onlyTo({ replica, accepts }));
+  const attempt = await execution.run(onlyTo({ replica, accepts, waitMs: waitMsOf(execution) }));
   execution.progress.throwIfFatal(attempt);
   return ifCompleted(attempt);
 }
