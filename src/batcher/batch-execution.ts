@@ -24,7 +24,14 @@ import {
   withoutResponse,
 } from "../edge/group/attempt.ts";
 import { deliver, failedAttempt } from "../edge/group/attempts/deliver.ts";
-import { isLate, maxDelayMs, mayBeEvicted, startingMs } from "../edge/group/calls/lateness.ts";
+import { findRelay } from "../edge/group/calls/find-relay.ts";
+import {
+  dueMs,
+  isLate,
+  maxDelayMs,
+  mayBeEvicted,
+  startingMs,
+} from "../edge/group/calls/lateness.ts";
 import type { ReplicaGroupClient } from "../edge/group/calls/client.ts";
 import { sendClientBatch } from "../edge/group/calls/client-batch.ts";
 import { checkOtherVoters } from "../edge/group/discovery/late-calls.ts";
@@ -33,7 +40,7 @@ import type { ReplicaTarget, NextTarget } from "../edge/group/attempts/execution
 import { RequestProgress } from "../edge/group/attempts/progress.ts";
 import { readBoundedAtNearest } from "../edge/group/routes/nearest-read.ts";
 import { writeMsViaLeader } from "../edge/group/known/fastest-follower.ts";
-import { type HeldRequest, weightOf } from "./held-request.ts";
+import { type HeldRequest, refusalOfFloor, weightOf } from "./held-request.ts";
 import type { Pace } from "./pace.ts";
 import { kindOf } from "../edge/group/known/request-kind.ts";
 import { changesAskedBy, changesFor, mergeChangesRequests } from "./shared-changes.ts";
@@ -109,10 +116,20 @@ class BatchExecution {
       const target: ReplicaTarget | null = await route(last);
       if (last !== null && last.result.type !== "dropped") this.#pace.noteFailover();
       if (target !== null) this.#returnLateWrites(target.replica, Date.now() - startMs);
+      this.#returnOldFloors();
       if (target === null || this.isComplete || !this.progress.hasTime()) break;
       last = await this.#attemptUntilServed(target);
     }
     return last;
+  }
+
+  /** Checks the floors that a new batcher could not check before its search. Once sent, a write may never get a new one. */
+  #returnOldFloors(): void {
+    for (const held of this.#open) {
+      if (!held.hasUncheckedFloor || held.mayBeApplied) continue;
+      const refusal = refusalOfFloor(held.request, this.#group.known.sequence ?? 0);
+      if (refusal !== null) held.end(refusal);
+    }
   }
 
   /**
@@ -137,18 +154,33 @@ class BatchExecution {
     }
   }
 
-  /** Repeats a late call that a later one has overtaken. It is lost, since a queue delays calls in their order. */
+  /** Repeats a late call that a later call or a relay has overtaken. It is lost, since a queue delays calls in their order. */
   async #attemptUntilServed(target: ReplicaTarget): Promise<Attempt> {
     const startMs = Date.now();
     // A call that was given up must not keep one of the object's six connections.
     const ended = new AbortController();
     const sending = this.#attempt(target, ended.signal);
-    for (let ms = this.#pace.callMs + maxDelayMs; await isLate(sending, ms); ms = maxDelayMs / 3)
+    let relaying: Promise<void> | null = null;
+    for (let ms = this.#pace.callMs + maxDelayMs; await isLate(sending, ms); ms = maxDelayMs / 3) {
       if (this.#pace.hasServedCallAfter(startMs)) ended.abort();
+      relaying ??= this.#endIfRelayed(startMs, ended);
+    }
     const attempt = await sending;
     const isOvertaken = ended.signal.aborted && attempt.result.type === "lost";
     ended.abort();
     return isOvertaken && !this.isComplete ? this.#attemptUntilServed(target) : attempt;
+  }
+
+  /** Ends a silent direct call if a relay reaches the leader. Returns null if there is no reason to look for one yet. */
+  #endIfRelayed(startMs: number, ended: AbortController): Promise<void> | null {
+    const group = this.#group;
+    const { leader, load } = group.known;
+    const { id } = leader;
+    if (id === null || load.explainsDelays || group.health.relayTo(id) !== null) return null;
+    if (Date.now() - startMs < dueMs(group, id, "silent")) return null;
+    return findRelay(group, id, this.progress.deadline.until(ended.signal)).then((isFound) => {
+      if (isFound) ended.abort();
+    });
   }
 
   async #attempt(target: ReplicaTarget, signal: AbortSignal): Promise<Attempt> {

@@ -10,8 +10,6 @@
  * ambiguous. A batcher keeps no values, and responds only when a replica has. So a batcher that crashes or hangs is a
  * lost attempt like any other. Without requests it has no timer, and the platform evicts it.
  */
-import { isClientCommand } from "../kv/command.ts";
-import { dedupWindowSize } from "../kv/dedup/dedup-window.ts";
 import type { ClientRequest } from "../protocol/client.ts";
 import { fromBytes, toBytes } from "../protocol/codec.ts";
 import { logErrorOf } from "../protocol/error-log.ts";
@@ -34,7 +32,7 @@ import type { Region } from "../edge/group/regions.ts";
 import { reportIntervalMs } from "../edge/group/known/request-counts.ts";
 import type { BatcherAdvice } from "../edge/group/known/batcher-address.ts";
 import { sendBatch } from "./batch-execution.ts";
-import { HeldRequest } from "./held-request.ts";
+import { HeldRequest, refusalOfFloor } from "./held-request.ts";
 import { Lane } from "./lane.ts";
 import {
   type BatcherRequest,
@@ -47,9 +45,6 @@ import { Scaling } from "./scaling.ts";
 
 /** The most batches in flight. If their replica hangs, one of an object's six connections remains for leader checks. */
 const maxBatches = 5;
-
-/** A first attempt needs a floor within half of the window of retries, or a retry could expire. */
-const maxFloorLag = dedupWindowSize / 2;
 
 /**
  * The range of a batch's limit, in small requests. The smallest batch costs a replica twice as much as its call, so a smaller
@@ -188,10 +183,11 @@ class Batcher {
     // The call has waited for too long, or a clock is wrong. Replicas must then see the edge's clock.
     if (holdMs <= 0 || -ageMs > call.holdMs)
       return withoutResponse(this.#scaling.isSaturated ? "overloaded" : "declined");
-    if (isClientCommand(request) && isFirstAttempt && sequence - request.floor > maxFloorLag)
-      return { ...withoutResponse("notSent"), result: { type: "expired" }, sequence };
+    const refusal = isFirstAttempt ? refusalOfFloor(request, sequence) : null;
+    if (refusal !== null) return refusal;
     const lane = this.#laneOf(request);
     const held = new HeldRequest(request, holdMs, lane.pace.scanCost);
+    held.hasUncheckedFloor = isFirstAttempt && this.#known.sequence === null;
     lane.add(held);
     this.#sendDueBatches();
     return held.ended;

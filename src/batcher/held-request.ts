@@ -1,3 +1,5 @@
+import { isClientCommand } from "../kv/command.ts";
+import { dedupWindowSize } from "../kv/dedup/dedup-window.ts";
 import type { ClientRequest } from "../protocol/client.ts";
 import { costOf, isExpensive, isScan, smallCostOf } from "../protocol/cost.ts";
 import { type Attempt, withoutResponse } from "../edge/group/attempt.ts";
@@ -6,6 +8,15 @@ import { requestBytes } from "../edge/group/calls/batchable.ts";
 /** Expresses a cost as a whole number of small requests. */
 export const weightOf = (request: ClientRequest, cost: number): number =>
   Math.max(1, Math.round(cost / smallCostOf(request)));
+
+/** A first attempt needs a floor within half of the window of retries, or a retry could expire. */
+const maxFloorLag = dedupWindowSize / 2;
+
+/** Returns the refusal of a first attempt whose floor is too old; otherwise null. */
+export const refusalOfFloor = (request: ClientRequest, sequence: number): Attempt | null =>
+  isClientCommand(request) && sequence - request.floor > maxFloorLag
+    ? { ...withoutResponse("notSent"), result: { type: "expired" }, sequence }
+    : null;
 
 /**
  * A request that a batcher holds until it has a result, or its time is over.
@@ -24,6 +35,8 @@ export class HeldRequest {
   readonly ended: Promise<Attempt>;
   /** True while a call carries the request, and after a call that has had no definite result for it. */
   mayBeApplied = false;
+  /** True for a first attempt that has arrived before the batcher knew a sequence number. */
+  hasUncheckedFloor = false;
   #hasEnded = false;
   readonly #resolve: (attempt: Attempt) => void;
   readonly #timer: ReturnType<typeof setTimeout>;

@@ -170,3 +170,33 @@ test("Requests that search for a leader at the same time share their leader chec
     await Promise.all(Array.from({ length: 100 }, () => increment(world)));
     expect(pokes).toBeLessThan(100);
   }));
+
+describe.each(["request", "response", "error"] as const)("With a fault of each %s,", (fault) => {
+  test.each(["/cluster/members", "/cluster"])("[F2] a new edge finds the leader for %s", (path) =>
+    cutOff(fault, "1000", async (world) => {
+      world.forget();
+      const { text } = await world.succeed("eeur", "GET", `${path}?timeout=2s`);
+      expect(JSON.parse(text)).toMatchObject({ leader: "1", term: 1 });
+    }),
+  );
+});
+
+test("[W2] A read of the retention gets copies, since only the leader may serve it", () =>
+  cutOff("response", "0", async (world) => {
+    expect((await world.succeed("eeur", "GET", "/history")).ms).toBeLessThan(1000);
+  }));
+
+test("[F1] A late direct call leaves the relay that another request has found", () =>
+  cutOff("response", "0", async (world) => {
+    // A compaction gets no copies.
+    const late = world.succeed("eeur", "POST", "/compact?timeout=4s");
+    await world.pause(300);
+    await increment(world);
+    await world.pause(500);
+    let direct = 0;
+    world.observeCalls(
+      ({ from, to }) => void (direct += Number(from === "eeur" && to === "shop/1")),
+    );
+    await late;
+    expect(direct).toBe(0);
+  }));

@@ -299,6 +299,14 @@ describe("Writes", () => {
       expect(writesIn(seen.batches)).toEqual([accepted!.call.request]);
     }));
 
+  test("[N2] A new batcher sends no old floor either", () =>
+    withBatchers(async (world) => {
+      await raiseSequence(world);
+      const seen = observe(world);
+      expect((await increment(world, "oc")).status).toBe(200);
+      expect(writesIn(seen.batches).map(({ floor }) => floor > 16_384)).toEqual([true]);
+    }));
+
   test("[N2] The floor of an ambiguous write stays", () =>
     withBatchers(async (world) => {
       await put(world, "1", "enam", 1);

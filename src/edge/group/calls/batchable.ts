@@ -7,7 +7,7 @@ import {
 } from "../../../kv/command.ts";
 import type { Condition } from "../../../kv/condition.ts";
 import type { TransactionSpec } from "../../../kv/transaction.ts";
-import type { ClientRequest } from "../../../protocol/client.ts";
+import { type ClientRequest, isConfirmable } from "../../../protocol/client.ts";
 import { isWrite, type RequestDraft } from "../draft.ts";
 
 /** A larger request would be a large part of a batch. Only a batcher under overload keeps it waiting for its turn. */
@@ -56,7 +56,7 @@ export const isLarge = (request: ClientRequest | RequestDraft): boolean =>
 
 /** True if a request may be in flight several times. Only the copy that executes a write would get the values that it reads. */
 export const canBeCopied = (draft: RequestDraft): boolean =>
-  isBatchable(draft) &&
+  (isBatchable(draft) || (!isWrite(draft) && isConfirmable(draft))) &&
   !isLarge(draft) &&
   !(isWrite(draft) && returnsValues(draft as ClientCommand));
 

@@ -84,7 +84,7 @@ export async function send<T>(group: ReplicaGroupClient, call: Call): Promise<T>
     const isRefused = error instanceof RefusedCall && (error.status === 400 || error.isRelayBusy);
     // These errors say nothing about the relay's path to the replica.
     if (!isCancelled && !isRefused && !isCallerLimit(error) && !isOverloaded(error))
-      health.forgetRelay(id);
+      health.forgetRelay(id, relay);
     throw error;
   });
 }

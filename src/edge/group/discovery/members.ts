@@ -4,6 +4,7 @@
  *
  * The group may have other members than the isolate knows or the settings name. So the search begins with
  * both sets, and continues with each replica that a status names, and with the signposts if no majority responds.
+ * If no leader responds, the missing members are also asked through relays.
  * The newest configuration found decides who the members are; if there is none, a referral or the settings do.
  * A namespace counts as existing when in doubt, because replicas that do not respond may have its data.
  */
@@ -19,6 +20,8 @@ import { Problem } from "../../problem.ts";
 import { Deadline } from "../../deadline.ts";
 import { waitUnlessLate } from "../calls/hedged-call.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
+import { findRelay } from "../calls/find-relay.ts";
+import { reaches } from "../calls/lateness.ts";
 import { checkLeader, fetchStatus, peekStatus, type StatusCall } from "../calls/status.ts";
 import { manage } from "../calls/management.ts";
 import { membersUnavailable } from "../result.ts";
@@ -59,6 +62,7 @@ export async function fetchMemberStatuses(
   const shared = timeoutMs < statusTimeoutMs ? new Deadline(timeoutMs, complete.signal) : null;
   const statuses = new Map<string, StatusResult | null>();
   const calls = new Map<string, Promise<unknown>>();
+  const deadlines = new Map<string, Deadline>();
   const visit = async ({ id }: Member): Promise<void> => {
     if (statuses.has(id) || complete.signal.aborted) return;
     statuses.set(id, null);
@@ -66,13 +70,29 @@ export async function fetchMemberStatuses(
     // Any error means that the replica is unreachable.
     const call = fetchOne(group, id, deadline).catch(() => null);
     calls.set(id, call);
-    const status = await call;
+    deadlines.set(id, deadline);
+    await record(id, await call);
+  };
+  const record = async (id: string, response: StatusResult | null): Promise<void> => {
+    const status = response ?? statuses.get(id) ?? null;
     statuses.set(id, status);
     // Do not wait for other replicas, which may have left the group long ago.
     if (haveAllMembersResponded(statuses)) complete.abort();
     // The signposts need not wait for a replica that hangs.
     else if (needed !== "creation" && isMissing()) consulting ??= consult("main");
-    await Promise.all([...membersIn(status).map(visit), needed !== "all" && skipLate()]);
+    const visits = membersIn(status).map(visit);
+    if (status?.type === "status") relaying ??= relayUnlessLed();
+    await Promise.all([...visits, needed !== "all" && skipLate()]);
+  };
+  const relayUnlessLed = async (): Promise<void> => {
+    await Promise.all([...calls].map(([id, call]) => reaches("late", group, id, call)));
+    if (complete.signal.aborted || newestLeader(shown()) !== null) return;
+    const absent = shown().filter(({ member, status }) => status === null && calls.has(member.id));
+    await Promise.all(absent.map(({ member }) => relayTo(member.id, deadlines.get(member.id)!)));
+  };
+  const relayTo = async (id: string, deadline: Deadline): Promise<void> => {
+    if (await findRelay(group, id, deadline))
+      await record(id, await fetchOne(group, id, deadline).catch(() => null));
   };
   const skipLate = async (): Promise<void> => {
     if (complete.signal.aborted || !showNewestState(statuses)) return;
@@ -93,7 +113,9 @@ export async function fetchMemberStatuses(
       referred.push(...membersIn(status).map(visit));
     });
   let consulting: Promise<boolean> | undefined;
+  let relaying: Promise<void> | undefined;
   await Promise.all([...group.voters, ...group.members].map(visit));
+  await relaying;
   // A minority may have been removed without knowing it.
   if (majorityIn(statuses) === null && !(isMissing() && needed === "creation")) {
     const isConclusive = await (consulting ??= consult("main"));
@@ -105,6 +127,7 @@ export async function fetchMemberStatuses(
     if (isLost && group.settings.remoteReplicas === null) await consult("all");
   }
   await Promise.all(referred);
+  await relaying;
   repairReferrals(group, statuses);
   return shown();
 }

@@ -155,8 +155,9 @@ export class ReplicaHealth {
     Object.assign(this.#of(id), changes).relay = { id: relay, probedMs: Date.now() };
   }
 
-  forgetRelay(id: string): void {
-    this.#of(id).relay = null;
+  /** Forgets the path on which a call has failed. A relay that another request has found meanwhile stays. */
+  forgetRelay(id: string, failed: string | null): void {
+    if (this.relayTo(id) === failed) this.#of(id).relay = null;
   }
 
   /** Besides `noteFailure`, only reports from elsewhere call this. */

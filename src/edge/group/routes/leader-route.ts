@@ -52,8 +52,8 @@ export class LeaderRoute {
   /** The replica whose shed call has counted as a failure, and has led to the search; null without one. */
   #shedding: string | null = null;
   readonly #search: LeaderSearch;
-  /** The replica of the last attempt, and the term of the known leader and the known voters when that attempt began. */
-  #asked = { replica: "", term: 0, voters: "" };
+  /** The replica of the last attempt, and what the isolate knew when that attempt began: the leader's term, the voters, and the relay. */
+  #asked = { replica: "", term: 0, voters: "", relay: null as string | null };
   #dropCount = 0;
   #firstDropMs: number | null = null;
 
@@ -110,7 +110,8 @@ export class LeaderRoute {
     const group = this.#group;
     const { leader, load } = group.known;
     const { replica } = target;
-    this.#asked = { replica, term: leader.term, voters: this.#voterIds };
+    const relay = group.health.relayTo(replica);
+    this.#asked = { replica, term: leader.term, voters: this.#voterIds, relay };
     // A replica without a group executes a write without recording its result, so it must get no copy.
     const mayCopy =
       this.#mayCopy &&
@@ -191,7 +192,7 @@ export class LeaderRoute {
 
   async #after(failed: Attempt): Promise<Target | null> {
     const { leader } = this.#group.known;
-    const { replica, term } = this.#asked;
+    const { replica, term, relay } = this.#asked;
     const { result, servedBy } = failed;
     if (result.type !== "shed") this.#progress.throwIfFatal(failed);
     if (this.#isHandedOver() && result.type !== "missing") return null;
@@ -210,7 +211,7 @@ export class LeaderRoute {
     }
     // A late leader may only be far, and the next write would need a further call to find it.
     if (result.type !== "lost") leader.forget(replica);
-    else if (failed.isLate === true) this.#group.health.forgetRelay(replica);
+    else if (failed.isLate === true) this.#group.health.forgetRelay(replica, relay);
     else this.#group.known.noteLostCall(replica);
     if (result.type === "notLeader" || result.type === "missing")
       this.#search.noteTerm(servedBy.term);
