@@ -77,3 +77,30 @@ test("[N9] An edge leaves a batcher that reaches the leader only through a relay
     relayed = 0;
     expect([(await put()).status, relayed]).toEqual([200, 0]);
   }));
+
+test.each(["loss", "lost-responses"] as const)(
+  "[F2] A new batcher passes a cut link to the leader within one request (%s)",
+  (kind) =>
+    inWorld({ weather, vars: { BATCHERS: "on" } }, async (world) => {
+      world.degrade({ from: "weur", to: "enam", kind, degree: 1 });
+      // The edge reaches no other batcher, and no replica that could relay.
+      for (const to of ["wnam", "eeur"] as const)
+        world.degrade({ from: "weur", to, callers: "edges", kind, degree: 1 });
+      const body = JSON.stringify({ then: [{ op: "increment", key: "a" }] });
+      await world.succeed("weur", "POST", "/txn?timeout=2s", { body });
+      expect((await world.succeed("enam", "GET", "/keys/a")).text).toBe("2");
+      expect(await world.describe(world.replica("1"))).toMatchObject({ role: "leader", term: 1 });
+    }),
+);
+
+test("A write that a batcher returns from a deleted namespace skips a former leader", () =>
+  inWorld({ vars: { BATCHERS: "on" } }, async (world) => {
+    // This request bypasses the batchers, so the edge knows the leader.
+    await world.succeed("weur", "GET", "/cluster/members");
+    await world.succeed("wnam", "POST", "/cluster/leader", { body: '{"replica":"2"}' });
+    await world.succeed("wnam", "DELETE", "?confirm=shop");
+    await world.pause(5000);
+    world.strike("1", "dead");
+    await world.pause(60_000);
+    expect((await world.ask("weur", "PUT", "/keys/a", { body: "2" })).status).toBe(201);
+  }));

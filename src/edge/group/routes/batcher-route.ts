@@ -149,6 +149,8 @@ export async function sendThroughBatchers(
   // The batcher has found that there is no group, so the edge need not search for one again.
   if (last?.result.type === "missing") {
     group.known.leader.observeBatch({ ...last, results: [last.result] }, group.bootstrapReplicaId);
+    // The group of a deleted namespace has a leader. An attempt at an outdated one could make the write ambiguous.
+    group.known.leader.observeHint(last.servedBy.replica, last.servedBy.term);
     // The batcher and the replicas may have needed a cold start each, and a third in sequence would leave too little time.
     preloadVoters(registryOf(group), []);
     // A new store needs the signposts of its registry too.
