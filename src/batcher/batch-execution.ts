@@ -9,6 +9,7 @@
  *   meanwhile the edge may have had the write applied elsewhere.
  * - No batch is marked as a first attempt, and none creates a namespace.
  */
+import { isClientCommand, returnsValues } from "../kv/command.ts";
 import { type ClientBatchResult, type ClientRequest, isBoundedRead } from "../protocol/client.ts";
 import { maxColdStartMs } from "../protocol/cold-starts.ts";
 import { costOf, extraCallsOf, isScan } from "../protocol/cost.ts";
@@ -174,12 +175,15 @@ class BatchExecution {
   /** Ends a silent direct call if a relay reaches the leader. Returns null if there is no reason to look for one yet. */
   #endIfRelayed(startMs: number, ended: AbortController): Promise<void> | null {
     const group = this.#group;
-    const { leader, load } = group.known;
-    const { id } = leader;
-    if (id === null || load.explainsDelays || group.health.relayTo(id) !== null) return null;
+    const { id, isDeleted } = group.known.leader;
+    // A write that has become ambiguous must not create a deleted namespace again.
+    if (id === null || isDeleted || group.health.relayTo(id) !== null) return null;
     if (Date.now() - startMs < dueMs(group, id, "silent")) return null;
     return findRelay(group, id, this.progress.deadline.until(ended.signal)).then((isFound) => {
-      if (isFound) ended.abort();
+      // Only the call that executes a write gets the values that it reads.
+      const needsCall = ({ request }: HeldRequest): boolean =>
+        isClientCommand(request) && returnsValues(request);
+      if (isFound && !this.#open.some(needsCall)) ended.abort();
     });
   }
 

@@ -43,7 +43,7 @@ const fetchLeaderStatus = async (
   statusMs: number,
   { mayBeDeleted = false }: RequestedMemberChange,
 ): Promise<ReplicaStatus> =>
-  newestLeaderOrThrow(await fetchGroupMembers(group, statusMs, mayBeDeleted));
+  newestLeaderOrThrow(await fetchGroupMembers(group, statusMs, mayBeDeleted, "leader"));
 
 /**
  * Changes the members of a group, and waits until the change completes or the time limit is

@@ -8,6 +8,7 @@ import {
   isNotFound,
   type MemberWithStatus,
   namespaceNotFound,
+  type Needed,
   newestLeader,
   newestLeaderOrThrow,
   waitForLeader,
@@ -29,8 +30,9 @@ export async function fetchGroupMembers(
   group: ReplicaGroupClient,
   timeoutMs: number,
   mayBeDeleted: boolean,
+  needed: Needed = "all",
 ): Promise<readonly MemberWithStatus[]> {
-  const members = await fetchMemberStatuses(group, timeoutMs);
+  const members = await fetchMemberStatuses(group, timeoutMs, undefined, needed);
   if (isGroupMissing(group, members, mayBeDeleted)) throw namespaceNotFound(group.namespace);
   return members;
 }
@@ -45,7 +47,7 @@ export async function waitForGroupLeader(
   if (!mayBeDeleted) return (await waitForLeader(group, statusMs, deadline)).leader;
   let members: readonly MemberWithStatus[] = [];
   for await (const _ of deadline.attempts(maxBackoffMs)) {
-    members = await fetchGroupMembers(group, statusMs, true);
+    members = await fetchGroupMembers(group, statusMs, true, "leader");
     if (newestLeader(members) !== null || !group.canReplicasRun) break;
   }
   return newestLeaderOrThrow(members);

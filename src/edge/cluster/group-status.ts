@@ -1,6 +1,6 @@
 import type { ReplicaStatus } from "../../protocol/management.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { describeReplica } from "../group/calls/status.ts";
+import { describeReplica, type StatusCall } from "../group/calls/status.ts";
 import {
   fetchMemberStatusesOrThrow,
   type MemberWithStatus,
@@ -23,16 +23,17 @@ export async function fetchGroupStatus(
   timeoutMs: number,
 ): Promise<GroupStatus> {
   const asleep = new Set<string>();
-  const members = await fetchMemberStatusesOrThrow(group, timeoutMs, async (_, id, deadline) => {
+  const describe: StatusCall = async (_, id, deadline) => {
     const { status, metrics } = await describeReplica(group, id, deadline);
     if (status.type === "status" && metrics?.isAsleep === true) asleep.add(id);
     return status;
-  });
+  };
+  const members = await fetchMemberStatusesOrThrow(group, timeoutMs, describe, "leader");
   if (asleep.size === 0) return { members, leader: newestLeader(members), isAsleep: false };
   const areAllAsleep = statusesOf(members).every(({ id }) => asleep.has(id));
   const leader = areAllAsleep ? findRestingLeader(members) : null;
   if (leader === null) {
-    const woken = await fetchMemberStatusesOrThrow(group, timeoutMs);
+    const woken = await fetchMemberStatusesOrThrow(group, timeoutMs, undefined, "leader");
     return { members: woken, leader: newestLeader(woken), isAsleep: false };
   }
   return { members: members.map((each) => restAround(leader.id, each)), leader, isAsleep: true };

@@ -171,9 +171,9 @@ test("Requests that search for a leader at the same time share their leader chec
     expect(pokes).toBeLessThan(100);
   }));
 
-describe.each(["request", "response", "error"] as const)("With a fault of each %s,", (fault) => {
+describe.each(cases)("With a fault of each %s and SLEEP_AFTER_MS=%s,", (fault, sleepMs) => {
   test.each(["/cluster/members", "/cluster"])("[F2] a new edge finds the leader for %s", (path) =>
-    cutOff(fault, "1000", async (world) => {
+    cutOff(fault, sleepMs, async (world) => {
       world.forget();
       const { text } = await world.succeed("eeur", "GET", `${path}?timeout=2s`);
       expect(JSON.parse(text)).toMatchObject({ leader: "1", term: 1 });
@@ -199,4 +199,10 @@ test("[F1] A late direct call leaves the relay that another request has found", 
     );
     await late;
     expect(direct).toBe(0);
+  }));
+
+test("[F2] A scrape looks for no relay, since it may have to visit many namespaces", () =>
+  cutOff("error", "1000", async (world) => {
+    world.forget();
+    expect(await relayed(world, () => world.succeed("eeur", "GET", "/metrics"))).toBe(0);
   }));

@@ -104,3 +104,23 @@ test("A write that a batcher returns from a deleted namespace skips a former lea
     await world.pause(60_000);
     expect((await world.ask("weur", "PUT", "/keys/a", { body: "2" })).status).toBe(201);
   }));
+
+test("[F2] A batcher keeps a slow call whose write returns values", () =>
+  inWorld({ weather, vars: { BATCHERS: "on" } }, async (world) => {
+    await world.succeed("weur", "PUT", "/keys/a", { body: "1" });
+    world.degrade({ from: "weur", to: "enam", callers: "objects", kind: "latency", degree: 900 });
+    let writes = 0;
+    world.observeCalls(({ to, request }) => {
+      const { requests = [] } = (request ?? {}) as { requests?: { type: string }[] };
+      if (to === "shop/1") writes += requests.filter(({ type }) => type === "transaction").length;
+    });
+    const then = [
+      { op: "increment", key: "n" },
+      { op: "get", key: "a" },
+    ];
+    const { text } = await world.succeed("weur", "POST", "/txn", {
+      body: JSON.stringify({ then }),
+    });
+    await world.pause(2000);
+    expect([JSON.parse(text).results[1].value, writes]).toEqual(["1", 1]);
+  }));

@@ -131,7 +131,10 @@ export class ConfirmedRead {
     const reading = this.#readAtAll(this.#group.voters.map((voter) => voter.id));
     let lost = 0;
     for (const read of this.#reads.values())
-      void read.then((each) => each ?? noteLostEntries(this.#group, ++lost, this.#deadline));
+      void read.then((each) => {
+        if (each === null && this.#fatalError === null)
+          noteLostEntries(this.#group, ++lost, this.#deadline);
+      });
     return (await reading) ?? this.#fail();
   }
 

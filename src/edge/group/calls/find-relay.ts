@@ -12,8 +12,10 @@ export async function findRelay(
   id: string,
   deadline: Deadline,
 ): Promise<boolean> {
-  const { health, voters } = group;
+  const { health, voters, known } = group;
   if (health.relayTo(id) !== null) return true;
+  // Further calls would add to an overload.
+  if (known.load.explainsDelays || health.isShedding(id)) return false;
   const ended = new AbortController();
   const call = emptyBatch(id, deadline.until(ended.signal));
   const relays = voters.map((voter) => voter.id).filter((via) => !health.isUnreachable(via));

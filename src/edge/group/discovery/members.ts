@@ -4,7 +4,6 @@
  *
  * The group may have other members than the isolate knows or the settings name. So the search begins with
  * both sets, and continues with each replica that a status names, and with the signposts if no majority responds.
- * If no leader responds, the missing members are also asked through relays.
  * The newest configuration found decides who the members are; if there is none, a referral or the settings do.
  * A namespace counts as existing when in doubt, because replicas that do not respond may have its data.
  */
@@ -40,8 +39,9 @@ export interface MemberWithStatus {
 /**
  * The statuses that a caller needs. A majority that knows no group is never enough (docs/internals/raft-rules.md, B1).
  * `creation` is like `majority`, but asks no signpost about a missing namespace, because the registry gets asked next.
+ * `leader` is like `all`, but also asks through relays while no leader has responded (F2).
  */
-export type Needed = "all" | "majority" | "creation";
+export type Needed = "all" | "leader" | "majority" | "creation";
 
 /**
  * Fetches the status of all members of a group in parallel.
@@ -81,8 +81,8 @@ export async function fetchMemberStatuses(
     // The signposts need not wait for a replica that hangs.
     else if (needed !== "creation" && isMissing()) consulting ??= consult("main");
     const visits = membersIn(status).map(visit);
-    if (status?.type === "status") relaying ??= relayUnlessLed();
-    await Promise.all([...visits, needed !== "all" && skipLate()]);
+    if (needed === "leader" && status?.type === "status") relaying ??= relayUnlessLed();
+    await Promise.all([...visits, (needed === "majority" || needed === "creation") && skipLate()]);
   };
   const relayUnlessLed = async (): Promise<void> => {
     await Promise.all([...calls].map(([id, call]) => reaches("late", group, id, call)));
@@ -172,7 +172,7 @@ function repairReferrals(
 export const fetchMajorityStatuses = (
   group: ReplicaGroupClient,
   timeoutMs: number,
-  needed: Exclude<Needed, "all"> = "majority",
+  needed: Exclude<Needed, "all" | "leader"> = "majority",
 ): Promise<MemberWithStatus[]> => fetchMemberStatuses(group, timeoutMs, undefined, needed);
 
 /** Like `fetchMemberStatuses`, but wakes no replica. An evicted follower then names no leader. */
@@ -187,8 +187,9 @@ export async function fetchMemberStatusesOrThrow(
   group: ReplicaGroupClient,
   timeoutMs: number,
   fetchOne?: StatusCall,
+  needed?: Needed,
 ): Promise<MemberWithStatus[]> {
-  const members = await fetchMemberStatuses(group, timeoutMs, fetchOne);
+  const members = await fetchMemberStatuses(group, timeoutMs, fetchOne, needed);
   if (isNotFound(group, members)) throw namespaceNotFound(group.namespace);
   return members;
 }
@@ -278,7 +279,7 @@ export async function waitForLeader(
     // A leader check makes the followers replace a dead leader before their election timeout.
     const isLeaderMissing = n > 0 && members.some(({ status }) => status === null);
     const ask = isLeaderMissing ? checkLeader : fetchStatus;
-    members = await fetchMemberStatusesOrThrow(group, statusMs, ask);
+    members = await fetchMemberStatusesOrThrow(group, statusMs, ask, "leader");
     const leader = newestLeader(members);
     if (leader !== null) return { leader, members };
     if (!hasAnyResponse(members) || !group.canReplicasRun) break;
