@@ -25,6 +25,8 @@ export interface UploadedValue {
   readonly large?: LargeValue;
   /** Identifies the bytes: the value itself, or the digests of its parts. */
   readonly fingerprint: Uint8Array;
+  /** True if parts were left out, because the namespace was missing (`needsData`). */
+  readonly isSkipped?: boolean;
 }
 
 interface UploadOptions {
@@ -124,7 +126,8 @@ export class ValueUpload {
     if (this.#bufferedBytes > 0) await this.#sendPart(this.#bufferedBytes);
     await Promise.all(this.#pendingParts);
     const fingerprint = concatenate(this.#digests, this.#digests.length * digestBytes);
-    return { value: new Uint8Array(), large: { upload: this.#id, size: this.#size }, fingerprint };
+    const large = { upload: this.#id, size: this.#size };
+    return { value: new Uint8Array(), large, fingerprint, isSkipped: this.#isSkipped };
   }
 
   async #sendPart(bytes: number): Promise<void> {

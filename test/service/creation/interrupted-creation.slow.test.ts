@@ -105,3 +105,22 @@ test.each([
       expect(text).not.toMatch(/does not exist|could not be created/);
     }),
 );
+
+test("A large conditional put fails its condition if its namespace appears during the upload", () =>
+  inWorld({}, async (world) => {
+    const seen = { hasPart: false };
+    world.observeCalls(({ from, request }) => {
+      const { requests = [] } = (request ?? {}) as { requests?: { type: string }[] };
+      if (seen.hasPart || from !== "weur" || requests[0]?.type !== "stage") return;
+      // The put arrives only after the key has got a value.
+      world.degrade({ from: "weur", to: "enam", callers: "edges", kind: "latency", degree: 3000 });
+      seen.hasPart = true;
+    });
+    const init = { body: "x".repeat(1_100_000), headers: { "If-Match": "*" } };
+    const writing = world.ask("weur", "PUT", `${ns}/keys/a`, init);
+    while (!seen.hasPart) await world.pause(10);
+    await world.pause(200);
+    await world.succeed("enam", "PUT", `${ns}/keys/a`, { body: "1" });
+    expect(JSON.parse((await writing).text)).toMatchObject({ code: "precondition_failed" });
+    expect((await world.succeed("enam", "GET", `${ns}/keys/a`)).text).toBe("1");
+  }));
