@@ -206,3 +206,8 @@ test("[F2] A scrape looks for no relay, since it may have to visit many namespac
     world.forget();
     expect(await relayed(world, () => world.succeed("eeur", "GET", "/metrics"))).toBe(0);
   }));
+
+test("[F1] A request without copies tries a relay as soon as its attempt is late", () =>
+  cutOff("request", "1000", async (world) => {
+    await world.succeed("eeur", "GET", "/export?timeout=2s");
+  }));

@@ -51,6 +51,8 @@ export class LeaderSearch {
   /** The newest known term; 0 until a replica reports that the group exists. */
   #term = 0;
   readonly #ruledOut = new Set<string>();
+  /** The last replica at which an attempt was late; null without one. */
+  #late: string | null = null;
   #hasAnyResponse = false;
   #hasFound = false;
   /** The members that have responded, with the members that they know. */
@@ -97,8 +99,10 @@ export class LeaderSearch {
     this.#term = term;
   }
 
-  ruleOut(id: string): void {
+  /** @param isLate true if an attempt there is late, so that a relay need not wait until a leader check is silent too. */
+  ruleOut(id: string, isLate = false): void {
     this.#ruledOut.add(id);
+    if (isLate) this.#late = id;
   }
 
   /** Returns the leader that a replica of `term` has named, unless newer information contradicts it. */
@@ -206,7 +210,9 @@ export class LeaderSearch {
    */
   async #tryRelay({ id, leader }: ReplicaStatus, deadline: Deadline): Promise<Found | null> {
     const group = this.#group;
-    if (leader === null || !group.health.isUnreachable(leader) || this.#relays.has(id)) return null;
+    if (leader === null || this.#relays.has(id)) return null;
+    const isLate = leader === this.#late && !group.known.load.explainsDelays;
+    if (!isLate && !group.health.isUnreachable(leader)) return null;
     this.#relays.add(id);
     const call = {
       id: leader,

@@ -215,7 +215,7 @@ export class LeaderRoute {
     else this.#group.known.noteLostCall(replica);
     if (result.type === "notLeader" || result.type === "missing")
       this.#search.noteTerm(servedBy.term);
-    this.#search.ruleOut(replica);
+    this.#search.ruleOut(replica, failed.isLate);
     // The replica may have named the leader, or another request may have found it meanwhile.
     const next = this.#search.ifCredible(hint, servedBy.term) ?? leader.successorOf(replica, term);
     return next === null ? this.#find() : { replica: next };
