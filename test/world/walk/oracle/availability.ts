@@ -3,7 +3,7 @@
  * ended for 15 s. Noise counts as one such fault. That holds in any isolate, and with any `timeout` of at least `sufficientMs`.
  */
 import { type Call, type FaultPeriod, type History, isPut } from "../history.ts";
-import { adaptationMs } from "../time.ts";
+import { adaptationMs, minute } from "../time.ts";
 import { describeError, isOutage, racesWith } from "./errors.ts";
 
 /** A group has no timer while it sleeps, so only requests show it a fault. It may need so many, one after the other. */
@@ -105,6 +105,15 @@ export function excuseOfPeriod(
   return isChanged ? "the group has changed during the fault" : null;
 }
 
+/**
+ * An isolate uses a floor for up to a minute. If the fault takes the first attempt, no replica can tell whether that attempt came before
+ * a deletion in that minute, so a retry must be refused. The edge reports that refusal as an overload with an unknown outcome.
+ */
+const hasFloorBeforeDeletion = ({ deletions }: History, call: Call): boolean =>
+  call.json?.code === "outcome_unknown" &&
+  call.json.detail.includes("overloaded") &&
+  deletions.some(({ began, endedMs }) => began < call.ended && call.beganMs < endedMs + minute);
+
 function excuseOfFaults(
   history: History,
   call: Call,
@@ -113,6 +122,8 @@ function excuseOfFaults(
 ): string | null {
   const excuse = excuseOfPeriod(history, period, call.endedMs);
   if (excuse !== null) return excuse;
+  if (hasFloorBeforeDeletion(history, call))
+    return "a lost attempt with a floor from before a deletion";
   const sinceMs = period.strikes.findLast(({ atMs }) => atMs <= call.endedMs)!.atMs;
   const earlier = history.calls.filter(
     (each) =>
