@@ -61,7 +61,7 @@ test.each([
 ])("An unknown outcome at %i s after a deletion at 5 s (%s) gives %i findings", (at, detail, n) => {
   const history = new History();
   history.faults.push({ fromMs: 10 * second, toMs: 100 * second, strikes: [dead] });
-  history.deletions.push(putAt(5, 200) as (typeof history.deletions)[number]);
+  history.deletions.push(putAt(5, 200));
   const failure = { ...putAt(at, 500), json: { code: "outcome_unknown", detail } };
   history.calls.push(...usual.successes.map((seconds) => putAt(seconds, 200)), failure);
   checkAvailability(history, 3 * second);
