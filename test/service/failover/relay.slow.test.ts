@@ -211,3 +211,22 @@ test("[F1] A request without copies tries a relay as soon as its attempt is late
   cutOff("request", "1000", async (world) => {
     await world.succeed("eeur", "GET", "/export?timeout=2s");
   }));
+
+test("[F1] A candidate that cannot win does not hide the leader that a majority follows", () =>
+  cutOff("error", "0", async (world) => {
+    const termOf = async (id: string) => (await world.describe(world.replica(id))).term;
+    world.cut("1", "2");
+    // Replica 2 reaches a newer term, as it does if it wins a pre-vote just before a heartbeat.
+    const members = ["enam", "wnam", "weur"].map((region, i) => ({ id: String(i + 1), region }));
+    const messages = [{ type: "requestVoteResponse", from: "3", to: "2", term: 2, granted: false }];
+    const body = toBytes({ version: 6, namespace: "shop", from: "3", to: "2", members, messages });
+    await world.callObject("shop/2", replicaPaths.peer, { method: "POST", body });
+    await world.pause(30_000);
+    const terms = [await termOf("1"), await termOf("2"), await termOf("3")];
+    expect(terms).toEqual([1, 2, 1]);
+    world.forget();
+    await increment(world);
+    expect((await read(world)).text).toBe("1");
+    const { text } = await world.succeed("enam", "GET", "/cluster/members");
+    expect(JSON.parse(text)).toMatchObject({ leader: "1", term: 1 });
+  }));

@@ -5,7 +5,7 @@
  * checks its deadlines, so that it campaigns if its leader is gone.
  *
  * Replicas may be outdated, and name each other as the leader in a circle. So information from an older term
- * than the newest known one is ignored. A replica that was unreachable or was not the leader is _ruled out_:
+ * than the newest known one is ignored, unless a majority still follows that term's leader. A replica that was unreachable or was not the leader is _ruled out_:
  * for the rest of that term only its own claim to lead counts, not that of others.
  *
  * If no majority responds, the search also asks the signposts (signposts.ts).
@@ -19,7 +19,7 @@ import type { ReplicaGroupClient } from "../calls/client.ts";
 import { interpret, send } from "../calls/transport.ts";
 import { maxDelayMs } from "../calls/lateness.ts";
 import { maxRestartMs } from "../known/replica-health.ts";
-import { membersIn } from "./members.ts";
+import { isFollowed, membersIn } from "./members.ts";
 import { checkLeaderShared, crowdedCheckMs } from "./shared-leader-check.ts";
 import { askSignposts } from "./signposts.ts";
 import { Survey } from "./survey.ts";
@@ -55,8 +55,8 @@ export class LeaderSearch {
   #late: string | null = null;
   #hasAnyResponse = false;
   #hasFound = false;
-  /** The members that have responded, with the members that they know. */
-  readonly #responded = new Map<string, readonly Member[]>();
+  /** The last status of each member that has responded. */
+  readonly #responded = new Map<string, ReplicaStatus>();
   #searchCount = 0;
   #end: ((found: Found) => void) | null = null;
   /** The followers through which a leader check is in flight. */
@@ -194,10 +194,11 @@ export class LeaderSearch {
     this.noteTerm(term);
     let replica: string | null = null;
     if (status.type === "status") {
-      this.#responded.set(id, status.members);
+      this.#responded.set(id, status);
       // A replica whose state has diverged refuses all requests, even if others name it as the leader.
       if (status.diverged) this.ruleOut(id);
-      const leads = status.role === "leader" && !status.diverged && term >= this.#term;
+      const isCurrent = term >= this.#term || isFollowed(status, [...this.#responded.values()]);
+      const leads = status.role === "leader" && !status.diverged && isCurrent;
       replica = leads ? id : this.ifCredible(status.leader, term);
     } else if (status.type === "uninitialised" && id === this.#group.bootstrapReplicaId)
       replica = this.ifCredible(id, term);
@@ -242,7 +243,7 @@ export class LeaderSearch {
   ): Promise<void> {
     const group = this.#group;
     const { known, health } = group;
-    const isMajority = (members: readonly Member[]): boolean =>
+    const isMajority = ({ members }: ReplicaStatus): boolean =>
       members.filter(({ id }) => this.#responded.has(id)).length > members.length / 2;
     if (!group.voters.every(({ id }) => health.isUnreachable(id)))
       await pause(maxRestartMs, deadline.signal);

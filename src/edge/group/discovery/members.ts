@@ -235,14 +235,26 @@ export function namespaceNotFound(namespace: string): Problem {
 
 /**
  * Returns the leader of the newest term, or null. A leader of an older term is deposed and has not
- * noticed yet.
+ * noticed yet, unless a majority still follows it.
  */
 export function newestLeader(members: readonly MemberWithStatus[]): ReplicaStatus | null {
   const statuses = members.flatMap(({ status }) => (status?.type === "status" ? [status] : []));
   const newestTerm = Math.max(...statuses.map(({ term }) => term));
-  const isNewestLeader = ({ role, term, diverged }: ReplicaStatus): boolean =>
-    role === "leader" && term === newestTerm && !diverged;
-  return statuses.find(isNewestLeader) ?? null;
+  const leaders = statuses.filter(({ role, diverged }) => role === "leader" && !diverged);
+  const newest = leaders.find(({ term }) => term === newestTerm);
+  return newest ?? leaders.find((each) => isFollowed(each, statuses)) ?? null;
+}
+
+/** True if a majority names a leader. A replica that this leader cannot reach may keep a newer term, and never win. */
+export function isFollowed(
+  { id, term, members }: ReplicaStatus,
+  statuses: readonly ReplicaStatus[],
+): boolean {
+  const voters = members.filter(({ role }) => role === "voter").map((voter) => voter.id);
+  const following = statuses.filter(
+    (each) => voters.includes(each.id) && each.leader === id && each.term === term,
+  );
+  return following.length > voters.length / 2;
 }
 
 /** Like `newestLeader`, but throws a Problem if there is none. */
