@@ -91,7 +91,7 @@ export const creationMutants: readonly PlatformMutant[] = [
     name: "statuses-wait-for-late-member",
     what: "a change of a namespace waits for a replica that hangs",
     in: "fetchMemberStatuses",
-    find: 'needed !== "all"',
+    find: '(needed === "majority" || needed === "creation")',
     replace: "false",
     caughtBy: hanging,
     named: "With 3 replicas",

@@ -61,3 +61,18 @@ test.each<[string, Status, Status, string]>([
   await search();
   expect(edge.group.pokes.slice(0, 3).join(" ")).toBe(expected);
 });
+
+test.each<[string, number, Status, Status]>([
+  ["a candidate has a newer term", 200, {}, {}],
+  ["a replica names a successor", 503, {}, { leader: "4" }],
+  ["a replica has a newer epoch", 503, {}, { epoch: 2 }],
+  ["its configuration is joint", 503, { outgoing: ["1", "3", "4"] }, {}],
+  ["its follower has another term", 503, { term: 3 }, {}],
+])("If %s, the status of a leader with one follower is %i", async (_, expected, first, third) => {
+  const edge = new EdgeUnderTest();
+  report(edge, "1", { leader: "1", ...first });
+  report(edge, "2", { leader: "1" });
+  report(edge, "3", { term: 5, ...third });
+  const response = await inVirtualTime(() => edge.send("GET", "/cluster/members"));
+  expect(response.status).toBe(expected);
+});

@@ -57,6 +57,8 @@ export class LeaderSearch {
   #hasFound = false;
   /** The last status of each member that has responded. */
   readonly #responded = new Map<string, ReplicaStatus>();
+  /** The statuses of the present search that have arrived since the newest term became known. */
+  readonly #recent = new Map<string, ReplicaStatus>();
   #searchCount = 0;
   #end: ((found: Found) => void) | null = null;
   /** The followers through which a leader check is in flight. */
@@ -97,6 +99,7 @@ export class LeaderSearch {
     // The first known term may be the one in which the replicas so far were ruled out.
     if (this.#term > 0) this.#ruledOut.clear();
     this.#term = term;
+    this.#recent.clear();
   }
 
   /** @param isLate true if an attempt there is late, so that a relay need not wait until a leader check is silent too. */
@@ -122,6 +125,7 @@ export class LeaderSearch {
   async find({ acceptsMajority }: { readonly acceptsMajority: boolean }): Promise<Found | null> {
     const group = this.#group;
     this.#hasFound = false;
+    this.#recent.clear();
     const ended = new AbortController();
     const deadline = this.#deadline.until(ended.signal);
     if (!group.canReplicasRun || deadline.signal.aborted) return null;
@@ -195,9 +199,13 @@ export class LeaderSearch {
     let replica: string | null = null;
     if (status.type === "status") {
       this.#responded.set(id, status);
+      this.#recent.set(id, status);
       // A replica whose state has diverged refuses all requests, even if others name it as the leader.
       if (status.diverged) this.ruleOut(id);
-      const isCurrent = term >= this.#term || isFollowed(status, [...this.#responded.values()]);
+      // The replicas that a rebuild has left out can still follow their old leader.
+      const isOfNewestEpoch = status.epoch >= this.#group.known.configuration[0];
+      const isCurrent =
+        term >= this.#term || (isOfNewestEpoch && isFollowed(status, [...this.#recent.values()]));
       const leads = status.role === "leader" && !status.diverged && isCurrent;
       replica = leads ? id : this.ifCredible(status.leader, term);
     } else if (status.type === "uninitialised" && id === this.#group.bootstrapReplicaId)

@@ -247,9 +247,12 @@ export function newestLeader(members: readonly MemberWithStatus[]): ReplicaStatu
 
 /** True if a majority names a leader. A replica that this leader cannot reach may keep a newer term, and never win. */
 export function isFollowed(
-  { id, term, members }: ReplicaStatus,
+  { id, term, epoch, members, outgoing = [] }: ReplicaStatus,
   statuses: readonly ReplicaStatus[],
 ): boolean {
+  const showsSuccessor = (each: ReplicaStatus): boolean =>
+    each.epoch > epoch || (each.term > term && each.leader !== null);
+  if (outgoing.length > 0 || statuses.some(showsSuccessor)) return false;
   const voters = members.filter(({ role }) => role === "voter").map((voter) => voter.id);
   const following = statuses.filter(
     (each) => voters.includes(each.id) && each.leader === id && each.term === term,
