@@ -55,15 +55,19 @@ test.each<[string, number, Partial<typeof usual>]>([
 });
 
 test.each([
-  [60, "the namespace is overloaded", 0],
-  [70, "the namespace is overloaded", 1],
-  [60, "no response came in time", 1],
-])("An unknown outcome at %i s after a deletion at 5 s (%s) gives %i findings", (at, detail, n) => {
-  const history = new History();
-  history.faults.push({ fromMs: 10 * second, toMs: 100 * second, strikes: [dead] });
-  history.deletions.push(putAt(5, 200));
-  const failure = { ...putAt(at, 500), json: { code: "outcome_unknown", detail } };
-  history.calls.push(...usual.successes.map((seconds) => putAt(seconds, 200)), failure);
-  checkAvailability(history, 3 * second);
-  expect(history.findings).toHaveLength(n);
-});
+  [60, "oc.0.0", "the namespace is overloaded", 0],
+  [70, "oc.0.0", "the namespace is overloaded", 1],
+  [60, "weur.0.0", "the namespace is overloaded", 1],
+  [60, "oc.0.0", "no response came in time", 1],
+])(
+  "After a deletion at 5 s, an unknown outcome at %i s in %s (%s) gives %i findings",
+  (at, isolate, detail, n) => {
+    const history = new History();
+    history.faults.push({ fromMs: 10 * second, toMs: 100 * second, strikes: [dead] });
+    history.deletions.push(putAt(5, 200));
+    const failure = { ...putAt(at, 500), isolate, json: { code: "outcome_unknown", detail } };
+    history.calls.push(...usual.successes.map((seconds) => putAt(seconds, 200)), failure);
+    checkAvailability(history, 3 * second);
+    expect(history.findings).toHaveLength(n);
+  },
+);

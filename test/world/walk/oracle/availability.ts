@@ -2,7 +2,14 @@
  * The rule of availability: a request succeeds if at most one region or link is dead or degraded, and no fault has begun or
  * ended for 15 s. Noise counts as one such fault. That holds in any isolate, and with any `timeout` of at least `sufficientMs`.
  */
-import { type Call, type FaultPeriod, type History, isPut } from "../history.ts";
+import {
+  type Call,
+  type FaultPeriod,
+  type History,
+  isOk,
+  isPut,
+  mayBeApplied,
+} from "../history.ts";
 import { adaptationMs, minute } from "../time.ts";
 import { describeError, isOutage, racesWith } from "./errors.ts";
 
@@ -109,10 +116,26 @@ export function excuseOfPeriod(
  * An isolate uses a floor for up to a minute. If the fault takes the first attempt, no replica can tell whether that attempt came before
  * a deletion in that minute, so a retry must be refused. The edge reports that refusal as an overload with an unknown outcome.
  */
-const hasFloorBeforeDeletion = ({ deletions }: History, call: Call): boolean =>
-  call.json?.code === "outcome_unknown" &&
-  call.json.detail.includes("overloaded") &&
-  deletions.some(({ began, endedMs }) => began < call.ended && call.beganMs < endedMs + minute);
+function hasFloorBeforeDeletion({ deletions, calls }: History, call: Call): boolean {
+  const isRefused =
+    call.json?.code === "outcome_unknown" && call.json.detail.includes("overloaded");
+  const hasNewFloor = ({ ended }: Call): boolean =>
+    calls.some(
+      (each) =>
+        each.isolate === call.isolate &&
+        isPut(each) &&
+        isOk(each) &&
+        each.began > ended &&
+        each.ended < call.began,
+    );
+  const isRecent = ({ began, endedMs }: Call): boolean =>
+    began < call.ended && call.beganMs < endedMs + minute;
+  return (
+    isRefused &&
+    !writesRegistry(call) &&
+    deletions.some((each) => mayBeApplied(each) && isRecent(each) && !hasNewFloor(each))
+  );
+}
 
 function excuseOfFaults(
   history: History,

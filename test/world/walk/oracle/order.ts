@@ -21,6 +21,14 @@ const restoreJump = 100_000_000_000;
 /** A rebuild continues at a multiple of this revision. */
 const rebuildJump = 100_000_000_000_000;
 
+/** The rows themselves, and the rows with each other value that writes with unknown outcomes can have left in one of them. */
+const possibleStates = (rows: Rows): Rows[] => [
+  rows,
+  ...[...rows].flatMap(([key, row]) =>
+    (row.guesses ?? []).map((value) => new Map(rows).set(key, { ...row, value })),
+  ),
+];
+
 export class WriteOrder {
   readonly #timeline: Timeline;
   readonly #history: History;
@@ -181,7 +189,10 @@ export class WriteOrder {
         ? {}
         : { cause: "write", notBeforeMs: write.first.beganMs, txn: write.txn };
     if (write !== undefined) {
-      const effect = effectOf(this.#timeline, rows, write, revision);
+      const effects = possibleStates(rows).map((each) =>
+        effectOf(this.#timeline, each, write, revision),
+      );
+      const effect = effects.find((each) => explains(each, write.answer as Answer)) ?? effects[0]!;
       const isVague =
         write.txn.then[0]?.op === "revoke" && [...rows.values()].some((row) => row.guesses);
       if (isVague) return { cause: "write" };
