@@ -115,6 +115,22 @@ describe("[H8] A new isolate finds a healthy majority", () => {
       }),
   );
 
+  test.each([
+    ["GET", "?consistency=any"],
+    ["PUT", ""],
+  ])(
+    "through a batcher, if two entry replicas are gone and the third hangs (%s)",
+    (method, query) =>
+      inStore({ coldStartMs: 0, vars: { BATCHERS: "on" } }, async (world) => {
+        for (const replaces of ["1", "2", "3"])
+          await add(world, "shop", { replaces, region: "weur" });
+        for (const id of ["1", "2"]) world.strike(id, "dead");
+        world.strike("3", "silent");
+        const { status, ms } = await ask(world, method, `/keys/a${query}`);
+        expect([status, ms < 1500]).toEqual([200, true]);
+      }),
+  );
+
   test("if the main signposts are lost too, also of the registry", () =>
     inStore({}, async (world) => {
       const { token } = await createToken(world);

@@ -36,7 +36,7 @@ import { Deadline } from "../../deadline.ts";
 import { nearestVoters, waitUnlessLate } from "../calls/hedged-call.ts";
 import { dueMs, mayBeEvicted, reaches, roundTripTo } from "../calls/lateness.ts";
 import { unlessReplaced } from "../discovery/late-calls.ts";
-import { bypassSilentEntries, noteLostEntries } from "../discovery/signposts.ts";
+import { bypassLostEntries, bypassSilentEntries } from "../discovery/signposts.ts";
 import type { GroupLoad } from "../known/group-load.ts";
 import { sortByLatency } from "../regions.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
@@ -97,16 +97,34 @@ export class ConfirmedRead {
   }
 
   #readAtAll(ids: readonly string[]): Promise<ClientBatchResult | null> {
-    return firstOf([this.#readAt(ids), this.#readPastSilentEntries()]);
+    const reading = firstOf([this.#readAt(ids), this.#readPastSilentEntries()]);
+    return Promise.race([reading, this.#readPastLostEntries()]);
   }
 
   /** Reads at the voters that signposts name while the entry replicas are silent. Otherwise returns null. */
   async #readPastSilentEntries(): Promise<ClientBatchResult | null> {
-    const { known } = this.#group;
     const response = Promise.race(this.#responses);
-    if (!(await bypassSilentEntries(this.#group, response, this.#startMs, this.#deadline)))
-      return null;
-    const named = known.voters.map(({ id }) => id).filter((id) => !this.#reads.has(id));
+    const isFound = await bypassSilentEntries(this.#group, response, this.#startMs, this.#deadline);
+    return isFound ? this.#readAtNamed() : null;
+  }
+
+  /** Reads at the voters that signposts name once most entry replicas have failed. Resolves only with a result. */
+  #readPastLostEntries(): Promise<ClientBatchResult> {
+    const { promise, resolve } = Promise.withResolvers<ClientBatchResult>();
+    let lost = 0;
+    const bypass = async (read: PendingBatch): Promise<void> => {
+      if ((await read) !== null || this.#fatalError !== null) return;
+      if (!(await bypassLostEntries(this.#group, ++lost, this.#deadline))) return;
+      const batch = await this.#readAtNamed();
+      if (batch !== null) resolve(batch);
+    };
+    if (this.#group.known.voters.length === 0)
+      for (const read of this.#reads.values()) this.#group.waitUntil(bypass(read));
+    return promise;
+  }
+
+  async #readAtNamed(): Promise<ClientBatchResult | null> {
+    const named = this.#group.known.voters.map(({ id }) => id).filter((id) => !this.#reads.has(id));
     return named.length === 0 ? null : this.#readAt(named);
   }
 
@@ -126,16 +144,10 @@ export class ConfirmedRead {
     const nearest = (await this.#isStarting(id, response)) ? null : await response;
     if (nearest !== null && hasResults(nearest) && nearest.claim === undefined) return nearest;
     if (this.#fatalError !== null) return this.#fail();
-    const batch = nearest && (await this.#readAtFewest(nearest));
-    if (batch !== null) return batch;
-    const reading = this.#readAtAll(this.#group.voters.map((voter) => voter.id));
-    let lost = 0;
-    for (const read of this.#reads.values())
-      void read.then((each) => {
-        if (each === null && this.#fatalError === null)
-          noteLostEntries(this.#group, ++lost, this.#deadline);
-      });
-    return (await reading) ?? this.#fail();
+    const batch =
+      (nearest && (await this.#readAtFewest(nearest))) ??
+      (await this.#readAtAll(this.#group.voters.map((voter) => voter.id)));
+    return batch ?? this.#fail();
   }
 
   /** Reads at the known leader or reader, and at all voters if that fails. */

@@ -12,7 +12,7 @@ import type { ReplicaGroupClient } from "../calls/client.ts";
 import { askNearest, nearestVoters } from "../calls/hedged-call.ts";
 import { preloadVoters, probe } from "../calls/preload.ts";
 import { reaches } from "../calls/lateness.ts";
-import { bypassSilentEntries } from "./signposts.ts";
+import { bypassLostEntries, bypassSilentEntries } from "./signposts.ts";
 
 /**
  * Returns the leader that the nearest replicas name; null if it has to be searched for.
@@ -25,19 +25,30 @@ export async function askForLeader(
   deadline: Deadline,
   onLateHint: (leader: string) => void = () => {},
 ): Promise<string | null> {
-  const asking = askVoters(group, deadline, onLateHint);
-  const bypass = bypassSilentEntries(group, asking, Date.now(), deadline).then((isFound) => {
-    if (!isFound) return asking;
+  const askNamed = (): Promise<string | null> => {
     for (const { id } of group.members) group.health.noteLate(id);
     return askVoters(group, deadline, onLateHint);
-  });
-  return Promise.race([asking, bypass]);
+  };
+  const pastLost = Promise.withResolvers<string | null>();
+  let lost = 0;
+  const bypassLost = async (): Promise<void> => {
+    const isFound = await bypassLostEntries(group, ++lost, deadline);
+    // A request that has begun its search asks the named voters there.
+    if (isFound && isWaiting) await askNamed().then(pastLost.resolve, pastLost.reject);
+  };
+  let isWaiting = true;
+  const asking = askVoters(group, deadline, onLateHint, () => group.waitUntil(bypassLost()));
+  const pastSilent = bypassSilentEntries(group, asking, Date.now(), deadline).then((isFound) =>
+    isFound ? askNamed() : asking,
+  );
+  return Promise.race([asking, pastSilent, pastLost.promise]).finally(() => (isWaiting = false));
 }
 
 async function askVoters(
   group: ReplicaGroupClient,
   deadline: Deadline,
   onLateHint: (leader: string) => void,
+  onLost: () => void = () => {},
 ): Promise<string | null> {
   const options = { from: group.clientRegion, canHedge: true };
   const { leader, floorAge } = group.known;
@@ -47,7 +58,7 @@ async function askVoters(
     preloadVoters(group, nearestVoters(group, options.from).slice(0, 1), preloads);
   const hint = await askNearest(group, options, async (id, overtaken) => {
     if (group.health.isUnreachable(id)) return search;
-    const asking = hintIn(group, id, ask(group, id, preloads, deadline));
+    const asking = hintIn(group, id, ask(group, id, preloads, deadline), onLost);
     if (await reaches("silent", group, id, asking)) {
       asking.then(
         (late) => late?.leader && onLateHint(late.leader),
@@ -77,6 +88,7 @@ async function hintIn(
   { known }: ReplicaGroupClient,
   id: string,
   response: Promise<ClientBatchResult>,
+  onLost: () => void,
 ): Promise<Hint | null> {
   let batch: ClientBatchResult;
   try {
@@ -84,7 +96,9 @@ async function hintIn(
   } catch (error) {
     if (isOverloaded(error)) throw error;
     // A search would fail too, but only at its deadline. An attempt at any replica reports the limit.
-    return isCallerLimit(error) ? { leader: id } : search;
+    if (isCallerLimit(error)) return { leader: id };
+    onLost();
+    return search;
   }
   known.noteSequence(batch.sequence, batch.servedBy.epoch);
   const { leader } = batch;

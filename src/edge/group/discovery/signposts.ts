@@ -73,13 +73,19 @@ export async function hasReferral(
 }
 
 /**
- * Asks the signposts in the background once a read has failed at a majority of the entry replicas. The group may have left
- * them, and a search would begin only after the last of them has timed out.
+ * Asks the signposts once a request has failed at a majority of the entry replicas. The group may have left them, and a search
+ * would begin only after the last of them has timed out. Returns true if the signposts have named the voters.
+ *
+ * @param lost the number of failed calls so far.
  */
-export function noteLostEntries(group: ReplicaGroupClient, lost: number, deadline: Deadline): void {
+export async function bypassLostEntries(
+  group: ReplicaGroupClient,
+  lost: number,
+  deadline: Deadline,
+): Promise<boolean> {
   const isMajority = lost === Math.floor(group.members.length / 2) + 1;
-  if (isMajority && group.known.voters.length === 0 && !deadline.isOver)
-    group.waitUntil(hasReferral(group, "main", deadline));
+  if (!isMajority || group.known.voters.length > 0 || deadline.isOver) return false;
+  return (await hasReferral(group, "main", deadline)) === true;
 }
 
 /** Entry replicas that share a region count as silent after this time, in ms. */

@@ -10,7 +10,7 @@ import type { AcceptedState, ConsistencyLevel } from "../../../protocol/client.t
 import { ifCompleted } from "../attempt.ts";
 import { askNearest, nearestVoters } from "../calls/hedged-call.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
-import { noteLostEntries } from "../discovery/signposts.ts";
+import { bypassLostEntries } from "../discovery/signposts.ts";
 import { type Attempts, onlyTo } from "../attempts/execution.ts";
 import type { KnownGroup } from "../known/known-group.ts";
 import type { Region } from "../regions.ts";
@@ -43,7 +43,8 @@ export function readAtNearest(
     const waitMs = waitMsOf(execution);
     const attempt = await execution.run(onlyTo({ replica, level, waitMs }));
     if (attempt?.result.type === "shed") execution.progress.throwIfFatal(attempt);
-    if (attempt?.result.type === "lost") noteLostEntries(group, ++failures, deadline);
+    if (attempt?.result.type === "lost")
+      group.waitUntil(bypassLostEntries(group, ++failures, deadline));
     return ifCompleted(attempt);
   });
 }
