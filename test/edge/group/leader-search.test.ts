@@ -73,6 +73,6 @@ test.each<[string, number, Status, Status]>([
   report(edge, "1", { leader: "1", ...first });
   report(edge, "2", { leader: "1" });
   report(edge, "3", { term: 5, ...third });
-  const response = await inVirtualTime(() => edge.send("GET", "/cluster/members"));
+  const { value: response } = await inVirtualTime(() => edge.send("GET", "/cluster/members"));
   expect(response.status).toBe(expected);
 });
