@@ -43,6 +43,8 @@ interface Run {
   readonly index: number;
   /** The stage "changes" continues after the row with this log index. */
   readonly changesIndex: number;
+  /** True if large values have outlasted their grace period, since the replica lacks the tick that removes them. */
+  readonly isIncomplete?: boolean;
 }
 
 /** The row "erasure" of `meta`. */
@@ -189,22 +191,20 @@ export class Erasure {
     // After a restart, the replica may not know yet that its last commands are committed.
     const isBehind = appliedIndex < run.index && driver().reads.hasUnappliedCommand;
     if (isBehind && !this.#hasPassed(run, run.forcedMs)) return false;
-    if (this.#hasDownloads(run)) {
+    // A tick may be needed to begin the grace period, and the group's time may differ from this clock.
+    const endMs = run.sinceMs + retiredUploadTtlMs + 10_000;
+    const hasDownloads = (storage.state.uploads.nextDueMs() ?? Infinity) <= endMs;
+    if (hasDownloads && !this.#hasPassed(run, endMs + 60_000)) {
       this.#save({ run: { ...run, stage: "downloads" } });
       return false;
     }
     const result = storage.state.compactAll();
     if (result === "queued")
-      this.#save({ hash, run: { ...run, stage: "tables", index: appliedIndex } });
+      this.#save({
+        hash,
+        run: { ...run, stage: "tables", index: appliedIndex, isIncomplete: hasDownloads },
+      });
     return result !== "waiting";
-  }
-
-  /** True while large values that were deleted before a run are in their grace period. */
-  #hasDownloads(run: Run): boolean {
-    // A tick may be needed to begin the grace period, and the group's time may differ from this clock.
-    const endMs = run.sinceMs + retiredUploadTtlMs + 10_000;
-    const dueMs = this.#ports.storage.state.uploads.nextDueMs() ?? Infinity;
-    return dueMs <= endMs && !this.#hasPassed(run, endMs + 60_000);
   }
 
   /** A time before the run shows that the clock was set back. */
@@ -242,7 +242,7 @@ export class Erasure {
       driver.raft.log.base.index >= index,
       "an erasure must not end with its entries in the log",
     );
-    this.#save({ erasedIndex: run.index, run: null });
+    this.#save({ ...(run.isIncomplete !== true && { erasedIndex: run.index }), run: null });
     return true;
   }
 

@@ -222,3 +222,22 @@ test("A compaction does not create a missing namespace", () =>
     }
     expect((await world.ask("weur", "GET", "/v1/ns/other")).status).toBe(404);
   }));
+
+test("A follower that has missed the end of a large value's grace period is not done", () =>
+  withSecret("1000", async (world) => {
+    await world.succeed("weur", "PUT", "/keys/secret", { body: secret.repeat(70_000) });
+    await deleteSecret(world);
+    const first = await request(world);
+    await world.pause(10_000);
+    for (const other of ["1", "3"]) world.cut("2", other);
+    await world.pause(600_000);
+    await poll(world, first);
+    await world.pause(600_000);
+    expect((await request(world, `?index=${first.index}`)).done).toBe(false);
+    expect(holders(world)).toEqual(["shop/2"]);
+    world.mend();
+    await world.succeed("weur", "PUT", "/keys/kept", { body: "2" });
+    await world.pause(60_000);
+    expect(await poll(world, { ...first, done: false })).toBe("done done done");
+    expect(holders(world)).toEqual([]);
+  }));
