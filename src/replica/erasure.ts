@@ -32,6 +32,9 @@ const catchUpMs = 10 * 60_000;
 /** A leader keeps its log for this long for a follower that is behind, in ms. The follower needs a snapshot after that. */
 const followerWaitMs = { planned: 2 * hourMs, requested: 5000 };
 
+/** The tick that removes a large value arrives within this time after its grace period, in ms, unless the replica is cut off. */
+const maxTickDelayMs = 60_000;
+
 /** An erasure in progress. */
 interface Run {
   readonly stage: Exclude<ErasureStage, "done">;
@@ -155,7 +158,12 @@ export class Erasure {
   stageOf(index: number): ErasureStage {
     const { erasedIndex, run } = this.#state;
     if (erasedIndex >= index) return "done";
-    return run !== null && this.#ports.driver().raft.appliedIndex >= index ? run.stage : "waiting";
+    const { clock, storage, driver } = this.#ports;
+    if (run === null || driver().raft.appliedIndex < index) return "waiting";
+    // No download explains a longer wait: the replica is behind its leader.
+    const lacksTick =
+      (storage.state.uploads.nextDueMs() ?? Infinity) < clock.wallMs() - maxTickDelayMs;
+    return run.stage === "downloads" && lacksTick ? "waiting" : run.stage;
   }
 
   /** Does one slice of the present run. Returns false if it has to wait. */
@@ -194,7 +202,7 @@ export class Erasure {
     // A tick may be needed to begin the grace period, and the group's time may differ from this clock.
     const endMs = run.sinceMs + retiredUploadTtlMs + 10_000;
     const hasDownloads = (storage.state.uploads.nextDueMs() ?? Infinity) <= endMs;
-    if (hasDownloads && !this.#hasPassed(run, endMs + 60_000)) {
+    if (hasDownloads && !this.#hasPassed(run, endMs + maxTickDelayMs)) {
       this.#save({ run: { ...run, stage: "downloads" } });
       return false;
     }

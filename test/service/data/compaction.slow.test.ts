@@ -233,7 +233,8 @@ test("A follower that has missed the end of a large value's grace period is not 
     await world.pause(600_000);
     await poll(world, first);
     await world.pause(600_000);
-    expect((await request(world, `?index=${first.index}`)).done).toBe(false);
+    // The CLI waits for the stage `downloads` without a limit.
+    expect(await poll(world, first)).toBe("done waiting done");
     expect(holders(world)).toEqual(["shop/2"]);
     world.mend();
     await world.succeed("weur", "PUT", "/keys/kept", { body: "2" });
