@@ -98,7 +98,7 @@ export class ConfirmedRead {
 
   #readAtAll(ids: readonly string[]): Promise<ClientBatchResult | null> {
     const reading = firstOf([this.#readAt(ids), this.#readPastSilentEntries()]);
-    return Promise.race([reading, this.#readPastLostEntries()]);
+    return this.#group.known.voters.length > 0 ? reading : this.#orPastLostEntries(reading);
   }
 
   /** Reads at the voters that signposts name while the entry replicas are silent. Otherwise returns null. */
@@ -108,19 +108,24 @@ export class ConfirmedRead {
     return isFound ? this.#readAtNamed() : null;
   }
 
-  /** Reads at the voters that signposts name once most entry replicas have failed. Resolves only with a result. */
-  #readPastLostEntries(): Promise<ClientBatchResult> {
-    const { promise, resolve } = Promise.withResolvers<ClientBatchResult>();
-    let lost = 0;
+  /** Beside `reading`, reads at the voters that signposts name once most entry replicas have failed. */
+  async #orPastLostEntries(reading: PendingBatch): PendingBatch {
+    const { promise, resolve } = Promise.withResolvers<ClientBatchResult | null>();
+    const state: { lost: number; isWaiting: boolean; named?: PendingBatch } = {
+      lost: 0,
+      isWaiting: true,
+    };
     const bypass = async (read: PendingBatch): Promise<void> => {
       if ((await read) !== null || this.#fatalError !== null) return;
-      if (!(await bypassLostEntries(this.#group, ++lost, this.#deadline))) return;
-      const batch = await this.#readAtNamed();
-      if (batch !== null) resolve(batch);
+      const isFound = await bypassLostEntries(this.#group, ++state.lost, this.#deadline);
+      if (!isFound || !state.isWaiting) return;
+      state.named = this.#readAtNamed();
+      resolve(firstOf([reading, state.named]));
     };
-    if (this.#group.known.voters.length === 0)
-      for (const read of this.#reads.values()) this.#group.waitUntil(bypass(read));
-    return promise;
+    for (const read of this.#reads.values()) this.#group.waitUntil(bypass(read));
+    const batch = await Promise.race([reading, promise]);
+    state.isWaiting = false;
+    return batch ?? state.named ?? null;
   }
 
   async #readAtNamed(): Promise<ClientBatchResult | null> {
