@@ -16,7 +16,7 @@ import { costOf, extraCallsOf, isScan } from "../protocol/cost.ts";
 import { defaultTimeoutMs } from "../protocol/limits.ts";
 import { isCallerLimit } from "../protocol/platform-errors.ts";
 import { isRefusedBatch } from "../edge/compat/refusals.ts";
-import { Deadline } from "../edge/deadline.ts";
+import { Deadline, pause } from "../edge/deadline.ts";
 import { Problem } from "../edge/problem.ts";
 import {
   type Attempt,
@@ -164,7 +164,7 @@ class BatchExecution {
     let relaying: Promise<void> | null = null;
     for (let ms = this.#pace.callMs + maxDelayMs; await isLate(sending, ms); ms = maxDelayMs / 3) {
       if (this.#pace.hasServedCallAfter(startMs)) ended.abort();
-      relaying ??= this.#endIfRelayed(startMs, ended);
+      relaying ??= this.#endIfRelayed(startMs, ended).finally(() => (relaying = null));
     }
     const attempt = await sending;
     const isOvertaken = ended.signal.aborted && attempt.result.type === "lost";
@@ -172,19 +172,21 @@ class BatchExecution {
     return isOvertaken && !this.isComplete ? this.#attemptUntilServed(target) : attempt;
   }
 
-  /** Ends a silent direct call if a relay reaches the leader. Returns null if there is no reason to look for one yet. */
-  #endIfRelayed(startMs: number, ended: AbortController): Promise<void> | null {
+  /** Looks for a relay while the leader does not respond directly, and ends the call if there is one. */
+  async #endIfRelayed(startMs: number, ended: AbortController): Promise<void> {
     const group = this.#group;
-    const { id, isDeleted } = group.known.leader;
+    const { health, known } = group;
+    const { id, isDeleted } = known.leader;
     // A write that has become ambiguous must not create a deleted namespace again.
-    if (id === null || isDeleted || group.health.relayTo(id) !== null) return null;
-    if (Date.now() - startMs < dueMs(group, id, "silent")) return null;
-    return findRelay(group, id, this.progress.deadline.until(ended.signal)).then((isFound) => {
-      // Only the call that executes a write gets the values that it reads.
-      const needsCall = ({ request }: HeldRequest): boolean =>
-        isClientCommand(request) && returnsValues(request);
-      if (isFound && !this.#open.some(needsCall)) ended.abort();
-    });
+    if (id === null || isDeleted || health.relayTo(id) !== null) return;
+    if (health.hasRespondedSince(id, startMs) || Date.now() - startMs < dueMs(group, id, "late"))
+      return;
+    const deadline = this.progress.deadline.within(maxColdStartMs).until(ended.signal);
+    if (!(await findRelay(group, id, deadline))) return pause(maxDelayMs, ended.signal);
+    // Only the call that executes a write gets the values that it reads.
+    const needsCall = ({ request }: HeldRequest): boolean =>
+      isClientCommand(request) && returnsValues(request);
+    if (!this.#open.some(needsCall)) ended.abort();
   }
 
   async #attempt(target: ReplicaTarget, signal: AbortSignal): Promise<Attempt> {

@@ -124,3 +124,19 @@ test("[F2] A batcher keeps a slow call whose write returns values", () =>
     await world.pause(2000);
     expect([JSON.parse(text).results[1].value, writes]).toEqual(["1", 1]);
   }));
+
+test("[F2] A batcher keeps its call if a relay is hardly faster", () =>
+  inWorld({ weather, vars: { BATCHERS: "on" } }, async (world) => {
+    await world.succeed("weur", "PUT", "/keys/a", { body: "1" });
+    const link = { to: "enam", callers: "objects", kind: "latency" } as const;
+    world.degrade({ ...link, from: "weur", degree: 100 });
+    world.degrade({ ...link, from: "enam", to: "*", degree: 900 });
+    let writes = 0;
+    world.observeCalls(({ to, request }) => {
+      const { requests = [] } = (request ?? {}) as { requests?: { type: string }[] };
+      if (to === "shop/1") writes += requests.filter(({ type }) => type === "put").length;
+    });
+    await world.succeed("weur", "PUT", "/keys/a", { body: "2" });
+    await world.pause(2000);
+    expect(writes).toBe(1);
+  }));

@@ -4,9 +4,10 @@
  */
 import type { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "./client.ts";
+import { isLate, maxDelayMs } from "./lateness.ts";
 import { emptyBatch, send } from "./transport.ts";
 
-/** Probes a replica directly and through each other voter. Returns true if a relay has responded first, so that later calls take it. */
+/** Probes a replica directly and through each other voter. Returns true if a relay is much faster, so that later calls take it. */
 export async function findRelay(
   group: ReplicaGroupClient,
   id: string,
@@ -16,12 +17,18 @@ export async function findRelay(
   if (health.relayTo(id) !== null) return true;
   // Further calls would add to an overload.
   if (known.load.explainsDelays || health.isShedding(id)) return false;
-  const ended = new AbortController();
-  const call = emptyBatch(id, deadline.until(ended.signal));
-  const relays = voters.map((voter) => voter.id).filter((via) => !health.isUnreachable(via));
-  const paths = [...new Set([id, ...relays])];
+  const ended = { direct: new AbortController(), relayed: new AbortController() };
+  const probe = (via: string, { signal }: AbortController): Promise<unknown> =>
+    send(group, { ...emptyBatch(id, deadline.until(signal)), via });
+  const relays = voters.filter((voter) => voter.id !== id && !health.isUnreachable(voter.id));
+  const direct = probe(id, ended.direct);
   // The transport has logged each error.
-  await Promise.any(paths.map((via) => send(group, { ...call, via }))).catch(() => null);
-  ended.abort();
+  await Promise.any([direct, ...relays.map((via) => probe(via.id, ended.relayed))]).catch(
+    () => null,
+  );
+  ended.relayed.abort();
+  // A replica that is slow itself responds on all paths at once. Its direct response then cancels the relay.
+  await isLate(direct, maxDelayMs);
+  ended.direct.abort();
   return health.relayTo(id) !== null;
 }
