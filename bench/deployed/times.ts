@@ -15,8 +15,10 @@ export interface Times {
   readonly total: number;
 }
 
+const maxAttempts = 20;
+
 export async function timesOf(store: SeparateStore, load: Load): Promise<Times> {
-  for (;;) {
+  for (let attempt = 1; attempt <= maxAttempts; attempt++) {
     const leader = await leaderOf(store);
     const pids = [store.edgePid, ...store.objectPids];
     const before = pids.map((pid) => cpuSeconds([pid]));
@@ -32,6 +34,7 @@ export async function timesOf(store: SeparateStore, load: Load): Promise<Times> 
     }
     console.log(`  once more: ${failures} requests failed, or the leader has changed`);
   }
+  throw new Error(`none of ${maxAttempts} runs was clean; leave the machine to the benchmark`);
 }
 
 /** The place of the leader among the objects. */

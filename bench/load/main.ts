@@ -9,6 +9,7 @@ const job = JSON.parse(process.argv[2]!) as Job;
 const latencies = createHistogram();
 /** A request without a response for this long has failed, in ms. */
 const patienceMs = 20_000;
+const maxFillRetries = 5;
 let failures = 0;
 let requests = 0;
 let cacheHits = 0;
@@ -22,7 +23,11 @@ async function connection(seed: number, endMs: number): Promise<void> {
     const key = isFilling ? nextKey++ : random.between(0, job.keys - 1);
     const isGet = !isFilling && random.between(1, 1000) <= job.gets * 1000;
     const startNs = process.hrtime.bigint();
-    const status = await send(client, requestFor(job, `k${key}`, isGet), () => void cacheHits++);
+    const request = () => send(client, requestFor(job, `k${key}`, isGet), () => void cacheHits++);
+    let status = await request();
+    // The first puts can time out on a busy machine, and each later get of their keys would fail.
+    for (let n = 0; isFilling && !isSuccess(status) && n < maxFillRetries; n++)
+      status = await request();
     latencies.record(process.hrtime.bigint() - startNs);
     requests++;
     if (!isSuccess(status)) failures++;
