@@ -26,7 +26,7 @@ async function connection(seed: number, endMs: number): Promise<void> {
     const request = () => send(client, requestFor(job, `k${key}`, isGet), () => void cacheHits++);
     let status = await request();
     // The first puts can time out on a busy machine, and each later get of their keys would fail.
-    for (let n = 0; isFilling && !isSuccess(status) && n < maxFillRetries; n++)
+    for (let left = isFilling ? maxFillRetries : 0; left > 0 && !isSuccess(status); left--)
       status = await request();
     latencies.record(process.hrtime.bigint() - startNs);
     requests++;
