@@ -47,6 +47,6 @@ export const failoverMutants: readonly PlatformMutant[] = [
     find: "held.endMs < Date.now() + callMs",
     replace: "false",
     caughtBy,
-    named: "of 700 ms, a write recreates",
+    named: "leaves no write to a moved namespace in doubt",
   },
 ];

@@ -93,7 +93,7 @@ export const placementMutants: readonly PlatformMutant[] = [
     find: "!isMissing",
     replace: "false",
     caughtBy: signposts,
-    named: "has grown from one replica",
+    named: "main signposts are lost too",
   },
   {
     name: "status-trusts-minority",

@@ -110,4 +110,20 @@ describe("With batchers and slow cold starts", () => {
       expect(await counterOf(world)).toBe("1");
     });
   });
+
+  test("[N3] of 1000 ms, a batcher leaves no write to a moved namespace in doubt", () => {
+    const world = new GeographySimulation({ ...options, coldStartMs: 1000 });
+    return world.run(async () => {
+      await increment(world, "enam");
+      await replace(world, ["2", "3"]);
+      await world.pause(idleMs);
+      const inDoubt: boolean[] = [];
+      world.observeCalls(({ response }) => {
+        const { attempt } = (response ?? {}) as { attempt?: { mayBeApplied?: boolean } };
+        if (attempt !== undefined) inDoubt.push(attempt.mayBeApplied === true);
+      });
+      await increment(world, "enam");
+      expect(new Set(inDoubt)).toEqual(new Set([false]));
+    });
+  });
 });

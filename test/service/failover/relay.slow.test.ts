@@ -188,10 +188,10 @@ test("[W2] A read of the retention gets copies, since only the leader may serve 
 
 test("[F1] A late direct call leaves the relay that another request has found", () =>
   cutOff("response", "0", async (world) => {
-    // A compaction gets no copies.
-    const late = world.succeed("eeur", "POST", "/compact?timeout=4s");
+    // An export gets no copies.
+    const late = world.succeed("eeur", "GET", "/export?timeout=4s");
     await world.pause(300);
-    await increment(world);
+    await world.succeed("eeur", "GET", "/history");
     await world.pause(500);
     let direct = 0;
     world.observeCalls(
