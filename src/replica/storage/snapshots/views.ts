@@ -14,7 +14,6 @@ import type { ReplacedRow } from "../../../kv/history.ts";
 import { compareKeys, type KeyRange } from "../../../kv/key-range.ts";
 import type { MachineState } from "../../../kv/state-machine.ts";
 import type { RestoreTable } from "../../../kv/staging/restores.ts";
-import type { UploadPart } from "../../../kv/staging/uploads.ts";
 import type { KeyedRow, RowPage, RowsView, SqlDatabase } from "../../ports.ts";
 import { revisionTimesAfter } from "../tables/revision-times.ts";
 import { replacedInfosAfter } from "../tables/history.ts";
@@ -23,16 +22,13 @@ import type { Generation } from "../tables/generation.ts";
 import type { StoredLeases } from "../tables/leases.ts";
 import type { Records } from "../tables/records.ts";
 import { applyBatchesAfter, dedupWindowStart } from "../tables/machine.ts";
-import { takeFitting } from "../tables/paging.ts";
+import { takeFirst, takeFitting } from "../tables/paging.ts";
 import { generationAt, type Generations } from "../tables/generations.ts";
-import type { PartId, StoredUploads } from "../tables/uploads.ts";
+import type { CapturedParts, PartId, StoredUploads } from "../tables/uploads.ts";
 import type { ReplacedPosition, StateView } from "./export.ts";
 
 /** The most apply batches that are examined for a page, whether they fit or not. */
 const maxPageRows = 1000;
-
-/** The most parts of large values that one query for a page examines. */
-const maxPageParts = 64;
 
 /** The approximate size of an item in a chunk besides its texts and bytes. */
 const overheadBytes = 64;
@@ -83,7 +79,7 @@ export class Views {
     const windowStart = dedupWindowStart(this.#sql, state.sequence);
     const allLeases = leases.all();
     const allUploads = uploads.all();
-    const isCurrentPart = uploads.captureCurrentParts();
+    const parts = uploads.captureCurrentParts(state.appliedIndex);
     const lastOrdinal = idempotencyRecords.newest()?.ordinal ?? 0;
     const rowsView = this.openRowsView(generations.present, state.revision);
     const { timeline } = generations;
@@ -116,7 +112,11 @@ export class Views {
           .filter(([id]) => compareKeys(id, after) > 0)
           .slice(0, Math.ceil(maxBytes / overheadBytes)),
       uploads: () => allUploads,
-      parts: (after, maxBytes) => this.#parts(after, maxBytes, isCurrentPart),
+      parts: (after, maxBytes) =>
+        takeFirst(
+          partsAfter(parts, after),
+          Math.max(1, Math.floor(maxBytes / uploadPartBytes)),
+        ).map((id) => ({ ...id, data: parts.read(id) })),
       history: (after, maxBytes) =>
         takeFitting(
           replacedRows(
@@ -134,6 +134,7 @@ export class Views {
         ),
       close: () => {
         this.#exports.delete(view);
+        parts.close();
         rowsView.close();
         for (const each of historyViews) generations.closeView(each);
         stagedView?.close();
@@ -142,23 +143,16 @@ export class Views {
     this.#exports.add(view);
     return view;
   }
+}
 
-  /**
-   * Returns a page of the parts that the filter accepts, empty only at the end. Reads no others.
-   */
-  #parts(after: PartId, maxBytes: number, filter: (part: PartId) => boolean): UploadPart[] {
-    const { uploads } = this.#state;
-    const limit = Math.max(1, Math.floor(maxBytes / uploadPartBytes));
-    let found = uploads.partsAfter(after, maxPageParts);
-    while (found.length > 0 && !found.some(filter)) {
-      found = uploads.partsAfter(found.at(-1)!, maxPageParts);
-    }
-    const page = found.filter(filter).slice(0, limit);
-    return page.map(({ upload, part }) => ({
-      upload,
-      part,
-      data: uploads.storedPart({ upload, part })!,
-    }));
+function* partsAfter(
+  { numbers }: CapturedParts,
+  after: PartId,
+): Generator<PartId, void, undefined> {
+  for (const [upload, parts] of numbers) {
+    const order = compareKeys(upload, after.upload);
+    if (order < 0) continue;
+    for (const part of parts) if (order > 0 || part > after.part) yield { upload, part };
   }
 }
 

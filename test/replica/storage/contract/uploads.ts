@@ -196,6 +196,38 @@ function describeInSnapshots(newDisk: () => ContractDisk): void {
     });
   });
 
+  test.each<[string, (uploads: Uploads) => void]>([
+    ["the real part replaces an empty one", (all) => all.addPart("u", 1, bytes(1), 0)],
+    ["other bytes replace a part", (all) => all.addPart("u", 0, bytes(9), 0)],
+    [
+      "a late part begins an aborted upload again",
+      (all) => {
+        all.abort("u");
+        all.addPart("u", 2, bytes(2), 0);
+      },
+    ],
+  ])("keep their parts when %s during the transfer", async (_, change) => {
+    const [from, to] = [newDisk(), newDisk()];
+    const chunks = await from.run((storage) => {
+      const uploads = new Uploads(storage.state.uploads);
+      uploads.addPart("u", 0, bytes(0), 0);
+      uploads.addPart("u", 1, new Uint8Array(), 0);
+      const source = storage.state.openExport(state(5));
+      change(uploads);
+      // Another export begins with a checkpoint, which stores the change.
+      storage.state.openExport(state(6)).close();
+      const read = readAll(source);
+      source.close();
+      return read;
+    });
+    await to.run((storage) => install(storage, chunks, id(1, 5)));
+    await to.run(({ state: { uploads } }) => {
+      expect(uploads.get("u")).toMatchObject({ parts: 2, bytes: 3 });
+      const parts = [0, 1, 2].map((part) => uploads.part("u", part));
+      expect(parts).toEqual([bytes(0), new Uint8Array(), null]);
+    });
+  });
+
   test("larger than a chunk are sent in several", async () => {
     const [from, to] = [newDisk(), newDisk()];
     const parts = Array.from({ length: 5 }, (_, i) => new Uint8Array(uploadPartBytes).fill(i));
