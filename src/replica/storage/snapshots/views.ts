@@ -116,7 +116,7 @@ export class Views {
         takeFirst(
           partsAfter(parts, after),
           Math.max(1, Math.floor(maxBytes / uploadPartBytes)),
-        ).map((id) => ({ ...id, data: parts.read(id) })),
+        ).map(({ upload, part }) => ({ upload, part, data: parts.read({ upload, part }) })),
       history: (after, maxBytes) =>
         takeFitting(
           replacedRows(
