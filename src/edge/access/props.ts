@@ -8,7 +8,7 @@ import { maxScopeItems, type Right, rights } from "./principal.ts";
 /**
  * The rights of a Worker with a service binding: the `props` of the binding in its configuration.
  * Only those who may deploy that Worker can set them, so they take the place of a token. A field that is
- * left out restricts nothing.
+ * left out restricts nothing, and one that is `undefined` is an error.
  */
 export interface StoreProps {
   /** The only namespace. Clients need not name it. */
@@ -35,7 +35,17 @@ export function checkProps(props: object): StoreProps {
   if (can !== undefined) checkList("can", can, right);
   if (namespace !== undefined && namespaces !== undefined)
     throw invalidProps("namespace and namespaces exclude each other: set only one");
+  // One of the two fields limits the namespaces without the other.
+  const limits = (namespace ?? namespaces) === undefined ? Object.keys(props) : ["prefix", "can"];
+  for (const field of limits) checkDefined(props, field);
   return { namespace, namespaces, prefix, can } as StoreProps;
+}
+
+function checkDefined(props: object, field: string): void {
+  if (field in props && Reflect.get(props, field) === undefined)
+    throw invalidProps(
+      `${field}: must not be undefined; give it a value, or leave the field out if it should restrict nothing`,
+    );
 }
 
 interface Rule {

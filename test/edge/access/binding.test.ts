@@ -179,6 +179,34 @@ test.each([
   await expect(call).rejects.toThrow(message);
 });
 
+test.each([
+  ["namespace", { namespace: undefined }],
+  ["namespace", { namespace: undefined, namespaces: undefined }],
+  ["namespace", { namespace: undefined, can: ["read"] }],
+  ["namespaces", { namespaces: undefined, prefix: "a" }],
+  ["prefix", { namespace: "default", prefix: undefined }],
+  ["can", { namespaces: ["*"], can: undefined }],
+])("An undefined %s in the props %o grants nothing", async (field, props) => {
+  const store = new GuardedStore();
+  for (const namespace of [undefined, store.namespace]) {
+    const call = bind(store, props, namespace).get("a");
+    await expect(call).rejects.toMatchObject({ code: "misconfigured", outcome: "not_applied" });
+    await expect(call).rejects.toThrow(`${field}: must not be undefined; give it a value`);
+  }
+});
+
+test("Either namespace or namespaces can be undefined, since the other one limits the binding", async () => {
+  const store = new GuardedStore();
+  const { namespace } = store;
+  for (const props of [
+    { namespace, namespaces: undefined },
+    { namespace: undefined, namespaces: [namespace] },
+  ]) {
+    expect(await codeOf(bind(store, props, namespace).put("a", "1"))).toBe("ok");
+    expect(await codeOf(bind(store, props, "elsewhere").get("a"))).toBe("forbidden not_applied");
+  }
+});
+
 test("An invalid secret stops the store for bindings too", async () => {
   const store = new GuardedStore({ KV_ROOT_TOKEN: "short" });
   const call = bind(store, { namespace: store.namespace }).get("a");
