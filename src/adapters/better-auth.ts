@@ -1,6 +1,7 @@
 /** The `secondaryStorage` of better-auth (better-auth.com): sessions, one-time links and rate limits. */
 import type { QuorumKV } from "../client/index.ts";
 import { expiryAfter } from "./common/expiry.ts";
+import { keyPrefixOf } from "./common/key-prefix.ts";
 import { takeValue } from "./common/take.ts";
 import { listUserKeys, locateUserKey, userKey } from "./common/user-key.ts";
 
@@ -19,8 +20,11 @@ export interface QuorumKVStorage {
   clear(): Promise<void>;
 }
 
-/** @param prefix the prefix of all keys, which lets several applications share a namespace. */
-export const quorumkvStorage = (kv: QuorumKV, prefix = "auth/"): QuorumKVStorage => ({
+/** @param given the prefix of all keys, by default `auth/`. It lets several applications share a namespace. */
+export const quorumkvStorage = (kv: QuorumKV, ...given: [prefix?: string]): QuorumKVStorage =>
+  createStorage(kv, keyPrefixOf("the prefix of quorumkvStorage", given, "auth/"));
+
+const createStorage = (kv: QuorumKV, prefix: string): QuorumKVStorage => ({
   get: async (key) => kv.uncached().get(await userKey(prefix, key)),
   set: async (key, value, ttl) => {
     const { name, metadata } = await locateUserKey(prefix, key);

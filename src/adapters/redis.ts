@@ -4,6 +4,7 @@ import { deleteAll } from "./common/batches.ts";
 import { expireValue, type RedisExpireMode } from "./redis/expire.ts";
 import { parsePattern } from "./redis/pattern.ts";
 import { type RedisSetOptions, type RedisValue, refuseUnknown, setValue } from "./redis/set.ts";
+import { keyPrefixOf } from "./common/key-prefix.ts";
 import { takeValue } from "./common/take.ts";
 import { fromUpstashText, toRedisOptions, toUpstashText } from "./redis/upstash.ts";
 import { listUserKeys, userKey } from "./common/user-key.ts";
@@ -42,8 +43,9 @@ export interface RedisClient {
   scanIterator(options?: RedisScanOptions): AsyncGenerator<string[], void, undefined>;
 }
 
-/** @param prefix the prefix of all keys, which lets several applications share a namespace. */
-export function asRedis(kv: QuorumKV, prefix = ""): RedisClient {
+/** @param given the prefix of all keys, which lets several applications share a namespace. */
+export function asRedis(kv: QuorumKV, ...given: [prefix?: string]): RedisClient {
+  const prefix = keyPrefixOf("the prefix of asRedis", given);
   const toKeys = (keys: readonly string[]): Promise<string[]> =>
     Promise.all(keys.map((key) => userKey(prefix, key)));
   const set = (key: string, value: RedisValue, options?: RedisSetOptions) =>
@@ -93,14 +95,15 @@ export interface UpstashOptions {
 }
 
 /**
- * @param prefix the prefix of all keys.
+ * @param given the prefix of all keys, and the settings.
  * @typeParam Client the type that a caller requires, since no other object can have that of the class `Redis`.
  */
 export function asUpstash<Client = UpstashClient>(
   kv: QuorumKV,
-  prefix = "",
-  settings: UpstashOptions = {},
+  ...given: [prefix?: string, settings?: UpstashOptions]
 ): Client {
+  const prefix = keyPrefixOf("the prefix of asUpstash", given);
+  const [, settings = {}] = given;
   refuseUnknown("asUpstash", settings, ["automaticDeserialization"]);
   const { automaticDeserialization = true } = settings;
   const redis = asRedis(kv, prefix);
