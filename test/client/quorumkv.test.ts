@@ -190,6 +190,34 @@ describe("Conditions", () => {
     expect(await kv.get("b")).toBe("old");
   });
 
+  test("of a deletion are never undefined", async () => {
+    await kv.put("e", "old");
+    expect(await errorOf(kv.delete("e", { ifRevision: undefined }))).toMatchObject({
+      code: "bad_condition",
+      message: expect.stringContaining("ifRevision must be a revision or 0, not undefined"),
+    });
+    const ifUnchanged = await kv.entry("e");
+    expect((await kv.delete("e", { ifUnchanged, ifRevision: undefined })).deleted).toBe(true);
+  });
+
+  test.each(["revision", "createRevision", "version", "exists", "value"])(
+    "of a transaction have no undefined %s beside other fields",
+    (name) => {
+      const condition = { key: "f", exists: true, version: 1, [name]: undefined };
+      expect(() => kv.txn().check(condition)).toThrow(`${name} is undefined in the check of "f"`);
+    },
+  );
+
+  test.each(["revision", "value"])("on the %s have no undefined bound", async (name) => {
+    await kv.put("g", "1");
+    const transaction = kv.txn().check({ key: "g", [name]: { gt: 0, lt: undefined } });
+    expect(await errorOf(transaction.delete("g").commit())).toMatchObject({
+      code: "bad_body",
+      message: expect.stringContaining(`${name}: its field lt`),
+    });
+    expect(await kv.get("g")).toBe("1");
+  });
+
   test("hold for an entry until its key changes", async () => {
     const missing = await kv.entry("c");
     await kv.put("c", "1", { ifUnchanged: missing });

@@ -76,7 +76,7 @@ export class GuardedStore implements Store {
     return this.#turns.run([key], async () => {
       const ifRevision = this.#revisions.get(key);
       try {
-        const { result, revision } = await send({ ifRevision });
+        const { result, revision } = await send(ifRevision === undefined ? {} : { ifRevision });
         if (ifRevision !== undefined) this.#revisions.set(key, revision);
         return result;
       } catch (error) {
