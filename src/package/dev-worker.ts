@@ -5,6 +5,7 @@
 import { controlRoutes } from "../cluster/worker/control.ts";
 import { envWithoutDelays } from "../cluster/worker/local-network.ts";
 import { createApp as createEdge } from "../edge/app.ts";
+import { protectOnUse } from "../edge/protection.ts";
 import * as deployed from "./worker.ts";
 
 export { LocalReplica as Replica } from "../cluster/worker/local-replica.ts";
@@ -54,7 +55,7 @@ const localWorker = (worker: typeof deployed.default) =>
 
 export default localWorker(deployed.default);
 
-export const protectedWorker = localWorker(deployed.protectedWorker);
+export const protectedWorker = protectOnUse(localWorker(deployed.protectedWorker));
 
 export class Store extends deployed.Store {
   constructor(context: ExecutionContext, env: Env) {

@@ -1,12 +1,12 @@
 /** The code of an isolate that serves requests of clients. */
 import { hasProps } from "../edge/access/binding.ts";
-import { warnIfOpen } from "../edge/access/open-store.ts";
+import { refuseIfOpen, warnIfOpen } from "../edge/access/open-store.ts";
 import { createApp } from "../edge/app.ts";
+import { isProtected } from "../edge/protection.ts";
 import { handleGatewayRequest, isGatewayRequest } from "../replica/gateway.ts";
 import type { ReplicaEnv } from "../replica/replica.ts";
 
-export { hasProps };
-export { refuseIfOpen } from "../edge/access/open-store.ts";
+export { refuseIfOpen };
 
 type App = ReturnType<typeof createApp>;
 
@@ -15,6 +15,17 @@ const httpApps = new Map<string, App>();
 let createdBindingApp: App | undefined;
 
 export const bindingApp = (): App => (createdBindingApp ??= createApp({ isForBindings: true }));
+
+/**
+ * Returns the response of a protected Worker that lacks its secret to a binding without props; otherwise null. The calling
+ * Worker may pass on the requests of anybody, and rely on the store to check their tokens.
+ */
+export const refuseBinding = (
+  request: Request,
+  env: ReplicaEnv,
+  context: ExecutionContext,
+): Promise<Response> | null =>
+  hasProps(context) || !isProtected(context) ? null : refuseIfOpen(request, env);
 
 /** Serves the HTTP API below a base path. */
 export function serveHttp(

@@ -19,7 +19,8 @@ export function warnIfOpen(env: EdgeBindings): void {
 
 const missingSecret =
   "this store serves no request without its secret KV_ROOT_TOKEN, which Previews and environments do not inherit: set it with " +
-  "`wrangler secret put KV_ROOT_TOKEN`, for a Preview with `wrangler preview secret put KV_ROOT_TOKEN`, or locally in .dev.vars";
+  "`wrangler secret put KV_ROOT_TOKEN`, for a Preview with `wrangler preview secret put KV_ROOT_TOKEN`, or locally in .dev.vars. " +
+  "For an open store, set requireToken: false, and do not export protectedWorker";
 
 /** Returns the response of a Worker that must not be open, and lacks its secret; otherwise null. */
 export function refuseIfOpen(request: Request, env: EdgeBindings): Promise<Response> | null {

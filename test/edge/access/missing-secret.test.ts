@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { projectFiles } from "../../../src/cli/init/files.ts";
 import open, { createApp, protectedWorker } from "../../../src/package/worker.ts";
-import { Store } from "../../../src/protected-worker.ts";
+import { Store, WorkersKV } from "../../../src/protected-worker.ts";
 import { inRoot } from "../../support/imports.ts";
 
 const token = "a-root-token-only-for-these-tests";
@@ -23,6 +23,7 @@ afterEach(() => void vi.restoreAllMocks());
 
 describe.each([
   ["createApp", createApp({ basePath: "/kv", requireToken: true }), "/kv"],
+  ["An undefined requireToken", createApp({ requireToken: undefined as never }), ""],
   ["protectedWorker", protectedWorker, ""],
 ])("%s", (_, worker, base) => {
   test.each([
@@ -53,17 +54,20 @@ describe.each([
   });
 });
 
-test("The Store of this repository refuses a binding without props", async () => {
-  const store = Object.assign(new Store(context as never, {} as never), {
-    ctx: context,
-    env: { REPLICA },
-  });
-  const response = await store.fetch(new Request("http://store/v1/ns/shop/keys/a"));
-  expect(await response.text()).toContain("without its secret KV_ROOT_TOKEN");
-});
+test.each([Store, WorkersKV])(
+  "$name of this repository refuses a binding without props",
+  async (Entrypoint) => {
+    const store = Object.assign(new Entrypoint(context as never, {} as never), {
+      ctx: context,
+      env: { REPLICA },
+    });
+    const response = await store.fetch(new Request("http://store/v1/ns/shop/keys/a"));
+    expect(await response.text()).toContain("without its secret KV_ROOT_TOKEN");
+  },
+);
 
 test("The Workers of released projects are open without their secret", async () => {
-  for (const worker of [open, createApp()])
+  for (const worker of [open, createApp(), createApp({ requireToken: false })])
     expect(await (await send(worker, "/openapi.json")).text()).toContain('"openapi"');
 });
 
