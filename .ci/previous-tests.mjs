@@ -12,41 +12,12 @@ import {
 } from "node:fs";
 import { join, relative, resolve } from "node:path";
 
-/** Release 0.6. */
-const commit = "756dc9da";
+/** Release 0.7. */
+const commit = "c876cd38";
 const folders = ["test/client/", "test/cli/"];
 
 /** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
-const intendedDifferences = [
-  // This test lists all commands, and `status` is new.
-  "test/cli/foreign-responses.slow.test.ts: the table has every command that uses a store",
-  // Through a binding, the store's parameter `timeout` is 50 ms below the call's timeout. These tests expect four fifths of it.
-  "test/client/timeout.test.ts: With a binding the store gets a time within its limits",
-  ...[
-    "get",
-    "get of several keys",
-    "has",
-    "cached has",
-    "get of a session",
-    "get elsewhere",
-    "list",
-    "keys",
-    "entries",
-    "count",
-    "lease",
-    "update",
-    "put",
-    "delete",
-    "deletePrefix",
-    "increment",
-    "touch",
-    "txn",
-    "lock",
-  ].map(
-    (call) =>
-      `test/client/timeout.test.ts: With a binding ${call} ends at the timeout, and aborts its request`,
-  ),
-];
+const intendedDifferences = [];
 
 /** The paths that these tests import, and that have moved since. */
 const moves = {};

@@ -254,6 +254,7 @@ describe.each(releases)("the state stored by release %s", (release) => {
       "0.4": "4102444800.73",
       "0.5": "4102444802.296",
       "0.6": "4102444802.155",
+      "0.7": "4102444801.023",
     }[release];
     expect(await names()).toContain(`{"name":"${namespace}","created":${created}`);
     const tag = (await client.get("a")).headers.get("ETag")!;

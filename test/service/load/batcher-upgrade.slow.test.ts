@@ -4,11 +4,10 @@ import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import { batcherPath } from "../../../src/protocol/replica-call.ts";
 import present, { Replica } from "../../../src/worker.ts";
+import { loadRecordedCode } from "../../fixtures/recorded-code.ts";
 import { releasesSince } from "../../support/rolling-cluster.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import type { GeographySimulation, OtherWorker } from "../../world/world.ts";
-
-type Build = { default: typeof present; Replica: typeof Replica };
 
 const vars = { BATCHERS: "on" };
 const context = { waitUntil: () => {} } as unknown as ExecutionContext;
@@ -54,8 +53,7 @@ function observe(world: GeographySimulation) {
 }
 
 describe.each(["0.3", "0.4"])("Beside release %s", async (release) => {
-  const url = new URL(`../../fixtures/release-${release}/worker.js`, import.meta.url);
-  const old = (await import(url.pathname)) as Build;
+  const old = await loadRecordedCode(release);
 
   test("an edge calls the replicas itself if the objects know no batchers, which stay empty", () =>
     inWorld({ vars, worker: workerOf(present, old.Replica) }, async (world) => {
@@ -95,7 +93,7 @@ describe.each(["0.3", "0.4"])("Beside release %s", async (release) => {
 
 describe.each(releasesSince("0.5"))("Beside release %s, which has batchers", async (release) => {
   const recording = new URL(`../../fixtures/release-${release}/`, import.meta.url);
-  const old = (await import(new URL("worker.js", recording).pathname)) as Build;
+  const old = await loadRecordedCode(release);
   const builds = { old, new: { default: present, Replica } };
 
   test.each([

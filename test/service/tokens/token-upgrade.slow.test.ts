@@ -1,11 +1,11 @@
 /** During a deployment, tokens and revocations of one release have their effect in the edges and replicas of the other. */
 import { describe, expect, test } from "vitest";
 import present, { Replica } from "../../../src/worker.ts";
+import { loadRecordedCode } from "../../fixtures/recorded-code.ts";
 import { releasesSince } from "../../support/rolling-cluster.ts";
 import { bearer, rootToken, withAccessControl } from "../../world/access-control.ts";
 import type { GeographySimulation as World, OtherWorker } from "../../world/world.ts";
 
-type Build = { default: typeof present; Replica: typeof Replica };
 type Edge = "old" | "new";
 
 const context = { waitUntil: () => {} } as unknown as ExecutionContext;
@@ -22,8 +22,7 @@ const statusesOf = async (world: World, token: string): Promise<number[]> => [
 
 // Release 0.1 has no access control.
 describe.each(releasesSince("0.2"))("Beside release %s", async (release) => {
-  const url = new URL(`../../fixtures/release-${release}/worker.js`, import.meta.url);
-  const old = (await import(url.pathname)) as Build;
+  const old = await loadRecordedCode(release);
 
   test.each(["old", "new"] as const)("each edge honours the other, with %s replicas", (objects) => {
     const worker: OtherWorker = {
