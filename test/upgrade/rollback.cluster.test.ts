@@ -1,12 +1,12 @@
-/** Workers of their own: a rollback to the newest release under load. */
+/** Workers of their own: a rollback under load, to each release that docs/guides/upgrade.md#roll-back calls safe. */
 import { afterEach, test } from "vitest";
-import { recentReleases, RollingCluster } from "../support/rolling-cluster.ts";
+import { releasesSince, RollingCluster } from "../support/rolling-cluster.ts";
 import { expectNoLoss, progress, smallLog, start } from "./suites/versions.ts";
 
 let cluster: RollingCluster;
 afterEach(() => cluster.stop());
 
-test.each(recentReleases)(
+test.each(releasesSince("0.6"))(
   "a rollback to %s and the next upgrade lose no write",
   async (release) => {
     cluster = await RollingCluster.start(["present", "present", "present"], smallLog);

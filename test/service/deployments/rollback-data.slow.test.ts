@@ -7,6 +7,8 @@ import { QuorumKV } from "../../../src/client/index.ts";
 import { sendWrites } from "../../fixtures/send-writes.ts";
 import { namespaces, store as wholeStore } from "../../fixtures/stored-requests.ts";
 import { type Exchange, answerOf, initOf } from "../../fixtures/stored-state.ts";
+import { type Build, releasesSince } from "../../support/rolling-cluster.ts";
+import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
 import { Deployment, minuteMs } from "./releases.ts";
 
 beforeEach(() => {
@@ -72,25 +74,81 @@ async function expectEqualReplicas(store: Deployment): Promise<void> {
   }
 }
 
-test("After a rollback to 0.6, and after the next upgrade, the store has all data", () =>
-  new Deployment("present", { LOG_BYTES: "20000" }).run(async (store) => {
-    const reads = await fill(store);
-    const before = await answersTo(store, reads);
-    store.deploy("0.6");
-    expect(await answersTo(store, reads)).toEqual(before);
+/** Sends the requests, and a write of `key` to each namespace. Each write has an idempotency record. */
+async function write(store: Deployment, key: string, requests: readonly Exchange[]): Promise<void> {
+  const answers = await answersTo(store, requests);
+  expect(answers.filter(({ status }) => status >= 500)).toEqual([]);
+  for (const name of Object.keys(namespaces)) {
+    const path = `/v1/ns/${name}/keys/${key}`;
+    const headers = { "Idempotency-Key": key };
+    expect((await send(store, { method: "PUT", path, headers, body: key })).status, path).toBe(201);
+  }
+  await expectEqualReplicas(store);
+}
 
-    const later = parts.flatMap(([base, requests]) => below(base, requests.later ?? []));
-    const written = await answersTo(store, later);
-    expect(written.filter(({ status }) => status >= 500)).toEqual([]);
-    await expectEqualReplicas(store);
-    // The other requests would now change the data.
-    const gets = reads.filter(({ method }) => method === "GET");
-    const changed = await answersTo(store, gets);
-    expect(before).not.toEqual(expect.arrayContaining(changed));
-    store.deploy("present");
-    expect(await answersTo(store, gets)).toEqual(changed);
-    await expectEqualReplicas(store);
-  }));
+/** The log is compacted, so the new member gets a snapshot of the stored state. */
+const replacementOf = (id: string): Exchange => ({
+  method: "POST",
+  path: "/v1/ns/default/cluster/members",
+  body: JSON.stringify({ replaces: id }),
+});
+
+async function expectSameAnswers(store: Deployment, build: Build, requests: readonly Exchange[]) {
+  const before = await answersTo(store, requests);
+  store.deploy(build);
+  expect(await answersTo(store, requests)).toEqual(before);
+  return before;
+}
+
+test.for(releasesSince("0.6"))(
+  "After a rollback to %s, and after the next upgrade, the store has all data",
+  (release) =>
+    new Deployment("present", { LOG_BYTES: "20000" }).run(async (store) => {
+      const reads = await fill(store);
+      const filled = await expectSameAnswers(store, release, reads);
+
+      const later = parts.flatMap(([base, requests]) => below(base, requests.later ?? []));
+      expect((await send(store, replacementOf("1"))).status).toBeLessThan(300);
+      await write(store, "rolled-back", later);
+      // The other requests would now change the data.
+      const gets = reads.filter(({ method }) => method === "GET");
+      const rolledBack = await expectSameAnswers(store, "present", gets);
+      expect(filled).not.toEqual(expect.arrayContaining(rolledBack));
+
+      expect((await send(store, replacementOf("3"))).status).toBeLessThan(300);
+      await write(store, "upgraded", later);
+      // The present code may have converted what the older release has stored.
+      expect(await expectSameAnswers(store, release, gets)).not.toEqual(rolledBack);
+    }),
+);
+
+test.for(releasesSince("0.6"))(
+  "A token is valid until it is revoked, across a rollback to %s and the next upgrade",
+  (release) =>
+    new Deployment("present").run(
+      async (store) => {
+        const { world } = store;
+        const tokens = [];
+        for (let i = 0; i < 4; i++) tokens.push(await createToken(world));
+        for (const [phase, build] of (["present", release, "present"] as const).entries()) {
+          store.deploy(build);
+          world.forget();
+          await world.succeed(
+            "enam",
+            "DELETE",
+            `/v1/tokens/${tokens[phase]!.id}`,
+            bearer(rootToken),
+          );
+          await world.pause(minuteMs);
+          const statuses = [];
+          for (const { token } of tokens)
+            statuses.push((await world.ask("enam", "GET", "/keys/a", bearer(token))).status);
+          expect(statuses, build).toEqual(tokens.map((_, i) => (i <= phase ? 401 : 200)));
+        }
+      },
+      (options, work) => withAccessControl(work, options),
+    ),
+);
 
 test("After a rollback to 0.5, each read has its result or fails", { tags: "soak" }, () =>
   new Deployment("present", { LOG_BYTES: "20000" }).run(async (store) => {
