@@ -1,7 +1,7 @@
 /** The admission of watches at a replica: their limit, and the secrets that they depend on. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { allKeys } from "../../../src/kv/key-range.ts";
-import { readGrants } from "../../../src/protocol/grants.ts";
+import * as grants from "../../../src/protocol/grants.ts";
 import { maxWatchers } from "../../../src/protocol/limits.ts";
 import { type WatchRequest, watchVersion } from "../../../src/protocol/watch/messages.ts";
 import { WatchReader } from "../../../src/protocol/watch/reader.ts";
@@ -86,7 +86,7 @@ test("Streams whose clients have read nothing for a minute make room for others"
 
 test("A WebSocket of an edge that still has a replaced secret ends", async () => {
   const [older, newer] = ["o".repeat(32), "n".repeat(32)];
-  const { ofRootTokens } = (await readGrants({ KV_ROOT_TOKEN: `${newer},${older}` }))!;
+  const { ofRootTokens } = (await grants.readGrants({ KV_ROOT_TOKEN: `${newer},${older}` }))!;
   const state = stateWithSockets({ onMessage: () => {}, onClose: () => {} });
   const updated = new Watches(state, { KV_ROOT_TOKEN: newer });
   const closed: (number | null)[] = [null, null];
@@ -101,6 +101,22 @@ test("A WebSocket of an edge that still has a replaced secret ends", async () =>
   expect(closed).toEqual([null, null]);
   await vi.advanceTimersByTimeAsync(60_000);
   expect(closed).toEqual([null, 1012]);
+});
+
+test("Sockets with a replaced secret share one check, and a socket after it gets another", async () => {
+  const state = stateWithSockets({ onMessage: () => {}, onClose: () => {} });
+  const watches = new Watches(state, { KV_ROOT_TOKEN: "n".repeat(32) });
+  using reads = vi.spyOn(grants, "readGrants");
+  for (let round = 0; round < 2; round++) {
+    for (let i = 0; i < 3; i++) {
+      watches.open(store.driver.feed, requestWith({ grant: "replaced" }));
+      await reads.mock.results.at(-1)!.value;
+      await vi.advanceTimersByTimeAsync(100_000);
+    }
+    expect([vi.getTimerCount(), watches.counts.socket]).toEqual([1, 3]);
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect([vi.getTimerCount(), watches.counts.socket]).toEqual([0, 0]);
+  }
 });
 
 test("Changes outside the range of a stream do not pile up while its client reads nothing", async () => {
