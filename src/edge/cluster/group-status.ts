@@ -29,14 +29,23 @@ export async function fetchGroupStatus(
     return status;
   };
   const members = await fetchMemberStatusesOrThrow(group, timeoutMs, describe, "leader");
-  if (asleep.size === 0) return { members, leader: newestLeader(members), isAsleep: false };
+  if (asleep.size === 0) return awakeStatus(members);
   const areAllAsleep = statusesOf(members).every(({ id }) => asleep.has(id));
   const leader = areAllAsleep ? findRestingLeader(members) : null;
-  if (leader === null) {
-    const woken = await fetchMemberStatusesOrThrow(group, timeoutMs, undefined, "leader");
-    return { members: woken, leader: newestLeader(woken), isAsleep: false };
-  }
+  if (leader === null)
+    return awakeStatus(await fetchMemberStatusesOrThrow(group, timeoutMs, undefined, "leader"));
   return { members: members.map((each) => restAround(leader.id, each)), leader, isAsleep: true };
+}
+
+/** A replica that was replaced as the leader, and has not noticed yet, counts as a follower. */
+function awakeStatus(found: readonly MemberWithStatus[]): GroupStatus {
+  const leader = newestLeader(found);
+  const members = found.map(({ member, status }): MemberWithStatus => {
+    if (status?.type !== "status" || status.role !== "leader" || status === leader)
+      return { member, status };
+    return { member, status: { ...status, role: "follower", leader: leader?.id ?? null } };
+  });
+  return { members, leader, isAsleep: false };
 }
 
 /**
