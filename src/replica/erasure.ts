@@ -3,8 +3,9 @@
  *
  * The first command that no erasure covers plans the next one, `erasureDelayMs` later. An erasure passes
  * the stages of `erasureStages` in slices, and stores its progress with each, so it continues after an eviction. It
- * covers all entries that were applied when it reached the stage "tables". Each replica erases on its own: nothing here
- * is replicated, and the group need not be awake. A replica that receives old data late erases it sooner.
+ * covers all entries that were applied when it reached the stage "tables", or the stage "downloads" if later entries have
+ * left uploads to wait for. Each replica erases on its own: nothing here is replicated, and the group need not be awake.
+ * A replica that receives old data late erases it sooner.
  */
 
 import { assert } from "../assert.ts";
@@ -42,8 +43,10 @@ interface Run {
   readonly sinceMs: number;
   /** The Unix time from which followers cannot keep the log any more. */
   readonly forcedMs: number;
-  /** The last entry that it covers. Before the stage "tables", this is the end of the log at its beginning. */
+  /** The last entry that it covers. In the stage "waiting", this is the end of the log at its beginning. */
   readonly index: number;
+  /** The stage "downloads" waits until these uploads, which were pending at `index`, are gone. */
+  readonly uploads?: readonly string[];
   /** The stage "changes" continues after the row with this log index. */
   readonly changesIndex: number;
   /** True if large values have outlasted their grace period, since the replica lacks the tick that removes them. */
@@ -199,20 +202,30 @@ export class Erasure {
     // After a restart, the replica may not know yet that its last commands are committed.
     const isBehind = appliedIndex < run.index && driver().reads.hasUnappliedCommand;
     if (isBehind && !this.#hasPassed(run, run.forcedMs)) return false;
-    // A tick may be needed to begin the grace period, and the group's time may differ from this clock.
-    const endMs = run.sinceMs + retiredUploadTtlMs + 10_000;
-    const hasDownloads = (storage.state.uploads.nextDueMs() ?? Infinity) <= endMs;
-    if (hasDownloads && !this.#hasPassed(run, endMs + maxTickDelayMs)) {
-      this.#save({ run: { ...run, stage: "downloads" } });
+    // Uploads are due by the group's time, which this replica's clock does not show. So the run waits for them by name.
+    const pending = this.#pendingUploads();
+    const { uploads: noted, ...rest } = run;
+    const isNoted = noted !== undefined && run.stage === "downloads" && appliedIndex >= run.index;
+    const uploads = isNoted ? noted : [...pending];
+    const index = isNoted && pending.size > 0 ? run.index : appliedIndex;
+    const hasDownloads = uploads.some((name) => pending.has(name));
+    // A tick may be needed to begin the grace period.
+    const endMs = run.sinceMs + retiredUploadTtlMs + 10_000 + maxTickDelayMs;
+    if (hasDownloads && !this.#hasPassed(run, endMs)) {
+      this.#save({ run: { ...rest, stage: "downloads", index, uploads } });
       return false;
     }
     const result = storage.state.compactAll();
     if (result === "queued")
-      this.#save({
-        hash,
-        run: { ...run, stage: "tables", index: appliedIndex, isIncomplete: hasDownloads },
-      });
+      this.#save({ hash, run: { ...rest, stage: "tables", index, isIncomplete: hasDownloads } });
     return result !== "waiting";
+  }
+
+  /** Names the uploads that a tick will delete. A staging upload has another name once it is put and retired. */
+  #pendingUploads(): ReadonlySet<string> {
+    const all = this.#ports.storage.state.uploads.all();
+    const pending = all.filter(([, { dueMs }]) => dueMs !== null);
+    return new Set(pending.map(([id, { state }]) => (state === "staging" ? `${id} staging` : id)));
   }
 
   /** A time before the run shows that the clock was set back. */

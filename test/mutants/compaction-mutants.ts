@@ -79,6 +79,15 @@ export const compactionMutants: readonly PlatformMutant[] = [
     named: "a delayed message has made unnecessary",
   },
   {
+    name: "erasure-covers-later-uploads",
+    what: "an erasure covers the deletion of a large value for which it has not waited",
+    in: "Erasure.#prepare",
+    find: "pending.size > 0",
+    replace: "false",
+    caughtBy: erasure,
+    named: "deleted during an earlier compaction",
+  },
+  {
     name: "erasure-wakes-the-group",
     what: "a replica takes the alarm of its erasure for a timer",
     in: "isForSlowTask",

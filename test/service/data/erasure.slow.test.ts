@@ -66,11 +66,15 @@ async function restartLongHistory(world: GeographySimulation): Promise<void> {
   await send(world, "PUT", "/history?keep=720h");
 }
 
-/** Requests an erasure, and polls once a second. Returns whether all replicas have finished it. */
-async function compact(world: GeographySimulation, maxPolls: number): Promise<boolean> {
+/** Requests an erasure, and polls it, by default once a second. Returns whether all replicas have finished it. */
+async function compact(
+  world: GeographySimulation,
+  maxPolls: number,
+  beforePoll = (): Promise<unknown> => world.pause(1000),
+): Promise<boolean> {
   let progress = JSON.parse((await send(world, "POST", "/compact")).text);
   for (let polls = 0; polls < maxPolls && !progress.done; polls++) {
-    await world.pause(1000);
+    await beforePoll();
     progress = JSON.parse((await send(world, "POST", `/compact?index=${progress.index}`)).text);
   }
   return progress.done;
@@ -229,6 +233,62 @@ test("A compaction covers a history that was turned on during its deletion", { t
     expect(holders(world)).toEqual([]);
   }),
 );
+
+describe("A compaction is done when a deleted large value is gone,", () => {
+  const large = secret.repeat(70_000);
+  const other = "x".repeat(1_100_000);
+
+  function setClocks(world: GeographySimulation, leadMs: number): void {
+    for (const replica of world.replicas()) replica.clockLeadMs = leadMs;
+  }
+
+  test.each([
+    [30_000, "evicted"],
+    [30_000, "restarted"],
+    [600_000, "evicted"],
+  ])("if the clocks were %i ms ahead at the deletion, and the replicas are %s", (leadMs, way) =>
+    asleep(async (world) => {
+      await put(world, "secret", large);
+      await world.pause(90_000);
+      setClocks(world, leadMs);
+      await put(world, "other?ttl=3600", "1");
+      await send(world, "DELETE", "/keys/secret");
+      await world.pause(1000);
+      setClocks(world, 0);
+      const beforePoll = async (): Promise<void> => {
+        if (way === "restarted") for (const id of ["1", "2", "3"]) world.restart(id);
+        await world.pause(30_000);
+      };
+      expect(await compact(world, 40, beforePoll)).toBe(true);
+      expect(holders(world)).toEqual([]);
+    }),
+  );
+
+  test.each([240_000, -240_000])(
+    "beside later large values, if a follower's clock has a lead of %i ms",
+    (leadMs) =>
+      asleep(async (world) => {
+        world.replica("2").clockLeadMs = leadMs;
+        await putAndDelete(world, large);
+        const beforePoll = () => put(world, "other", other).then(() => world.pause(60_000));
+        expect(await compact(world, 7, beforePoll)).toBe(true);
+        expect(holders(world)).toEqual([]);
+      }),
+  );
+
+  test("if the value was deleted during an earlier compaction", () =>
+    asleep(async (world) => {
+      await put(world, "secret", large);
+      await put(world, "other", other);
+      await send(world, "DELETE", "/keys/other");
+      await compact(world, 0);
+      await world.pause(240_000);
+      await send(world, "DELETE", "/keys/secret");
+      await world.pause(180_000);
+      expect(await compact(world, 20, () => world.pause(30_000))).toBe(true);
+      expect(holders(world)).toEqual([]);
+    }));
+});
 
 test("A follower without room for a snapshot does not keep its leader from erasing", () =>
   asleep(
