@@ -8,6 +8,7 @@
  * the core as down. The usual election follows.
  *
  * In a quiescent group, a wrong election disturbs no other client. So one round of probes is enough there, which wakes nobody (G8).
+ * If a cold start may explain a late probe, a _brief_ examination of the started leader decides.
  *
  * The core sees only lost messages, so a wrong ejection costs an election and nothing else.
  */
@@ -47,6 +48,9 @@ const durations = {
 
 const minFailures = 3;
 
+/** A brief examination ends after so many rounds. The last two tell the other voters of the suspicion. */
+const briefRounds = minFailures + 2;
+
 /** A voter is healthy if the leader has failed at least this many times as often. */
 const minFailureRatio = 4;
 
@@ -65,6 +69,8 @@ export interface ExaminationPorts {
 interface Findings {
   readonly leader: NodeId;
   readonly term: number;
+  /** True if the leader has just started: the probes wake nobody, and end when one succeeds. */
+  readonly isBrief: boolean;
   /** The time over which the failures must spread. */
   readonly suspicionMs: number;
   /** The times at which the failed probes of the leader were sent. */
@@ -89,7 +95,8 @@ export class LeaderExamination {
   #unpacedMs = -Infinity;
   /** True if another voter has asked for a pre-vote during the last ejection. */
   #hasOtherCandidate = false;
-  #ejected: { readonly leader: NodeId; readonly untilMs: number } | null = null;
+  #ejected: { readonly leader: NodeId; readonly term: number; readonly untilMs: number } | null =
+    null;
   #recentEjections: readonly { readonly leader: NodeId; readonly atMs: number }[] = [];
 
   constructor(ports: ExaminationPorts) {
@@ -128,11 +135,18 @@ export class LeaderExamination {
     const others = this.#otherVoters(leader).map(probe);
     if ((await probe(leader)) === null) await Promise.all(others);
     this.#isProbingQuiescent = false;
-    // A leader that has sent an entry meanwhile has only been starting, or has delayed the probe for that call.
-    if (timely.has(leader) || log.last.index > lastIndex || !this.#applies({ term })) return;
+    if (timely.has(leader) || !this.#applies({ term })) return;
+    // A leader that has sent an entry meanwhile may only have been starting, or have delayed the probe for that call.
+    if (log.last.index > lastIndex) return this.#examine(leader, { isBrief: true });
     if (!isQuorum(log.configuration, (id) => timely.has(id))) return driver.wakeGroup();
-    this.#eject(leader, "a probe was late or failed while the group was quiescent", 0);
+    this.#eject(leader, 0);
     this.#isRevocable = mayBeStarting;
+    const ejected = this.#ejected;
+    // The other voters may not agree, and the ejection may be revoked, so only its result is logged.
+    setTimeout(() => {
+      if (this.#ejected === ejected && (driver.raft.leader ?? leader) !== leader)
+        this.#logEjection(leader, term, "a probe was late or failed while the group was quiescent");
+    }, config.electionMaxMs);
   }
 
   /** To be called for each other leader check. */
@@ -141,16 +155,22 @@ export class LeaderExamination {
     const { raft } = driver;
     const leader = raft.leader ?? probableLeader(raft);
     this.#lastCheckMs = clock.nowMs();
-    if (this.#findings !== null || leader === null || this.#otherVoters(leader).length === 0)
-      return;
+    if (this.#findings === null && leader !== null) this.#examine(leader, { isBrief: false });
+  }
+
+  /** Begins to probe the leader. The probes of an earlier examination end. */
+  #examine(leader: NodeId, { isBrief }: Pick<Findings, "isBrief">): void {
+    const { clock, driver } = this.#ports;
+    if (this.#otherVoters(leader).length === 0) return;
     this.#recentEjections = this.#recentEjections.filter(
       ({ atMs }) => clock.nowMs() - atMs < this.#ms("backoff"),
     );
     const doublings = this.#recentEjections.filter((each) => each.leader !== leader).length;
     const findings: Findings = {
       leader,
-      term: raft.term,
-      suspicionMs: this.#ms("suspicion") * 2 ** doublings,
+      term: driver.raft.term,
+      isBrief,
+      suspicionMs: isBrief ? 0 : this.#ms("suspicion") * 2 ** doublings,
       failuresMs: [],
       voterFailures: new Map(),
       suspecting: new Set(),
@@ -175,7 +195,7 @@ export class LeaderExamination {
     isPaced,
     messages,
   }: PeerRequest): Pick<PeerResponse, "suspectedTerm" | "isDiskSlow"> {
-    const { disk, clock, areOwnCallsSlow } = this.#ports;
+    const { disk, clock, driver, areOwnCallsSlow } = this.#ports;
     if (isLoaded === true) this.#loadedMs = clock.nowMs();
     if (isLoaded === true && isPaced !== true) this.#unpacedMs = clock.nowMs();
     if (this.#isRevocable) this.#revokeUnlessElecting(from, messages);
@@ -187,17 +207,24 @@ export class LeaderExamination {
     const findings = this.#findings;
     if (findings !== null) this.#noteOpinion(findings, from, probe.suspectedTerm);
     const isSlow = disk.isSlow || areOwnCallsSlow();
-    return { ...(findings && this.#opinion(findings)), ...(isSlow && { isDiskSlow: true }) };
+    // The prober may have revoked its own ejection, and this replica waits for it.
+    const isEjecting = ejected?.term === driver.raft.term && this.ignores(ejected.leader);
+    const opinion = isEjecting
+      ? { suspectedTerm: ejected.term }
+      : findings && this.#opinion(findings);
+    return { ...opinion, ...(isSlow && { isDiskSlow: true }) };
   }
 
-  /** Ends an ejection if the leader has only been starting, and its write is about to succeed. */
+  /** Ends an ejection if the leader may only have been starting, and its write is about to succeed. */
   #revokeUnlessElecting(from: NodeId, messages: readonly Message[]): void {
     const { term } = this.#ports.driver.raft;
     for (const each of messages) {
       // The other voter may become a candidate with this pre-vote, and then needs the vote too.
       if (each.type === "preVoteRequest" && each.term > term) this.#isRevocable = false;
       const isWrite = each.type === "appendEntriesRequest" && each.entries.length > 0;
-      if (isWrite && each.term === term && from === this.#ejected?.leader) this.#ejected = null;
+      if (!isWrite || each.term !== term || from !== this.#ejected?.leader) continue;
+      this.#ejected = null;
+      this.#examine(from, { isBrief: true });
     }
   }
 
@@ -205,19 +232,21 @@ export class LeaderExamination {
     const { clock } = this.#ports;
     this.#findings = findings;
     // A slow disk fails every probe that writes, so one that has succeeded need not be repeated.
-    for (let writes = true; this.#continues(findings);) {
+    for (let writes = true, rounds = 0; this.#continues(findings, rounds); rounds++) {
       const nextMs = clock.nowMs() + this.#ms("round");
       writes = !(await this.#probeAll(findings, writes));
       await new Promise((resolve) => setTimeout(resolve, Math.max(0, nextMs - clock.nowMs())));
     }
-    this.#findings = null;
+    if (this.#findings === findings) this.#findings = null;
   }
 
-  #continues(findings: Findings): boolean {
+  #continues(findings: Findings, rounds: number): boolean {
+    if (this.#findings !== findings || !this.#applies(findings)) return false;
+    if (findings.isBrief) return findings.failuresMs.length === rounds && rounds < briefRounds;
     const nowMs = this.#ports.clock.nowMs();
     const sinceCheckMs = nowMs - this.#lastCheckMs;
     const sinceFailureMs = nowMs - (findings.failuresMs.at(-1) ?? -Infinity);
-    if (!this.#applies(findings) || sinceCheckMs >= this.#ms("max")) return false;
+    if (sinceCheckMs >= this.#ms("max")) return false;
     // Isolated failures must not add up, however long the leader checks continue.
     if (findings.failuresMs.length > 0) return sinceFailureMs < this.#ms("afterFailure");
     return sinceCheckMs < this.#ms("afterCheck") && !this.#ports.driver.raft.isInactive;
@@ -236,7 +265,7 @@ export class LeaderExamination {
     const { leader, failuresMs, voterFailures } = findings;
     const hasFailed = failuresMs.length > 0;
     // The heartbeats and alarms of an active group end the chain of calls that probes between followers build.
-    if (hasFailed && driver.raft.isInactive) driver.wakeGroup();
+    if (hasFailed && driver.raft.isInactive && !findings.isBrief) driver.wakeGroup();
     if (!peers.canProbe) return !writes;
     const sentMs = clock.nowMs();
     const probe: Probe = { writes, ...this.#opinion(findings) };
@@ -273,14 +302,12 @@ export class LeaderExamination {
     if (suspectedTerm === findings.term) findings.suspecting.add(voter);
     else findings.suspecting.delete(voter);
     if (!this.#suspects(findings) || !this.#isHealthyQuorum(findings, findings.suspecting)) return;
-    const { leader, failuresMs } = findings;
+    const { leader, term, failuresMs } = findings;
+    if (this.ignores(leader)) return;
     const ms = Math.round(this.#ports.clock.nowMs() - failuresMs[0]!);
+    this.#logEjection(leader, term, `${failuresMs.length} probes were late or failed in ${ms} ms`);
     // The other voters ignore a pre-vote until they have ejected the leader too.
-    this.#eject(
-      leader,
-      `${failuresMs.length} probes were late or failed in ${ms} ms`,
-      this.#ms("round"),
-    );
+    this.#eject(leader, this.#ms("round"));
   }
 
   #opinion(findings: Findings): Pick<Probe, "suspectedTerm"> {
@@ -309,17 +336,15 @@ export class LeaderExamination {
   }
 
   /** @param delayMs the time until this replica campaigns. */
-  #eject(leader: NodeId, reason: string, delayMs: number): void {
-    const { clock, driver, onEjected, warn } = this.#ports;
+  #eject(leader: NodeId, delayMs: number): void {
+    const { clock, driver, onEjected } = this.#ports;
     if (this.ignores(leader)) return;
     const nowMs = clock.nowMs();
     this.#recentEjections = [...this.#recentEjections, { leader, atMs: nowMs }];
     this.#isRevocable = false;
     this.#hasOtherCandidate = false;
-    this.#ejected = { leader, untilMs: nowMs + driver.raft.config.electionMaxMs };
-    warn(
-      `replica ${leader} is degraded, so a majority replaces it as the leader of term ${driver.raft.term}: ${reason}`,
-    );
+    const { term, config } = driver.raft;
+    this.#ejected = { leader, term, untilMs: nowMs + config.electionMaxMs };
     onEjected(leader);
     driver.wakeGroup();
     setTimeout(() => {
@@ -328,6 +353,12 @@ export class LeaderExamination {
       driver.checkLeader();
       driver.peerUnreachable(leader, [], true);
     }, delayMs);
+  }
+
+  #logEjection(leader: NodeId, term: number, reason: string): void {
+    this.#ports.warn(
+      `replica ${leader} is degraded, so a majority replaces it as the leader of term ${term}: ${reason}`,
+    );
   }
 
   #otherVoters(leader: NodeId): NodeId[] {

@@ -1,8 +1,9 @@
 /** A region fails in part: its heartbeats arrive, but its calls are slow or fail. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import type { PeerRequest } from "../../../src/protocol/peer.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
+import { FollowerHealth } from "../../../src/replica/health/follower-health.ts";
 import { whileWorking } from "../../world/clients.ts";
 import type { DegradationOptions } from "../../world/degradation.ts";
 import { leadershipOf, runDegraded } from "../../world/degraded-traffic.ts";
@@ -140,7 +141,60 @@ describe("[G8] A sleeping group", () => {
         expect(await leadershipOf(world)).toEqual({ term: 1, leader: "1" });
       }),
     );
+
+    test("keeps a leader that needs a second for each start, and logs no ejection", () =>
+      asleep({}, async (world) => {
+        world.replica("1").coldStartMs = 1000;
+        for (let i = 0; i < 4; i++) await putAndPause(world, from);
+        expect(await leadershipOf(world)).toEqual({ term: 1, leader: "1" });
+        expect(ejections).toEqual([]);
+      }));
   });
+
+  // The leader's entry arrives before the probes have failed, before a pre-vote, or between the pre-votes of the followers.
+  test.each([
+    ["latency", 600, "weur"],
+    ["latency", 750, "enam"],
+    ["latency", 800, "enam"],
+    ["latency", 800, "weur"],
+    ["latency", 900, "weur"],
+    ["flush", 600, "weur"],
+    ["flush", 800, "weur"],
+  ] as const)(
+    "replaces a leader whose %s of %d ms looks like a cold start, after one put from %s",
+    (kind, degree, from) =>
+      asleep({}, async (world) => {
+        await putAndPause(world, from);
+        world.degrade({ kind, degree, region: "enam" });
+        await putAndPause(world, from);
+        world.heal();
+        expect(await leadershipOf(world)).toEqual(replaced);
+        expect(ejections).toHaveLength(2);
+      }),
+  );
+
+  test("keeps a starting leader whose entry has arrived, although the probes are lost", () =>
+    asleep({}, async (world) => {
+      await putAndPause(world);
+      world.replica("1").coldStartMs = 600;
+      const fault = world.degrade({ ...hangs, from: "*", to: "enam", callers: "objects" });
+      await world.succeed("enam", "PUT", "/keys/a", { body: "2" });
+      world.heal();
+      const { alarmsSet } = await world.count(() => world.pause(30_000));
+      expect(fault.hits).toBeGreaterThanOrEqual(2);
+      expect(alarmsSet).toBe(0);
+      expect(await leadershipOf(world)).toEqual({ term: 1, leader: "1" });
+    }));
+
+  test("does not wake if only one follower finds a started leader slow", () =>
+    asleep({}, async (world) => {
+      await putAndPause(world);
+      world.replica("1").coldStartMs = 600;
+      const fault = world.degrade({ ...hangs, from: "weur", to: "enam", callers: "objects" });
+      const { alarmsSet } = await world.count(() => putAndPause(world));
+      // These are six probes, and a relayed copy of the write.
+      expect([fault.hits, alarmsSet, ejections]).toEqual([7, 0, []]);
+    }));
 
   test("does not wake for a leader that only starts slowly", () =>
     asleep({}, async (world) => {
@@ -156,8 +210,10 @@ describe("[G8] A sleeping group", () => {
     asleep({}, async (world) => {
       world.strike("3", "silent");
       world.degrade({ kind: "latency", degree: 1200, region: "enam" });
+      // An ejection without an election is not logged.
+      using ejects = vi.spyOn(FollowerHealth.prototype, "noteDegraded");
       await putAndPause(world);
-      expect(ejections).toEqual([]);
+      expect(ejects).not.toHaveBeenCalled();
     }));
 
   test(
