@@ -281,6 +281,7 @@ describe("A compaction is done when a deleted large value is gone,", () => {
       await put(world, "secret", large);
       await put(world, "other", other);
       await send(world, "DELETE", "/keys/other");
+      await world.pause(5000);
       await compact(world, 0);
       await world.pause(240_000);
       await send(world, "DELETE", "/keys/secret");

@@ -1,9 +1,8 @@
 /** A region fails in part: its heartbeats arrive, but its calls are slow or fail. */
-import { describe, expect, test, vi } from "vitest";
+import { describe, expect, test } from "vitest";
 import type { PeerRequest } from "../../../src/protocol/peer.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
-import { FollowerHealth } from "../../../src/replica/health/follower-health.ts";
 import { whileWorking } from "../../world/clients.ts";
 import type { DegradationOptions } from "../../world/degradation.ts";
 import { leadershipOf, runDegraded } from "../../world/degraded-traffic.ts";
@@ -210,10 +209,15 @@ describe("[G8] A sleeping group", () => {
     asleep({}, async (world) => {
       world.strike("3", "silent");
       world.degrade({ kind: "latency", degree: 1200, region: "enam" });
-      // An ejection without an election is not logged.
-      using ejects = vi.spyOn(FollowerHealth.prototype, "noteDegraded");
+      const sent: string[] = [];
+      world.observeCalls(({ from, to, request }) => {
+        for (const { type, term } of (request as PeerRequest | null)?.messages ?? [])
+          sent.push(`${from} ${to} ${type} ${term}`);
+      });
       await putAndPause(world);
-      expect(ejects).not.toHaveBeenCalled();
+      // A follower that has ejected its leader does not contact it (E24).
+      expect(sent).toContain("shop/2 shop/1 preVoteRequest 1");
+      expect(ejections).toEqual([]);
     }));
 
   test(
