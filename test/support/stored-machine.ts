@@ -4,6 +4,7 @@ import type { CommandResult } from "../../src/kv/result.ts";
 import { toBytes } from "../../src/protocol/codec.ts";
 import { asIndex, asTerm, type Entry } from "../../src/raft/types.ts";
 import { Applier } from "../../src/replica/applier.ts";
+import type { StateLimits } from "../../src/replica/storage/state.ts";
 import { DurableStorage } from "../../src/replica/storage/storage.ts";
 import { nothing } from "./persist.ts";
 import { MemoryDatabase } from "./sqlite.ts";
@@ -15,9 +16,9 @@ export class StoredMachine {
   readonly applier: Applier;
 
   /** @param sql a new database, or one whose last user has called `settle`. */
-  constructor(sql = new MemoryDatabase()) {
+  constructor(sql = new MemoryDatabase(), stateLimits?: Partial<StateLimits>) {
     this.sql = sql;
-    this.storage = new DurableStorage({ sql, sync: () => Promise.resolve() });
+    this.storage = new DurableStorage({ sql, sync: () => Promise.resolve() }, stateLimits);
     const limits = { dedupWindow: dedupWindowSize, entriesPerConsistencyCheck: 1000 };
     this.applier = new Applier(this.storage, limits, () => {});
   }
