@@ -15,12 +15,14 @@ import { type PlatformMutant, platformMutants } from "./platform-mutants.ts";
 import { restoreMutants, revocationMutants } from "./promise-mutants.ts";
 import { rareMutants } from "./rare-mutants.ts";
 import { recoveryMutants } from "./recovery-mutants.ts";
+import { snapshotMutants } from "./snapshot-mutants.ts";
 
 /** The mutants that a named test must catch. tested-mutants.test.ts runs them. */
 export const testedMutants: readonly PlatformMutant[] = [
   ...platformMutants,
   ...recoveryMutants,
   ...compactionMutants,
+  ...snapshotMutants,
   ...lazyExpiryPlatformMutants,
   ...cacheMutants,
   ...revocationMutants,
