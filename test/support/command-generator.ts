@@ -55,6 +55,11 @@ export class CommandGenerator {
     const drafts = Array.from({ length: requests }, () => this.#draw()).flat();
     this.#nowMs += this.#random.between(0, this.#chance(20) ? 100_000 : 1500);
     const { sequence } = this.#twin.state;
+    const identify = (draft: Draft): Command => ({
+      requestId: `r${this.#requests++}`,
+      floor: sequence,
+      ...draft,
+    });
     const commands: Command[] = [
       {
         type: "tick",
@@ -62,11 +67,7 @@ export class CommandGenerator {
         ...(this.#chance(20) ? { leaseGraceMs: 5000 } : {}),
         ...(this.#chance(10) && { keys: [this.#key()] }),
       },
-      ...drafts.map((draft): Command => ({
-        requestId: `r${this.#requests++}`,
-        floor: sequence,
-        ...draft,
-      })),
+      ...drafts.map(identify),
     ];
     if (this.#chance(10) && this.#old.length > 0) commands.push(this.#pick(this.#old));
     if (this.#chance(100))

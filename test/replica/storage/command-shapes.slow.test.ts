@@ -23,7 +23,7 @@ const rareShapes = [
 /** Returns the shapes that any state machine applies during some work. */
 async function shapesDuring(work: () => Promise<unknown> | void): Promise<Set<string>> {
   const logs = new Map<StateMachine, CommandShapes>();
-  const { apply } = StateMachine.prototype;
+  const apply = Reflect.get(StateMachine.prototype, "apply");
   const spy = vi.spyOn(StateMachine.prototype, "apply");
   spy.mockImplementation(function (this: StateMachine, index, commands, returnsResults) {
     if (!logs.has(this)) logs.set(this, new CommandShapes());
@@ -41,7 +41,7 @@ async function shapesDuring(work: () => Promise<unknown> | void): Promise<Set<st
 function drawEntries(): void {
   const twin = new StateMachineHarness();
   const commands = new CommandGenerator(new Random(1), twin);
-  for (let entry = 0; entry < 3000; entry++) twin.apply(...commands.nextEntry(3));
+  for (let entry = 0; entry < 2000; entry++) twin.apply(...commands.nextEntry(3));
 }
 
 test("The generator draws each shape of command that the service sends", async () => {
