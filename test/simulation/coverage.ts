@@ -65,6 +65,7 @@ const names = [
   "lease keep-alive too late",
   "lease revoked with keys",
   "restore completed",
+  "slow upload completed",
   "lease restored",
   "restore with a wrong count",
   "piece of a restore repeated",

@@ -11,8 +11,8 @@ export interface ModelState {
 /** A row as results return it. */
 export const toModelValue = ({ value, ...rest }: Row): VersionedValue => ({
   ...rest,
-  size: value.byteLength,
-  value,
+  size: rest.large?.size ?? value.byteLength,
+  value: rest.large === null ? value : null,
 });
 
 export const keysOfLease = (rows: ModelState["rows"], lease: string): string[] =>

@@ -94,6 +94,15 @@ export class RequestGenerator {
     return new TextEncoder().encode(text);
   }
 
+  put(key = this.#key()): WriteDraft & { readonly type: "put" } {
+    return { type: "put", key, ...this.#newValue(), ...this.#maybeIf(key) };
+  }
+
+  /** Turns the history on for longer than a run, or off. */
+  retention(): WriteDraft {
+    return { type: "retain", keepMs: this.#oneIn(3) ? null : 86_400_000 };
+  }
+
   /** A key for a restore. */
   stagedKey(): StagedKey {
     const expiresMs = Math.max(0, this.#parts.groupMs() + this.#random.between(-50, 1500));
@@ -121,7 +130,7 @@ export class RequestGenerator {
       [1, () => ({ type: "count", range: this.#range() })],
       [2, () => this.#query()],
       [1, () => ({ type: "lease", lease: this.#lease() })],
-      [10, () => ({ type: "put", key, ...this.#newValue(), ...this.#maybeIf(key) })],
+      [10, () => this.put(key)],
       [4, () => ({ type: "delete", key, ...this.#maybeIf(key) })],
       [1, () => ({ type: "deleteRange", range: this.#range(), limit: this.#among([1, 2, 100]) })],
       [4, () => this.#transaction()],

@@ -93,6 +93,11 @@ export class World {
   readonly hasDeletions: boolean;
   /** True if some conditions of transactions compare numbers. */
   readonly hasRangeConditions: boolean;
+  /**
+   * True if clients also upload large values, turn the history on and off, put empty values and discard restores. The
+   * clocks are right then, because the model lets neither uploads nor the history expire.
+   */
+  readonly hasRareCommands: boolean;
   /** The number of entries with client writes that may be in flight. */
   readonly entriesUnderWay: number;
   /** See DriverLimits. */
@@ -136,6 +141,10 @@ export class World {
     this.hasRangeConditions = this.setup("range conditions").between(0, 3) === 0;
     this.earlyCommitPauseMs = [0, 0, 50][this.setup("early commits").between(0, 2)]!;
     this.clocksAreRight = hasAccurateClocks(faults);
+    this.hasRareCommands =
+      this.clocksAreRight &&
+      faults.corruptEveryMs === 0 &&
+      this.setup("history").between(0, 3) === 0;
     const { skewMs, clockJumpEveryMs, clockStopEveryMs } = faults;
     this.#hasRightMajority =
       replicas > 2 &&
