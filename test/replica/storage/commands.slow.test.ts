@@ -9,7 +9,6 @@ import type { SnapshotExport } from "../../../src/raft/io.ts";
 import { asIndex, asTerm, type Entry } from "../../../src/raft/types.ts";
 import { dedupWindowSize } from "../../../src/kv/dedup/dedup-window.ts";
 import { Applier } from "../../../src/replica/applier.ts";
-import { writeMeta } from "../../../src/replica/object/meta.ts";
 import type { RowsView, StateStorage, Storage } from "../../../src/replica/ports.ts";
 import { unpackChunk } from "../../../src/replica/storage/snapshots/chunk.ts";
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
@@ -221,7 +220,11 @@ class Group {
       replica.database = legacyDatabase(tables, this.#twin.state);
     });
     const { restores } = this.#twin.state;
-    if (restores !== undefined) writeMeta(replica.database, "past_restores", restores);
+    if (restores !== undefined)
+      replica.database.exec(
+        "INSERT INTO meta VALUES ('past_restores', ?)",
+        JSON.stringify(restores),
+      );
     replica.start();
   }
 

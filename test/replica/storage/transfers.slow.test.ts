@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { afterAll, expect, test } from "vitest";
 import type { Command } from "../../../src/kv/command.ts";
-import { isValid } from "../../../src/kv/dedup/idempotency.ts";
+import { type IdempotencyRecord, isValid } from "../../../src/kv/dedup/idempotency.ts";
 import { dedupWindowSize } from "../../../src/kv/dedup/dedup-window.ts";
 import { oldestReadableRevision } from "../../../src/kv/history.ts";
 import { allKeys, nextKey } from "../../../src/kv/key-range.ts";
@@ -12,8 +12,6 @@ import { asTerm } from "../../../src/raft/types.ts";
 import type { KeyedRow } from "../../../src/replica/ports.ts";
 import type { StoredState } from "../../../src/replica/storage/state.ts";
 import type { Generation } from "../../../src/replica/storage/tables/generation.ts";
-import { idempotencyRecordsAfter } from "../../../src/replica/storage/tables/idempotency.ts";
-import { revisionTimesAfter } from "../../../src/replica/storage/tables/revision-times.ts";
 import { CommandGenerator } from "../../support/command-generator.ts";
 import { foundedBy } from "../../support/members.ts";
 import { nothing } from "../../support/persist.ts";
@@ -173,7 +171,10 @@ function completeState({ storage: { state }, applier: { machine } }: StoredMachi
   const { retention, nowMs, sequence, revision, deletedAt = 0 } = machine.state;
   const gone = retention?.gone ?? Number.MAX_SAFE_INTEGER - 1;
   const oldest = oldestReadableRevision(retention) ?? Infinity;
-  const times = [...revisionTimesAfter(records, null)];
+  const times = Array.from(records.all<number>("time/"), ([name, previous]) => {
+    const [atMs, ofRevision] = name.split("/").map(Number);
+    return { atMs, revision: ofRevision!, previous };
+  });
   const newest = idempotencyRecords.newest();
   return {
     counters: machine.state,
@@ -190,9 +191,9 @@ function completeState({ storage: { state }, applier: { machine } }: StoredMachi
     leases: [leases.all(), leases.count(), leases.listExpired(1e12, Infinity)],
     uploads: uploads.all().map(([id, upload]) => [id, upload, partsOf(state, id)]),
     dueUploads: uploads.listDue(1e12, Infinity),
-    outcomes: [...idempotencyRecordsAfter(records, 0, newest?.ordinal ?? 0)]
+    outcomes: Array.from(records.all<IdempotencyRecord>("outcome/"), ([, record]) => record)
       .filter((record) => isValid(record, newest!, nowMs))
-      .map((record) => textOf([record, idempotencyRecords.find(record.name)?.ordinal])),
+      .map(({ name, ordinal }) => textOf([ordinal, idempotencyRecords.find(name, ordinal + 1)])),
     requests: [...state.machine.requestRecords()]
       .filter((record) => record.sequence > sequence - dedupWindowSize)
       .map(textOf),
@@ -208,7 +209,8 @@ const keysOf = (generation: Generation): unknown => ({
 /** The changes that a watch gets, without the values, which an erasure removes. */
 function changedKeysAfter(state: StoredState, revision: number): unknown[] {
   const page = state.machine.changesAfter(revision);
-  if (page.type === "compacted") return [page];
+  // The end of a gap depends on the entries that a replica has stored in one row.
+  if (page.type === "compacted") return ["gap"];
   const last = page.changes.at(-1);
   const own = page.changes.map((each) => [each.revision, each.keys.map(({ key }) => key).join()]);
   return last === undefined ? [] : [...own, ...changedKeysAfter(state, last.revision)];
