@@ -174,8 +174,9 @@ function requestWatch(
   // The signal of a deadline would also end the open socket.
   const timeout = new AbortController();
   const timer = setTimeout(() => timeout.abort(), responseTimeoutMs);
-  const call = { path: replicaPaths.watch, method: "GET", headers, signal: timeout.signal };
-  return fetchFrom(group, id, call)
+  const call = { path: replicaPaths.watch, method: "GET", headers };
+  return group.connections
+    .use(timeout.signal, null, (signal) => fetchFrom(group, id, { ...call, signal }))
     .finally(() => clearTimeout(timer))
     .catch(nullUnlessOverloaded);
 }

@@ -1,10 +1,25 @@
-/** Limits the concurrent calls of an object. Calls beyond the limit wait in order. */
+import { AsyncLocalStorage } from "node:async_hooks";
+
+const ofRequests = new AsyncLocalStorage<Connections | null>();
+
+/** The connections of the request whose code runs; null outside of requests. */
+export const currentConnections = (): Connections | null => ofRequests.getStore() ?? null;
+
+export const withConnections = <T>(connections: Connections | null, work: () => T): T =>
+  currentConnections() === connections ? work() : ofRequests.run(connections, work);
+
+/** Limits the concurrent calls of an object or a request. Calls beyond the limit wait in order. */
 export class Connections {
   #free: number;
   readonly #waiting: (() => void)[] = [];
+  /** The calls that are sent or waiting. */
+  readonly #open = new Set<{ readonly signal: AbortSignal | null }>();
+  readonly #onCall: ((open: number) => void) | null;
 
-  constructor(most: number) {
+  /** @param onCall gets the number of open calls, including the new one. */
+  constructor(most: number, onCall: ((open: number) => void) | null = null) {
     this.#free = most;
+    this.#onCall = onCall;
   }
 
   /** The signal aborts the call, waiting or sent. */
@@ -13,12 +28,16 @@ export class Connections {
   }
 
   async #inTurn<T>(call: () => Promise<T>, signal: AbortSignal | null): Promise<T> {
+    const open = { signal };
+    this.#open.add(open);
+    this.#onCall?.([...this.#open].filter((each) => each.signal?.aborted !== true).length);
     if (this.#free === 0) await new Promise<void>((resolve) => this.#waiting.push(resolve));
     else this.#free--;
     try {
       signal?.throwIfAborted();
       return await untilAborted(call(), signal);
     } finally {
+      this.#open.delete(open);
       const next = this.#waiting.shift();
       if (next === undefined) this.#free++;
       else next();

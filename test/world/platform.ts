@@ -4,7 +4,7 @@ import { homeRegions } from "../../src/edge/placement/choose.ts";
 import type { SettingsVars } from "../../src/protocol/settings.ts";
 import { Replica as ExportedReplica } from "../../src/worker.ts";
 import { type Capacity, Thread } from "./capacity.ts";
-import { Connections } from "./connections.ts";
+import { Connections, currentConnections } from "./connections.ts";
 import type { Caller, Network } from "./network.ts";
 import {
   type ColdStartMs,
@@ -83,8 +83,7 @@ export class Platform {
   envOf(caller: Caller): EdgeBindings {
     const { network, vars, backups } = this.#options;
     const { region, instance } = caller;
-    // An edge has its own limit for each request.
-    const connections = new Connections(instance === null ? Infinity : this.#options.connections);
+    const own = new Connections(instance === null ? Infinity : this.#options.connections);
     const REPLICA = {
       idFromName: (name: string) => name,
       // The objects of a jurisdiction are ordinary ones, which follow their hints.
@@ -99,6 +98,8 @@ export class Platform {
           // The output gate holds the call only for writes made before it.
           const leaves = instance?.gate();
           const request = currentRequest();
+          // An edge has its own limit for each request.
+          const connections = (instance === null ? currentConnections() : null) ?? own;
           const call = async (): Promise<Response> => {
             await leaves;
             const object = this.#objectAt(name, locationHint);

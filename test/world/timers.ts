@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { Scheduler } from "../simulation/scheduler.ts";
+import { currentConnections, withConnections } from "./connections.ts";
 import { currentRequest } from "./worker-request.ts";
 
 /** The instance of an object whose code sets a timer. */
@@ -35,11 +36,13 @@ export const timerGlobals = (agenda: Scheduler): Record<string, unknown> => ({
   setTimeout: (callback: () => void, ms = 0): Timer => {
     const owner = owners.getStore() ?? null;
     const request = currentRequest();
+    const connections = currentConnections();
+    const fire = (): void => withConnections(connections, callback);
     const release = owner?.hold();
     const event = agenda.after(ms, () => {
       release?.();
-      if (request !== null) request.step(callback);
-      else if (owner?.isOver !== true) owners.run(owner, callback);
+      if (request !== null) request.step(fire);
+      else if (owner?.isOver !== true) owners.run(owner, fire);
     });
     return {
       cancel: () => {

@@ -8,6 +8,7 @@ import type { Context, Next } from "hono";
 import { maxProofAgeMs, systemNamespace } from "../../protocol/limits.ts";
 import type { EdgeEnv } from "../env.ts";
 import { ReplicaGroupClient } from "../group/calls/client.ts";
+import { connectionsOf } from "../group/calls/connections.ts";
 import { clientRegionOf } from "../group/regions.ts";
 import { Problem } from "../problem.ts";
 import { isPlainRead } from "../request/target.ts";
@@ -112,7 +113,11 @@ async function readToken(
   boundMs: number,
   known: TokenState | null,
 ): Promise<TokenState> {
-  const options = { context: c.executionCtx, clientRegion: () => clientRegionOf(c.req.raw) };
+  const options = {
+    context: c.executionCtx,
+    clientRegion: () => clientRegionOf(c.req.raw),
+    connections: connectionsOf(c),
+  };
   const registry = new ReplicaGroupClient(c.env, systemNamespace, options);
   const reading = revocationsOf(c.env).read(registry, principal.id, boundMs, known);
   return unlessRevoked(await reading.finally(() => checkExpiry(principal)));

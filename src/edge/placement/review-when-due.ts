@@ -1,6 +1,7 @@
 import type { Context } from "hono";
 import type { EdgeEnv } from "../env.ts";
 import { refuseCreation, ReplicaGroupClient } from "../group/calls/client.ts";
+import { connectionsOf } from "../group/calls/connections.ts";
 import { findKnownGroup } from "../group/known/known-group.ts";
 import { lazy } from "../lazy.ts";
 
@@ -15,6 +16,7 @@ export function reviewWhenDue(c: Context<EdgeEnv>): void {
   const group = new ReplicaGroupClient(env, namespace!, {
     context: executionCtx,
     creator: refuseCreation,
+    connections: connectionsOf(c),
   });
   executionCtx.waitUntil(review(group));
 }

@@ -151,14 +151,16 @@ test("[W2] A write with an open attempt has an unknown outcome, whatever later a
     expect(JSON.parse((await writing).text)).toMatchObject({ outcome: "unknown" });
   }));
 
-test("[W2] A late write creates a deleted namespace again once its copies have returned", () =>
+test("[W1] A retry creates a deleted namespace again once the late attempt has returned", () =>
   warm({}, async (world) => {
     await world.succeed("enam", "DELETE", "?confirm=shop");
     await get(world, 5000);
+    // This write gets the floor from after the deletion, and stores nothing.
+    await world.ask("weur", "DELETE", "/keys/n");
     const writes = countWrites(world);
-    const slow = world.degrade({ ...fromEdge, to: "enam", degree: 600 });
+    const slow = world.degrade({ ...fromEdge, to: "enam", degree: 3200 });
     const writing = increment(world, 5000);
-    await world.pause(900);
+    await world.pause(100);
     world.recover(slow);
     expect((await writing).status).toBe(200);
     expect(await finalCount(world)).toBe("1");
@@ -214,6 +216,18 @@ test("[F1] A request without copies leaves a relay that hangs", () =>
   }));
 
 describe("[W3] Copies", () => {
+  test.each(["wnam", "apac", "oc"] as const)(
+    "are not sent by a new isolate in %s that does not know its region, if the group only has to start",
+    (from) =>
+      warm({ vars: { SLEEP_AFTER_MS: "1000" } }, async (world) => {
+        await world.pause(70_000);
+        const writes = countWrites(world);
+        await world.succeed(from, "POST", "/txn", { body, hasLocation: false });
+        expect(await finalCount(world)).toBe("1");
+        expect(writes()).toBe(1);
+      }),
+  );
+
   test("are not sent while no voter responds", () =>
     warm({}, async (world) => {
       const writes = countWrites(world);

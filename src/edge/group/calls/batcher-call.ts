@@ -55,7 +55,9 @@ export async function callBatcher(
   let isSent = false;
   try {
     known.load.ownDemand.add(1);
-    const http = await fetchFromBatcher(group, body, deadline);
+    const http = await group.connections.use(deadline.signal, null, (signal) =>
+      fetchFromBatcher(group, body, signal),
+    );
     isSent = true;
     // The body is read also after an error status, because an unread body keeps its connection.
     const bytes = await http.arrayBuffer();
@@ -95,7 +97,7 @@ export async function callBatcher(
 function fetchFromBatcher(
   { env }: ReplicaGroupClient,
   body: BatcherRequest,
-  { signal }: Deadline,
+  signal: AbortSignal,
 ): Promise<Response> {
   const { region, index } = body.batcher;
   const address = { namespace: body.namespace, id: batcherIdOf(region, index), region };

@@ -5,7 +5,7 @@
  * - _late_: another voter is asked beside it.
  * - _silent_: neither a cold start nor a queue explains the delay, and the replica counts as unreachable.
  *
- * No stage ends the call, which may still succeed.
+ * No stage ends the call, which may still succeed, unless another call needs its connection (priority.ts).
  */
 import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
 import { roundTripMs } from "../regions.ts";

@@ -46,17 +46,15 @@ import type { ReplicaGroupClient } from "./client.ts";
 import { RefusedCall } from "./refused-call.ts";
 import { noteRefusedSecret, secretAdvice } from "./refused-secret.ts";
 import { dueMs } from "./lateness.ts";
+import { type CallKind, priorityOf } from "./priority.ts";
 
 /** The version of the batches that this edge sends: replicas of every release accept it. */
 export const batchVersion = 2;
 
-export interface Call {
-  readonly id: string;
+export interface Call extends CallKind {
   readonly path: ReplicaPath;
   readonly deadline: Deadline;
   readonly body?: object | undefined;
-  /** True if a working replica responds at once. Only such a call can show that its replica is unreachable. */
-  readonly isPrompt?: boolean;
   /** The voter that gets the call, and relays it unless it is the replica itself. The default is the known path. */
   readonly via?: string | undefined;
 }
@@ -120,10 +118,16 @@ async function callRelayed<T>(
 async function callDirect<T>(group: ReplicaGroupClient, call: Call): Promise<T> {
   const { id, path, deadline, body } = call;
   const method = path === replicaPaths.status ? "GET" : "POST";
-  const init = { path, method, signal: deadline.signal, ...(body && { body: toBytes(body) }) };
-  const fetching = fetchFrom(group, id, init);
-  if (call.isPrompt === true) reportFailure(group, call, fetching);
-  const response = await fetching;
+  const init = { path, method, ...(body && { body: toBytes(body) }) };
+  const response = await group.connections.use(
+    deadline.signal,
+    priorityOf(group, call),
+    (signal) => {
+      const fetching = fetchFrom(group, id, { ...init, signal });
+      if (call.isPrompt === true) reportFailure(group, call, fetching);
+      return fetching;
+    },
+  );
   // The body is read also after an error status, because an unread body keeps its connection.
   const bytes = await response.arrayBuffer().catch((cause: unknown) => {
     noteError(group, id, cause);
@@ -148,7 +152,8 @@ function reportFailure(
   call.then(
     () => clearTimeout(timer),
     (error: unknown) => {
-      clearTimeout(timer);
+      // A call that has only given up its connection still becomes silent.
+      if (!isAborted(error) || deadline.isOver) clearTimeout(timer);
       // An abort is the caller's decision, and an overloaded replica runs.
       const isFault = !isAborted(error) && !isCallerLimit(error) && !health.isShedding(id);
       if (isFault) health.noteFailure(id, startMs, false);

@@ -106,11 +106,15 @@ class LateCalls {
 
 const lateCallsOf = perGroup(() => new LateCalls());
 
-/** The time after which a call to the leader that begins now is late, in ms. */
-export function lateMsOf(group: ReplicaGroupClient, leader: string): number {
-  // The leader may owe an earlier response already. Under load it always does.
-  const waitedMs = group.known.load.explainsDelays ? 0 : group.health.waitingMs(leader);
-  return Math.max(0, lateCallsOf(group.known).lateMs(group, leader) - waitedMs);
+/** Returns a function for the time until a call to the leader that begins now is late, in ms. That time can rise again. */
+export function timeUntilLate(group: ReplicaGroupClient, leader: string): () => number {
+  const startMs = Date.now();
+  const lateMs = lateCallsOf(group.known).lateMs(group, leader);
+  return () => {
+    // The wait for an earlier call counts as long as the leader owes that response. Under load it always does.
+    const owedMs = group.known.load.explainsDelays ? 0 : group.health.waitingMs(leader);
+    return Math.max(0, Math.floor(lateMs - Math.max(Date.now() - startMs, owedMs)));
+  };
 }
 
 /** True while a leader may be starting as slowly as the other voters. Neither a leader check nor a copy would help then. */
@@ -149,6 +153,7 @@ export function unlessReplaced<T>(
   const term = isOutdated ? known.leader.term - 1 : known.leader.term;
   const calls = lateCallsOf(group.known);
   const beganMs = Date.now();
+  const untilLateMs = timeUntilLate(group, leader);
   const isCold = group.voters.some(({ id }) => mayBeEvicted(group, id));
   const { promise, resolve, reject } = Promise.withResolvers<T>();
   const endIfReplaced = (): void => {
@@ -158,11 +163,11 @@ export function unlessReplaced<T>(
   const check = (): void => {
     timer = setTimeout(check, checkMs);
     endIfReplaced();
-    if (mayBeStarting(group, leader)) return;
+    if (untilLateMs() > 0 || mayBeStarting(group, leader)) return;
     for (const { id } of group.voters)
       if (id !== leader) void calls.checkLeader(group, id).then(endIfReplaced);
   };
-  let timer = setTimeout(check, lateMsOf(group, leader));
+  let timer = setTimeout(check, untilLateMs());
   call.then((result) => {
     if (!isCold) calls.noteDuration(Date.now() - beganMs, settings.contactTimeoutMs);
     resolve(result);
