@@ -7,6 +7,7 @@ import { bucketsOf } from "../backups/bucket.ts";
 import type { CoveredRange } from "../backups/coverage.ts";
 import { Deadline } from "../deadline.ts";
 import type { EdgeBindings } from "../env.ts";
+import { statusTimeoutMs } from "../group/discovery/members.ts";
 import { backupCoverageKey, entryKeyOf } from "../group/discovery/registry-keys.ts";
 import { recheckAlone } from "../metrics/recheck.ts";
 import { listEntries, listGroups, readNote, type StoredNote } from "../namespaces/registry.ts";
@@ -18,8 +19,8 @@ import { type Examination, examineNamespace } from "./examine.ts";
 export const maxPageNamespaces = 100;
 
 /**
- * Namespaces that are examined at the same time. With separate Workers, only six calls run at once, and the others wait
- * while their timeout passes.
+ * Namespaces that are examined at the same time. With separate Workers, and perhaps without them, only six calls run at once,
+ * and the others wait while their timeout passes.
  */
 const concurrency = { ownObjects: 20, separateWorkers: 5 } as const;
 
@@ -90,10 +91,14 @@ export class StoreScan {
       covered: coverage?.value ?? [],
     };
     const namespaces: NamespaceStatus[] = [];
+    /** The namespaces whose calls may have timed out in that queue. The calls of the first one do not wait. */
+    const late = new Set<number>();
     const waiting = entries.entries();
     const examineNext = async (): Promise<void> => {
       for (const [i, entry] of waiting) {
+        const timeout = new Deadline(statusTimeoutMs);
         namespaces[i] = await examineNamespace(entry, examination);
+        if (i > 0 && timeout.isOver) late.add(i);
         if (this.#lastStart.isOver) return;
       }
     };
@@ -103,15 +108,19 @@ export class StoreScan {
       includesRegistry && isRegistryVisible ? examineRegistry(examination) : null,
       ...Array.from({ length }, examineNext),
     ]);
-    const isCut = namespaces.length < entries.length;
-    const examine = (i: number): Promise<NamespaceStatus> =>
-      examineNamespace(entries[i]!, examination);
+    const examine = (i: number): Promise<NamespaceStatus> => {
+      late.delete(i);
+      return examineNamespace(entries[i]!, examination);
+    };
+    const page = untilDoubtful(
+      lastRecheck ? await recheckAlone(namespaces, hasFailed, examine, lastRecheck) : namespaces,
+      late,
+    );
+    const isCut = page.length < entries.length;
     return {
-      namespaces: lastRecheck
-        ? await recheckAlone(namespaces, hasFailed, examine, lastRecheck)
-        : namespaces,
+      namespaces: page,
       registry: ofRegistry,
-      rest: isCut ? { ...range, from: nextKey(entryKeyOf(namespaces.at(-1)!.name)) } : rest,
+      rest: isCut ? { ...range, from: nextKey(entryKeyOf(page.at(-1)!.name)) } : rest,
     };
   }
 
@@ -143,6 +152,22 @@ const hasFailed = ({ attention }: NamespaceStatus): boolean =>
   attention.some(({ reason }) =>
     ["no_majority", "no_leader", "unknown", "missing_copy"].includes(reason),
   );
+
+/** Ends a page before the first late namespace with a silent region that no other result confirms. The next page begins with it. */
+function untilDoubtful(
+  namespaces: readonly NamespaceStatus[],
+  late: ReadonlySet<number>,
+): readonly NamespaceStatus[] {
+  const silentRegions = ({ replicas }: NamespaceStatus): string[] =>
+    replicas.length === 0
+      ? ["all"]
+      : replicas.filter((each) => !each.reachable).map(({ region }) => region);
+  const confirmed = new Set(namespaces.filter((_, i) => !late.has(i)).flatMap(silentRegions));
+  const end = namespaces.findIndex((each) =>
+    silentRegions(each).some((region) => !confirmed.has(region)),
+  );
+  return end === -1 ? namespaces : namespaces.slice(0, end);
+}
 
 async function examineRegistry(examination: Examination): Promise<NamespaceStatus | null> {
   const entry = { namespace: systemNamespace, createdMs: null };

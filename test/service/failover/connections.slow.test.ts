@@ -1,0 +1,55 @@
+/** A request has six connections. `world.run` also checks that each request leaves one of them to its application. */
+import { expect, test } from "vitest";
+import { regions } from "../../world/scenario-run.ts";
+import { Tenants } from "../../world/tenants.ts";
+import { GeographySimulation } from "../../world/world.ts";
+
+test.each([
+  [3, "silent"],
+  [3, "slow"],
+  [5, "silent"],
+] as const)(
+  "[W4] The first write replaces the sleeping leader of %d replicas within 2 s if it is %s",
+  (replicas, fault) => {
+    const vars = { SLEEP_AFTER_MS: "1000" };
+    const world = new GeographySimulation({ regions: regions.slice(0, replicas), vars });
+    return world.run(async () => {
+      await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
+      await world.pause(70_000);
+      if (fault === "silent") world.strikeRegion("enam", "silent");
+      else world.degrade({ region: "enam", kind: "latency", degree: 3000 });
+      await world.succeed("weur", "PUT", "/keys/a?timeout=1950", { body: "2" });
+      expect(world.mostOpenCalls.count).toBe(5);
+    });
+  },
+);
+
+test("[W4] A read finds a moved group although all its entry replicas hang", () => {
+  const world = new GeographySimulation({ regions, vars: { SLEEP_AFTER_MS: "1000" } });
+  return world.run(async () => {
+    const body = JSON.stringify({ regions: ["oc", "apac-se", "apac-ne"] });
+    await world.succeed("oc", "PUT", "/v1/ns/shop", { body });
+    await world.succeed("oc", "PUT", "/keys/a", { body: "1" });
+    await world.pause(70_000);
+    for (const id of ["1", "2", "3", "4", "5"]) world.cut("weur", id);
+    expect((await world.succeed("weur", "GET", "/keys/a")).text).toBe("1");
+  });
+});
+
+test.each([null, "silent"] as const)(
+  "The status of 30 sleeping namespaces reports no replica that has only waited for a connection (weur: %s)",
+  (fate) => {
+    const names = Array.from({ length: 30 }, (_, i) => `tenant-${10 + i}`);
+    return new Tenants().run(names, async (store) => {
+      store.world.strikeRegion("weur", fate);
+      const down: Record<string, string> = {};
+      for (let query: string | null = ""; query !== null;) {
+        const { namespaces, cursor } = await store.page(query);
+        for (const { name, replicas } of namespaces)
+          down[name] = replicas.map(({ reachable }) => reachable).join();
+        query = cursor && `cursor=${cursor}`;
+      }
+      expect(down).toEqual(Object.fromEntries(names.map((name) => [name, `true,true,${!fate}`])));
+    });
+  },
+);
