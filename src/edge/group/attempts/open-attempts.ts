@@ -3,6 +3,7 @@
  * can still end the request, so a retry never takes time from a call that would have succeeded.
  */
 import type { Attempt } from "../attempt.ts";
+import { isLate } from "../calls/lateness.ts";
 import type { Completed } from "../result.ts";
 import type { RequestProgress } from "./progress.ts";
 
@@ -10,6 +11,8 @@ export class OpenAttempts {
   readonly #progress: RequestProgress;
   readonly #open = new Set<Promise<unknown>>();
   readonly #result = Promise.withResolvers<Completed>();
+  /** The first result of an open attempt that does not refer to an earlier request. */
+  #own: Completed | null = null;
 
   constructor(progress: RequestProgress) {
     this.#progress = progress;
@@ -32,6 +35,7 @@ export class OpenAttempts {
       this.#open.delete(ending);
       close();
       if (completed === null) return;
+      if (!isOfEarlierRequest(completed)) this.#own ??= completed;
       this.#progress.noteResult();
       this.#result.resolve(completed);
     };
@@ -44,11 +48,22 @@ export class OpenAttempts {
   }
 
   /** Returns the first result of the routes or an open attempt. The error of the routes counts only when no attempt is open. */
-  race<T>(routes: Promise<T>): Promise<T | Completed> {
+  async race<T extends Completed | null>(routes: Promise<T>): Promise<T | Completed> {
+    const progress = this.#progress;
     const routed = routes.catch(async (error: unknown) => {
-      if (!this.#progress.hasTokenEnded) await this.ended;
-      throw error;
+      if (!progress.hasTokenEnded) await this.ended;
+      throw progress.updated(error);
     });
-    return Promise.race([this.result, routed]).finally(() => this.#progress.noteResult());
+    const first = await Promise.race([this.result, routed]).finally(() => progress.noteResult());
+    if (first === null || this.#open.size === 0 || !isOfEarlierRequest(first)) return first;
+    await isLate(Promise.all(this.#open), progress.deadline.leftMs / 2);
+    return this.#own ?? first;
   }
 }
+
+/**
+ * True for the results of a known `Idempotency-Key`. No replica records them under the request id, so an open attempt
+ * applies the write if it arrives after a restore has removed that key.
+ */
+const isOfEarlierRequest = ({ result }: Completed): boolean =>
+  result.type === "reused" || result.type === "replayed";

@@ -18,9 +18,11 @@ import { type FailureReason, failureProblem, outcomeUnknown, overloadProblem } f
 /** No attempt begins later than this before the deadline, in ms. */
 const minAttemptMs = 10;
 
+type Reason = FailureReason | "expired";
+
 /** The results after which another attempt would not succeed either. */
-const fatalResults: Partial<Record<Attempt["result"]["type"], FailureReason>> = {
-  expired: "overloaded", // The floor is too old, and `Execution` cannot raise it.
+const fatalResults: Partial<Record<Attempt["result"]["type"], Reason>> = {
+  expired: "expired", // The floor is too old, and `Execution` cannot raise it.
   overloaded: "overloaded",
   shed: "overloaded",
   batcherShed: "overloaded",
@@ -44,6 +46,8 @@ export class RequestProgress {
   #hasTokenEnded = false;
   /** The longest time to a response so far, in ms. */
   #maxLatencyMs = 0;
+  /** The reason of each problem that `problem` has returned. */
+  #reasons: Map<unknown, Reason> | null = null;
 
   /** @param draft null for a batch, whose requests track their outcomes themselves. */
   constructor(group: ReplicaGroupClient, draft: RequestDraft | null, deadline: Deadline) {
@@ -127,8 +131,26 @@ export class RequestProgress {
    *
    * @throws Problem if the replicas have no storage, so that none has executed anything.
    */
-  problem(reason: FailureReason): Problem {
+  problem(reason: Reason): Problem {
     settingsOf(this.#group.env); // Throws that Problem.
+    const problem = this.#describe(reason);
+    (this.#reasons ??= new Map()).set(problem, reason);
+    return problem;
+  }
+
+  /** Returns an error with the present outcome: the attempts that were open when it was made may have been refused since. */
+  updated(error: unknown): unknown {
+    const reason = this.#reasons?.get(error);
+    return reason === undefined ? error : this.#describe(reason);
+  }
+
+  #describe(cause: Reason): Problem {
+    if (cause === "expired" && this.isAmbiguous)
+      return outcomeUnknown(
+        "the namespace has since been deleted or rebuilt, or has had too many writes to remember it",
+      );
+    // A write that is not ambiguous gets a new floor, which only an overload lets expire again.
+    const reason = cause === "expired" ? "overloaded" : cause;
     const { namespace, accountLimit, known } = this.#group;
     if (reason === "overloaded" && accountLimit === null)
       return overloadProblem(this.isAmbiguous, known.throttle.isOverloadLasting);

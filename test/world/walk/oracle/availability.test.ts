@@ -55,9 +55,9 @@ test.each<[string, number, Partial<typeof usual>]>([
 });
 
 test.each([
-  [60, "oc.0.0", "the namespace is overloaded", 0],
-  [70, "oc.0.0", "the namespace is overloaded", 1],
-  [60, "weur.0.0", "the namespace is overloaded", 1],
+  [60, "oc.0.0", "the namespace has since been deleted", 0],
+  [70, "oc.0.0", "the namespace has since been deleted", 1],
+  [60, "weur.0.0", "the namespace has since been deleted", 1],
   [60, "oc.0.0", "no response came in time", 1],
 ])(
   "After a deletion at 5 s, an unknown outcome at %i s in %s (%s) gives %i findings",

@@ -114,11 +114,11 @@ export function excuseOfPeriod(
 
 /**
  * An isolate uses a floor for up to a minute. If the fault takes the first attempt, no replica can tell whether that attempt came before
- * a deletion in that minute, so a retry must be refused. The edge reports that refusal as an overload with an unknown outcome.
+ * a deletion in that minute, so a retry must be refused. That refusal has an unknown outcome.
  */
 function hasFloorBeforeDeletion({ deletions, calls }: History, call: Call): boolean {
   const isRefused =
-    call.json?.code === "outcome_unknown" && call.json.detail.includes("overloaded");
+    call.json?.code === "outcome_unknown" && call.json.detail.includes("has since been deleted");
   const hasNewFloor = ({ ended }: Call): boolean =>
     calls.some(
       (each) =>
