@@ -3,6 +3,7 @@ import { batcherPath } from "../../../src/protocol/replica-call.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { MemoryBucket } from "../../support/memory-bucket.ts";
 import { rootToken } from "../access-control.ts";
+import type { ObservedCall } from "../network.ts";
 import { GeographySimulation } from "../world.ts";
 import { Dice } from "./dice.ts";
 import { GroupView } from "./group-view.ts";
@@ -19,6 +20,8 @@ export interface Place {
   readonly token: Token | null;
   /** The `timeout` of requests from here. */
   readonly timeoutMs?: number;
+  /** False if the requests have no `cf`, as through a service binding. */
+  readonly hasLocation?: boolean;
 }
 
 /** Prints the steps of a walk. */
@@ -59,13 +62,23 @@ export class Scene {
     });
     this.group = new GroupView(this.world);
     tracer?.write(show(this.plan));
-    if (tracer?.hasCalls !== true && batchers !== "on") return;
-    this.world.observeCalls(({ from, to, path, request, response }) => {
+    this.observeCalls(null);
+  }
+
+  /** Sets the function that sees the calls to objects, besides the trace and the counts. */
+  observeCalls(observer: ((call: ObservedCall) => void) | null): void {
+    const hasCalls = this.#tracer?.hasCalls === true;
+    // Decoding each call costs CPU time.
+    if (observer === null && !hasCalls && this.plan.vars.BATCHERS !== "on")
+      return this.world.observeCalls(null);
+    this.world.observeCalls((call) => {
+      const { from, to, path, request, response } = call;
       const type = path === batcherPath ? (request as BatcherRequest).request?.type : undefined;
       if (type === "list" || type === "acquireLock")
         this.history.count(`${type} through a batcher`);
-      if (tracer?.hasCalls)
+      if (hasCalls)
         this.trace(() => `    ${from} > ${to}${path} ${gistOf(request)} => ${gistOf(response)}`);
+      observer?.(call);
     });
   }
 

@@ -4,6 +4,7 @@
  *
  * The walk has no wrong clocks, older releases or WebSocket clients, and its rebuilds lose no writes.
  */
+import { checkCopies } from "./checks/copies.ts";
 import { DiskScans } from "./checks/disk-scans.ts";
 import {
   checkAlarms,
@@ -213,6 +214,7 @@ export class Walk {
     await reads.list(scene.rootPlace(), linearizable, "");
     if (plan.isSparse) await sendFirstAttempts(scene, this.#clients);
     await checkWaiters(scene, this.#clients);
+    await checkCopies(scene, this.#clients);
     await watches.catchUp();
   }
 
