@@ -54,9 +54,9 @@ describe.each([
   });
 });
 
-test.each([Store, WorkersKV])(
-  "$name of this repository refuses a binding without props",
-  async (Entrypoint) => {
+test.each(Object.entries({ Store, WorkersKV }))(
+  "%s of a protected Worker refuses a binding without props",
+  async (_, Entrypoint) => {
     const store = Object.assign(new Entrypoint(context as never, {} as never), {
       ctx: context,
       env: { REPLICA },
