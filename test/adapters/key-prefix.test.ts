@@ -1,5 +1,5 @@
 /** A prefix without a value does not give an adapter the keys of others. */
-import { describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { quorumkvStorage } from "../../src/adapters/better-auth.ts";
 import KeyvQuorumKV from "../../src/adapters/keyv.ts";
 import { asRedis, asUpstash } from "../../src/adapters/redis.ts";
@@ -21,5 +21,25 @@ describe.each<[string, string, (prefix: string) => unknown]>([
 
   test("accepts the empty prefix", () => {
     expect(() => create("")).not.toThrow();
+  });
+});
+
+describe.each<[string, (options: object) => unknown]>([
+  ["unstorage", (options) => quorumkvDriver({ client, ...options })],
+  ["Keyv", (options) => new KeyvQuorumKV({ client, ...options })],
+])("With a client, the adapter for %s", (_, create) => {
+  beforeEach(() => void vi.spyOn(console, "warn").mockReturnValue());
+  afterEach(() => void vi.restoreAllMocks());
+
+  test.each(["prefix", "keyPrefix", "Base"])("refuses %s in place of base", (name) => {
+    expect(() => create({ [name]: "a/" })).toThrow(`there is no option ${name}: use base`);
+    expect(() => create({ [name]: "a/", base: "" })).not.toThrow();
+  });
+
+  test("warns that its client does not take the option namespace", () => {
+    create({ base: "a/", maxStaleness: 1, namespace: "a" });
+    expect(console.warn).toHaveBeenCalledExactlyOnceWith(
+      expect.stringContaining("ignores the option namespace"),
+    );
   });
 });

@@ -14,5 +14,10 @@ export function keyPrefixOf(name: string, given: readonly unknown[], byDefault =
   );
 }
 
-export const baseOf = (options: { readonly base?: string }): string =>
-  keyPrefixOf("the option base", "base" in options ? [options.base] : []);
+/** @throws TypeError also for a prefix with the name that other stores use: `clear()` would delete all keys. */
+export function baseOf(options: { readonly base?: string }): string {
+  if ("base" in options) return keyPrefixOf("the option base", [options.base]);
+  const misnamed = Object.keys(options).find((name) => /prefix$|^base$/i.test(name));
+  if (misnamed === undefined) return "";
+  throw new TypeError(`there is no option ${misnamed}: use base, or base: "" for all keys`);
+}
