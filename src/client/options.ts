@@ -1,4 +1,5 @@
 /** The names of the options of each method, and the warnings about others. */
+import { invalidCall } from "./error.ts";
 
 /** Limits the memory for the warnings so far, if options are made from data. */
 const maxReported = 1000;
@@ -59,6 +60,10 @@ const foreignNames: readonly (readonly [RegExp, string, string])[] = [
   [/^xx/, "ifUnchanged", ""],
 ];
 
+/** The methods that can delete more if they ignore an option, and the names of such options. */
+const deletingMethod = /^(delete|txn\(\)\.check)/;
+const restriction = /^(if|start$|end$|limit$|exists|value|version|revision|createRevision)/;
+
 /** The warnings so far. Shared, because a Worker often creates a client for each request. */
 const reported = new Set<string>();
 
@@ -66,6 +71,7 @@ const reported = new Set<string>();
  * Warns about each option that a method does not have.
  *
  * @param otherNames the options that the method has in this case only, each after a space.
+ * @throws QuorumKVError for an option that is meant to restrict a deletion, or to be part of a check.
  */
 export function checkOptions(
   warned: Warned,
@@ -81,7 +87,10 @@ export function checkOptions(
   for (const [name, value] of Object.entries(given) as [string, unknown][]) {
     let message = "";
     if (!names.includes(name) && (value ?? null) !== null) {
-      message = `${method} has no option "${name}": use ${advise(name, names)}`;
+      const advice = advise(name, names);
+      message = `${method} has no option "${name}": use ${advice}`;
+      if (deletingMethod.test(method) && (restriction.test(name) || restriction.test(advice)))
+        throw invalidCall("bad_parameter", message);
     } else if (
       /^(timeout|maxStaleness|wait)$/.test(name) &&
       Number.isFinite(value) &&

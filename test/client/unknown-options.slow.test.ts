@@ -86,6 +86,27 @@ test.each(["list", "keys", "entries", "count"] as const)(
   },
 );
 
+test.each([
+  ["delete", "ifRevison"],
+  ["delete", "ifMatch"],
+  ["delete", "revision"],
+  ["deletePrefix", "end"],
+  ["deletePrefix", "limit"],
+  ["txn().check", "create_revision"],
+  ["txn().check", "vlaue"],
+])(
+  "%s refuses %s each time, since it would delete without that restriction",
+  async (name, option) => {
+    const { kv } = open();
+    await kv.put("a", "1");
+    const call = async () => calls[name]!(kv, { [option]: 1000 });
+    const message = expect.stringContaining(`${name} has no option "${option}": use `);
+    await expect(call()).rejects.toMatchObject({ code: "bad_parameter", message });
+    await expect(call()).rejects.toMatchObject({ outcome: "not_applied" });
+    expect(await kv.get("a")).toBe("1");
+  },
+);
+
 test("The advice names only options that the method has", async () => {
   const { kv, warnings } = open();
   await kv.increment("a", 1, { expires: 5, nx: true } as object);
