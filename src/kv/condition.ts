@@ -12,7 +12,7 @@ export type Condition =
   | { readonly type: "value"; readonly value: Uint8Array }
   | RangeCondition;
 
-/** A number of the key is from `min` to `max`. Each number of a key without a value is 0. Releases up to 0.3 do not know it. */
+/** A number of the key is from `min` to `max`. Each number of a key without a value is 0. */
 export interface RangeCondition {
   readonly type: "range";
   /** `value` is the number that an increment reads. The condition never holds for a value that is no such number. */

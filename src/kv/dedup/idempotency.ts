@@ -6,8 +6,8 @@
  * until it expires or falls behind the _horizon_ of the newest record. Each new record deletes a few invalid ones.
  *
  * The leader chooses the limits from its free storage (replica/writes/record-quota.ts), and adds them to each command.
- * The command's record stores the resulting horizon. While a group has replicas that would ignore those limits, its
- * commands have none, and `fixedLimits` apply.
+ * The command's record stores the resulting horizon. A leader of an earlier release may propose commands
+ * without limits, to which `fixedLimits` apply.
  *
  * Large responses have a limit of their own, so they never move the horizon. Beyond that limit, the oldest responses are
  * discarded, and their records stay.
@@ -222,7 +222,7 @@ export class IdempotencyRecords {
       bytes: overheadBytes + name.length + estimateResultBytes(result, 64, 0),
       expiresMs: nowMs + idempotencyTtlMs,
     };
-    // A new leader may not know yet that its group uses limits. Its commands must not bring back `fixedLimits`.
+    // A new leader of release 0.6 or 0.7 may not know yet that its group uses limits. Its commands must not bring back `fixedLimits`.
     const isFixed = limits === undefined && !hasHorizon(previous, nowMs);
     const record = isFixed ? fixed : withHorizon(fixed, previous, limits ?? noLimits);
     this.#table.add(record);

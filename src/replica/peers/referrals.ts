@@ -167,7 +167,6 @@ export class Referrals implements SlowTask {
   get #unconfirmed(): SentReferral | null {
     if (this.#ports.raft().role !== "leader") return null;
     const sent = this.#stored ?? (this.#receivers.length > 0 ? this.#sent : null);
-    // A replica of release 0.4 confirms its removal without storing the referral, so it stays pending meanwhile.
     return sent?.pending.some((id) => !this.#ports.absentIds().includes(id)) ? sent : null;
   }
 

@@ -120,7 +120,7 @@ export class PeerStorages {
     return removalNoticeFor(this.#ports.committed(), peer);
   }
 
-  /** @param storage is undefined for a peer of an earlier release. */
+  /** @param storage is undefined if the peer has named none, as a removed member does. */
   #isLost(peer: NodeId, storage: StorageId | undefined): boolean {
     if (storage === undefined) return false;
     return storage === lostStorage || storage !== (this.#known.get(peer) ?? storage);

@@ -134,7 +134,7 @@ export class GroupClock {
     if (!areNone && (majorityOffsetMs === null || areContradictory)) this.doubt();
   }
 
-  /** To be called when a majority has responded, even if it runs release 0.1, and tells no time. */
+  /** To be called when a majority has responded, even if its responses were too slow to tell the time. */
   trust(): void {
     this.#beforePause = null;
   }

@@ -82,7 +82,7 @@ export class FollowerExpiry {
     const isExpiryDue = (this.#nextWakeAtMs(raft, nowMs) ?? Infinity) <= nowMs;
     const isCleanupDue = (this.nextCleanupAtMs(raft, nowMs) ?? Infinity) <= nowMs;
     if (isExpiryDue) this.#lastWake = { dueMs: this.#punctualMs!, againAtMs: nowMs + maxRetryMs };
-    // A leader of an earlier release proposes no cleanup.
+    // The leader may not propose the cleanup at once, and must not be woken again and again.
     if (isCleanupDue) this.#earliestCleanupWakeAtMs = nowMs + cleanupDelayMs;
     return isExpiryDue || isCleanupDue;
   }
