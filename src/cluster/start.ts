@@ -1,5 +1,5 @@
 import type { Miniflare, MiniflareOptions } from "miniflare";
-import type { UsageCounts } from "../protocol/management.ts";
+import type { ClusterStatus as StatusOfCluster } from "../protocol/cluster-status.ts";
 import type { SettingsVars } from "../protocol/settings.ts";
 import type { ClusterCounts } from "./worker/counts.ts";
 import { killReason } from "./worker/faults.ts";
@@ -43,31 +43,8 @@ export interface ClusterOptions {
 }
 
 /** The response of `GET /v1/ns/{ns}/cluster`; see docs/reference/administration.md. */
-export interface ClusterStatus {
-  readonly namespace: string;
-  /** While the namespace sleeps, the replica that leads again when it wakes. */
-  readonly leader: string | null;
+export interface ClusterStatus extends StatusOfCluster {
   readonly term: number;
-  readonly asleep: boolean;
-  readonly replicas: readonly {
-    readonly id: string;
-    readonly region: string;
-    readonly reachable: boolean;
-    readonly role: string | null;
-    readonly term: number | null;
-    readonly leader: string | null;
-    readonly commitIndex: number | null;
-    readonly lastApplied: number | null;
-    readonly firstLogIndex: number | null;
-    readonly lastLogIndex: number | null;
-    readonly logBytes: number | null;
-    readonly storageBytes: number | null;
-    readonly maxStorageBytes: number | null;
-    readonly revision: number | null;
-    readonly stateHash: string | null;
-    readonly diverged: boolean | null;
-    readonly counts: UsageCounts | null;
-  }[];
 }
 
 /** A running local cluster. */

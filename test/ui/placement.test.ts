@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import type { JsonPlacement } from "../../src/client/placement.ts";
 import { locationHints } from "../../src/protocol/settings.ts";
 import { describeMap, describePlacement, listRegions } from "../../src/ui/model/placement.ts";
-import type { ClusterStatus, ReplicaStatus } from "../../src/ui/model/replicas.ts";
+import type { ClusterReplica, ClusterStatus } from "../../src/protocol/cluster-status.ts";
 import { canManage } from "../../src/ui/model/scope.ts";
 import { mapSize, places } from "../../src/ui/model/world.ts";
 
@@ -12,7 +12,7 @@ const group: ClusterStatus = {
   term: 2,
   asleep: false,
   replicas: ["wnam", "enam", "weur"].map((region, i) => {
-    return { id: String(i + 1), region, reachable: true } as ReplicaStatus;
+    return { id: String(i + 1), region, reachable: true } as ClusterReplica;
   }),
 };
 const placement: JsonPlacement = {

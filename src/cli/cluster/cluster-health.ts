@@ -1,32 +1,10 @@
 /** Says in one sentence whether a namespace can be written, and how many more failures it survives. */
+import type {
+  ClusterReplica,
+  ClusterStatus,
+  ClusterWarning,
+} from "../../protocol/cluster-status.ts";
 import { countSpareReplicas } from "../../protocol/tolerance.ts";
-
-/** The response of `GET …/cluster`, as far as the health depends on it. */
-export interface GroupState {
-  readonly leader: string | null;
-  /** Left out by release 0.2. */
-  readonly asleep?: boolean;
-  readonly replicas: readonly ReplicaState[];
-  /** Left out by older releases. */
-  readonly warnings?: readonly ClusterWarning[];
-}
-
-export interface ReplicaState {
-  readonly id: string;
-  /** Null if the replica does not respond; `none` if it has no data of the namespace. */
-  readonly role: string | null;
-  /** Null if no replica responds. Left out by release 0.4, whose members all count as voters here. */
-  readonly membership?: string | null;
-  readonly storageBytes: number | null;
-  readonly maxStorageBytes?: number | null;
-  readonly diverged: boolean | null;
-}
-
-export interface ClusterWarning {
-  readonly code: string;
-  readonly replicas: readonly string[];
-  readonly detail: string;
-}
 
 export interface Health {
   /** Writes fail in all states but `healthy` and `no_spare`. */
@@ -41,7 +19,7 @@ export const replicasWith = (
 ): ReadonlySet<string> =>
   new Set(warnings.flatMap((each) => (each.code === code ? each.replicas : [])));
 
-export function healthOf({ leader, asleep = false, replicas, warnings = [] }: GroupState): Health {
+export function healthOf({ leader, asleep, replicas, warnings = [] }: ClusterStatus): Health {
   const voters = replicas.filter(({ membership }) => (membership ?? "voter") === "voter");
   const responding = voters.filter(({ role }) => role !== null);
   const present = responding.filter(({ role }) => role !== "none");
@@ -50,7 +28,7 @@ export function healthOf({ leader, asleep = false, replicas, warnings = [] }: Gr
     ({ id, role, diverged }) =>
       (role === "leader" || role === "follower") && diverged !== true && !behind.has(id),
   );
-  const count = (part: readonly ReplicaState[], verb: string): string =>
+  const count = (part: readonly ClusterReplica[], verb: string): string =>
     `${part.length} of ${voters.length} replicas ${verb}`;
   const respond = count(present, present.length < responding.length ? "have joined" : "respond");
   if (countSpareReplicas(voters.length, present.length) < 0) {

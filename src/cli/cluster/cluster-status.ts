@@ -1,34 +1,15 @@
 /** `quorumkv cluster status` for one namespace. */
 import { pause } from "../../client/time.ts";
-import {
-  type ClusterWarning,
-  type GroupState,
-  type Health,
-  healthOf,
-  type ReplicaState,
-  replicasWith,
-} from "./cluster-health.ts";
+import type {
+  ClusterReplica,
+  ClusterStatus,
+  ClusterWarning,
+} from "../../protocol/cluster-status.ts";
+import { type Health, healthOf, replicasWith } from "./cluster-health.ts";
 import type { Context } from "../context.ts";
 import { exitCodes } from "../failure.ts";
 import { formatTable } from "../terminal/format.ts";
 import { escapeControls } from "../io.ts";
-
-interface JsonReplica extends ReplicaState {
-  readonly region: string;
-  readonly regionUncertain?: true;
-  readonly lastApplied: number | null;
-  readonly revision: number | null;
-  /** Null or left out if the replica or the Worker runs release 0.4 or an earlier one. */
-  readonly load?: { readonly callsPerSecond: number } | null;
-  /** Present if a call to the replica has failed in the last minute. */
-  readonly lastError?: { readonly message: string };
-}
-
-interface JsonCluster extends GroupState {
-  readonly replicas: readonly JsonReplica[];
-  /** The number of batchers in use, by region. Left out by release 0.4. */
-  readonly batchers?: Readonly<Record<string, number>> | null;
-}
 
 const checkedExitCodes: Readonly<Record<Health["state"], number>> = {
   healthy: 0,
@@ -52,7 +33,7 @@ export async function showStatus(context: Context, check: boolean): Promise<void
     if (lastError === undefined) continue;
     await context.tell(`replica ${id}, last error: ${escapeControls(lastError.message)}`);
   }
-  if (status.asleep === true) {
+  if (status.asleep) {
     await context.tell(`the namespace is asleep; replica ${status.leader} leads when it wakes`);
   }
   const batchers = Object.entries(status.batchers ?? {}).map(([region, n]) => `${n} in ${region}`);
@@ -63,16 +44,16 @@ export async function showStatus(context: Context, check: boolean): Promise<void
 }
 
 /** @param retryMs the time in which a failed request is repeated. */
-export function readStatus(context: Context, retryMs?: number): Promise<JsonCluster> {
+export function readStatus(context: Context, retryMs?: number): Promise<ClusterStatus> {
   const request = { method: "GET", path: "/cluster", isWrite: false } as const;
-  return context.connect(context.namespace, retryMs).json<JsonCluster>(request, "replicas");
+  return context.connect(context.namespace, retryMs).json<ClusterStatus>(request, "replicas");
 }
 
 const electionPolls = 20;
 const electionPollMs = 500;
 
 /** The request itself can wake a namespace and start an election, which must not raise an alarm. */
-async function readAfterElection(context: Context): Promise<JsonCluster> {
+async function readAfterElection(context: Context): Promise<ClusterStatus> {
   for (let poll = 0; ; poll++) {
     const status = await readStatus(context);
     if (poll === electionPolls || healthOf(status).state !== "no_leader") return status;
@@ -81,16 +62,22 @@ async function readAfterElection(context: Context): Promise<JsonCluster> {
 }
 
 /** Release 0.4 and earlier say of an unreachable replica that it has no copy. */
-function describeWarning({ code, replicas, detail }: ClusterWarning, status: GroupState): string {
+function describeWarning(
+  { code, replicas, detail }: ClusterWarning,
+  status: ClusterStatus,
+): string {
   const silent = status.replicas.find(({ id, role }) => role === null && id === replicas[0]);
   if (code !== "missing_copy" || silent === undefined) return detail;
   return `replica ${silent.id} does not respond; it catches up by itself when it is back`;
 }
 
-export const formatRegion = (member: Pick<JsonReplica, "region" | "regionUncertain">): string =>
+export const formatRegion = (member: Pick<ClusterReplica, "region" | "regionUncertain">): string =>
   member.regionUncertain === true ? `${member.region} (uncertain)` : member.region;
 
-const formatReplicas = (replicas: readonly JsonReplica[], degraded: ReadonlySet<string>): string =>
+const formatReplicas = (
+  replicas: readonly ClusterReplica[],
+  degraded: ReadonlySet<string>,
+): string =>
   formatTable([
     ["id", "region", "role", "applied", "revision", "storage", "calls/s", ""],
     ...replicas.map(

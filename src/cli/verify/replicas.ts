@@ -1,16 +1,7 @@
 import type { Connection } from "../../client/connection.ts";
 import { pause } from "../../client/time.ts";
+import type { ClusterReplica, ClusterStatus } from "../../protocol/cluster-status.ts";
 import type { UsageCounts } from "../../protocol/management.ts";
-
-/** A replica in the status of a cluster. The last four are null if it has not responded. */
-interface JsonReplica {
-  readonly id: string;
-  readonly region: string;
-  readonly lastApplied: number | null;
-  readonly stateHash: string | null;
-  readonly diverged: boolean | null;
-  readonly counts: UsageCounts | null;
-}
 
 /** The comparison of the states of all replicas. */
 export type Comparison =
@@ -41,7 +32,7 @@ export async function checkReplicas(
   const endMs = performance.now() + maxWaitMs;
   const hashes = new AppliedHashes();
   for (let statusRequests = 1; ; statusRequests++) {
-    const { replicas } = await connection.json<{ readonly replicas: readonly JsonReplica[] }>(
+    const { replicas } = await connection.json<ClusterStatus>(
       {
         method: "GET",
         path: "/cluster",
@@ -69,7 +60,7 @@ export async function checkReplicas(
 class AppliedHashes {
   readonly #byEntry = new Map<number, Map<string, string>>();
 
-  compare(replicas: readonly JsonReplica[]): Comparison {
+  compare(replicas: readonly ClusterReplica[]): Comparison {
     const diverged = replicas.find((each) => each.diverged === true);
     if (diverged !== undefined) {
       return { type: "different", reason: `the state of ${nameOf(diverged)} has diverged` };
@@ -111,4 +102,4 @@ function compareAt(
 /** The version of the hash: see src/kv/hash/state-hash.ts. */
 const formulaOf = (hash: string): string => /^\d+(?=\.)/.exec(hash)?.[0] ?? "";
 
-const nameOf = ({ id, region }: JsonReplica): string => `replica ${id} in ${region}`;
+const nameOf = ({ id, region }: ClusterReplica): string => `replica ${id} in ${region}`;

@@ -1,5 +1,5 @@
+import type { ClusterWarning } from "../../protocol/cluster-status.ts";
 import type { ReplicaStatus } from "../../protocol/management.ts";
-import type { ClusterWarning } from "./missing-copies.ts";
 
 /** Names the members that the leader finds degraded. A member that does not respond is a missing copy instead. */
 export function warnAboutDegraded(

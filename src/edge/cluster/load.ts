@@ -1,9 +1,9 @@
 /** Sums up the load that the replicas of a namespace report, and warns before it reaches a limit. */
+import type { ClusterWarning } from "../../protocol/cluster-status.ts";
 import { dedupWindowSize } from "../../kv/dedup/dedup-window.ts";
 import { fixedLimits, idempotencyTtlMs } from "../../kv/dedup/idempotency.ts";
 import type { ReplicaLoad } from "../../protocol/load.ts";
 import type { ReplicaStatus } from "../../protocol/management.ts";
-import type { ClusterWarning } from "./missing-copies.ts";
 
 type Reports = readonly Pick<ReplicaStatus, "id" | "load">[];
 type Rate = Exclude<keyof ReplicaLoad, "batchers" | "idempotencyWindowSeconds">;

@@ -1,20 +1,6 @@
+import type { ClusterWarning } from "../../protocol/cluster-status.ts";
 import type { ReplicaStatus } from "../../protocol/management.ts";
 import type { MemberWithStatus } from "../group/discovery/members.ts";
-
-/** An entry of `warnings` in the cluster status. */
-export interface ClusterWarning {
-  readonly code:
-    | "missing_copy"
-    | "removal_pending"
-    | "degraded_replica"
-    | "overlapping_regions"
-    | "many_direct_calls"
-    | "near_capacity"
-    | `short_${"retry" | "watch" | "idempotency"}_window`;
-  /** The ids of the replicas that it is about. */
-  readonly replicas: readonly string[];
-  readonly detail: string;
-}
 
 /** The copies of the data that an outage has left missing, or left behind. */
 export interface UnfinishedCopies {

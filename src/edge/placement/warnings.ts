@@ -1,5 +1,5 @@
+import type { ClusterWarning } from "../../protocol/cluster-status.ts";
 import type { Member } from "../../raft/types.ts";
-import type { ClusterWarning } from "../cluster/missing-copies.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
 import { type MemberWithStatus, votersOrThrow } from "../group/discovery/members.ts";
 import { findOverlaps } from "./overlap.ts";

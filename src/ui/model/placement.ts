@@ -1,6 +1,7 @@
 import type { JsonPlacement, JsonPlacementStep } from "../../client/placement.ts";
 import { formatMs } from "./format.ts";
-import { type ClusterStatus, nameRegion } from "./replicas.ts";
+import type { ClusterStatus } from "../../protocol/cluster-status.ts";
+import { nameRegion } from "./replicas.ts";
 
 export type PlacementMode = NonNullable<JsonPlacement["placement"]>;
 

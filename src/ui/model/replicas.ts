@@ -1,44 +1,6 @@
+import type { ClusterReplica, ClusterStatus } from "../../protocol/cluster-status.ts";
 import type { locationHints } from "../../protocol/settings.ts";
 import { formatCount, formatNumber } from "./format.ts";
-
-/** The response of `GET …/cluster`, as far as the page uses it. */
-export interface ClusterStatus {
-  /** While the namespace sleeps, the replica that leads again when it wakes. */
-  readonly leader: string | null;
-  readonly term: number | null;
-  readonly asleep: boolean;
-  readonly replicas: readonly ReplicaStatus[];
-  /** The number of batchers in use, by region; null if no replica reports its load. */
-  readonly batchers?: Readonly<Record<string, number>> | null;
-  /** Left out by older releases. */
-  readonly warnings?: readonly {
-    readonly code: string;
-    readonly replicas: readonly string[];
-    readonly detail: string;
-  }[];
-}
-
-export interface ReplicaStatus {
-  readonly id: string;
-  readonly region: string;
-  readonly regionUncertain?: true;
-  readonly reachable: boolean;
-  readonly role: string | null;
-  /** Null if no replica responds. Left out by older releases. */
-  readonly membership?: "voter" | Transition | null;
-  readonly term: number | null;
-  readonly commitIndex: number | null;
-  readonly lastApplied: number | null;
-  readonly revision: number | null;
-  readonly logBytes: number | null;
-  readonly storageBytes: number | null;
-  readonly maxStorageBytes: number | null;
-  readonly diverged: boolean | null;
-  /** Null for a replica of release 0.4 or earlier. */
-  readonly load?: { readonly callsPerSecond: number } | null;
-  /** The last error of a call to the replica, if there was one within the last minute. */
-  readonly lastError?: { readonly message: string };
-}
 
 /** The state of a member while the members change: a learner has no vote yet. */
 export type Transition = "learner" | "leaving";
@@ -74,7 +36,7 @@ export const nameRegion = (region: string): string =>
  * The entries that a replica has not applied yet. Followers learn of a commit with the next message of the
  * leader, so one that is one entry behind counts as current. Null if it is unknown.
  */
-export function lagOf({ lastApplied }: ReplicaStatus, { replicas }: ClusterStatus): number | null {
+export function lagOf({ lastApplied }: ClusterReplica, { replicas }: ClusterStatus): number | null {
   if (lastApplied === null) return null;
   const lag = Math.max(...replicas.map(({ commitIndex }) => commitIndex ?? 0)) - lastApplied;
   return lag <= 1 ? 0 : lag;
@@ -92,7 +54,7 @@ const notableLag = 100;
 const fullness = 0.8;
 
 export function healthOf(
-  replica: ReplicaStatus,
+  replica: ClusterReplica,
   status: ClusterStatus,
   faults: Faults | null,
 ): Health {
@@ -145,7 +107,7 @@ export function summarize(
     asleep,
     replicas: members,
   }: Pick<ClusterStatus, "leader" | "asleep"> & {
-    readonly replicas: readonly Pick<ReplicaStatus, "id" | "reachable" | "membership">[];
+    readonly replicas: readonly Pick<ClusterReplica, "id" | "reachable" | "membership">[];
   },
   faults: Faults | null,
 ): Health {

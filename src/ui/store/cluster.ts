@@ -1,5 +1,6 @@
 import type { Connection } from "../../client/connection.ts";
-import type { ClusterStatus, Faults, Transition } from "../model/replicas.ts";
+import type { ClusterStatus } from "../../protocol/cluster-status.ts";
+import type { Faults, Transition } from "../model/replicas.ts";
 import { readJson, sendForJson } from "./read.ts";
 
 /** @param timeoutMs the time after which a replica counts as unreachable, at most 1 s. */

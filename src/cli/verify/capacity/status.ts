@@ -1,18 +1,6 @@
 import type { Connection } from "../../../client/connection.ts";
 import { QuorumKVError } from "../../../client/error.ts";
-import type { ReplicaLoad } from "../../../protocol/load.ts";
-
-/** The part of `GET …/cluster` that a load test uses. */
-export interface ClusterStatus {
-  readonly leader: string | null;
-  readonly term: number | null;
-  readonly replicas: readonly {
-    readonly id: string;
-    readonly role: string | null;
-    /** Null if the replica has not responded, and absent in earlier releases. */
-    readonly load?: ReplicaLoad | null;
-  }[];
-}
+import type { ClusterStatus } from "../../../protocol/cluster-status.ts";
 
 /** Returns null if the store does not report its status, as can happen under overload. */
 export async function readStatus(connection: Connection): Promise<ClusterStatus | null> {

@@ -1,5 +1,6 @@
 import type { Connection } from "../../../client/connection.ts";
 import { pause } from "../../../client/time.ts";
+import type { ClusterStatus } from "../../../protocol/cluster-status.ts";
 import type { UsageCounts } from "../../../protocol/management.ts";
 import { exitCodes, Failure } from "../../failure.ts";
 
@@ -16,12 +17,6 @@ export interface ReplicaUsage {
   /** True if it was evicted from memory in between, so that it had a cold start. */
   readonly hasRestarted: boolean;
   readonly counts: UsageCounts;
-}
-
-interface JsonStatus {
-  /** Left out by releases before 0.3. */
-  readonly asleep?: boolean;
-  readonly replicas: readonly { readonly id: string; readonly counts: UsageCounts | null }[];
 }
 
 /**
@@ -46,7 +41,10 @@ export async function readUsageOnceAsleep(
   const request = { method: "GET", path: "/cluster", isWrite: false, signal } as const;
   for (let statusRequests = 1; statusRequests * pollMs <= maxWaitMs; statusRequests++) {
     await pause(pollMs, signal);
-    const { asleep, replicas } = await connection.json<JsonStatus>(request, "replicas");
+    const { asleep, replicas = [] } = await connection.json<Partial<ClusterStatus>>(
+      request,
+      "replicas",
+    );
     if (asleep === undefined) {
       throw new Failure("failed", exitCodes.failed, "--cold needs a store of release 0.3 or later");
     }

@@ -1,7 +1,8 @@
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { type Attempt, describeAttempts, scaleMsOf, toBars, toMarks } from "../../model/latency.ts";
-import type { ClusterStatus, ReplicaEvent } from "../../model/replicas.ts";
+import type { ClusterStatus } from "../../../protocol/cluster-status.ts";
+import type { ReplicaEvent } from "../../model/replicas.ts";
 import { formatMs, formatTimeOfDay } from "../../model/format.ts";
 import { useApp } from "../../parts/context.ts";
 import { Plot } from "../../parts/plot.tsx";

@@ -1,20 +1,15 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
-import {
-  type ClusterStatus,
-  describeTolerance,
-  nameRegion,
-  regionNames,
-  type ReplicaStatus,
-} from "../../model/replicas.ts";
+import type { ClusterReplica, ClusterStatus } from "../../../protocol/cluster-status.ts";
+import { describeTolerance, nameRegion, regionNames } from "../../model/replicas.ts";
 import { useApp } from "../../parts/context.ts";
 import { ConfirmDialog } from "../../parts/dialog.tsx";
 import { addMember, type MemberChange, moveLeader, removeMember } from "../../store/cluster.ts";
 
 /** A change of the leader or the members that waits for confirmation. */
 export type GroupChange =
-  | { readonly type: "lead" | "replace" | "remove"; readonly replica: ReplicaStatus }
+  | { readonly type: "lead" | "replace" | "remove"; readonly replica: ClusterReplica }
   | { readonly type: "add" };
 
 interface GroupChangeProps {

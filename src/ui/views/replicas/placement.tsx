@@ -13,7 +13,8 @@ import {
   type PlacementMode,
   type RegionUse,
 } from "../../model/placement.ts";
-import { type ClusterStatus, nameRegion } from "../../model/replicas.ts";
+import type { ClusterStatus } from "../../../protocol/cluster-status.ts";
+import { nameRegion } from "../../model/replicas.ts";
 import { canManage } from "../../model/scope.ts";
 import { useApp } from "../../parts/context.ts";
 import { usePolling } from "../../parts/hooks.ts";

@@ -1,19 +1,18 @@
 import type { ComponentChildren, VNode } from "preact";
 import { formatBytes, formatNumber } from "../../model/format.ts";
+import type { ClusterReplica, ClusterStatus } from "../../../protocol/cluster-status.ts";
 import {
-  type ClusterStatus,
   type Faults,
   healthOf,
   lagOf,
   nameRegion,
   nameRole,
-  type ReplicaStatus,
   type Transition,
 } from "../../model/replicas.ts";
 import { type Fact, Facts } from "../../parts/facts.tsx";
 
 interface ReplicaCardProps {
-  readonly replica: ReplicaStatus;
+  readonly replica: ClusterReplica;
   readonly status: ClusterStatus;
   readonly faults: Faults | null;
   readonly transition: Transition | null;

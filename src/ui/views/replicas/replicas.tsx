@@ -2,13 +2,12 @@ import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
 import { formatTimeOfDay } from "../../model/format.ts";
+import type { ClusterReplica, ClusterStatus } from "../../../protocol/cluster-status.ts";
 import {
-  type ClusterStatus,
   describeChanges,
   type Faults,
   healthOf,
   type ReplicaEvent,
-  type ReplicaStatus,
   summarize,
   type Transition,
 } from "../../model/replicas.ts";
@@ -52,7 +51,7 @@ export function Replicas({ namespace }: { readonly namespace: string }): VNode {
   const batchers = Object.entries(status?.batchers ?? {})
     .map(([region, count]) => `${count} in ${region}`)
     .join(", ");
-  const canLead = (replica: ReplicaStatus): boolean =>
+  const canLead = (replica: ClusterReplica): boolean =>
     replica.id !== status!.leader &&
     healthOf(replica, status!, faults).level !== "bad" &&
     transitions?.has(replica.id) !== true;
@@ -143,7 +142,7 @@ export function Replicas({ namespace }: { readonly namespace: string }): VNode {
 }
 
 interface MemberButtonsProps {
-  readonly replica: ReplicaStatus;
+  readonly replica: ClusterReplica;
   /** True if the leadership can be transferred to this replica. */
   readonly canLead: boolean;
   readonly onChange: (change: GroupChange) => void;
