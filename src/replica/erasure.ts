@@ -9,6 +9,7 @@
  */
 
 import { assert } from "../assert.ts";
+import { isDeletingHistory } from "../kv/history.ts";
 import { retiredUploadTtlMs } from "../kv/staging/uploads.ts";
 import { initialMachineState } from "../kv/state-machine.ts";
 import type { ErasureStage } from "../protocol/erasure.ts";
@@ -198,10 +199,12 @@ export class Erasure {
 
   #prepare(run: Run): boolean {
     const { storage, driver } = this.#ports;
-    const { hash, appliedIndex } = driver().machine.state;
+    const { hash, appliedIndex, retention } = driver().machine.state;
     // After a restart, the replica may not know yet that its last commands are committed.
     const isBehind = appliedIndex < run.index && driver().reads.hasUnappliedCommand;
     if (isBehind && !this.#hasPassed(run, run.forcedMs)) return false;
+    // Each tick that deletes a history can retire further uploads.
+    if (isDeletingHistory(retention)) return false;
     // Uploads are due by the group's time, which this replica's clock does not show. So the run waits for them by name.
     const pending = this.#pendingUploads();
     const { uploads: noted, ...rest } = run;

@@ -56,13 +56,17 @@ async function putAndDelete(world: GeographySimulation, value = secret): Promise
   await send(world, "DELETE", "/keys/secret");
 }
 
-/** Deletes the secret at the end of a history that takes many ticks to delete, and turns the history off and on. */
-async function restartLongHistory(world: GeographySimulation): Promise<void> {
+/** Deletes the secret at the end of a history that takes many ticks to delete, and turns the history off. */
+async function deleteLongHistory(world: GeographySimulation, value = secret): Promise<void> {
   await send(world, "PUT", "/history?keep=720h");
   const puts = Array.from({ length: 100 }, (_, i) => ({ op: "put", key: `k${i}`, value: "x" }));
   for (let i = 0; i < 120; i++) await transact(world, puts);
-  await putAndDelete(world);
+  await putAndDelete(world, value);
   await send(world, "DELETE", "/history");
+}
+
+async function restartLongHistory(world: GeographySimulation): Promise<void> {
+  await deleteLongHistory(world);
   await send(world, "PUT", "/history?keep=720h");
 }
 
@@ -274,6 +278,17 @@ describe("A compaction is done when a deleted large value is gone,", () => {
         expect(await compact(world, 7, beforePoll)).toBe(true);
         expect(holders(world)).toEqual([]);
       }),
+  );
+
+  test("if ticks are still deleting the history that has the value", { tags: "soak" }, () =>
+    asleep(async (world) => {
+      await put(world, "other", other);
+      await send(world, "DELETE", "/keys/other");
+      await world.pause(120_000);
+      await deleteLongHistory(world, large);
+      expect(await compact(world, 30, () => world.pause(30_000))).toBe(true);
+      expect(holders(world)).toEqual([]);
+    }),
   );
 
   test("if the value was deleted during an earlier compaction", () =>
