@@ -2,6 +2,7 @@ import {
   type ClientCommand,
   maxDeleteRangeKeys,
   type ReleaseLockCommand,
+  returnsValue,
   returnsValues,
   type TransactionCommand,
   type TransactionOperation,
@@ -101,7 +102,8 @@ function estimateReturnedBytes(command: TransactionCommand, state: WorkState): n
   const recorded = command.idempotency && state.findResult(command.idempotency.name);
   let bytes = 0;
   for (const operation of [...command.then, ...command.else]) {
-    if (operation.type !== "get" || bytes >= maxReturnedValueBytes) continue;
+    if (!returnsValue(operation) || !("key" in operation)) continue;
+    if (bytes >= maxReturnedValueBytes) break;
     const row = state.table.get(operation.key);
     const storedBytes = (row?.value.byteLength ?? 0) + (row?.metadata?.length ?? 0);
     bytes += Math.max(storedBytes, state.pendingBytesOf(operation.key));

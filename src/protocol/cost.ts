@@ -75,7 +75,32 @@ function costOfKeys(request: Request, found: ClientResult | undefined): number {
       return costs.write + costs.operation + valueCost(request);
     case "releaseLock":
       return costs.write + costs.operation;
-    default:
+    case "get":
+    case "lease":
+    case "delete":
+    case "grant":
+    case "keepAlive":
+    case "revoke":
+    case "renewLock":
+    case "deleteRange":
+    case "lock":
+    case "unlock":
+    case "stage":
+    case "restore":
+    case "beginPiece":
+    case "openPiece":
+    case "stageKeys":
+    case "endPiece":
+    case "discardRestore":
+    case "retain":
+    case "createNamespace":
+    case "deleteNamespace":
+    case "retention":
+    case "openView":
+    case "readIndex":
+    case "outcome":
+    case "part":
+    case "page":
       return smallCostOf(request);
   }
 }
@@ -92,13 +117,25 @@ const transactionCost = (transaction: TransactionSpec): number =>
   Math.max(branchCost(transaction.then), branchCost(transaction.else));
 
 const branchCost = (operations: readonly TransactionOperation[]): number =>
-  operations.reduce(
-    (sum, each) => sum + (each.type === "get" ? costs.lookup : costs.operation + valueCost(each)),
-    0,
-  );
+  operations.reduce((sum, each) => sum + operationCost(each), 0);
 
-const valueCost = ({ value }: { readonly type: string; readonly value?: Uint8Array }): number =>
-  (costs.writtenKiB * (value?.byteLength ?? 0)) / 1024;
+function operationCost(operation: TransactionOperation): number {
+  switch (operation.type) {
+    case "get":
+      return costs.lookup;
+    case "put":
+      return costs.operation + valueCost(operation);
+    case "delete":
+    case "deleteRange":
+    case "increment":
+    case "limitedIncrement":
+    case "touch":
+      return costs.operation;
+  }
+}
+
+const valueCost = ({ value }: { readonly value: Uint8Array }): number =>
+  (costs.writtenKiB * value.byteLength) / 1024;
 
 /** Counts the parts of a result whose size depends on the state. */
 export function resultBytes(result: ClientResult): number {
