@@ -26,11 +26,8 @@ export const releasesSince = (first: Release): readonly Release[] =>
 export const releasesBefore = (next: Release): readonly Release[] =>
   releases.slice(0, releases.indexOf(next));
 
-/** The releases of the mixed groups in test/upgrade. */
-export const recentReleases = releases.slice(-1);
-
-/** The releases of the mixed groups in test/upgrade/old. */
-export const oldReleases = releases.filter((release) => !recentReleases.includes(release));
+/** The releases beside which the present code runs, because they share a peer version with it. */
+export const peerReleases = releasesSince("0.6");
 
 /** The code of a Worker: the present one, or that of a release. */
 export type Build = "present" | Release;
@@ -57,7 +54,6 @@ export class RollingCluster {
   readonly #ports: readonly number[];
   readonly #present: string;
   readonly #processes = new Map<string, Workerd>();
-  readonly #builds = new Map<string, Build>();
   readonly #vars: Readonly<Record<string, string>>;
 
   private constructor(
@@ -136,7 +132,6 @@ export class RollingCluster {
       vars: this.#vars,
     });
     this.#processes.set(id, process);
-    this.#builds.set(id, build);
     await process.start();
   }
 
@@ -174,15 +169,12 @@ export class RollingCluster {
 
   /** Waits until the group sleeps. The Worker of replica 1 must run the present build. */
   async asleep(): Promise<void> {
-    // A replica of release 0.1 does not report that it sleeps.
-    if (![...this.#builds.values()].includes("0.1")) {
-      // Unlike a status request, a scrape does not wake a group that is just falling asleep.
-      const isAsleep = async (): Promise<boolean> => {
-        const response = await fetch(`${this.url("1")}/metrics?ns=${namespace}`);
-        return /^quorumkv_asleep\{.* 1$/m.test(await response.text());
-      };
-      await eventually("the group sleeps", isAsleep, { everyMs: 100 });
-    }
+    // Unlike a status request, a scrape does not wake a group that is just falling asleep.
+    const isAsleep = async (): Promise<boolean> => {
+      const response = await fetch(`${this.url("1")}/metrics?ns=${namespace}`);
+      return /^quorumkv_asleep\{.* 1$/m.test(await response.text());
+    };
+    await eventually("the group sleeps", isAsleep, { everyMs: 100 });
     await quiescent(async () => {
       const { replicas } = await this.status("1");
       // Status requests count as requests themselves, but read no rows.

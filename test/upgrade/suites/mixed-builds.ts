@@ -3,13 +3,13 @@ import { afterEach, expect, test } from "vitest";
 import { EventSource } from "../../support/event-source.ts";
 import { eventually } from "../../support/eventually.ts";
 import { PatientClient, fetchFinal, json } from "../../support/patient-client.ts";
-import { type Release, RollingCluster, releasesSince } from "../../support/rolling-cluster.ts";
+import { type Release, RollingCluster } from "../../support/rolling-cluster.ts";
 import { type StoreResponse, isWritten } from "../../support/store-client.ts";
 
 let cluster: RollingCluster;
 
 /** An export with a single key. */
-export const lines = [
+const lines = [
   '{"format":"quorumkv-export","version":1,"namespace":"a","revision":1}',
   '{"key":"restored","value":"x"}',
   '{"done":true,"count":1,"revision":1}',
@@ -127,8 +127,12 @@ async function useEverything(client: PatientClient, at: string): Promise<void> {
   }
 }
 
-/** Uses requests that release 0.2 has added, on keys that begin with `at`. */
-async function useRequestsOf02(client: PatientClient, url: string, at: string): Promise<void> {
+/** Uses the renewal of a lock, request ids and the API of Workers KV, on keys that begin with `at`. */
+async function useRenewalsAndRetries(
+  client: PatientClient,
+  url: string,
+  at: string,
+): Promise<void> {
   const { token } = await json<{ token: number }>(
     client.succeed("POST", `/locks/${at}/renewed?ttl=1h`, "me"),
   );
@@ -146,8 +150,8 @@ async function useRequestsOf02(client: PatientClient, url: string, at: string): 
   expect((await fetchFinal(value)).body).toBe("x");
 }
 
-/** Uses requests that release 0.3 has added, on keys that begin with `at`. */
-async function useRequestsOf03(client: PatientClient, at: string): Promise<void> {
+/** Uses limited increments, touch and lock ids, on keys that begin with `at`. */
+async function useLimitsAndLockIds(client: PatientClient, at: string): Promise<void> {
   const key = `${at}/limited`;
   const then = [
     { op: "increment", key, by: 2, max: 9, ttl: "1h" },
@@ -164,8 +168,8 @@ async function useRequestsOf03(client: PatientClient, at: string): Promise<void>
   expect(await json(client.send(...lock))).toMatchObject({ code: "lock_held", own_token: token });
 }
 
-/** Uses requests that release 0.4 has added, on keys that begin with `at`. */
-async function useRequestsOf04(client: PatientClient, at: string): Promise<void> {
+/** Uses comparisons and the cache of the edge, on keys that begin with `at`. */
+async function useComparisonsAndCache(client: PatientClient, at: string): Promise<void> {
   const key = `${at}/left`;
   await client.succeed("PUT", `/keys/${key}`, "1");
   const take = JSON.stringify({
@@ -195,12 +199,12 @@ async function compact(client: PatientClient): Promise<void> {
 }
 
 /** Reads from a namespace that does not exist, and watches its creation, through the edge at `url`. */
-async function useMissingNamespace(url: string, exportStatus: number): Promise<void> {
+async function useMissingNamespace(url: string): Promise<void> {
   expect((await fetchFinal(`${url}/keys/a`)).status).toBe(404);
   expect(await json(fetchFinal(`${url}/keys`))).toMatchObject({ keys: [], revision: 0 });
   const stream = await fetchFinal(`${url}/keys`, { headers: { Accept: "application/x-ndjson" } });
   expect(stream.body).toBe('{"done":true,"count":0,"revision":0}\n');
-  expect((await fetchFinal(`${url}/export`)).status).toBe(exportStatus);
+  expect((await fetchFinal(`${url}/export`)).status).toBe(404);
   const polling = fetchFinal(`${url}/watch?wait=60s`);
   // If the test fails before, the cluster ends the poll.
   polling.catch(() => {});
@@ -216,9 +220,6 @@ async function useMissingNamespace(url: string, exportStatus: number): Promise<v
 }
 
 export function testMixedBuilds(releases: readonly Release[]): void {
-  const since = (first: Release): Release[] =>
-    releasesSince(first).filter((release) => releases.includes(release));
-
   afterEach(() => cluster.stop());
 
   test.each(releases)(
@@ -235,7 +236,7 @@ export function testMixedBuilds(releases: readonly Release[]): void {
     },
   );
 
-  test.each(since("0.3"))(
+  test.each(releases)(
     "both edges create namespaces while replica 1 runs release %s",
     async (release) => {
       cluster = await RollingCluster.start([release, "present", "present"]);
@@ -260,12 +261,9 @@ export function testMixedBuilds(releases: readonly Release[]): void {
   test.each(releases)(
     "every request works through both edges while a replica of release %s follows, and while it leads",
     async (release) => {
-      const isFirst = release === "0.1";
-      const isSince04 = releasesSince("0.4").includes(release);
       cluster = await RollingCluster.halfway(release);
-      await useMissingNamespace(`${cluster.url("1")}/v1/ns/new-edge`, 404);
-      // Release 0.1 exports an empty namespace.
-      await useMissingNamespace(`${cluster.url("3")}/v1/ns/old-edge`, isFirst ? 200 : 404);
+      await useMissingNamespace(`${cluster.url("1")}/v1/ns/new-edge`);
+      await useMissingNamespace(`${cluster.url("3")}/v1/ns/old-edge`);
       const history = cluster.clients[0].succeed("PUT", "/history?keep=1h");
       const { readable_from: earliest } = await json<{ readable_from: number }>(history);
       for (const leader of ["3", "1"]) {
@@ -274,18 +272,15 @@ export function testMixedBuilds(releases: readonly Release[]): void {
           cluster.clients.map(async (client, i) => {
             const at = `leader-${leader}/edge-${i}`;
             await useEverything(client, at);
-            if (!isFirst) await useRequestsOf02(client, cluster.url(i === 0 ? "1" : "3"), at);
-            if (releasesSince("0.3").includes(release)) await useRequestsOf03(client, at);
-            if (isSince04) await useRequestsOf04(client, at);
+            await useRenewalsAndRetries(client, cluster.url(i === 0 ? "1" : "3"), at);
+            await useLimitsAndLockIds(client, at);
+            await useComparisonsAndCache(client, at);
           }),
         );
         // Through the edge of the other build than the leader's.
-        if (isSince04) await compact(cluster.clients[leader === "3" ? 0 : 1]);
+        await compact(cluster.clients[leader === "3" ? 0 : 1]);
         await cluster.settled("1");
-        const earlier =
-          isFirst && leader === "3"
-            ? "the replica runs release 0.1"
-            : `{"done":true,"count":1,"revision":${earliest}}`;
+        const earlier = `{"done":true,"count":1,"revision":${earliest}}`;
         await eventually("an earlier revision is exported", async () => {
           // A busy machine can have changed the leader.
           await cluster.transferLeadership(leader, "1");
@@ -325,7 +320,7 @@ export function testMixedBuilds(releases: readonly Release[]): void {
     },
   );
 
-  test.each(since("0.2"))(
+  test.each(releases)(
     "keys are replaced and namespaces deleted while a replica of release %s follows, and while it leads",
     async (release) => {
       cluster = await RollingCluster.halfway(release);
@@ -337,12 +332,7 @@ export function testMixedBuilds(releases: readonly Release[]): void {
         await importPiece(1, `${lines[0]}\n${lines[1]}\n`);
         expect(await json(importPiece(2, lines[2]!))).toMatchObject({ imported: 1 });
         const restore = ["POST", "/import?replace", lines.join("\n")] as const;
-        if (release === "0.2") {
-          // The present edge restores leases, too, which replica 3 could not.
-          await present.expectRefusal("the existing keys are unchanged", ...restore);
-        } else {
-          expect(await json(present.succeed(...restore))).toMatchObject({ imported: 1 });
-        }
+        expect(await json(present.succeed(...restore))).toMatchObject({ imported: 1 });
         for (const client of cluster.clients) {
           expect(await json(client.succeed("GET", "/keys?count"))).toMatchObject({ count: 1 });
           await client.deleteNamespace();
