@@ -2,7 +2,6 @@
 import { expect, test } from "vitest";
 import type { Command, RecordLimits } from "../../src/kv/command.ts";
 import { idempotencyTtlMs } from "../../src/kv/dedup/idempotency.ts";
-import { chunkVersion } from "../../src/replica/storage/snapshots/chunk.ts";
 import { id, install, readAll } from "../replica/storage/contract/snapshot-transfer.ts";
 import { StoredMachine } from "../support/stored-machine.ts";
 
@@ -117,16 +116,6 @@ test("A command without limits keeps the horizon until its record has expired", 
   replica.apply([{ type: "tick", nowMs: 1 + idempotencyTtlMs }]);
   send(replica, count("c", null));
   expect(idempotencyRecords.newest()).not.toHaveProperty("horizon");
-});
-
-test("Only a snapshot with a horizon needs the new peer version", () => {
-  const replica = createReplica();
-  const versionNeeded = (): number =>
-    Math.max(...readAll(openExport(replica)).map((chunk) => chunkVersion(chunk)!));
-  send(replica, count("a", null, "kB"));
-  expect(versionNeeded()).toBe(3);
-  send(replica, count("b"));
-  expect(versionNeeded()).toBe(9);
 });
 
 test("The records behind a lowered limit leave the storage without further idempotency keys", () => {

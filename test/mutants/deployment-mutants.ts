@@ -15,15 +15,6 @@ export const deploymentMutants: readonly PlatformMutant[] = [
     named: "if all entry replicas run",
   },
   {
-    name: "slow-member-is-out-of-reach",
-    what: "a new leader cuts off an older member that has not responded yet",
-    in: "RecordQuota.#canUseLimits",
-    find: "!mayRespond && ",
-    replace: "",
-    caughtBy: gradual,
-    named: "first response to a new leader",
-  },
-  {
     name: "stored-version-refuses-command",
     what: "a leader refuses a command for the stored version of a member that is upgraded by now",
     in: "VersionGate.#areAllKnown",

@@ -62,12 +62,12 @@ export const lazyExpiryPlatformMutants: readonly PlatformMutant[] = [
   },
   {
     name: "versions-not-stored",
-    what: "a restarted leader asks for the versions of its peers before each write with ttl",
+    what: "a restarted leader asks for the versions of its peers again",
     in: "PeerVersions.#setShown",
     find: "this.#stored.isNeeded()",
     replace: "false",
-    caughtBy: lazyExpiry,
-    named: "[X1]",
+    caughtBy: "test/replica/compat/peer-versions.test.ts",
+    named: "are known after a restart",
   },
   {
     name: "sweep-alarm-postponed",
@@ -86,15 +86,6 @@ export const lazyExpiryPlatformMutants: readonly PlatformMutant[] = [
     replace: "false",
     caughtBy: lazyExpiry,
     named: "[X3]",
-  },
-  {
-    name: "unknown-member-asks-for-itself",
-    what: "a leader is lazy although a member may run an older release",
-    in: "allMembersSpeak",
-    find: "peers.versionOf(id) ?? 0",
-    replace: "peers.versionOf(id) ?? 7",
-    caughtBy: lazyExpiry,
-    named: "does not know that a member",
   },
   {
     name: "watched-leader-never-checks",

@@ -88,7 +88,7 @@ test("A replica gives no second vote in a term, whichever replicas crash in betw
   const granted = async (from: string, inTerm: number): Promise<boolean | null> => {
     const last = { term: inTerm, index: 1_000_000 };
     const request = { type: "requestVoteRequest", from, to: voter, term: inTerm, last };
-    const envelope = { version: 3, namespace: group.namespace, from, to: voter, members };
+    const envelope = { version: 9, namespace: group.namespace, from, to: voter, members };
     const body = toBytes({ ...envelope, messages: [request] });
     const response = await group.fetch(voter, "POST", replicaPaths.peer, body);
     const [answer] = fromBytes<PeerResponse>(await response.arrayBuffer()).messages;

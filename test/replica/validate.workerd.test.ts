@@ -14,7 +14,7 @@ const members = ["1", "2", "3"].map((id) => ({ id, region: "local" }));
 
 /** A call from replica 1 to replica 2 without messages. */
 const callIn = ({ namespace }: GroupUnderTest): PeerRequest => ({
-  version: 3,
+  version: 9,
   namespace,
   from: "1",
   to: "2",
@@ -24,6 +24,7 @@ const callIn = ({ namespace }: GroupUnderTest): PeerRequest => ({
 
 const wrongCalls: Record<string, (call: PeerRequest) => object> = {
   "of a newer version": (call) => ({ ...call, version: peerVersions.at(-1)! + 1 }),
+  "of a retired version": (call) => ({ ...call, version: peerVersions[0] - 1 }),
   "of no version": (call) => ({ ...call, version: undefined }),
   "for another namespace": (call) => ({ ...call, namespace: "elsewhere" }),
   "for another replica": (call) => ({ ...call, to: "3" }),
@@ -242,12 +243,12 @@ describe("An unknown version", () => {
     expect(await group.status("2")).toBeNull();
   });
 
-  test("does not include peer version 3, and the response has the same version", async () => {
+  test("does not include peer version 9, and the response has the same version", async () => {
     const group = new GroupUnderTest();
     const { term } = await group.settled();
     const response = await group.fetch("2", "POST", replicaPaths.peer, toBytes(callIn(group)));
     expect(fromBytes(await response.arrayBuffer())).toEqual({
-      version: 3,
+      version: 9,
       term,
       messages: [],
       wallMs: expect.any(Number),
@@ -331,7 +332,7 @@ describe("A message that contradicts the state", () => {
       leaderCommit: 0,
       round: 0,
     };
-    const envelope = { version: 3, namespace: group.namespace, from, to: leader.id, members };
+    const envelope = { version: 9, namespace: group.namespace, from, to: leader.id, members };
     const call = group.fetch(
       leader.id,
       "POST",

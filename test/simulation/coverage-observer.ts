@@ -2,7 +2,7 @@ import { isContact } from "../../src/raft/follower/leader-contact.ts";
 import { isJoint, isVoter } from "../../src/raft/membership.ts";
 import type { Input } from "../../src/raft/io.ts";
 import type { Message } from "../../src/raft/messages.ts";
-import { chunkVersion } from "../../src/replica/storage/snapshots/chunk.ts";
+import { unpackChunk } from "../../src/replica/storage/snapshots/chunk.ts";
 import type { StateBeforeStep, Incarnation, Step } from "../invariants/incarnation.ts";
 import type { World } from "./world.ts";
 
@@ -43,7 +43,7 @@ export class CoverageObserver {
     if (message.type === "appendEntriesResponse" && message.result.type === "conflict") {
       coverage.record("log conflict");
     }
-    if (message.type === "installSnapshotRequest" && (chunkVersion(message.data) ?? 0) > 3) {
+    if (message.type === "installSnapshotRequest" && unpackChunk(message.data).restore !== null) {
       coverage.record("restore in a snapshot");
     }
     if (message.type === "installSnapshotResponse") {

@@ -1,42 +1,27 @@
 /** Faults that the tests of the edge cache need besides those of the world. Tests must restore all mocks afterwards. */
 import { vi } from "vitest";
-import type { ClientBatch } from "../../src/protocol/client.ts";
-import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
 import { Replica } from "../../src/replica/replica.ts";
 import { currentOwner } from "./timers.ts";
 import type { GeographySimulation } from "./world.ts";
 
 export interface BatchFaults {
-  /** The ids of the replicas that ignore the fields `accepts` and `changes`, as release 0.3 does. */
-  older: readonly string[];
   /** Returns the delay of the response to a batch, in ms. */
   delayMs: () => number;
 }
 
 /** Applies faults to all batches of client requests. Changes of the returned object take effect at once. */
 export function interceptBatches(world: GeographySimulation): BatchFaults {
-  const faults: BatchFaults = { older: [], delayMs: () => 0 };
+  const faults: BatchFaults = { delayMs: () => 0 };
   const { value: handle } = Object.getOwnPropertyDescriptor(Replica.prototype, "fetch")!;
   vi.spyOn(Replica.prototype, "fetch").mockImplementation(async function (this: Replica, call) {
     if (!call.url.endsWith(replicaPaths.client)) return handle.call(this, call);
-    const isOlder = faults.older.some((id) => {
-      const object = world.replica(id);
-      return object.isInMemory && object.instance === currentOwner();
-    });
     const delayMs = faults.delayMs();
-    const response = await handle.call(this, isOlder ? await withoutCacheFields(call) : call);
+    const response = await handle.call(this, call);
     if (delayMs > 0) await world.pause(delayMs);
     return response;
   });
   return faults;
-}
-
-async function withoutCacheFields(call: Request): Promise<Request> {
-  const batch = fromBytes<Partial<ClientBatch>>(await call.arrayBuffer());
-  for (const request of batch.requests ?? [])
-    for (const field of ["accepts", "changes"]) Reflect.deleteProperty(request, field);
-  return new Request(call.url, { method: "POST", body: toBytes(batch) });
 }
 
 /** Lets the clocks of all edges lag behind the true time by `lagMs`. The end of `world.run` restores the clock. */

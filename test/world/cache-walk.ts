@@ -33,9 +33,6 @@ const isolates: readonly Isolate[] = regions.flatMap((region) =>
 /** Writes and checks that no isolate under test must see at once. */
 const administrator: Isolate = { region: "oc", isolate: 0 };
 
-/** The replicas of release 0.3 in every fourth walk, in turn. */
-const olderSets = [["1", "2", "3"], ["3"], ["1"], ["2", "3"], ["1", "2"]];
-
 const ttlMs = 2000;
 
 /** The duration of the random faults before and after the loss of storage, in ms. */
@@ -71,7 +68,6 @@ interface Answer {
 export interface WalkResult {
   readonly answers: number;
   readonly hits: number;
-  readonly hasOlderReplicas: boolean;
   /** The number of requests that were cancelled, or whose client has disconnected. */
   readonly interrupted: number;
   /** The longest read or write after the last fault, in ms; infinite if one has failed. */
@@ -135,7 +131,6 @@ export class CacheWalk {
       answers: this.#answers.length,
       hits,
       wrong,
-      hasOlderReplicas: this.#hasOlderReplicas,
       interrupted: this.#interrupted,
       slowestFinalMs,
     };
@@ -149,7 +144,6 @@ export class CacheWalk {
     await world.pause(1000);
     const faults = interceptBatches(world);
     faults.delayMs = () => (this.#chance(20) ? this.#random.between(1, 400) : 0);
-    if (this.#hasOlderReplicas) faults.older = olderSets[(this.#seed / 4) % olderSets.length]!;
 
     // A new group could not pass a revision that a restore has raised.
     await this.#whileReading(() => this.#writeDuringFaults(this.#loss !== "all"));
@@ -396,11 +390,6 @@ export class CacheWalk {
   /** The number of replicas that lose their storage. */
   get #loss(): "one" | "two" | "all" {
     return (["one", "two", "all"] as const)[this.#seed % 3]!;
-  }
-
-  /** Together with the three kinds of lost storage, twelve consecutive seeds have every combination. */
-  get #hasOlderReplicas(): boolean {
-    return this.#seed % 4 === 0;
   }
 
   get #nowMs(): number {

@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from "vitest";
 import type { ClientBatch } from "../../../src/protocol/client.ts";
-import { fromBytes } from "../../../src/protocol/codec.ts";
+import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { StoreUnderTest, jsonIn, lineOf, onRealStores } from "../store-under-test.ts";
 import { maxWaitMs } from "../../support/eventually.ts";
@@ -113,31 +113,44 @@ describe("A lock with a KV-Lock-Id", () => {
   });
 });
 
-test("A release with an Idempotency-Key is repeated after an upgrade of the replicas", async () => {
+test.each([
+  ["has released the lock", 0, "204"],
+  ["has found another holder", 1, "412 precondition_failed"],
+])(
+  "The retry of a release gets the result of an earlier edge's transaction that %s",
+  async (_, tokenOffset, line) => {
+    const store = new StoreUnderTest();
+    const { token } = await jsonIn<Lock>(await lock(store));
+    const headers = { "Idempotency-Key": "mine" };
+    const path = `/locks/jobs/nightly?token=${token + tokenOffset}`;
+    const upgrade = releaseByTransaction(store);
+    await store.send("DELETE", path, { headers });
+    upgrade();
+    const again = await store.send("DELETE", path, { headers });
+    expect(again.headers.get("Idempotency-Replayed")).toBe("true");
+    expect(await lineOf(again)).toBe(line);
+  },
+);
+
+test("A lock is refused without an effect while the leader does not know its command", async () => {
   const store = new StoreUnderTest();
-  const { token } = await jsonIn<Lock>(await lock(store));
-  const headers = { "Idempotency-Key": "mine" };
-  const release = () => store.send("DELETE", `/locks/jobs/nightly?token=${token}`, { headers });
-  const upgrade = runOlderRelease(store);
-  const first = await release();
+  const upgrade = interceptCalls(store, async (url, init, fetch) =>
+    new TextDecoder().decode(init.body as ArrayBuffer).includes("acquireLock")
+      ? new Response("unknown type acquireLock of request", { status: 400 })
+      : fetch(url, init),
+  );
+  expect(await (await lock(store)).json()).toMatchObject({
+    code: "unavailable",
+    outcome: "not_applied",
+    detail: expect.stringContaining("the deployment is not complete"),
+  });
   upgrade();
-  const again = await release();
-  expect([first.status, again.status]).toEqual([204, 204]);
-  expect(again.headers.get("Idempotency-Replayed")).toBe("true");
+  expect((await lock(store)).status).toBe(200);
 });
 
-describe.each([
-  ["", () => {}],
-  [" at replicas of release 0.2", runOlderRelease],
-])("A lock%s", (_, prepare) => {
-  const createStore = (): StoreUnderTest => {
-    const store = new StoreUnderTest();
-    prepare(store);
-    return store;
-  };
-
+describe("A lock", () => {
   test("has one holder at a time, and each gets a higher token", async () => {
-    const store = createStore();
+    const store = new StoreUnderTest();
     const first = await jsonIn<Lock>(await lock(store));
     expect(first.lock).toBe("jobs/nightly");
     expect(await store.valueOf("jobs/nightly")).toBe("worker");
@@ -148,21 +161,21 @@ describe.each([
   });
 
   test("is not released with another token", async () => {
-    const store = createStore();
+    const store = new StoreUnderTest();
     const { token } = await jsonIn<Lock>(await lock(store));
     expect(await lineOf(await unlock(store, token - 1))).toBe("412 precondition_failed");
     expect(await lineOf(await lock(store))).toBe("409 lock_held");
   });
 
   test("revokes its lease when it is released", async () => {
-    const store = createStore();
+    const store = new StoreUnderTest();
     const { token, lease } = await jsonIn<Lock>(await lock(store, "ttl=1h"));
     await unlock(store, token);
     expect(await lineOf(await store.send("GET", `/leases/${lease}`))).toBe("404 lease_not_found");
   });
 
   test("does not revoke the lease of another client that has put the key since", async () => {
-    const store = createStore();
+    const store = new StoreUnderTest();
     const { token, lease } = await jsonIn<Lock>(await lock(store, "ttl=1h"));
     const other = await jsonIn<Lock>(await store.send("POST", "/leases?ttl=1h"));
     for (const key of ["jobs/nightly", "members/ann"]) {
@@ -179,7 +192,7 @@ describe.each([
   });
 
   test("is released once by two requests with one Idempotency-Key, which get the same response", async () => {
-    const store = createStore();
+    const store = new StoreUnderTest();
     const { token } = await jsonIn<Lock>(await lock(store));
     const headers = { "Idempotency-Key": "mine" };
     const release = () => store.send("DELETE", `/locks/jobs/nightly?token=${token}`, { headers });
@@ -193,7 +206,7 @@ describe.each([
   });
 
   test("is free when its lease has expired, which then cannot be renewed", async () => {
-    const store = createStore();
+    const store = new StoreUnderTest();
     const { lease } = await jsonIn<Lock>(await lock(store));
     store.pass(9_000);
     expect((await store.send("PUT", `/leases/${lease}`)).status).toBe(200);
@@ -205,7 +218,7 @@ describe.each([
   });
 
   test("is held for its full time again when its holder renews it", async () => {
-    const store = createStore();
+    const store = new StoreUnderTest();
     const first = await jsonIn<Lock>(await lock(store));
     store.pass(9_000);
     const response = await renew(store, first.token);
@@ -223,7 +236,7 @@ describe.each([
   });
 
   test("is not renewed if its key was put again, perhaps with the lease of other keys", async () => {
-    const store = createStore();
+    const store = new StoreUnderTest();
     const { token } = await jsonIn<Lock>(await lock(store));
     const other = await jsonIn<Lock>(await store.send("POST", "/leases?ttl=5s"));
     await store.send("PUT", `/keys/jobs/nightly?lease=${other.lease}`, { body: "ann" });
@@ -234,7 +247,7 @@ describe.each([
   });
 
   test("that was refused can be acquired later with the same Idempotency-Key", async () => {
-    const store = createStore();
+    const store = new StoreUnderTest();
     const { token } = await jsonIn<Lock>(await lock(store));
     const name = { "Idempotency-Key": "mine" };
     expect(await lineOf(await lock(store, "ttl=10s", name))).toBe("409 lock_held");
@@ -245,7 +258,7 @@ describe.each([
   });
 
   test("is released if its client has disconnected, except with an Idempotency-Key", async () => {
-    const store = createStore();
+    const store = new StoreUnderTest();
     const disconnect = async (headers: Readonly<Record<string, string>>): Promise<void> => {
       const client = new AbortController();
       const resume = store.store.stall();
@@ -263,7 +276,7 @@ describe.each([
   });
 
   test("is released if the disconnect is noticed just after the attempt", async () => {
-    const store = createStore();
+    const store = new StoreUnderTest();
     // Afterwards the edge knows the leader.
     await store.put("a");
     const client = new AbortController();
@@ -275,7 +288,7 @@ describe.each([
   });
 
   test("is not awaited any more when the client disconnects", async () => {
-    const store = createStore();
+    const store = new StoreUnderTest();
     const { token } = await jsonIn<Lock>(await lock(store));
     const client = new AbortController();
     const path = "/locks/jobs/nightly?ttl=10s&wait=60s";
@@ -289,7 +302,7 @@ describe.each([
   });
 
   test("protects another key by its token", async () => {
-    const store = createStore();
+    const store = new StoreUnderTest();
     const old = await jsonIn<Lock>(await lock(store));
     store.pass(10_000);
     const { token } = await jsonIn<Lock>(await lock(store));
@@ -304,7 +317,7 @@ describe.each([
   });
 
   test("is watched by a waiter with one call, to the replica that refused it", async () => {
-    const store = createStore();
+    const store = new StoreUnderTest();
     const { token } = await jsonIn<Lock>(await lock(store));
     const calls = recordCalls(store);
     const waiter = lock(store, "ttl=10s&wait=10s");
@@ -343,13 +356,22 @@ function recordCalls(
   return calls;
 }
 
-/** Refuses the commands that release 0.2 does not know, as it does. Returns how to end that. */
-function runOlderRelease(store: StoreUnderTest): () => void {
+/** Replaces each release of a lock by the transaction that earlier edges can send instead. Returns how to end that. */
+function releaseByTransaction(store: StoreUnderTest): () => void {
   return interceptCalls(store, async (url, init, fetch) => {
     if (new URL(url).pathname !== replicaPaths.client) return fetch(url, init);
-    const { requests } = fromBytes<ClientBatch>(init.body as ArrayBuffer);
-    const unknown = requests.find(({ type }) => /^(acquire|renew|release)Lock$/.test(type));
-    if (unknown === undefined) return fetch(url, init);
-    return new Response(`unknown request type ${unknown.type}`, { status: 400 });
+    const batch = fromBytes<ClientBatch>(init.body as ArrayBuffer);
+    const requests = batch.requests.map((request) => {
+      if (request.type !== "releaseLock") return request;
+      const { key, token, requestId, floor, idempotency } = request;
+      const get = { type: "get", key };
+      const branches = {
+        if: [{ key, condition: { type: "created", revision: token } }],
+        then: [get, { type: "delete", key }],
+        else: [get],
+      };
+      return { type: "transaction", ...branches, requestId, floor, idempotency };
+    });
+    return fetch(url, { ...init, body: toBytes({ ...batch, requests }) });
   });
 }

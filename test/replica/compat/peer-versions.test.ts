@@ -197,23 +197,21 @@ describe("An unknown version", () => {
     throw new Error(`version ${String(version)} is accepted`);
   };
 
-  test.each([0, 2, 10, "3", null, undefined, [3]])("%j is refused with the known ones", (v) => {
-    expect(refusal(v).message).toBe(
-      `unknown peer version ${String(v)}; this code knows 3, 4, 5, 6, 7, 8, 9`,
-    );
+  test.each([0, 8, 10, "9", null, undefined, [9]])("%j is refused with the known ones", (v) => {
+    expect(refusal(v).message).toBe(`unknown peer version ${String(v)}; this code knows 9`);
   });
 
   test("is refused with a response that the caller can parse", async () => {
     const response = refusal(10).toResponse();
     const text = await response.text();
-    expect(parseKnownVersions("peer", response.status, text)).toEqual([3, 4, 5, 6, 7, 8, 9]);
+    expect(parseKnownVersions("peer", response.status, text)).toEqual([9]);
     expect(parseKnownVersions("client", response.status, text)).toBeNull();
     expect(JSON.parse(text)).toEqual({
       code: "unknown_version",
       protocol: "peer",
       version: "10",
-      known: [3, 4, 5, 6, 7, 8, 9],
-      detail: "unknown peer version 10; this code knows 3, 4, 5, 6, 7, 8, 9",
+      known: [9],
+      detail: "unknown peer version 10; this code knows 9",
     });
   });
 

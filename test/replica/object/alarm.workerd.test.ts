@@ -28,7 +28,7 @@ const events: Record<string, (group: GroupUnderTest, id: string) => Promise<Resp
     // Stale, so that it has no effect of its own.
     const head = { from, to: id, term: 0 };
     const request = { ...head, type: "preVoteRequest", last: { term: 0, index: 0 } };
-    const envelope = { version: 3, namespace: group.namespace, from, to: id, members };
+    const envelope = { version: 9, namespace: group.namespace, from, to: id, members };
     return group.fetch(
       id,
       "POST",

@@ -156,13 +156,13 @@ describe("The group's time", () => {
     expect(replica.run(60_000)).toBe(replica.wallMs - hourMs);
   });
 
-  test("follows the clock after a pause as soon as others confirm it, or run release 0.1", () => {
-    for (const isOld of [false, true]) {
+  test("follows the clock after a pause as soon as others confirm it, or a majority has responded", () => {
+    for (const isTimeUnknown of [false, true]) {
       const replica = new ActiveReplica();
       replica.wallMs += hourMs;
       expect(replica.clock.nowMs()).toBe(replica.wallMs - hourMs);
       expect(replica.clock.isInDoubt).toBe(true);
-      if (isOld) replica.clock.trust();
+      if (isTimeUnknown) replica.clock.trust();
       else replica.others.majorityOffsetMs = 3;
       expect(replica.clock.nowMs()).toBe(replica.wallMs);
       expect(replica.clock.isInDoubt).toBe(false);

@@ -46,7 +46,7 @@ describe("The clock of a peer", () => {
   test.each([
     ["the response was slow", 1001, 10_000],
     ["this replica's clock was set back meanwhile", -1, 10_000],
-    ["the peer runs release 0.1", 100, undefined],
+    ["the peer tells no time", 100, undefined],
   ])("is unknown if %s", (_, tripMs, peerMs) => {
     expect(offsetAfter(tripMs, peerMs)).toBeNull();
   });

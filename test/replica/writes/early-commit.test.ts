@@ -53,7 +53,6 @@ describe.each<[string, (bench: DriverHarness, command: ClientCommand) => Promise
     "before an awaited write",
     async ({ driver }, command) => {
       void driver.writes.write([command], awaited);
-      // A command may wait for the versions of the members.
       await turn();
       void driver.writes.write([put("other")], awaited);
     },

@@ -1,5 +1,5 @@
-/** Commands that replicas of earlier releases cannot apply. */
-import { expect, test, vi } from "vitest";
+/** Commands that replicas of the previous release cannot apply. The features are made up. */
+import { beforeEach, expect, test, vi } from "vitest";
 import type {
   BeginPieceCommand,
   ClientCommand,
@@ -7,6 +7,19 @@ import type {
 } from "../../../src/kv/command.ts";
 import { DriverHarness, put } from "../../support/driver-harness.ts";
 import { maxWaitMs } from "../../support/eventually.ts";
+import {
+  nextVersion as next,
+  presentVersion as older,
+  pretendNextRelease,
+} from "../../support/next-release.ts";
+
+beforeEach(() =>
+  pretendNextRelease({
+    commands: ["beginPiece", "createNamespace"],
+    operations: ["touch"],
+    conditions: ["range", "value"],
+  }),
+);
 
 const begin: BeginPieceCommand = {
   type: "beginPiece",
@@ -26,10 +39,15 @@ async function leader(versions: Record<string, number>): Promise<DriverHarness> 
 
 test.each<ClientCommand>([
   begin,
-  { type: "deleteNamespace", requestId: "r", floor: 0 },
-  { type: "createNamespace", requestId: "r", floor: 0 },
+  {
+    type: "delete",
+    requestId: "r",
+    floor: 0,
+    key: "a",
+    condition: { type: "value", value: new Uint8Array() },
+  },
 ])("A $type command is refused while a member is older, and others are not", async (command) => {
-  const bench = await leader({ 2: 4, 3: 3 });
+  const bench = await leader({ 2: next, 3: older });
   const results = bench.driver.writes.write([put("a"), command, put("b")]);
   await bench.settle();
   bench.accept("2", 2);
@@ -40,11 +58,9 @@ test.each<ClientCommand>([
   expect(bench.storage.state.table.get("a")).not.toBeNull();
 });
 
-test.each<TransactionOperation>([
-  { type: "touch", key: "a" },
-  { type: "limitedIncrement", key: "a", by: 1, max: 1 },
-])("A transaction with a $type is refused while a member does not know it", async (operation) => {
-  const versions: Record<string, number> = { 2: 6, 3: 5 };
+test("A transaction with an operation is refused while a member does not know it", async () => {
+  const operation: TransactionOperation = { type: "touch", key: "a" };
+  const versions: Record<string, number> = { 2: next, 3: older };
   const bench = await leader(versions);
   const commands = (["then", "else"] as const).map((branch): ClientCommand => ({
     type: "transaction",
@@ -59,15 +75,15 @@ test.each<TransactionOperation>([
     { type: "olderMembers" },
     { type: "olderMembers" },
   ]);
-  versions["3"] = 6;
+  versions["3"] = next;
   const results = bench.driver.writes.write(commands);
   await bench.settle();
   bench.accept("2", bench.driver.raft.log.last.index);
   expect(await results).toMatchObject([{ type: "transaction" }, { type: "transaction" }]);
 });
 
-test("A transaction with a comparison is refused while a member does not know it", async () => {
-  const versions: Record<string, number> = { 2: 7, 3: 6 };
+test("A transaction with a condition is refused while a member does not know it", async () => {
+  const versions: Record<string, number> = { 2: next, 3: older };
   const bench = await leader(versions);
   const command: ClientCommand = {
     type: "transaction",
@@ -78,7 +94,7 @@ test("A transaction with a comparison is refused while a member does not know it
     else: [],
   };
   expect(await bench.driver.writes.write([command])).toEqual([{ type: "olderMembers" }]);
-  versions["3"] = 7;
+  versions["3"] = next;
   const results = bench.driver.writes.write([command]);
   await bench.settle();
   bench.accept("2", bench.driver.raft.log.last.index);
@@ -91,7 +107,7 @@ test.each([
 ])(
   "A repeated command that was applied before a member was older %s",
   async (_, puts, expected) => {
-    const versions: Record<string, number> = { 2: 5, 3: 5 };
+    const versions: Record<string, number> = { 2: next, 3: next };
     const bench = new DriverHarness({ dedupWindow: 2 });
     bench.versionOf = (id) => versions[id] ?? null;
     await bench.lead();
@@ -105,7 +121,7 @@ test.each([
     await write(create);
     for (let n = 0; n < puts; n++)
       await write(put(`p${n}`, "a", bench.driver.machine.state.sequence));
-    versions["3"] = 3;
+    versions["3"] = older;
     expect(await write(create)).toEqual({ type: expected });
   },
 );
@@ -116,7 +132,7 @@ test("A new leader learns the versions with an entry that all members know", asy
   const results = bench.driver.writes.write([begin]);
   await bench.settle();
   expect(bench.driver.raft.log.last.index, "the noop and a tick").toBe(2);
-  versions["2"] = 4;
+  versions["2"] = next;
   bench.accept("2", 2);
   await vi.waitFor(() => expect(bench.driver.raft.log.last.index).toBe(3), maxWaitMs);
   bench.accept("2", 3);
@@ -124,17 +140,17 @@ test("A new leader learns the versions with an entry that all members know", asy
 });
 
 test("A new leader waits for a member that responds later than a quorum", async () => {
-  const versions: Record<string, number> = { 2: 4 };
+  const versions: Record<string, number> = { 2: next };
   const bench = await leader(versions);
   const results = bench.driver.writes.write([begin]);
   await bench.settle();
   bench.accept("2", 2);
-  setTimeout(() => (versions["3"] = 3), 30);
+  setTimeout(() => (versions["3"] = older), 30);
   expect(await results).toMatchObject([{ type: "olderMembers" }]);
 });
 
 test("A member that is out of reach delays the first command of a restore only", async () => {
-  const bench = await leader({ 2: 4 });
+  const bench = await leader({ 2: next });
   const results = bench.driver.writes.write([begin]);
   await bench.settle();
   bench.accept("2", 2);
@@ -148,7 +164,7 @@ test("A member that is out of reach delays the first command of a restore only",
 });
 
 test("A refused command makes the members show their present versions, also in a quiescent group", async () => {
-  const versions: Record<string, number> = { 2: 4, 3: 3 };
+  const versions: Record<string, number> = { 2: next, 3: older };
   const bench = await leader(versions);
   const last = (): number => bench.driver.raft.log.last.index;
   const before = last();
@@ -156,60 +172,30 @@ test("A refused command makes the members show their present versions, also in a
   expect(last(), "an entry for all members").toBe(before + 1);
   bench.accept("2", last());
   await bench.settle();
-  versions["3"] = 4;
+  versions["3"] = next;
   const results = bench.driver.writes.write([{ ...begin, requestId: "again" }]);
   await bench.settle();
   bench.accept("2", last());
   expect(await results).toMatchObject([{ type: "pieceBegun" }]);
 });
 
-test.each([
-  [6, 4_000_100_000_000_001],
-  [7, 4_000_000_100_000_001],
-])("With a member of version %i, a late restore continues at %i", async (version, revision) => {
-  const bench = await leader({ 2: 7, 3: version });
+test("Other commands get all fields of the leader, whichever versions it knows", async () => {
+  const bench = await leader({ 2: 3 });
   const { machine, writes, raft } = bench.driver;
-  machine.restore({ ...machine.state, revision: 4_000_000_000_000_007 });
+  const source = 4_000_000_000_000_007;
+  machine.restore({ ...machine.state, revision: source });
   const counts = { imported: 0, leased: 0, expired: 0 };
   const results = writes.write([
-    { ...begin, type: "openPiece" },
+    { ...begin, type: "openPiece", source },
     { type: "endPiece", requestId: "end", floor: 0, session: "s", counts, total: 0 },
   ]);
   for (let i = 0; i < 3; i++) {
     await bench.settle();
     bench.accept("2", raft.log.last.index);
   }
-  expect(await results).toMatchObject([{ type: "pieceBegun" }, { type: "keysReplaced", revision }]);
-});
-
-test("A restore with a short jump is discarded if an older member appears before its end", async () => {
-  const versions = { 2: 7, 3: 7 };
-  const bench = await leader(versions);
-  const { machine, writes, raft } = bench.driver;
-  machine.restore({ ...machine.state, revision: 4_000_000_000_000_007 });
-  const commit = async (command: ClientCommand): Promise<unknown> => {
-    const results = writes.write([command]);
-    await bench.settle();
-    bench.accept("2", raft.log.last.index);
-    return (await results)[0];
-  };
-  await commit({ ...begin, type: "openPiece" });
-  versions[3] = 6;
-  const counts = { imported: 0, leased: 0, expired: 0 };
-  expect(
-    await commit({ type: "endPiece", requestId: "end", floor: 0, session: "s", counts, total: 0 }),
-  ).toMatchObject({ type: "refused", reason: "no_restore" });
-});
-
-test.each([
-  [8, { source: 0 }],
-  [7, {}],
-])("With a member of version %i, a restore stores %j", async (version, stored) => {
-  const bench = await leader({ 2: 8, 3: version });
-  const results = bench.driver.writes.write([{ ...begin, type: "openPiece", source: 0 }]);
-  await bench.settle();
-  bench.accept("2", bench.driver.raft.log.last.index);
-  expect(await results).toMatchObject([{ type: "pieceBegun" }]);
-  const { source } = bench.storage.state.restores.get() as { source?: number };
-  expect({ source }).toEqual(stored);
+  expect(await results).toMatchObject([
+    { type: "pieceBegun" },
+    { type: "keysReplaced", revision: 4_000_000_100_000_001 },
+  ]);
+  expect(machine.state.restores).toMatchObject([{ source }]);
 });

@@ -274,11 +274,11 @@ test.each([
     world.strike("1", "dead");
     if (isWiped) world.wipe("3");
     const initialMembers = replicas.map((region, i) => ({ id: String(i + 1), region }));
-    const envelope = { version: 6, namespace: "shop", from: "2", to: "3", members: initialMembers };
+    const envelope = { version: 9, namespace: "shop", from: "2", to: "3", members: initialMembers };
     const body = toBytes({ ...envelope, storages: [[named, 7]], messages: [] });
     const response = await world.callObject("shop/3", replicaPaths.peer, { method: "POST", body });
     expect(fromBytes(await response.arrayBuffer())).toEqual({
-      version: 6,
+      version: 9,
       messages: [],
       ...refusal,
     });

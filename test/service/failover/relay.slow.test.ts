@@ -219,7 +219,7 @@ test("[F1] A candidate that cannot win does not hide the leader that a majority 
     // Replica 2 reaches a newer term, as it does if it wins a pre-vote just before a heartbeat.
     const members = ["enam", "wnam", "weur"].map((region, i) => ({ id: String(i + 1), region }));
     const messages = [{ type: "requestVoteResponse", from: "3", to: "2", term: 2, granted: false }];
-    const body = toBytes({ version: 6, namespace: "shop", from: "3", to: "2", members, messages });
+    const body = toBytes({ version: 9, namespace: "shop", from: "3", to: "2", members, messages });
     await world.callObject("shop/2", replicaPaths.peer, { method: "POST", body });
     await world.pause(30_000);
     const terms = [await termOf("1"), await termOf("2"), await termOf("3")];

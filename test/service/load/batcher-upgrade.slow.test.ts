@@ -5,7 +5,7 @@ import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import { batcherPath } from "../../../src/protocol/replica-call.ts";
 import present, { Replica } from "../../../src/worker.ts";
 import { loadRecordedCode } from "../../fixtures/recorded-code.ts";
-import { releasesSince } from "../../support/rolling-cluster.ts";
+import { peerReleases } from "../../support/rolling-cluster.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import type { GeographySimulation, OtherWorker } from "../../world/world.ts";
 
@@ -52,46 +52,7 @@ function observe(world: GeographySimulation) {
   return seen;
 }
 
-describe.each(["0.3", "0.4"])("Beside release %s", async (release) => {
-  const old = await loadRecordedCode(release);
-
-  test("an edge calls the replicas itself if the objects know no batchers, which stay empty", () =>
-    inWorld({ vars, worker: workerOf(present, old.Replica) }, async (world) => {
-      const seen = observe(world);
-      await useStore(world);
-      expect([...seen.statuses]).toEqual([404]);
-      // The object has sent nothing, so a write needs no second batcher.
-      await world.pause(2000);
-      const paths: string[] = [];
-      world.observeCalls(({ path }) => paths.push(path));
-      await world.succeed("enam", "PUT", "/keys/a", { body: "2" });
-      expect(paths.filter((path) => path === batcherPath)).toHaveLength(1);
-      for (const { counts, alarmMs } of world.batchers())
-        expect([counts.rows, alarmMs]).toEqual([0, null]);
-    }));
-
-  test("batchers carry all requests to old replicas, also after their leader has died", () =>
-    inWorld({ vars, worker: workerOf(present, old.Replica) }, async (world) => {
-      for (const batcher of world.batchers()) {
-        batcher.replicaClass = Replica;
-        batcher.restart();
-      }
-      await world.pause(2000);
-      const seen = observe(world);
-      await useStore(world);
-      expect(seen).toEqual({ statuses: new Set([200]), directRequests: 0 });
-      world.strike("1", "dead");
-      await useStore(world);
-    }));
-
-  test("an old edge ignores the variable, and works with new replicas", () =>
-    inWorld({ vars, worker: workerOf(old.default, Replica) }, async (world) => {
-      await useStore(world);
-      expect(world.batchers()).toEqual([]);
-    }));
-});
-
-describe.each(releasesSince("0.5"))("Beside release %s, which has batchers", async (release) => {
+describe.each(peerReleases)("Beside release %s", async (release) => {
   const recording = new URL(`../../fixtures/release-${release}/`, import.meta.url);
   const old = await loadRecordedCode(release);
   const builds = { old, new: { default: present, Replica } };

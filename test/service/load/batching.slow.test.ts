@@ -1,12 +1,13 @@
-/** The frequent kinds of requests share calls to the leader, and keep their results at replicas of earlier releases. */
-import { expect, test } from "vitest";
+/** The frequent kinds of requests share calls to the leader, and keep their results at replicas that refuse a batch. */
+import { expect, onTestFinished, test, vi } from "vitest";
 import { countHit } from "../../../src/adapters/rate-limit/counter.ts";
 import { QuorumKV } from "../../../src/client/index.ts";
 import type { ClientBatch } from "../../../src/protocol/client.ts";
+import { fromBytes } from "../../../src/protocol/codec.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
-import type { Replica } from "../../../src/replica/replica.ts";
-import { inWorld, replicas } from "../../world/in-world.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { Replica } from "../../../src/replica/replica.ts";
+import { inWorld } from "../../world/in-world.ts";
+import type { GeographySimulation } from "../../world/world.ts";
 
 /** A client in the region of the leader. Without retries, it shows the results of the edge. */
 const clientIn = (world: GeographySimulation): QuorumKV =>
@@ -80,53 +81,39 @@ test("Transactions that read long values all succeed, each one once", () =>
     expect(sorted(commits.map(({ results }) => results[0].value))).toEqual(upTo(8));
   }));
 
-/** Runs a test with a new edge, and replicas of a release. */
-async function withRelease(
-  release: string,
-  work: (world: GeographySimulation) => Promise<void>,
-): Promise<void> {
-  const url = new URL(`../../fixtures/release-${release}/worker.js`, import.meta.url);
-  const released = (await import(url.pathname)) as { Replica: typeof Replica };
-  const world = new GeographySimulation({ regions: replicas });
-  await world.run(async () => {
-    for (const id of ["1", "2", "3"]) {
-      await world.callObject(`shop/${id}`, replicaPaths.status, { method: "GET" });
-      world.replica(id).replicaClass = released.Replica;
-      world.wipe(id);
-    }
-    await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
-    await world.pause(1000);
-    await work(world);
+/** Until the test ends, replicas refuse each batch with a comparison, as if their release did not know that condition. */
+function refuseComparisons(): void {
+  const { value: handle } = Object.getOwnPropertyDescriptor(Replica.prototype, "fetch")!;
+  const spy = vi.spyOn(Replica.prototype, "fetch").mockImplementation(async function (
+    this: Replica,
+    call,
+  ) {
+    if (!call.url.endsWith(replicaPaths.client)) return handle.call(this, call);
+    const body = await call.arrayBuffer();
+    if (JSON.stringify(fromBytes(body)).includes('"type":"range"'))
+      return new Response("unknown type range of condition", { status: 400 });
+    return handle.call(this, new Request(call.url, { method: "POST", body }));
   });
+  onTestFinished(() => spy.mockRestore());
 }
 
-test("Rate limits that release 0.4 drops from a batch are each counted once", () =>
-  withRelease("0.4", async (world) => {
+test("A condition that the replicas do not know fails alone, and not its batch", () =>
+  inWorld({}, async (world) => {
+    refuseComparisons();
     const kv = clientIn(world);
     const sizes = batchSizesIn(world);
-    expect(sorted(await together(12, () => hit(kv)))).toEqual(upTo(12));
-    expect(sorted(sizes)).toEqual([...Array(8).fill(1), 11]);
+    const [, sums, value, refusal] = await Promise.all([
+      kv.put("first", "x"),
+      together(3, () => kv.txn().increment("n").commit()),
+      kv.get("a"),
+      putIfVersion(kv, "a", 1).catch((error: unknown) => error),
+    ]);
+    expect(Math.max(...sizes)).toBe(5);
+    expect(sorted(sums.map(({ results }) => results[0].value))).toEqual(upTo(3));
+    expect(value).toBe("1");
+    expect(refusal).toMatchObject({
+      code: "unavailable",
+      outcome: "not_applied",
+      message: expect.stringContaining("some replicas still run"),
+    });
   }));
-
-test.each(["0.2", "0.3"])(
-  "A condition that release %s does not know fails alone, and not its batch",
-  (release) =>
-    withRelease(release, async (world) => {
-      const kv = clientIn(world);
-      const sizes = batchSizesIn(world);
-      const [, sums, value, refusal] = await Promise.all([
-        kv.put("first", "x"),
-        together(3, () => kv.txn().increment("n").commit()),
-        kv.get("a"),
-        putIfVersion(kv, "a", 1).catch((error: unknown) => error),
-      ]);
-      expect(Math.max(...sizes)).toBe(5);
-      expect(sorted(sums.map(({ results }) => results[0].value))).toEqual(upTo(3));
-      expect(value).toBe("1");
-      expect(refusal).toMatchObject({
-        code: "unavailable",
-        outcome: "not_applied",
-        message: expect.stringContaining("some replicas still run"),
-      });
-    }),
-);

@@ -15,15 +15,13 @@ afterEach(() => vi.restoreAllMocks());
 test.for(seeds)(
   "No answer is older than it says, or than a write through its isolate, with SEED=%i",
   async (seed, { annotate }) => {
-    const { answers, hits, wrong, hasOlderReplicas, interrupted, slowestFinalMs } =
-      await new CacheWalk(seed).run();
+    const { answers, hits, wrong, interrupted, slowestFinalMs } = await new CacheWalk(seed).run();
     await annotate(`${answers} answers, ${hits} from memory, ${interrupted} interrupted`);
     expect(wrong.slice(0, 1)).toEqual([]);
     expect(answers).toBeGreaterThan(1000);
     expect(interrupted).toBeGreaterThan(10);
     // An attempt that times out takes 2.5 s.
     expect(slowestFinalMs).toBeLessThan(2000);
-    // Replicas of release 0.3 fill no cache.
-    expect(hits / answers).toBeGreaterThanOrEqual(hasOlderReplicas ? 0 : 0.05);
+    expect(hits / answers).toBeGreaterThanOrEqual(0.05);
   },
 );

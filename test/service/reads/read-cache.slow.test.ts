@@ -243,15 +243,6 @@ describe("Incomplete changes", () => {
       await renew(world);
       expect(await readBoth()).toEqual(["miss 404", "hit 404"]);
     }));
-
-  test("[K2] A replica of release 0.3 neither fills nor renews the cache", () =>
-    active(async (world) => {
-      await get(world, "a");
-      interceptBatches(world).older = ["1", "2", "3"];
-      await put(world, "a", "2");
-      await world.pause(1000);
-      for (let i = 0; i < 2; i++) expect(await get(world, "a", { bound: "1s" })).toBe("miss 2");
-    }));
 });
 
 describe("Another history", () => {

@@ -19,18 +19,38 @@ const valueAt = async (world: GeographySimulation, id: string): Promise<string> 
   (await world.ask("enam", "GET", `/replicas/${id}/keys/a?consistency=any`)).text;
 
 describe("A lease that became due during an outage of all replicas", () => {
-  test.each(["nothing", "a read"])("can be renewed after %s", async (first) => {
-    await asleep(async (world) => {
-      const granted = await world.succeed("enam", "POST", "/leases?ttl=60s");
-      const { lease } = JSON.parse(granted.text) as { lease: string };
-      await world.pause(20_000);
-      for (const id of ids) world.strike(id, "dead");
-      await world.pause(300_000);
-      for (const id of ids) world.strike(id, null);
-      if (first === "a read") await world.ask("enam", "GET", "/keys/a");
-      expect((await world.ask("enam", "PUT", `/leases/${lease}`)).status).toBe(200);
-    });
-  });
+  const firstRequests = {
+    nothing: null,
+    "a read": ["GET", "/keys/a"],
+    "a read of its key": ["GET", "/keys/leased"],
+    "a bounded read": ["GET", "/replicas/1/keys/leased?consistency=bounded&max_staleness=1s"],
+    "a local read": ["GET", "/replicas/1/keys/leased?consistency=any"],
+    "a list": ["GET", "/keys"],
+    "a write": ["PUT", "/keys/b"],
+    "a compaction": ["POST", "/compact"],
+  } as const;
+  const versionRows = ['{"2":9,"3":9}', '{"2":8,"3":8}'];
+  const cases = Object.entries(firstRequests).flatMap(([name, first]) =>
+    versionRows.map((versions) => [name, versions, first] as const),
+  );
+
+  test.each(cases)(
+    "can be renewed after %s, with the stored peer versions %s",
+    async (_, versions, first) => {
+      await asleep(async (world) => {
+        const granted = await world.succeed("enam", "POST", "/leases?ttl=60s");
+        const { lease } = JSON.parse(granted.text) as { lease: string };
+        await world.succeed("enam", "PUT", `/keys/leased?lease=${lease}`);
+        await world.pause(20_000);
+        for (const id of ids) world.strike(id, "dead");
+        world.replica("1").disk.exec(`REPLACE INTO meta VALUES ('versions', '${versions}')`);
+        await world.pause(300_000);
+        for (const id of ids) world.strike(id, null);
+        if (first !== null) await world.ask("enam", first[0], first[1]);
+        expect((await world.ask("enam", "PUT", `/leases/${lease}`)).status).toBe(200);
+      });
+    },
+  );
 });
 
 describe("An acknowledged quiescent write", () => {

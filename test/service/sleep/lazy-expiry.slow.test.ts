@@ -319,20 +319,6 @@ describe("[X4] Without another request", () => {
     });
   });
 
-  test("the leader is punctual while it does not know that a member asks for itself", async () => {
-    await evicted(async (world) => {
-      await putSession(world);
-      await world.pause(30_000);
-      world.replica("1").disk.exec(`UPDATE meta SET value = '{"2":7}' WHERE name = 'versions'`);
-      world.strike("3", "dead");
-      await world.succeed("enam", "PUT", "/keys/a", { body: "2" });
-      await world.pause(1000);
-      const before = await revisionAt(world, "1");
-      await world.pause(30_000);
-      expect(await revisionAt(world, "1")).toBe(before + 1);
-    });
-  });
-
   test.each(["enam", "weur"] as const)(
     "a poll from %s that does not wait gets the expiry",
     async (from) => {

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import present, { Replica } from "../../../src/worker.ts";
 import { loadRecordedCode } from "../../fixtures/recorded-code.ts";
-import { releasesSince } from "../../support/rolling-cluster.ts";
+import { peerReleases } from "../../support/rolling-cluster.ts";
 import { bearer, rootToken, withAccessControl } from "../../world/access-control.ts";
 import type { GeographySimulation as World, OtherWorker } from "../../world/world.ts";
 
@@ -20,8 +20,7 @@ const statusesOf = async (world: World, token: string): Promise<number[]> => [
   (await ask(world, "new", token, "GET", "/keys/a")).status,
 ];
 
-// Release 0.1 has no access control.
-describe.each(releasesSince("0.2"))("Beside release %s", async (release) => {
+describe.each(peerReleases)("Beside release %s", async (release) => {
   const old = await loadRecordedCode(release);
 
   test.each(["old", "new"] as const)("each edge honours the other, with %s replicas", (objects) => {
@@ -50,8 +49,7 @@ describe.each(releasesSince("0.2"))("Beside release %s", async (release) => {
     );
   });
 
-  const knowsPrefixes = releasesSince("0.5").includes(release);
-  test(`an old edge ${knowsPrefixes ? "accepts" : "refuses"} a prefix of namespaces`, () => {
+  test("an old edge accepts a prefix of namespaces", () => {
     const worker: OtherWorker = {
       async fetch(request, env) {
         const edge = request.headers.get("X-Edge") === "new" ? present : old.default;
@@ -63,20 +61,15 @@ describe.each(releasesSince("0.2"))("Beside release %s", async (release) => {
     return withAccessControl(
       async (world) => {
         const scope = JSON.stringify({ namespaces: ["sh*"], can: ["read"], ttl: "1h" });
-        expect((await ask(world, "old", rootToken, "POST", "/v1/tokens", scope)).status).toBe(
-          knowsPrefixes ? 201 : 400,
-        );
+        expect((await ask(world, "old", rootToken, "POST", "/v1/tokens", scope)).status).toBe(201);
         const created = await ask(world, "new", rootToken, "POST", "/v1/tokens", scope);
         const { token } = JSON.parse(created.text) as { token: string };
-        expect(await statusesOf(world, token)).toEqual([knowsPrefixes ? 200 : 401, 200]);
+        expect(await statusesOf(world, token)).toEqual([200, 200]);
         const askWithProps = async (edge: Edge): Promise<number> => {
           const headers = { "X-Edge": edge, "X-Props": '{"namespaces":["sh*"]}' };
           return (await world.ask("weur", "GET", "/keys/a", { headers })).status;
         };
-        expect([await askWithProps("old"), await askWithProps("new")]).toEqual([
-          knowsPrefixes ? 200 : 500,
-          200,
-        ]);
+        expect([await askWithProps("old"), await askWithProps("new")]).toEqual([200, 200]);
       },
       { worker },
     );

@@ -1,9 +1,10 @@
 /** An idempotency key lasts its 24 hours, its record gives way to other data, and replicas of two releases agree on it. */
-import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import present, { Replica } from "../../../src/worker.ts";
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import type { PeerRequest } from "../../../src/protocol/peer.ts";
 import { inWorld } from "../../world/in-world.ts";
 import { findInRows } from "../../world/stored-text.ts";
-import type { GeographySimulation as World, OtherWorker } from "../../world/world.ts";
+import type { GeographySimulation as World } from "../../world/world.ts";
+import { Deployment } from "../deployments/releases.ts";
 
 const hourMs = 3_600_000;
 const small = { vars: { STORAGE_BYTES: "1000000", LOG_BYTES: "65536", SLEEP_AFTER_MS: "1000" } };
@@ -156,93 +157,43 @@ test("Replicas with different storage limits agree", () =>
     await expectAgreement(world);
   }));
 
-describe("Beside release 0.5", () => {
-  /** Runs a test in a store of release 0.5. `upgrade` takes the ids of replicas, or "edge". */
-  async function withUpgrade(
-    options: Parameters<typeof inWorld>[0],
-    work: (world: World, upgrade: (...parts: string[]) => Promise<void>) => Promise<void>,
-  ): Promise<void> {
-    const url = new URL("../../fixtures/release-0.5/worker.js", import.meta.url);
-    const old = await import(url.pathname);
-    let edge = old.default;
-    const fetch: OtherWorker["fetch"] = (request, env, context) =>
-      edge.fetch(request, env, context);
-    await inWorld({ ...options, worker: { fetch, objectClass: old.Replica } }, (world) =>
-      work(world, async (...parts) => {
-        for (const part of parts) {
-          if (part === "edge") edge = present;
-          else Object.assign(world.replica(part), { replicaClass: Replica }).restart();
-          await world.pause(11_000);
-          // The responses to this write show the versions to the leader.
-          await put(world, "a", "2");
-          await world.pause(1000);
-        }
-      }),
-    );
-  }
-
-  test(
-    "the replicas agree during a rolling upgrade, and then keep the earlier idempotency keys",
-    { tags: "soak" },
-    () =>
-      withUpgrade({}, async (world, upgrade) => {
-        await pay(world, "forgotten");
-        await upgrade("edge", "1", "2");
-        await world.ask("enam", "POST", "/cluster/leader", {
-          body: JSON.stringify({ replica: "1" }),
-        });
-        await readMuch(world);
-        // The old replica forgets the idempotency key, so all must.
-        expect(await pay(world, "forgotten")).toBe("executed");
-        await expectAgreement(world);
-        await upgrade("3");
-        await readMuch(world, "later view", 3);
-        expect(await pay(world, "view 1")).toBe("idempotency_key_reused not_applied");
-        expect(await pay(world, "view 0")).toBe("executed");
-        await expectAgreement(world);
-      }),
-  );
-
-  test("an old replica that a new leader has not heard from stays in the group", () =>
-    withUpgrade({}, async (world, upgrade) => {
-      world.replica("3").strike("dead");
-      await upgrade("edge", "1", "2");
-      await pay(world, "payment");
-      world.replica("3").strike(null);
-      await world.pause(15_000);
+test(
+  "The idempotency keys of release 0.5 outlast its fixed limits after the upgrade",
+  { tags: "soak" },
+  () =>
+    new Deployment("0.5").run(async (store) => {
+      const { world } = store;
+      await pay(world, "earlier");
+      store.deploy("present");
+      await readMuch(world);
+      expect(await pay(world, "earlier")).toBe("replayed");
       await expectAgreement(world);
-    }));
+    }),
+);
 
-  test("an old replica gets no command with limits, and catches up after its upgrade", () =>
-    withUpgrade(small, async (world, upgrade) => {
-      await upgrade("edge", "1", "2", "3");
-      await pay(world, "payment");
-      const { Replica: replicaClass } = await import(
-        new URL("../../fixtures/release-0.5/worker.js", import.meta.url).pathname
-      );
-      await world.pause(1000);
-      Object.assign(world.replica("3"), { replicaClass }).restart();
-      await put(world, "a", "3");
-      await world.pause(15_000);
-      const revisionAt3 = async (): Promise<number> => (await statusOf(world)).replicas[2].revision;
-      const before = await revisionAt3();
-      expect(before).toBeGreaterThan(0);
-      await pay(world, "next");
-      await world.pause(5000);
-      expect(await revisionAt3()).toBe(before);
-      await payMany(world, 200);
-      await upgrade("3");
-      await expectAgreement(world);
-    }));
-
-  test("an old Worker never reports a discarded response as not applied", () =>
-    withUpgrade(small, async (world, upgrade) => {
-      vi.spyOn(console, "error").mockImplementation(() => {});
-      await upgrade("1", "2", "3");
-      await put(world, "report", "x".repeat(100_000));
-      for (let i = 0; i < 5; i++) await pay(world, `view ${i}`, "report");
-      expect(await pay(world, "view 0", "report")).toBe("internal_error unknown");
-      await upgrade("edge");
-      expect(await pay(world, "view 0", "report")).toBe("response_discarded applied");
-    }));
-});
+test("Replicas agree on the idempotency keys if a leader of release 0.7 omits the limits", () =>
+  new Deployment("present").run(async (store) => {
+    const { world } = store;
+    await put(world, "a", "1");
+    await world.pause(60_000);
+    // The leader has not heard from replica 3, and so takes it for an older one.
+    world.strike("3", "dead");
+    store.deploy("present", (name) => (name === "shop/1" ? "0.7" : "present"));
+    world.replica("1").disk.exec("DELETE FROM meta WHERE name = 'versions'");
+    const commands: string[] = [];
+    world.observeCalls(({ request }) => {
+      for (const message of (request as Partial<PeerRequest> | null)?.messages ?? [])
+        if (message.type === "appendEntriesRequest")
+          commands.push(...message.entries.map(({ data }) => new TextDecoder().decode(data)));
+    });
+    await pay(world, "without limits");
+    expect(commands.join()).toContain("without limits");
+    expect(commands.join()).not.toContain("recordLimits");
+    world.strike("3", null);
+    await world.succeed("enam", "POST", "/cluster/leader", { body: '{"replica":"2"}' });
+    await pay(world, "with limits");
+    expect(commands.join()).toContain("recordLimits");
+    for (const name of ["without limits", "with limits"])
+      expect(await pay(world, name)).toBe("replayed");
+    await expectAgreement(world);
+  }));

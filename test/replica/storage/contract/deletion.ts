@@ -2,7 +2,6 @@ import { expect, test } from "vitest";
 import { allKeys } from "../../../../src/kv/key-range.ts";
 import type { MachineState } from "../../../../src/kv/state-machine.ts";
 import type { Storage } from "../../../../src/replica/ports.ts";
-import { chunkVersion } from "../../../../src/replica/storage/snapshots/chunk.ts";
 import { id, install, readAll, record, row, state } from "./snapshot-transfer.ts";
 import type { ContractDisk } from "./storage.ts";
 
@@ -55,7 +54,7 @@ export function describeDeletion(newDisk: () => ContractDisk): void {
     });
   });
 
-  test("is part of later snapshots, which release 0.1 cannot read", async () => {
+  test("is part of later snapshots", async () => {
     const [from, to, other] = [newDisk(), newDisk(), newDisk()];
     const chunksOf = (machine: MachineState): Promise<Uint8Array[]> =>
       from.run((storage) => {
@@ -63,7 +62,6 @@ export function describeDeletion(newDisk: () => ContractDisk): void {
         return readAll(storage.state.openExport(machine));
       });
     const chunks = await chunksOf(deletedState(8));
-    expect(chunkVersion(chunks[0]!)).toBe(4);
     await to.run((storage) => {
       fill(storage);
       install(storage, chunks, id(1, 8));

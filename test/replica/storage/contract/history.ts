@@ -8,7 +8,6 @@ import type {
 import { type KeyRange, allKeys } from "../../../../src/kv/key-range.ts";
 import type { SortOrder, Row } from "../../../../src/kv/table.ts";
 import type { Storage } from "../../../../src/replica/ports.ts";
-import { chunkVersion } from "../../../../src/replica/storage/snapshots/chunk.ts";
 import { markOf } from "../../../support/memory-tables.ts";
 import { bare } from "../../../support/row-defaults.ts";
 import { restore } from "./restores.ts";
@@ -44,14 +43,6 @@ export function describeHistory(newDisk: () => ContractDisk): void {
       expect(history.listAfter(4, 9)).toEqual(inOrder.slice(3).map(markOf));
       expect(history.listAfter(10, 9)).toEqual([]);
     });
-  });
-
-  test("is not sent to release 0.3 while an earlier history is being deleted", async () => {
-    const retention = { keepMs: 1000, since: 5, gone: 1, dropsEarlier: true } as const;
-    const chunks = await newDisk().run((storage) =>
-      readAll(storage.state.openExport({ ...state(5), retention })),
-    );
-    expect(chunkVersion(chunks[0]!)).toBe(7);
   });
 
   test("keeps every property of a row", async () => {

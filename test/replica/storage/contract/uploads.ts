@@ -3,7 +3,6 @@ import { uploadPartBytes } from "../../../../src/kv/command.ts";
 import type { Row } from "../../../../src/kv/table.ts";
 import { type Upload, Uploads } from "../../../../src/kv/staging/uploads.ts";
 import type { StateStorage, Storage } from "../../../../src/replica/ports.ts";
-import { chunkVersion } from "../../../../src/replica/storage/snapshots/chunk.ts";
 import { bare } from "../../../support/row-defaults.ts";
 import { id, install, readAll, state } from "./snapshot-transfer.ts";
 import type { ContractDisk } from "./storage.ts";
@@ -105,14 +104,13 @@ export function describeUploads(newDisk: () => ContractDisk): void {
 }
 
 function describeInSnapshots(newDisk: () => ContractDisk): void {
-  test("that share a large value are not sent to release 0.2", async () => {
+  test("that share a large value keep that state", async () => {
     const [from, to] = [newDisk(), newDisk()];
     const chunks = await from.run((storage) => {
       used(storage.state.uploads, "u", 1);
       storage.state.uploads.put("u", terms("shared", null));
       return readAll(storage.state.openExport(state(5)));
     });
-    expect(chunks.map(chunkVersion)).toContain(6);
     await to.run((storage) => install(storage, chunks, id(1, 5)));
     await to.run(({ state: { uploads } }) =>
       expect(uploads.get("u")).toEqual(terms("shared", null)),
