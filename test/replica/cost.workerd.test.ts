@@ -15,35 +15,35 @@ import { QuietGroup } from "./quiet-group.ts";
 const table = `
 | | requests | between replicas | rows written | rows read | alarms set | alarms fired | bytes |
 |---|--:|--:|--:|--:|--:|--:|--:|
-| 256 deletes, one after the other | 528 | 272 | 587 | 633 | 0 | 0 | 293088 |
-| 4 deletes of 1,000 keys each, and their compaction | 12 | 8 | 119 | 455 | 9 | 4 | 6624 |
-| the erasure of these deletes, after eviction | 0 | 0 | 48 | 1085 | 3 | 3 | 0 |
-| 256 puts, one after the other | 528 | 272 | 555 | 587 | 0 | 0 | 338176 |
-| the same, with \`ttl\` | 528 | 272 | 555 | 574 | 0 | 0 | 372992 |
+| 256 deletes, one after the other | 528 | 272 | 587 | 633 | 0 | 0 | 297063 |
+| 4 deletes of 1,000 keys each, and their compaction | 12 | 8 | 119 | 455 | 9 | 4 | 6688 |
+| the erasure of these deletes, after eviction | 0 | 0 | 48 | 1082 | 3 | 3 | 0 |
+| 256 puts, one after the other | 528 | 272 | 555 | 587 | 0 | 0 | 342221 |
+| the same, with \`ttl\` | 528 | 272 | 555 | 574 | 0 | 0 | 377088 |
 | the same, reported by a follower | 784 | 272 | 556 | 587 | 0 | 0 | 429312 |
-| 64 batches of 64 puts | 132 | 68 | 400 | 614 | 0 | 0 | 2363264 |
+| 64 batches of 64 puts | 132 | 68 | 400 | 616 | 0 | 0 | 2364288 |
 | 1 get | 3 | 0 | 0 | 0 | 0 | 0 | 970 |
 | 8 gets in a batch | 3 | 0 | 0 | 0 | 0 | 0 | 2496 |
 | 64 gets in a batch | 3 | 0 | 0 | 0 | 0 | 0 | 16556 |
-| 1 get at level \`any\` | 1 | 0 | 0 | 0 | 0 | 0 | 415 |
+| 1 get at level \`any\` | 1 | 0 | 0 | 0 | 0 | 0 | 431 |
 | one hour asleep | 0 | 0 | 0 | 0 | 0 | 0 | 0 |
 | 1 get while the group is asleep in memory | 3 | 0 | 0 | 0 | 0 | 0 | 796 |
-| the same after eviction from memory | 3 | 0 | 0 | 86 | 0 | 0 | 796 |
-| the same from an edge that knows no leader | 3 | 0 | 0 | 92 | 0 | 0 | 1456 |
+| the same after eviction from memory | 3 | 0 | 0 | 85 | 0 | 0 | 796 |
+| the same from an edge that knows no leader | 3 | 0 | 0 | 91 | 0 | 0 | 1456 |
 | 1 scrape of \`/metrics\` after eviction | 3 | 0 | 0 | 82 | 0 | 0 | 3180 |
-| a request that wakes the group, until it sleeps again | 10 | 8 | 2 | 1 | 7 | 2 | 3787 |
-| a request that wakes the group after eviction | 10 | 8 | 2 | 93 | 7 | 2 | 3861 |
-| 1 get that the leader confirms, after eviction | 3 | 2 | 0 | 90 | 0 | 0 | 823 |
-| 98 puts, each while the group is asleep in memory | 294 | 196 | 404 | 350 | 0 | 0 | 155778 |
-| 98 puts, each after eviction from memory | 490 | 196 | 404 | 18769 | 0 | 0 | 208784 |
+| a request that wakes the group, until it sleeps again | 10 | 8 | 2 | 1 | 7 | 2 | 3803 |
+| a request that wakes the group after eviction | 10 | 8 | 2 | 93 | 7 | 2 | 3877 |
+| 1 get that the leader confirms, after eviction | 3 | 2 | 0 | 90 | 0 | 0 | 839 |
+| 98 puts, each while the group is asleep in memory | 294 | 196 | 404 | 350 | 0 | 0 | 157345 |
+| 98 puts, each after eviction from memory | 490 | 196 | 404 | 18769 | 0 | 0 | 208768 |
 | 49 of them from an edge that knows no leader | 294 | 98 | 202 | 9389 | 0 | 0 | 113631 |
 | 1 put with an \`Idempotency-Key\` after eviction | 5 | 2 | 4 | 131 | 0 | 0 | 2416 |
-| 49 of them with \`ttl\` | 245 | 98 | 199 | 10373 | 0 | 0 | 116605 |
+| 49 of them with \`ttl\` | 245 | 98 | 199 | 10370 | 0 | 0 | 116493 |
 | 1 put after eviction, from an isolate that was idle for over a minute | 6 | 2 | 4 | 287 | 0 | 0 | 2432 |
-| the same, with \`SLEEP_AFTER_MS\` at 10000 | 46 | 44 | 2 | 93 | 31 | 26 | 17682 |
+| the same, with \`SLEEP_AFTER_MS\` at 10000 | 46 | 44 | 2 | 93 | 31 | 26 | 17698 |
 | 15 seconds awake without requests | 60 | 60 | 0 | 0 | 40 | 40 | 23040 |
-| 32 puts in a batch | 2 | 1 | 2 | 2 | 0 | 0 | 12862 |
-| 32 puts and 32 gets in a batch | 3 | 2 | 3 | 3 | 0 | 0 | 38483 |
+| 32 puts in a batch | 2 | 1 | 2 | 2 | 0 | 0 | 12878 |
+| 32 puts and 32 gets in a batch | 3 | 2 | 3 | 4 | 0 | 0 | 38499 |
 `;
 
 /** The settings of wrangler.toml. */

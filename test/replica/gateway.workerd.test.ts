@@ -2,9 +2,9 @@ import { env } from "cloudflare:workers";
 import { describe, expect, test } from "vitest";
 import type { StatusResult } from "../../src/protocol/management.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
-import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
+import { fromBytes } from "../../src/protocol/codec.ts";
 import worker from "../../src/worker.ts";
-import { GroupUnderTest, keepLeader, putRequest } from "./group-under-test.ts";
+import { GroupUnderTest, keepLeader, putRequest, toBatch } from "./group-under-test.ts";
 
 const secret = "a-secret-of-the-tests";
 const open = { ...env, REPLICA_SECRET: secret };
@@ -28,7 +28,7 @@ describe("The gateway to the replicas", () => {
       expect(fromBytes<StatusResult>(await response.arrayBuffer())).toMatchObject({ id });
     }
     const { id } = await group.settled();
-    const body = toBytes({ version: 1, requests: [putRequest("a", "by the gateway")] });
+    const body = toBatch([putRequest("a", "by the gateway")]);
     const put = await call(at(id, replicaPaths.client), {
       method: "POST",
       headers: authorization,

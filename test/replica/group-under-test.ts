@@ -5,14 +5,16 @@ import type { RevisionChanges } from "../../src/kv/changes.ts";
 import type { DeleteCommand, PutCommand } from "../../src/kv/command.ts";
 import type { ClientBatchResult, ClientRequest, ClientResult } from "../../src/protocol/client.ts";
 import {
+  type BootstrapResult,
   clientProtocolVersion,
   type MembershipChangeResult,
   type ReplicaStatus,
   type StatusResult,
 } from "../../src/protocol/management.ts";
 import { durableObjectName, replicaPaths } from "../../src/protocol/replica-call.ts";
+import { parseSettings } from "../../src/protocol/settings.ts";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
-import { asIndex } from "../../src/raft/types.ts";
+import { asIndex, type Member } from "../../src/raft/types.ts";
 import type { Replica } from "../../src/replica/replica.ts";
 import { DurableStorage } from "../../src/replica/storage/storage.ts";
 import { eventually } from "../support/eventually.ts";
@@ -78,18 +80,13 @@ export class GroupUnderTest {
 
   /** Sends one batch to one replica. */
   async ask(id: string, batch: readonly ClientRequest[]): Promise<ClientBatchResult> {
-    const response = await this.fetch(
-      id,
-      "POST",
-      replicaPaths.client,
-      toBytes({ version: 1, requests: batch }),
-    );
+    const response = await this.fetch(id, "POST", replicaPaths.client, toBatch(batch));
     return fromBytes<ClientBatchResult>(await response.arrayBuffer());
   }
 
   /**
    * Repeats requests, with the same ids, until each has a final result. Follows hints to the
-   * leader, and otherwise tries one replica after the other.
+   * leader, and otherwise tries one replica after the other. Creates the group if a write needs it.
    */
   async serve(...batch: ClientRequest[]): Promise<ClientResult[]> {
     const final = new Map<ClientRequest, ClientResult>();
@@ -109,6 +106,13 @@ export class GroupUnderTest {
         // Like the edge: a replica that does not respond in time may have crashed, and a request to
         // another one makes that check its deadlines.
         const { results } = await within(timeoutMs, this.ask(id, open));
+        const needsGroup = results.some(({ type }) => type === "missing");
+        if (needsGroup) {
+          await this.found();
+          next--;
+          asked.delete(id);
+          return false;
+        }
         open.forEach((request, i) => {
           const result = results[i]!;
           if (result.type === "notLeader") next = this.ids.indexOf(result.leader ?? "") + 1 || next;
@@ -144,10 +148,25 @@ export class GroupUnderTest {
     return status.type === "status" ? status : null;
   }
 
-  /** Founds the group, as its first write does. The write has no effect: the leader is not elected. */
+  /** Creates the group with the members of the settings, unless a replica has one. Does not wait for a leader. */
   async found(): Promise<void> {
-    if ((await this.status("1")) !== null) return;
-    await this.ask("1", [{ type: "delete", requestId: "found", floor: 0, key: "" }]);
+    if ((await this.status("1")) === null) await this.bootstrap(parseSettings(env).members);
+  }
+
+  /** Reserves the storage of the members, and sends the first one their bootstrap record, as an edge does. */
+  async bootstrap(members: readonly Member[]): Promise<BootstrapResult> {
+    const storages: [string, number][] = [];
+    for (const { id } of members) {
+      const status = await this.manage<StatusResult>(id, replicaPaths.reserve);
+      if (status.type !== "uninitialised") return { type: "exists" };
+      storages.push([id, status.storage!]);
+    }
+    return this.manage(members[0]!.id, replicaPaths.bootstrap, { members, storages });
+  }
+
+  async manage<T>(id: string, path: string, request: object = {}): Promise<T> {
+    const body = toBytes({ version: clientProtocolVersion, ...request });
+    return fromBytes<T>(await (await this.fetch(id, "POST", path, body)).arrayBuffer());
   }
 
   /**
@@ -257,6 +276,10 @@ export class GroupUnderTest {
     );
   }
 }
+
+/** Encodes requests as an edge does. */
+export const toBatch = (batch: readonly unknown[]): Uint8Array<ArrayBuffer> =>
+  toBytes({ version: 2, requests: batch, edgeBootstraps: true });
 
 export function putRequest(key: string, value: string, floor = 0): PutCommand {
   return {

@@ -3,6 +3,7 @@ import { type KeyRange, allKeys } from "../../src/kv/key-range.ts";
 import { toBytes } from "../../src/protocol/codec.ts";
 import { replicaPaths, watchRequestHeader } from "../../src/protocol/replica-call.ts";
 import { type WatchRequest, watchVersion } from "../../src/protocol/watch/messages.ts";
+import { respondToWatch } from "../../src/protocol/watch/response.ts";
 import { eventually } from "../support/eventually.ts";
 import type { GroupUnderTest } from "./group-under-test.ts";
 
@@ -11,6 +12,7 @@ export interface WatchOptions {
   readonly range?: KeyRange;
   readonly after?: number | null;
   readonly waitMs?: number | null;
+  readonly isStream?: boolean;
   readonly grant?: string;
 }
 
@@ -18,13 +20,13 @@ export const watchRequest = ({
   range = allKeys,
   after = null,
   waitMs = null,
-  ...granted
+  ...others
 }: WatchOptions = {}): WatchRequest => ({
   version: watchVersion,
   range,
   after,
   waitMs,
-  ...granted,
+  ...others,
 });
 
 /** The fields of a message that tests check. */
@@ -112,4 +114,22 @@ export class TestSocket {
   close(code?: number): void {
     this.#socket.close(code);
   }
+}
+
+/**
+ * Serves a stream or a long poll from the socket of a replica, as an edge does. Returns the refusal if there is no socket.
+ *
+ * @param client ends the watch when it aborts.
+ */
+export async function requestWatch(
+  group: GroupUnderTest,
+  id: string,
+  options: WatchOptions = {},
+  client: AbortSignal = new AbortController().signal,
+): Promise<Response> {
+  const { waitMs = null } = options;
+  const response = await TestSocket.request(group, id, { ...options, isStream: waitMs === null });
+  return response.webSocket === null
+    ? response
+    : respondToWatch(response.webSocket, waitMs, client);
 }

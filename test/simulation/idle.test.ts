@@ -28,7 +28,7 @@ async function quiescentGroup(seed: number): Promise<World> {
 async function ask(world: World): Promise<string> {
   let answer: ClientBatchResult | null = null;
   const before = world.scheduler.nowMs;
-  const batch = { version: 1, requests: [put(`r${before}`)] } as const;
+  const batch = { version: 2, requests: [put(`r${before}`)] } as const;
   world.host(world.leader!.id).life.answer(batch, (given) => (answer = given));
   await world.runUntil("a response", () => answer !== null, 100);
   return (answer as unknown as ClientBatchResult).results[0]!.type;

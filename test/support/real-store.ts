@@ -16,6 +16,7 @@ import { MonotonicClock } from "../../src/replica/time/clock.ts";
 import type { Driver } from "../../src/replica/driver.ts";
 import { describeStatus } from "../../src/replica/status.ts";
 import { activeMember } from "./active-member.ts";
+import { idleMetrics } from "./idle-metrics.ts";
 import { stateWithSockets } from "./memory-sockets.ts";
 import { MemoryDisk, type MemoryStorage } from "./memory-storage.ts";
 import { startDriver } from "./start-driver.ts";
@@ -203,7 +204,10 @@ export class RealStore {
     const { version, report } = batch;
     this.reported.push(...(report?.requests.map(([kind]) => kind) ?? []));
     const served = await activeMember(this.#driver).execute(batch, beganMs);
-    const answer: ClientBatchResult = { version, ...served };
+    const description = batch.describe === true && {
+      description: { status: describeStatus("1", this.#driver), metrics: idleMetrics() },
+    };
+    const answer: ClientBatchResult = { version, ...served, ...description };
     // The output gate: a response waits for the writes before it.
     await this.#storage.gate();
     return new Response(toBytes(answer));

@@ -26,7 +26,6 @@ test("A namespace out of reach does not affect others", async () => {
     `quorumkv_up{namespace="${store.namespace}"} 1`,
     'quorumkv_up{namespace="unreachable"} 0',
   ]);
-  // The replica of this test has no metrics, like one of release 0.1.
   expect(text).toContain(`quorumkv_has_leader{namespace="${store.namespace}"} 1`);
 });
 

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { eventually } from "../../support/eventually.ts";
 import { evict } from "../evict.ts";
-import { GroupUnderTest, keepLeader, putRequest } from "../group-under-test.ts";
+import { GroupUnderTest, keepLeader, putRequest, toBatch } from "../group-under-test.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { get } from "../../support/driver-harness.ts";
 
@@ -11,15 +11,9 @@ afterEach(() => reset());
 
 /** Every kind of event that a replica of a group handles, except the alarm itself. */
 const events: Record<string, (group: GroupUnderTest, id: string) => Promise<Response>> = {
-  "a read": (group, id) =>
-    group.fetch(id, "POST", replicaPaths.client, toBytes({ version: 1, requests: [get("a")] })),
+  "a read": (group, id) => group.fetch(id, "POST", replicaPaths.client, toBatch([get("a")])),
   "a write": (group, id) =>
-    group.fetch(
-      id,
-      "POST",
-      replicaPaths.client,
-      toBytes({ version: 1, requests: [putRequest("a", "x")] }),
-    ),
+    group.fetch(id, "POST", replicaPaths.client, toBatch([putRequest("a", "x")])),
   "a leader check": (group, id) => group.fetch(id, "POST", replicaPaths.checkLeader),
   "a look at its status": (group, id) => group.fetch(id, "GET", replicaPaths.status),
   "a peer's call": async (group, id) => {

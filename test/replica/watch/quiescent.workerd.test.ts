@@ -3,9 +3,7 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { eventually } from "../../support/eventually.ts";
 import { putRequest } from "../group-under-test.ts";
 import { QuietGroup } from "../quiet-group.ts";
-import { TestSocket, watchRequest } from "../watch-under-test.ts";
-import { toBytes } from "../../../src/protocol/codec.ts";
-import { replicaPaths } from "../../../src/protocol/replica-call.ts";
+import { requestWatch, TestSocket } from "../watch-under-test.ts";
 
 const minuteMs = 60_000;
 let group: QuietGroup;
@@ -32,8 +30,7 @@ test.each([
   ["A leader", "1"],
 ])("%s that is cut off while quiescent ends its watches", async (_, id) => {
   const socket = await TestSocket.open(group, id);
-  const body = toBytes(watchRequest());
-  const stream = (await group.fetch(id, "POST", replicaPaths.watch, body)).text();
+  const stream = (await requestWatch(group, id)).text();
   await group.cutOff(id);
   await group.pass(10.5 * minuteMs);
   expect((await socket.closed).code).toBe(1012);
@@ -65,7 +62,7 @@ test("Without watches no alarm is set", async () => {
   expect((await alarms())[1]).not.toBeNull();
   socket.close(1000);
   await eventually("the alarm is deleted", async () => (await alarms())[1] === null);
-  const stream = await group.fetch("3", "POST", replicaPaths.watch, toBytes(watchRequest()));
+  const stream = await requestWatch(group, "3");
   expect((await alarms())[2]).not.toBeNull();
   await stream.body!.cancel();
   await eventually("the alarm is deleted", async () => (await alarms())[2] === null);

@@ -291,7 +291,7 @@ describe("A socket whose replica is evicted from memory", () => {
       await open(ofScopedTokens[0]),
       await open("binding"),
     ];
-    // The last one is of an edge of release 0.2.
+    // The last one was opened while the store was open.
     const ended = [await open(ofRootTokens[1]), await open(ofScopedTokens[1]), await open()];
     await evict(group.stub(leader));
     // The runtime of the tests starts objects only with its own secrets.

@@ -1,9 +1,7 @@
-/** Watches of edges of release 0.2, which ask replicas for streams and long polls. */
+/** Streams and long polls, which an edge serves from the sockets of real replicas. */
 import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
 import { prefixRange } from "../../../src/kv/key-range.ts";
-import { replicaPaths } from "../../../src/protocol/replica-call.ts";
-import { toBytes } from "../../../src/protocol/codec.ts";
 import { maxWatchers, watchWindowBytes } from "../../../src/protocol/limits.ts";
 import { eventually } from "../../support/eventually.ts";
 import { evict } from "../evict.ts";
@@ -19,7 +17,7 @@ import {
   type WatchMessage,
   type WatchOptions,
   summarize,
-  watchRequest,
+  requestWatch,
 } from "../watch-under-test.ts";
 
 sleepSoon();
@@ -27,17 +25,6 @@ keepWatches();
 
 // Otherwise the groups would send heartbeats for ever.
 afterEach(() => reset());
-
-/** @param client ends the watch when it aborts. */
-const ask = (
-  group: GroupUnderTest,
-  id: string,
-  options: WatchOptions = {},
-  client?: AbortSignal,
-): Promise<Response> => {
-  const init = { method: "POST", body: toBytes(watchRequest(options)), signal: client ?? null };
-  return group.stub(id).fetch(`https://replica${replicaPaths.watch}`, init);
-};
 
 /** Reads a stream of events to its end and records them. */
 class TestStream {
@@ -57,7 +44,7 @@ class TestStream {
     id: string,
     options: WatchOptions = {},
   ): Promise<TestStream> {
-    const response = await ask(group, id, options);
+    const response = await requestWatch(group, id, options);
     expect(response.status).toBe(200);
     return new TestStream(response.body!);
   }
@@ -106,24 +93,24 @@ describe("A watch stream", () => {
     const { group, leader } = await newGroup("a");
     const gone = group.ids.find((id) => id !== leader)!;
     const stream = await TestStream.open(group, gone, { after: 0 });
-    const poll = ask(group, gone, { waitMs: 60_000 });
+    const poll = requestWatch(group, gone, { waitMs: 60_000 });
     await receivedEvents(stream, 1);
     await group.remove(gone);
     expect(await stream.ended).toBe("closed");
     expect(await (await poll).json()).toMatchObject({ events: [] });
-    const refusal = await ask(group, gone);
+    const refusal = await requestWatch(group, gone);
     expect([refusal.status, await refusal.text()]).toEqual([
       503,
       "this replica has no changes to watch",
     ]);
   });
 
-  test("breaks when its replica is aborted, and can continue on any replica", async () => {
+  test("ends when its replica is aborted, and can continue on any replica", async () => {
     const { group, leader } = await newGroup("a");
     const stream = await TestStream.open(group, leader, { after: 0 });
     await receivedEvents(stream, 1);
     await group.crash(leader);
-    expect(await stream.ended).toMatch(/^broken/);
+    expect(await stream.ended).toBe("closed");
     await group.put("b", "x");
     await group.settled();
     for (const id of group.ids) {
@@ -145,7 +132,7 @@ describe("A watch stream", () => {
   test("that is not read is buffered for two windows at most, and ends with a compacted event", async () => {
     keepLeader();
     const { group, leader } = await newGroup("a");
-    const response = await ask(group, leader, { after: 0 });
+    const response = await requestWatch(group, leader, { after: 0 });
     for (let i = 0; i < 20; i++) await group.put("b", "v".repeat(60_000));
     await group.written();
     // More than the feed keeps in memory.
@@ -167,7 +154,7 @@ test("A long poll ends with the first change in its range", async () => {
   keepLeader();
   const { group, leader } = await newGroup("a");
   const range = prefixRange("x");
-  const polls = group.ids.map((id) => ask(group, id, { range, after: 0, waitMs: 60_000 }));
+  const polls = group.ids.map((id) => requestWatch(group, id, { range, after: 0, waitMs: 60_000 }));
   await group.put("b", "x");
   await group.put("x1", "x");
   for (const poll of polls) {
@@ -176,7 +163,7 @@ test("A long poll ends with the first change in its range", async () => {
       revision: 3,
     });
   }
-  const nothing = await ask(group, leader, { range, after: 3, waitMs: 50 });
+  const nothing = await requestWatch(group, leader, { range, after: 3, waitMs: 50 });
   expect(await nothing.json()).toEqual({ events: [], revision: 3 });
 });
 
@@ -184,10 +171,10 @@ test("A long poll leaves its replica as soon as its client disconnects", async (
   const { group, leader } = await newGroup("a");
   const count = () => group.inside(leader, (_, state) => state.getWebSockets().length);
   const client = new AbortController();
-  const poll = ask(group, leader, { after: 1, waitMs: 60_000 }, client.signal);
+  const poll = requestWatch(group, leader, { after: 1, waitMs: 60_000 }, client.signal);
   await eventually("the replica has the poll", async () => (await count()) === 1);
   client.abort();
-  await expect(poll).rejects.toThrow();
+  await poll;
   await eventually("the replica has ended the poll", async () => (await count()) === 0);
 });
 
@@ -197,10 +184,12 @@ test("The number of watches at a replica is limited, and includes sockets", asyn
   const socket = await TestSocket.open(group, leader);
   const clients = new AbortController();
   const streams = await Promise.all(
-    Array.from({ length: maxWatchers - 1 }, () => ask(group, leader, { after: 1 }, clients.signal)),
+    Array.from({ length: maxWatchers - 1 }, () =>
+      requestWatch(group, leader, { after: 1 }, clients.signal),
+    ),
   );
   expect(streams.filter(({ status }) => status !== 200)).toEqual([]);
-  const refused = await ask(group, leader, { after: 1, waitMs: 1 });
+  const refused = await requestWatch(group, leader, { after: 1, waitMs: 1 });
   expect([refused.status, await refused.text()]).toEqual([503, "too many watches"]);
   expect((await TestSocket.request(group, leader)).status).toBe(503);
   await group.put("b", "x");
