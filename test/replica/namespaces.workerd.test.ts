@@ -13,17 +13,6 @@ afterEach(() => reset());
 const membersOf = (...regions: string[]) =>
   regions.map((region, i) => ({ id: String(i + 1), region }));
 
-async function found(group: GroupUnderTest, members: unknown, id = "1"): Promise<unknown> {
-  const response = await group.fetch(
-    id,
-    "POST",
-    replicaPaths.legacyBootstrap,
-    toBytes({ version: 1, members }),
-  );
-  const body = await response.arrayBuffer();
-  return response.ok ? fromBytes(body) : [response.status, new TextDecoder().decode(body)];
-}
-
 let requests = 0;
 const command = (type: string, floor = 0) => ({ type, requestId: `n${requests++}`, floor });
 const deletion = (floor = 0) => command("deleteNamespace", floor) as never;
@@ -31,7 +20,13 @@ const creation = (floor = 0) => command("createNamespace", floor) as never;
 
 /** Sends a batch that must not create the namespace. */
 async function askExisting(group: GroupUnderTest, id: string, batch: object[]) {
-  const body = { version: 2, requests: batch, isFirstAttempt: true, mustExist: true };
+  const body = {
+    version: 2,
+    requests: batch,
+    isFirstAttempt: true,
+    mustExist: true,
+    edgeBootstraps: true,
+  };
   const response = await group.fetch(id, "POST", replicaPaths.client, toBytes(body));
   return fromBytes<{ results: { type: string }[]; servedBy: object; sequence: number }>(
     await response.arrayBuffer(),
@@ -44,27 +39,16 @@ describe("A group", () => {
     const members = membersOf("weur", "enam", "apac", "weur", "oc");
     // Each of them may lead.
     group.ids.push("4", "5");
-    expect(await found(group, members)).toEqual({ type: "founded" });
+    expect(await group.bootstrap(members)).toEqual({ type: "founded" });
     for (const again of [members, membersOf("weur")])
-      expect(await found(group, again)).toEqual({ type: "exists" });
+      expect(
+        await group.manage("1", replicaPaths.bootstrap, { members: again, storages: [] }),
+      ).toEqual({ type: "exists" });
     await group.put("a", "x");
     const { members: present, deleted } = (await group.status("1"))!;
     expect(present.map(({ id, region }) => ({ id, region }))).toEqual(members);
     expect(deleted).toBe(false);
     await eventually("a new member joins", async () => (await group.status("5")) !== null);
-  });
-
-  test("is founded by nobody but replica 1, and not beside an existing group", async () => {
-    const group = new GroupUnderTest();
-    const members = membersOf("weur", "enam", "apac");
-    expect(await found(group, members, "2")).toEqual({ type: "unavailable" });
-    await group.put("a", "x");
-    await group.settled();
-    await group.inside("1", (_, { storage }) => storage.deleteAll());
-    await group.crash("1");
-    const more = membersOf("weur", "enam", "apac", "oc", "me");
-    expect(await found(group, more)).toEqual({ type: "exists" });
-    expect(await group.status("1")).toBeNull();
   });
 
   test.each<[string, unknown, string]>([
@@ -76,7 +60,12 @@ describe("A group", () => {
     ["a wrong id", [{ id: "2", region: "weur" }], 'with the ids "1", "2" and so on'],
   ])("cannot have %s as members", async (_, members, problem) => {
     const group = new GroupUnderTest();
-    expect(await found(group, members)).toEqual([400, expect.stringContaining(problem)]);
+    const body = toBytes({ version: 1, members, storages: [] });
+    const response = await group.fetch("1", "POST", replicaPaths.bootstrap, body);
+    expect([response.status, await response.text()]).toEqual([
+      400,
+      expect.stringContaining(problem),
+    ]);
     expect(await group.status("1")).toBeNull();
   });
 });

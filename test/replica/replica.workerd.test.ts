@@ -11,7 +11,7 @@ sleepSoon();
 afterEach(() => reset());
 
 describe("A new group", () => {
-  test("is founded only by replica 1", async () => {
+  test("begins only by a bootstrap", async () => {
     keepLeader();
     const group = new GroupUnderTest();
     for (const id of ["2", "3"]) {
@@ -23,12 +23,12 @@ describe("A new group", () => {
       expect(await group.status(id)).toBeNull();
       expect(await group.alarm(id)).toBeNull();
     }
-    // Nor by replica 1 before its first request.
+    expect((await group.ask("1", [putRequest("a", "x")])).results).toEqual([{ type: "missing" }]);
     expect(await group.status("1")).toBeNull();
     expect(await group.status("1", true)).toBeNull();
     expect(await group.alarm("1")).toBeNull();
 
-    await group.ask("1", [putRequest("a", "x")]);
+    await group.found();
     const leader = await group.settled();
     const all = await Promise.all(group.ids.map((id) => group.status(id)));
     expect(all.map((status) => status?.members.map(({ id }) => id))).toEqual(
@@ -54,8 +54,8 @@ describe("A new group", () => {
     await Promise.all(["a", "b", "c", "d"].map((key) => group.put(key, key)));
     const leader = await group.settled();
     expect(leader.revision).toBe(4);
-    // The schema version, the identity, the storage ids of the peers, and the plan of the erasure.
-    expect(await group.inside("1", (_, { storage }) => countRows(storage, "meta"))).toBe(4);
+    // The schema version, the reservation, the identity, the storage ids of the peers, and the plan of the erasure.
+    expect(await group.inside("1", (_, { storage }) => countRows(storage, "meta"))).toBe(5);
   });
 });
 

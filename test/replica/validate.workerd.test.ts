@@ -5,7 +5,7 @@ import { allKeys } from "../../src/kv/key-range.ts";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import { maxValueBytes } from "../../src/protocol/limits.ts";
 import { type PeerRequest, peerVersions } from "../../src/protocol/peer.ts";
-import { GroupUnderTest, putRequest } from "./group-under-test.ts";
+import { GroupUnderTest, putRequest, toBatch } from "./group-under-test.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
 
 afterEach(() => reset());
@@ -39,15 +39,15 @@ const wrongCalls: Record<string, (call: PeerRequest) => object> = {
 const malformedBodies: Record<string, Uint8Array<ArrayBuffer>> = {
   "no bytes": new Uint8Array(0),
   "an undefined type byte": new Uint8Array([0xc1]),
-  "a truncated body": toBytes({ version: 1, requests: [] }).slice(0, -1),
-  "a body with a trailing byte": new Uint8Array([...toBytes({ version: 1, requests: [] }), 1]),
-  JSON: Uint8Array.from(new TextEncoder().encode('{"version":1,"requests":[]}')),
+  "a truncated body": toBatch([]).slice(0, -1),
+  "a body with a trailing byte": new Uint8Array([...toBatch([]), 1]),
+  JSON: Uint8Array.from(new TextEncoder().encode('{"version":2,"requests":[]}')),
   null: toBytes(null),
   "a number": toBytes(1),
   "a string": toBytes("version 1"),
   "a list": toBytes([1, []]),
   "an empty map": toBytes({}),
-  "only a version": toBytes({ version: 1 }),
+  "only a version": toBytes({ version: 2 }),
   "a string that claims to be 4 GiB long": new Uint8Array([0xdb, 0xff, 0xff, 0xff, 0xff, 0x61]),
 };
 
@@ -223,7 +223,7 @@ describe.each([replicaPaths.client, replicaPaths.peer])("A malformed body to %s"
 
 describe("An unknown version", () => {
   test.each([
-    [replicaPaths.client, "client", [1, 2]],
+    [replicaPaths.client, "client", [2]],
     [replicaPaths.transfer, "client", [1]],
     [replicaPaths.peer, "peer", [...peerVersions]],
   ])("of a body to %s is refused with the known ones", async (path, protocol, known) => {
@@ -288,7 +288,7 @@ describe("A batch from an edge", () => {
     const group = new GroupUnderTest();
     const { id } = await group.settled();
     for (const [name, request] of Object.entries(wrongRequests)) {
-      const body = toBytes({ version: 1, requests: [putRequest("good", "x"), request] });
+      const body = toBatch([putRequest("good", "x"), request]);
       const response = await group.fetch(id, "POST", replicaPaths.client, body);
       await response.arrayBuffer();
       expect(response.status, name).toBe(400);

@@ -27,6 +27,7 @@ import type {
 import type { EdgeMetrics } from "../../src/protocol/metrics.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
+import { idleMetrics } from "./idle-metrics.ts";
 
 interface Row {
   readonly value: Uint8Array;
@@ -72,9 +73,9 @@ export class FakeTable {
     if (type === "get" || type === "put" || type === "delete") return this.apply(request);
     // A higher floor would show that the namespace exists.
     const first = "floor" in request ? { ...request, floor: 0 } : request;
-    const results = executeOnEmptyState({ requests: [first], isFirstAttempt: true });
-    if (results === null) throw new TypeError(`a replica that is not real knows no ${type}`);
-    const result = results[0]!;
+    const result = executeOnEmptyState({ requests: [first], isFirstAttempt: true })[0]!;
+    if (result.type === "missing")
+      throw new TypeError(`a replica that is not real knows no ${type}`);
     return "revision" in result ? { ...result, revision: this.revision } : result;
   }
 
@@ -315,9 +316,8 @@ export class FakeGroup {
       case `POST ${replicaPaths.client}`: {
         const bytes = init.body as Uint8Array;
         const batch = fromBytes<ClientBatch>(bytes);
-        // Replicas of all releases know this one.
         if (batch.version !== 2) return new Response("version?", { status: 400 });
-        if (batch.describe === true) return this.#describe(id);
+        if (batch.describe === true) return this.#describe(id, signal);
         if (batch.report !== undefined) this.counts.push(batch.report);
         const size = batch.requests.length;
         if (size > 0) this.batches.push({ size, bytes: bytes.byteLength, atMs: Date.now() });
@@ -491,18 +491,21 @@ export class FakeGroup {
     return new Response(toBytes(statusOf(id, leads ? "leader" : "follower", leader)));
   }
 
-  /** Replicas that are awake respond like those of release 0.1, of which an edge then gets the status. */
-  #describe(id: string): Response {
-    if (!this.asleep.has(id)) return new Response("requests must be a list", { status: 400 });
-    const description = { status: this.statuses.get(id), metrics: { isAsleep: true } };
+  async #describe(id: string, signal: AbortSignal): Promise<Response> {
+    const status = await this.#statusOf(id, signal);
+    const description = { status, metrics: idleMetrics(this.asleep.has(id)) };
     return new Response(toBytes({ version: 2, results: [], description }));
   }
 
   async #status(id: string, signal: AbortSignal): Promise<Response> {
+    return new Response(toBytes(await this.#statusOf(id, signal)));
+  }
+
+  async #statusOf(id: string, signal: AbortSignal): Promise<StatusResult> {
     await passed(this.latencyMs, signal);
     const status = this.statuses.get(id);
     if (status === undefined) throw new Error(`replica ${id} is dead`);
-    return status === "hangs" ? hang(signal) : new Response(toBytes(status));
+    return status === "hangs" ? hang(signal) : status;
   }
 }
 

@@ -25,7 +25,7 @@ export async function fetchGroupStatus(
   const asleep = new Set<string>();
   const describe: StatusCall = async (_, id, deadline) => {
     const { status, metrics } = await describeReplica(group, id, deadline);
-    if (status.type === "status" && metrics?.isAsleep === true) asleep.add(id);
+    if (status.type === "status" && metrics.isAsleep) asleep.add(id);
     return status;
   };
   const members = await fetchMemberStatusesOrThrow(group, timeoutMs, describe, "leader");

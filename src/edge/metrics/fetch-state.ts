@@ -13,7 +13,7 @@ import {
 } from "../group/discovery/members.ts";
 import type { NamespaceState } from "./state.ts";
 
-/** A member with its metrics; null if it did not respond in time, and for a replica of release 0.1. */
+/** A member with its metrics; null if it did not respond in time. */
 export interface DescribedMember extends MemberWithStatus {
   readonly metrics: ReplicaMetrics | null;
 }
@@ -24,7 +24,7 @@ export async function describeMembers(
   deadline: Deadline,
   needed?: Needed,
 ): Promise<readonly DescribedMember[]> {
-  const metrics = new Map<string, ReplicaMetrics | null>();
+  const metrics = new Map<string, ReplicaMetrics>();
   const members = await fetchMemberStatuses(
     group,
     statusTimeoutMs,

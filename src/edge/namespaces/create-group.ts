@@ -43,7 +43,8 @@ export async function createGroup(
 ): Promise<GroupCreation> {
   // Each of the three can wait for a cold start, or for a replica that is down.
   const unneeded = new AbortController();
-  const preparing = prepareRegistry(registryOf(group), deadline.until(unneeded.signal));
+  const registry = registryOf(group);
+  const preparing = prepareRegistry(registry, deadline.until(unneeded.signal));
   // An early return does not wait for it.
   preparing.catch(() => {});
   const reservation = await reserveMembers(group, members, deadline, hasPlacedId(members));
@@ -51,7 +52,8 @@ export async function createGroup(
     unneeded.abort();
     return reservation;
   }
-  const [located, registry] = await Promise.all([locating, preparing]);
+  const [located, registryFailure] = await Promise.all([locating, preparing]);
+  if (registryFailure === "older_members") return "older";
   let record = toRecord(located, reservation);
   const { namespace } = group;
   let stored = await recordGroup(registry, namespace, record, false, deadline);

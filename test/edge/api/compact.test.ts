@@ -113,22 +113,13 @@ test("a replica that is down is unreachable, and the others erase their data", a
   expect(await compact(scene)).toBe("202: done 100, done 100, unreachable null");
 });
 
-test.each([
-  "there is no POST /erase",
-  "no POST /erase here",
-  "no replica has /_replica/shop/3/erase\n",
-])("the 404 %j shows an older release", async (notFound) => {
-  const scene = setUp({ ...allDone, 3: { notFound } });
-  expect(await compact(scene)).toBe("202: done 100, done 100, unsupported 900");
-});
-
 test("a replica that the edge cannot reach gets the call through another member", async () => {
   const scene = setUp(allDone);
   scene.edge.group.statuses.delete("3");
   expect(await compact(scene)).toBe("200: done 100, done 100, done 100");
 });
 
-test("the 404 of an older relay says nothing about the release of the replica", async () => {
+test("a replica is unreachable if its relay refuses the call", async () => {
   const scene = setUp({ ...allDone, 3: { notFound: "there is no POST /relay" } });
   scene.edge.group.statuses.delete("3");
   expect(await compact(scene)).toBe("202: done 100, done 100, unreachable null");

@@ -161,7 +161,7 @@ describe("PUT /v1/ns/{ns}", () => {
     const objects = new NamespacesUnderTest();
     const name = newName();
     const remove = () => objects.send("DELETE", `/${name}?confirm=${name}`);
-    objects.before.set(`${name} /bootstrap`, () => objects.before.set(`${name} /status`, remove));
+    objects.before.set(`${name} /bootstrap`, () => objects.before.set(`${name} /client`, remove));
     const problem = await problemIn(await objects.send("PUT", `/${name}`));
     expect(problem).toMatchObject({ status: 404, code: "namespace_not_found", outcome: "applied" });
     expect((await objects.send("PUT", `/${name}`)).status).toBe(201);

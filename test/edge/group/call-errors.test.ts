@@ -74,7 +74,6 @@ test("A Worker that Cloudflare refuses with 429 is no busy relay, so the write i
 test.each([
   ["unknown request type compact", false],
   ["unknown type compact of request", false],
-  ["requests must be a list", false],
   ["not a MessagePack body", true],
 ])("The refusal '%s' with status 400 counts as an error: %s", async (text, isError) => {
   const warn = vi.spyOn(console, "warn").mockReturnValue();

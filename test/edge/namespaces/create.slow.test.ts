@@ -74,26 +74,21 @@ describe("The first write to a namespace", () => {
     expect(objects.initialMembers).toEqual([[{ id: "1", region: "local" }]]);
   });
 
-  test.each(["", "eu."])(
-    "leaves it to replica 1 if that runs release 0.3: %sname",
-    async (prefix) => {
-      const objects = new NamespacesUnderTest();
-      const name = newName(`${prefix}ns-`);
-      for (const each of [name, "_quorumkv"]) objects.withoutBootstrap.add(each);
-      expect(await send(objects, name)).toMatchObject(completed({ type: "put", created: true }));
-      expect(objects.calls.filter((call) => call.endsWith("/bootstrap"))).toEqual([]);
-      expect(await (await objects.send("GET", "")).json()).toMatchObject({
-        namespaces: [{ name }],
-      });
-    },
-  );
-
-  test("creates nothing in a jurisdiction while its bootstrap replica does not know of that", async () => {
-    const objects = new NamespacesUnderTest({ REGIONS: "local" });
-    const name = newName("eu.ns-");
-    objects.older.add(name);
-    const sending = send(objects, name);
-    await expect(sending).rejects.toMatchObject({ code: "unavailable", outcome: "not_applied" });
+  test.each([
+    ["the namespace", "/keys/a"],
+    ["the namespace", ""],
+    ["the registry", "/keys/a"],
+    ["the registry", ""],
+  ])("creates nothing while a replica of %s knows no reservations: PUT %s", async (of, path) => {
+    const objects = new NamespacesUnderTest();
+    const name = newName();
+    objects.older.add(of === "the registry" ? "_quorumkv" : name);
+    const response = await objects.send("PUT", `/${name}${path}`, path === "" ? null : "1");
+    expect(await response.json()).toMatchObject({
+      code: "unavailable",
+      outcome: "not_applied",
+      detail: expect.stringContaining("deployment is not complete"),
+    });
     expect(objects.stores.has(name)).toBe(false);
   });
 

@@ -2,15 +2,17 @@ import { regionLocations } from "../../../src/cluster/worker/local-network.ts";
 import type { EdgeBindings } from "../../../src/edge/env.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
-import type { ClientBatch, ClientBatchResult } from "../../../src/protocol/client.ts";
+import type { ClientBatchResult } from "../../../src/protocol/client.ts";
 import type {
-  LegacyBootstrapRequest,
+  BootstrapRequest,
   BootstrapResult,
   RetireRequest,
 } from "../../../src/protocol/management.ts";
 import { replicaOrigin, replicaPaths } from "../../../src/protocol/replica-call.ts";
 import type { Member } from "../../../src/raft/types.ts";
 import { executeOnEmptyState } from "../../../src/replica/missing/empty-state.ts";
+import { parseClientBatch } from "../../../src/replica/validate.ts";
+import { idleMetrics } from "../../support/idle-metrics.ts";
 import { RealStore } from "../../support/real-store.ts";
 import { app, lifetime } from "../edge-under-test.ts";
 
@@ -52,10 +54,8 @@ export class NamespacesUnderTest {
   readonly unreachable = new Set<string>();
   /** Namespaces whose bootstrap replica has lost its storage, and whose other replicas the settings do not name. */
   readonly lost = new Set<string>();
-  /** Namespaces whose bootstrap replica runs release 0.1, which creates groups only at their first write. */
+  /** Namespaces whose replica 1 does not know reservations, because a deployment has not reached it. */
   readonly older = new Set<string>();
-  /** Namespaces whose bootstrap replica runs release 0.2 or 0.3, which know no bootstrap records. */
-  readonly withoutBootstrap = new Set<string>();
   /** The region of the clients; null if it is unknown. */
   from: Region | null = null;
   /** Runs once before a call, such as `shop /bootstrap`. */
@@ -110,7 +110,7 @@ export class NamespacesUnderTest {
     return { Authorization: `Bearer ${token}` };
   }
 
-  /** Creates a group without an entry in the registry, as release 0.1 does. */
+  /** Adds a group without an entry in the registry, as a store from before the registry has it. */
   found(namespace: string): RealStore {
     const store = new RealStore(namespace);
     this.stores.set(namespace, store);
@@ -126,7 +126,8 @@ export class NamespacesUnderTest {
     await first?.();
     if (this.unreachable.has(namespace)) throw new Error(`${name} is unreachable`);
     // Replica 1 stands in for members with placed ids.
-    if (path === replicaPaths.bootstrap && id !== "1") return this.#answerFound(namespace, init);
+    if (path === replicaPaths.bootstrap && id !== "1")
+      return this.#answerBootstrap(namespace, init);
     if (path === replicaPaths.retire) {
       const { members } = fromBytes<RetireRequest>(init.body as ArrayBuffer);
       return new Response(toBytes({ type: "left", id, members, isNoMember: true }));
@@ -135,36 +136,31 @@ export class NamespacesUnderTest {
     const isStatus = path === replicaPaths.status || path === replicaPaths.checkLeader;
     if (!isStatus && this.calls.at(-1) !== call) this.calls.push(call);
     if (path === replicaPaths.reserve) return this.#answerReserve(name, namespace);
-    if (path === replicaPaths.legacyBootstrap || path === replicaPaths.bootstrap)
-      return this.#answerFound(namespace, init);
+    if (path === replicaPaths.bootstrap) return this.#answerBootstrap(namespace, init);
     const store = this.stores.get(namespace);
     if (store !== undefined) return store.env.REPLICA.get(name).fetch(url, init);
     if (path !== replicaPaths.client) return new Response(toBytes({ type: "uninitialised" }));
-    const batch = fromBytes<ClientBatch>(init.body as ArrayBuffer);
-    // As replicas of release 0.1 do, of which the edge then gets the status.
-    if (batch.describe === true) return new Response("no requests?", { status: 400 });
+    const batch = parseClientBatch(fromBytes(init.body as ArrayBuffer));
     const results = executeOnEmptyState(batch);
-    if (results === null) return this.found(namespace).env.REPLICA.get(name).fetch(url, init);
     const servedBy = { replica: "1", region: "local", role: "none", term: 0, epoch: 1 };
     const { version } = batch;
     const result: ClientBatchResult = { version, results, servedBy, sequence: 0, revision: 0 };
-    return new Response(toBytes(result));
+    const description = { status: { type: "uninitialised" }, metrics: idleMetrics(true) };
+    return new Response(toBytes(batch.describe === true ? { ...result, description } : result));
   }
 
   async #answerReserve(name: string, namespace: string): Promise<Response> {
-    if (this.older.has(namespace) || this.withoutBootstrap.has(namespace))
-      return new Response("no POST /reserve here", { status: 404 });
+    if (this.older.has(namespace)) return new Response("no POST /reserve here", { status: 404 });
     const store = this.stores.get(namespace);
     if (store === undefined) return answerWithoutGroup(replicaPaths.reserve);
     return store.env.REPLICA.get(name).fetch(`${replicaOrigin}${replicaPaths.status}`, {});
   }
 
-  #answerFound(namespace: string, { body }: RequestInit): Response {
-    if (this.older.has(namespace)) return new Response("no POST /found here", { status: 404 });
+  #answerBootstrap(namespace: string, { body }: RequestInit): Response {
     const isNew = !this.stores.has(namespace) && !this.lost.has(namespace);
     if (isNew) {
       if (namespace !== "_quorumkv")
-        this.initialMembers.push(fromBytes<LegacyBootstrapRequest>(body as ArrayBuffer).members);
+        this.initialMembers.push(fromBytes<BootstrapRequest>(body as ArrayBuffer).members);
       this.found(namespace);
     }
     return new Response(toBytes({ type: isNew ? "founded" : "exists" } satisfies BootstrapResult));

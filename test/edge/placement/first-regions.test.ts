@@ -3,7 +3,6 @@ import { describe, expect, test } from "vitest";
 import { type Region, regions } from "../../../src/edge/group/regions.ts";
 import { choosePlacement, meanMs } from "../../../src/edge/placement/choose.ts";
 import type { Member } from "../../../src/raft/types.ts";
-import { problemIn } from "../edge-under-test.ts";
 import { NamespacesUnderTest, newName } from "../namespaces/namespaces-under-test.ts";
 
 const automatic = { REPLICAS: "3", REGIONS: "auto" };
@@ -66,26 +65,6 @@ test("The first write creates the namespace near its client, too", async () => {
   expect(objects.initialMembers.map(regionsOf)).toEqual([["apac-ne", "wnam", "apac-se"]]);
   expect(objects.homes.get(`${name}/1`)).toBe("apac-ne");
   expect(objects.homes.get("_quorumkv/1")).toBe("enam");
-});
-
-describe("A bootstrap replica of release 0.1", () => {
-  const sendToOlder = async (name: string, path: string): Promise<Response> => {
-    const objects = new NamespacesUnderTest(automatic);
-    objects.from = "apac-ne";
-    objects.older.add(name);
-    return objects.send("PUT", `/${name}${path}`, path === "" ? null : "1");
-  };
-
-  test("creates a namespace at its first write, with the members that it knows", async () => {
-    expect((await sendToOlder(newName(), "/keys/a")).status).toBe(201);
-  });
-
-  test.each([
-    ["in a jurisdiction", newName("eu.ns-"), "/keys/a", "unavailable"],
-    ["without a write", newName(), "", "not_ready"],
-  ])("creates none %s", async (_, name, path, code) => {
-    expect(await problemIn(await sendToOlder(name, path))).toMatchObject({ status: 503, code });
-  });
 });
 
 test("Five replicas are in the same regions, in turn", async () => {

@@ -313,13 +313,9 @@ describe("A stream", () => {
 
 describe("A stream from a replica that sends nothing any more", () => {
   test.each([
-    ["ends within two intervals", 1, "end"],
-    [
-      "continues if the replica never responds to a ping, like one of release 0.2",
-      0,
-      "progress 3 id 3",
-    ],
-  ])("%s", async (_, responses, last) => {
+    ["ends within two intervals", 1],
+    ["ends after one interval if the replica never responds to a ping", 0],
+  ])("%s", async (_, responses) => {
     const { 0: edge, 1: replica } = new WebSocketPair();
     let left = responses;
     replica.addEventListener("message", ({ data }) => {
@@ -329,7 +325,7 @@ describe("A stream from a replica that sends nothing any more", () => {
     replica.send('{"type":"progress","revision":3}');
     const reader = new Reader(await respondToWatch(edge, null, new AbortController().signal));
     expect(await reader.take()).toEqual(["retry 1000"]);
-    for (const expected of ["progress 3 id 3", "progress 3 id 3", last]) {
+    for (const expected of [...Array<string>(responses + 1).fill("progress 3 id 3"), "end"]) {
       expect(await reader.poll()).toEqual([expected]);
       void reader.poll();
       await vi.advanceTimersByTimeAsync(watchProgressIntervalMs);

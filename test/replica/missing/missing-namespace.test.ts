@@ -28,14 +28,14 @@ const read = async (founder: MissingNamespace) =>
   founder.execute({ version: 2, requests: [get()], isFirstAttempt: true });
 
 describe("A bootstrap replica without storage", () => {
-  test("serves reads once a majority knows of no group", async () => {
-    const founder = founderAmong({ 2: "uninitialised", 3: null });
+  test("serves reads once all replicas know of no group", async () => {
+    const founder = founderAmong({ 2: "uninitialised", 3: "uninitialised" });
     expect((await read(founder))?.results).toEqual([{ type: "absent", revision: 0 }]);
   });
 
-  test("[B5] lets a present edge ask the registry unless all replicas know of no group", async () => {
+  test("[B5] lets the edge ask the registry unless all replicas know of no group", async () => {
     const founder = founderAmong({ 2: "uninitialised", 3: null });
-    const batch = { version: 2, requests: [get()], edgeBootstraps: true } as const;
+    const batch = { version: 2, requests: [get()] } as const;
     expect(await founder.execute(batch)).toMatchObject({
       results: [{ type: "notLeader" }],
       unreachable: ["3"],
@@ -62,23 +62,14 @@ const put: ClientRequest = {
   floor: 0,
 };
 
-describe("A bootstrap replica whose Worker was created anew bootstraps no second group", () => {
+describe("A bootstrap replica whose Worker was created anew lets no second group begin", () => {
   test.each<[number, Statuses]>([
     [1, { 2: "status", 3: "status" }],
     [1, { 2: null, 3: "left" }],
     [3, { 2: "uninitialised", 3: null, 4: "status", 5: "status" }],
   ])("if the settings have %i replicas and the others are %j", async (replicas, statuses) => {
     const founder = founderAmong(statuses, replicas);
-    const batch = { version: 2, mustExist: true, isRegistered: true } as const;
-    expect(await founder.execute({ ...batch, requests: [put] })).toBeNull();
-    expect(founder.hasGroup).toBe(true);
-    expect(await founder.searchGroupAmong([{ id: "1", region: "local" }])).toBe("exists");
-  });
-
-  test("and founds the first one although replicas of other groups do not respond", async () => {
-    const founder = founderAmong({ 2: "uninitialised", 3: null, 4: null, 5: null }, 3);
     expect(await founder.execute({ version: 2, requests: [put] })).toBeNull();
-    expect(founder.hasGroup).toBe(false);
   });
 });
 
@@ -91,16 +82,8 @@ test("[B5] A bootstrap replica asks again for each read, since others can create
   expect((await first)?.results).toEqual([{ type: "absent", revision: 0 }]);
 });
 
-test("A bootstrap replica creates no group for an edge of release 0.3 without a majority", async () => {
-  const founder = founderAmong({ 2: null, 3: null });
-  const served = await founder.execute({ version: 2, requests: [put] });
-  expect(served?.results).toEqual([{ type: "notLeader", leader: null }]);
-  const members = ["1", "2", "3"].map((id) => ({ id, region: "weur" }));
-  expect(await founder.searchGroupAmong(members)).toBe("unknown");
-});
-
-test("Edges of release 0.1 found a group before they watch it", async () => {
+test("A write that would store something gets `missing`, so that the edge creates the group", async () => {
   const founder = founderAmong({ 2: "uninitialised", 3: "uninitialised" });
-  const count: ClientRequest = { type: "count", range: { from: "", to: "" } };
-  expect(await founder.execute({ version: 2, requests: [count] })).toBeNull();
+  const served = await founder.execute({ version: 2, requests: [put], isFirstAttempt: true });
+  expect(served?.results).toEqual([{ type: "missing" }]);
 });

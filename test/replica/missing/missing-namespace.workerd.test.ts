@@ -259,9 +259,9 @@ test("A bootstrap replica that has lost its storage refers reads to the group th
   expect(status).toBe(200);
 });
 
-test("A write that may have been sent before founds the group, which records its result", async () => {
+test("A write that may have been sent before needs a group, which records its result", async () => {
   const group = new GroupUnderTest();
   const deletion = { type: "delete", requestId: "twice", floor: 0, key: "a" } as const;
-  await group.ask("1", [deletion]);
-  expect(await group.status("1")).not.toBeNull();
+  expect((await group.ask("1", [deletion])).results).toEqual([{ type: "missing" }]);
+  expect(await stored(group)).toEqual(nothing);
 });

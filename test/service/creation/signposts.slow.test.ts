@@ -367,7 +367,7 @@ describe("[H7] Signposts cost", () => {
     }));
 });
 
-describe.each(["0.3", "0.4", "0.5"])("Beside release %s", async (release) => {
+describe.each(["0.4", "0.5"])("During a deployment from release %s", async (release) => {
   const old = await import(
     new URL(`../../fixtures/release-${release}/worker.js`, import.meta.url).pathname
   );
@@ -389,7 +389,9 @@ describe.each(["0.3", "0.4", "0.5"])("Beside release %s", async (release) => {
     const fetch: OtherWorker["fetch"] = (request, env, context) =>
       present.fetch(request as never, env, context);
     return inStore({ worker: { fetch, objectClass: old.Replica } }, async (world) => {
-      expect((await ask(world, "PUT", "/v1/ns/placed", chosen)).text).toContain("not_ready");
+      expect((await ask(world, "PUT", "/v1/ns/placed", chosen)).text).toContain(
+        "deployment is not complete",
+      );
       world.upgrade(Replica);
       expect((await ask(world, "PUT", "/v1/ns/placed", chosen)).status).toBe(201);
     });

@@ -23,10 +23,13 @@ test("A large download continues at a new member if the first replicas are gone"
   });
 });
 
-test("An edge of an earlier release gets the page of a missing namespace while a replica is down", async () => {
+test("The page of a missing namespace is served while the other replicas are down", async () => {
   await inWorld({}, async (world) => {
     const send = async (request: object) => {
-      const init = { method: "POST", body: toBytes({ version: 2, requests: [request] }) };
+      const init = {
+        method: "POST",
+        body: toBytes({ version: 2, requests: [request], edgeBootstraps: true }),
+      };
       const response = await world.callObject("other/1", replicaPaths.client, init);
       return fromBytes<ClientBatchResult>(await response.arrayBuffer()).results[0]!;
     };

@@ -1,11 +1,10 @@
 /** The calls to which a replica responds with its status. The isolate learns the leader and the members from each. */
+import type { ReplicaDescription } from "../../../protocol/client.ts";
 import type { LeaderCheck, StatusResult } from "../../../protocol/management.ts";
-import type { ReplicaMetrics } from "../../../protocol/metrics.ts";
 import { replicaPaths } from "../../../protocol/replica-call.ts";
 import type { Deadline } from "../../deadline.ts";
 import { sendClientBatch } from "./client-batch.ts";
 import type { ReplicaGroupClient } from "./client.ts";
-import { RefusedCall } from "./refused-call.ts";
 import { type Call, interpret, send } from "./transport.ts";
 
 export async function callForStatus(group: ReplicaGroupClient, call: Call): Promise<StatusResult> {
@@ -38,24 +37,16 @@ export function checkLeader(
 export const peekStatus: StatusCall = async (group, id, deadline) =>
   (await describeReplica(group, id, deadline)).status;
 
-/**
- * Returns the status with metrics. Unlike `fetchStatus`, this does not wake the replica. A replica of release
- * 0.1 refuses the call, is woken for its status instead, and has no metrics.
- */
+/** Returns the status with metrics. Unlike `fetchStatus`, this does not wake the replica. */
 export async function describeReplica(
   group: ReplicaGroupClient,
   id: string,
   deadline: Deadline,
-): Promise<{ readonly status: StatusResult; readonly metrics: ReplicaMetrics | null }> {
-  const batch = await sendClientBatch(group, id, [], deadline, { describe: true }).catch(
-    (error: unknown) => {
-      if (error instanceof RefusedCall && error.status === 400) return null;
-      throw error;
-    },
-  );
-  if (batch?.description === undefined)
-    return { status: await fetchStatus(group, id, deadline), metrics: null };
-  const { description } = batch;
-  interpret(group, id, () => group.known.noteStatus(description.status));
-  return description;
+): Promise<ReplicaDescription> {
+  const { description } = await sendClientBatch(group, id, [], deadline, { describe: true });
+  return interpret(group, id, () => {
+    if (description === undefined) throw new Error(`replica ${id} returned no description`);
+    group.known.noteStatus(description.status);
+    return description;
+  });
 }

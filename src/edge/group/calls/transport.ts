@@ -39,7 +39,7 @@ import {
 } from "../../../protocol/replica-call.ts";
 import { anyRegion } from "../../../protocol/settings.ts";
 import { parseKnownVersions } from "../../../protocol/version.ts";
-import { isUnknownDescription, isUnknownRequestType } from "../../compat/refusals.ts";
+import { isUnknownRequestType } from "../../compat/refusals.ts";
 import { Deadline } from "../../deadline.ts";
 import { noteReplicaError } from "../../env.ts";
 import type { ReplicaGroupClient } from "./client.ts";
@@ -201,7 +201,7 @@ function errorOfStatus(group: ReplicaGroupClient, call: Call, status: number, te
   const line = messageOf(refusal);
   if (isOtherVersion && takeTurnToLog(line)) console.error(line);
   // A replica of an earlier release refuses what it does not know, and the caller then takes another way.
-  const isOfOlderRelease = isUnknownRequestType(refusal) || isUnknownDescription(refusal);
+  const isOfOlderRelease = isUnknownRequestType(refusal);
   if (!isOfOlderRelease && !refusal.isRelayBusy) noteError(group, id, new Error(message));
   return refusal;
 }
