@@ -40,7 +40,10 @@ export interface ReplicaLoad {
   readonly writesPerSecond: number;
   /** The writes with an Idempotency-Key, as an average over about a minute, to one decimal place. */
   readonly idempotentWritesPerSecond: number;
-  /** The time for which an idempotency key lasts at that rate, or less after keys were forgotten. Left out without such writes, and by release 0.5. */
+  /**
+   * The time for which an idempotency key lasts at that rate, or less after keys were forgotten. Left out without
+   * such writes.
+   */
   readonly idempotencyWindowSeconds?: number;
   /** The ids of the batchers that have called this replica, like `batcher-weur-0`. */
   readonly batchers: readonly string[];

@@ -74,12 +74,9 @@ export interface EdgeMetrics {
    */
   readonly id: string;
   readonly requests: RequestCounts;
-  /**
-   * The successful requests by region. Left out if there are none, and by release 0.2, whose
-   * replicas ignore the field.
-   */
+  /** The successful requests by region. Left out if there are none. */
   readonly clients?: CountsByRegion;
-  /** Left out if there were no bounded reads, and by release 0.3, whose replicas ignore the field. */
+  /** Left out if there were no bounded reads. */
   readonly cache?: CacheCounts;
 }
 
@@ -106,16 +103,13 @@ export interface ReplicaMetrics {
   readonly usage: UsageCounts;
   /** The sums of all reports of edges to this replica. */
   readonly requests: RequestCounts;
-  /** The sums of all reports of edges to this replica. Left out by release 0.3. */
+  /** The sums of all reports of edges to this replica. */
   readonly cache?: CacheCounts;
-  /**
-   * The successful requests of the last days by region. Later days weigh more. Left out by release
-   * 0.2.
-   */
+  /** The successful requests of the last days by region. Later days weigh more. */
   readonly clients?: CountsByRegion;
   /**
-   * When the replica was added to its group, as Unix time in ms. Left out by the members with which
-   * the group was bootstrapped, and by release 0.2.
+   * When the replica was added to its group, as Unix time in ms. Left out by the members with which the group was
+   * bootstrapped.
    */
   readonly joinedMs?: number;
 }

@@ -16,10 +16,7 @@ type RelayablePath = (typeof relayablePaths)[number];
 export const isRelayable = (path: ReplicaPath): path is RelayablePath =>
   relayablePaths.includes(path as RelayablePath);
 
-/**
- * Asks a replica to pass a call on to a member that the edge cannot reach. Release 0.3 responds
- * with 404.
- */
+/** Asks a replica to pass a call on to a member that the edge cannot reach. */
 export interface RelayRequest {
   readonly version: typeof clientProtocolVersion;
   readonly to: string;

@@ -31,7 +31,7 @@ export interface Attempt extends Pick<ClientBatchResult, "servedBy" | "sequence"
   readonly mayBeApplied?: true;
   /** Set if the route has only stopped waiting for the call, which stays open. */
   readonly isLate?: true;
-  /** Set if a batcher has refused the request for its cost, and may have room for cheap ones. Left out by release 0.5. */
+  /** Set if a batcher has refused the request for its cost, and may have room for cheap ones. */
   readonly isExpensive?: true;
 }
 

@@ -14,7 +14,7 @@ export function revisionAtTime({
   if (typeof revisionAt === "number") return revisionAt;
   if (from !== null && revisionAt === undefined) {
     const detail =
-      "the replica still runs an older release, which cannot read at a time; try again when it is upgraded";
+      "the deployment is not complete: the replica still runs an older release, which cannot read at a time; try again when it is upgraded";
     throw new Problem("unavailable", detail);
   }
   const beginning =

@@ -23,7 +23,7 @@ export interface ReplicaState {
   readonly member: Member;
   /** Null if the replica did not respond, or is no member yet. */
   readonly status: ReplicaStatus | null;
-  /** Null also for a replica of release 0.1. */
+  /** Null if the replica did not respond. */
   readonly metrics: ReplicaMetrics | null;
   readonly isReachable: boolean;
 }

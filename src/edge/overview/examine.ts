@@ -67,7 +67,7 @@ export async function examineNamespace(
   }
 }
 
-/** Asks the replica with the newest state. Returns null if it does not respond, or runs release 0.4 or an earlier one. */
+/** Asks the replica with the newest state. Returns null if it does not respond, or names no number. */
 async function countKeys(group: ReplicaGroupClient, state: ReplicasState): Promise<number | null> {
   const [newest] = statusesIn(state)
     .filter(({ diverged }) => !diverged)

@@ -8,7 +8,7 @@ export interface LockWaiter {
   readonly waitMs: number;
 }
 
-/** An attempt as an edge sends it. Releases up to 0.5 neither send nor read `waiter`. */
+/** An attempt as an edge sends it. */
 export type QueuedAttempt = AcquireLockCommand & { readonly waiter: LockWaiter };
 
 /**

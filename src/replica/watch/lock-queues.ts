@@ -2,7 +2,7 @@
  * Makes locks fair. The leader keeps a queue in memory for each lock with waiters, and lets only the first waiter try.
  *
  * A queue can only make an attempt fail. The state machine alone grants locks, so a lost or wrong queue costs only
- * the order. The attempts of edges up to release 0.5 name no waiter, and pass the queue.
+ * the order. An attempt that names no waiter passes the queue.
  */
 import type { AcquireLockCommand, RenewLockCommand } from "../../kv/command.ts";
 import type { Row } from "../../kv/table.ts";

@@ -204,7 +204,7 @@ class ReadCache {
       const { accepts: _, ...linearizable } = read;
       return send(linearizable);
     }
-    // A missing namespace and a replica of release 0.3 name no changes.
+    // A response without changes, such as that for a missing namespace, is not cached.
     if (executed.changes === undefined || shown?.revision === undefined) return executed;
     state.compareClocks(executed.changes.wallMs, sentWallMs);
     state.advance(executed.changes, executed.servedBy);

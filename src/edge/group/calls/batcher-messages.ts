@@ -19,7 +19,7 @@ export interface BatcherRequest {
   readonly sentMs: number;
   /** The time from `sentMs` within which the batcher responds, and after which it no longer sends the request, in ms. */
   readonly holdMs: number;
-  /** The leader that the edge knows, which saves a new batcher the calls of a search. Release 0.5 neither sends nor reads it. */
+  /** The leader that the edge knows, which saves a new batcher the calls of a search. */
   readonly leader?: { readonly id: string; readonly term: number };
   /** The batcher accepts the report only if a replica responds to the request. */
   readonly report?: EdgeMetrics;
