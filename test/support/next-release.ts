@@ -1,6 +1,6 @@
 import { onTestFinished } from "vitest";
 import { peerVersions } from "../../src/protocol/peer.ts";
-import { firstVersions } from "../../src/replica/compat/needed-version.ts";
+import { firstVersions } from "../../src/replica/compat/peer-versions.ts";
 
 export const presentVersion: number = peerVersions.at(-1)!;
 
