@@ -1,6 +1,9 @@
 /** The kinds of bodies with versions: between replicas, and between edges and replicas. */
 export type Protocol = "peer" | "client";
 
+/** Marks the responses of a replica that has just refused a call for its version, or whose own call was refused. */
+export const mixedReleasesHeader = "KV-Mixed-Releases";
+
 /**
  * A body has a version that this code does not know. The response is 400 and lists the known ones.
  */

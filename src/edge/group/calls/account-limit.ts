@@ -1,6 +1,6 @@
-/** Names a limit of the Cloudflare account, or a refused secret, as the cause of a problem. */
+/** Names a limit of the Cloudflare account, a refused secret or an incomplete deployment as the cause of a problem. */
 import type { EdgeBindings } from "../../env.ts";
-import { accountLimitSince } from "../known/call-errors.ts";
+import { accountLimitSince, hasMixedReleasesSince } from "../known/call-errors.ts";
 import { Problem, type ProblemCode } from "../../problem.ts";
 import { refusedSecretSince } from "./refused-secret.ts";
 
@@ -11,6 +11,8 @@ const outageCodes: ReadonlySet<ProblemCode> = new Set([
   "not_ready",
   "outcome_unknown",
 ]);
+
+const incomplete = "the deployment is not complete";
 
 /** A raised limit takes effect after minutes, so clients should not spend their timeout on retries. */
 const retryLater = { "Retry-After": "60" };
@@ -30,15 +32,18 @@ export function withAccountLimit(problem: Problem, limit: string, stopsGroup: bo
 }
 
 /**
- * Adds the cause to the problem of a request during which a call has met a limit or a refusal of the secret. A
+ * Adds the cause to the problem of a request during which a call has met a limit, a refusal of the secret or mixed releases. A
  * request with several steps describes its failure in its own words, which leave that cause out.
  */
 export function explainOutage(error: Error, env: EdgeBindings, startMs: number): Error {
   if (!(error instanceof Problem)) return error;
   const limit = accountLimitSince(env, startMs);
   if (limit !== null) return withAccountLimit(error, limit, env.REPLICA_URLS === undefined);
-  const cause = refusedSecretSince(env, startMs);
   const { code, message, outcome, headers, extra } = error;
+  const isMixed = hasMixedReleasesSince(env, startMs) && !message.includes(incomplete);
+  const cause =
+    refusedSecretSince(env, startMs) ??
+    (isMixed ? `${incomplete}, and the old release cannot run beside the new one` : null);
   if (cause === null || !outageCodes.has(code)) return error;
   return new Problem(code, `${cause}: ${message}`, { outcome, headers, extra });
 }

@@ -38,8 +38,8 @@ import {
   replicaPaths,
 } from "../../../protocol/replica-call.ts";
 import { anyRegion } from "../../../protocol/settings.ts";
-import { parseKnownVersions } from "../../../protocol/version.ts";
-import { isUnknownRequestType } from "../../compat/refusals.ts";
+import { mixedReleasesHeader, parseKnownVersions } from "../../../protocol/version.ts";
+import { isRefusedBatch, isUnknownRequestType } from "../../compat/refusals.ts";
 import { Deadline } from "../../deadline.ts";
 import { noteReplicaError } from "../../env.ts";
 import type { ReplicaGroupClient } from "./client.ts";
@@ -135,6 +135,7 @@ async function callDirect<T>(group: ReplicaGroupClient, call: Call): Promise<T> 
     throw new ExpectedError(`the response of replica ${id} was lost`, { cause });
   });
   group.health.noteResponse(id);
+  if (response.headers.has(mixedReleasesHeader)) group.errors.noteMixedReleases();
   if (response.ok) return interpret(group, id, () => fromBytes<T>(bytes));
   throw errorOfStatus(group, call, response.status, new TextDecoder().decode(bytes));
 }
@@ -200,9 +201,11 @@ function errorOfStatus(group: ReplicaGroupClient, call: Call, status: number, te
   const isOtherVersion = parseKnownVersions("client", status, text) !== null;
   const line = messageOf(refusal);
   if (isOtherVersion && takeTurnToLog(line)) console.error(line);
-  // A replica of an earlier release refuses what it does not know, and the caller then takes another way.
-  const isOfOlderRelease = isUnknownRequestType(refusal);
-  if (!isOfOlderRelease && !refusal.isRelayBusy) noteError(group, id, new Error(message));
+  // Only a replica of another release cannot read a call.
+  if (isRefusedBatch(refusal)) group.errors.noteMixedReleases();
+  // A replica that does not know one type of request still serves the others.
+  if (!isUnknownRequestType(refusal) && !refusal.isRelayBusy)
+    noteError(group, id, new Error(message));
   return refusal;
 }
 

@@ -40,6 +40,9 @@ const errorsOf = perGroup(() => new Map<string, RecordedError>());
 /** The last limit that any namespace has met, by the binding of the replicas, as in known-group.ts. */
 const lastLimits = new WeakMap<object, RecordedError>();
 
+/** The last time at which a call has shown an incomplete deployment, by the binding of the replicas. */
+const lastMixedMs = new WeakMap<object, number>();
+
 /** The errors of the calls to one group, as a request that begins now sees them. */
 export class CallErrors {
   readonly #env: EdgeBindings;
@@ -56,6 +59,11 @@ export class CallErrors {
     const recorded = { message: messageOf(error), atMs: Date.now(), limit, position: ++errorCount };
     errorsOf(this.#known).set(id, recorded);
     if (limit !== null) lastLimits.set(this.#env.REPLICA ?? this.#env, recorded);
+  }
+
+  /** Records that a replica has refused a call for its release, or has reported such a refusal. */
+  noteMixedReleases(): void {
+    lastMixedMs.set(this.#env.REPLICA ?? this.#env, Date.now());
   }
 
   /** Returns the last error of a replica, unless it is older than a minute. */
@@ -80,3 +88,7 @@ export function accountLimitSince(env: EdgeBindings, sinceMs: number): string | 
   const last = lastLimits.get(env.REPLICA ?? env);
   return last !== undefined && last.atMs >= sinceMs ? last.limit : null;
 }
+
+/** True if a call of this isolate has shown an incomplete deployment since a time. */
+export const hasMixedReleasesSince = (env: EdgeBindings, sinceMs: number): boolean =>
+  (lastMixedMs.get(env.REPLICA ?? env) ?? -Infinity) >= sinceMs;
