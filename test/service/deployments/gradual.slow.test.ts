@@ -27,15 +27,24 @@ describe("[B7] A creation with chosen regions during a deployment", () => {
     }
   }
 
+  /** A record of the refused creation would give the namespace placed ids. */
+  async function expectDefaultMembers(store: Deployment): Promise<void> {
+    const { members } = JSON.parse((await store.ask("GET", `${base}/cluster/members`)).text);
+    expect(members).toMatchObject([{ id: "1" }, { id: "2" }, { id: "3" }]);
+  }
+
   test.each([
     ["all entry replicas", ["1", "2", "3"]],
     ["all entry replicas and two members", ["1", "2", "3", "600", "1000"]],
   ])("is refused without an effect if %s run release 0.5", (_, ids) =>
     new Deployment("present").run(async (store) => {
       keepOld(store, ids);
-      expect((await create(store)).status).toBe(503);
-      expect(store.world.replicas("placed").filter((each) => each.hasMeta("group"))).toEqual([]);
+      expect(JSON.parse((await create(store)).text)).toMatchObject({
+        outcome: "not_applied",
+        detail: expect.stringContaining("the deployment is not complete"),
+      });
       await expectWriteToStay(store);
+      await expectDefaultMembers(store);
     }),
   );
 
@@ -48,6 +57,7 @@ describe("[B7] A creation with chosen regions during a deployment", () => {
       expect((await create(store)).status).toBe(503);
       for (const entry of entries) entry.strike(null);
       await expectWriteToStay(store);
+      await expectDefaultMembers(store);
     }));
 
   test("can be completed after an interruption", () =>
