@@ -37,7 +37,8 @@ interface UploadOptions {
   readonly needsData?: boolean;
 }
 
-const maxConcurrentParts = 4;
+/** If these calls hang, two connections remain for the search and the retries (group/calls/connections.ts). */
+const maxConcurrentParts = 3;
 
 /**
  * The longest time without a message to the replicas during a slow upload, in ms. They discard an

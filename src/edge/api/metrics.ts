@@ -12,7 +12,6 @@ import { readStoreMetrics } from "../overview/metrics.ts";
 import { advanceSummary } from "../overview/summary.ts";
 import { Problem } from "../problem.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { liftConnectionLimit } from "../group/calls/connections.ts";
 import { statusTimeoutMs } from "../group/discovery/members.ts";
 import { systemNamespace } from "../../protocol/limits.ts";
 import { Deadline } from "../deadline.ts";
@@ -54,7 +53,6 @@ async function fetchMetrics(
   namespaces: readonly string[],
   timeoutMs: number,
 ): Promise<MetricFamily[]> {
-  liftConnectionLimit(c);
   const monitor = { type: "monitor" } as const;
   if (namespaces.length === 0)
     return readStoreMetrics(await advanceSummary(c.env, openRegistry(c, monitor), timeoutMs));

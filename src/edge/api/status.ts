@@ -2,7 +2,6 @@ import { intersection } from "../../kv/key-range.ts";
 import { maxListKeys } from "../../protocol/limits.ts";
 import type { StatusPage } from "../../protocol/store-status.ts";
 import { openRegistry } from "../access/group-access.ts";
-import { liftConnectionLimit } from "../group/calls/connections.ts";
 import { entryRange } from "../namespaces/registry.ts";
 import { type ApiOperation, jsonResponse, operation } from "../operation.ts";
 import { maxPageNamespaces, StoreScan } from "../overview/scan.ts";
@@ -36,7 +35,6 @@ export const getStoreStatus: ApiOperation = operation({
       includesRegistry: cursor === undefined,
     };
     const timeoutMs = parseTimeout(timeout);
-    liftConnectionLimit(c);
     const scan = new StoreScan(c.env, openRegistry(c, { type: "monitor" }), timeoutMs);
     const { namespaces, registry, rest } = await scan.page(options);
     const page: StatusPage = {

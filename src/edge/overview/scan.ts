@@ -91,23 +91,28 @@ export class StoreScan {
       covered: coverage?.value ?? [],
     };
     const namespaces: NamespaceStatus[] = [];
-    /** The namespaces whose calls may have timed out in that queue. The calls of the first one do not wait. */
-    const late = new Set<number>();
+    /** The namespaces whose calls may time out in that queue, with their timeouts. The calls of the first one do not wait. */
+    const late = new Map<number, Deadline>();
     const waiting = entries.entries();
     const examineNext = async (): Promise<void> => {
       for (const [i, entry] of waiting) {
         const timeout = new Deadline(statusTimeoutMs);
+        if (i > 0) late.set(i, timeout);
         namespaces[i] = await examineNamespace(entry, examination);
-        if (i > 0 && timeout.isOver) late.add(i);
+        // The queue keeps its order, so the calls of the earlier namespaces have left too.
+        for (const [earlier, { leftMs }] of timeout.isOver ? [] : late)
+          if (earlier === i || (earlier < i && leftMs > statusTimeoutMs / 2)) late.delete(earlier);
         if (this.#lastStart.isOver) return;
       }
     };
     const length =
       concurrency[registry.settings.remoteReplicas === null ? "ownObjects" : "separateWorkers"];
-    const [ofRegistry] = await Promise.all([
+    const [, ofRegistry] = await Promise.all([
+      Promise.all(Array.from({ length }, examineNext)),
       includesRegistry && isRegistryVisible ? examineRegistry(examination) : null,
-      ...Array.from({ length }, examineNext),
     ]);
+    // A summary cannot save its position without the registry's leader, so each scrape would end at the same namespace.
+    if (lastRecheck && !this.isListConfirmed) late.clear();
     const examine = (i: number): Promise<NamespaceStatus> => {
       late.delete(i);
       return examineNamespace(entries[i]!, examination);
@@ -156,7 +161,7 @@ const hasFailed = ({ attention }: NamespaceStatus): boolean =>
 /** Ends a page before the first late namespace with a silent region that no other result confirms. The next page begins with it. */
 function untilDoubtful(
   namespaces: readonly NamespaceStatus[],
-  late: ReadonlySet<number>,
+  late: ReadonlyMap<number, unknown>,
 ): readonly NamespaceStatus[] {
   const silentRegions = ({ replicas }: NamespaceStatus): string[] =>
     replicas.length === 0

@@ -53,3 +53,33 @@ test.each([null, "silent"] as const)(
     });
   },
 );
+
+test.each([2, 8])("[W4] An upload of %d MiB passes a cut link", (mebibytes) => {
+  const world = new GeographySimulation({ regions: regions.slice(0, 3) });
+  return world.run(async () => {
+    for (const from of ["enam", "weur", "weur"] as const)
+      await world.succeed(from, "PUT", "/keys/a", { body: "1" });
+    world.cut("weur", "1");
+    const body = new Uint8Array(mebibytes << 20);
+    expect((await world.ask("weur", "PUT", "/keys/large", { body })).status).toBe(201);
+  });
+});
+
+test("[W4] The first put into a new store ends no call to an object that is being created", () => {
+  const vars = { SLEEP_AFTER_MS: "1000" };
+  const world = new GeographySimulation({ regions: regions.slice(0, 3), creationMs: 1300, vars });
+  return world.run(async () => {
+    expect((await world.succeed("enam", "PUT", "/keys/a", { body: "1" })).ms).toBeLessThan(3600);
+  });
+});
+
+test("One scrape covers namespaces with different silent regions if their calls have not waited", () => {
+  const names = ["a", "b", "c", "d", "e"];
+  return new Tenants({ connections: Infinity }).run(names, async (store) => {
+    for (const [id, name] of ["3a", "3b", "2c"]) store.world.replica(id!, name).strike("silent");
+    expect(await store.scrape()).toMatchObject({
+      store_namespaces: 5,
+      store_unhealthy_namespaces: 3,
+    });
+  });
+});

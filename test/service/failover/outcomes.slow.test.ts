@@ -34,7 +34,7 @@ describe("[W5] A write with a known Idempotency-Key", () => {
   const headers = { "Idempotency-Key": "order-1" };
 
   /** Sends the write over a slow link, and then restores a state without its key. */
-  function beforeRestore(body: string, degree: number) {
+  function beforeRestore(body: string, degree: number, isRetrySlow = false) {
     const world = new GeographySimulation({ regions: replicas });
     return world.run(async () => {
       for (const from of ["enam", "weur", "weur"] as const)
@@ -43,6 +43,11 @@ describe("[W5] A write with a known Idempotency-Key", () => {
       await world.succeed("enam", "PUT", "/keys/k", { body: "first", headers });
       await world.pause(200);
       world.degrade({ ...toLeader, kind: "latency", degree });
+      let slow: unknown;
+      world.observeCalls(({ path }) => {
+        if (isRetrySlow && path === "/relay")
+          slow ??= world.degrade({ ...toLeader, to: "*", kind: "latency", degree: 4000 });
+      });
       const { status, text } = await world.ask("weur", "PUT", "/keys/k", { body, headers });
       await world.succeed("enam", "POST", "/import?replace", { body: backup });
       await world.pause(10_000);
@@ -63,6 +68,11 @@ describe("[W5] A write with a known Idempotency-Key", () => {
   test("has an unknown outcome if its refusal cannot wait for all attempts", async () => {
     const expected = { status: 422, outcome: "unknown", isStored: true };
     expect(await beforeRestore("other", 8000)).toEqual(expected);
+  });
+
+  test("has an unknown outcome if its first attempt is refused just after a slow retry has left", async () => {
+    const expected = { status: 422, outcome: "unknown", isStored: true };
+    expect(await beforeRestore("x".repeat(100_000), 2900, true)).toEqual(expected);
   });
 });
 

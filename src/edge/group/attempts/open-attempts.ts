@@ -18,6 +18,10 @@ export class OpenAttempts {
     this.#progress = progress;
   }
 
+  get isEmpty(): boolean {
+    return this.#open.size === 0;
+  }
+
   /** Resolves with the first result of an open attempt. */
   get result(): Promise<Completed> {
     return this.#result.promise;
@@ -55,7 +59,7 @@ export class OpenAttempts {
       throw progress.updated(error);
     });
     const first = await Promise.race([this.result, routed]).finally(() => progress.noteResult());
-    if (first === null || this.#open.size === 0 || !isOfEarlierRequest(first)) return first;
+    if (first === null || this.isEmpty || !isOfEarlierRequest(first)) return first;
     await isLate(Promise.all(this.#open), progress.deadline.leftMs / 2);
     return this.#own ?? first;
   }

@@ -16,15 +16,14 @@ const checkMs = 20;
 
 /** Says when a call gives way to others. */
 export interface Priority {
-  /** True if the call has little chance. It then lets other calls pass, and gives them its connection at any time. */
-  readonly isLow: boolean;
-  /** Returns true if the request can do without the open call, which began at `startMs`. */
-  readonly isSpare: (startMs: number) => boolean;
+  /** A `low` call lets other waiting calls pass. An `unlimited` one neither waits nor makes others wait, except at the platform. */
+  readonly rank: "low" | "usual" | "unlimited";
+  /** Returns true if the request can do without the open call, which began at `startMs`. By default, it never can. */
+  readonly isSpare?: (startMs: number) => boolean;
 }
 
-interface Call {
-  readonly priority: Priority | null;
-  readonly end: AbortController | null;
+interface Call extends Priority {
+  readonly end: AbortController | undefined;
   startMs: number;
   wake?: () => void;
 }
@@ -41,22 +40,20 @@ export class Connections {
 
   get #next(): Call | undefined {
     const waiting = [...this.#waiting];
-    return waiting.find((call) => !isLow(call)) ?? waiting[0];
+    return waiting.find(({ rank }) => rank !== "low") ?? waiting[0];
   }
 
-  /**
-   * Makes a call as soon as it has a connection: usually before this method returns.
-   *
-   * @param priority null if only `signal` may end the call.
-   */
+  /** Makes a call as soon as it has a connection: usually before this method returns. */
   async use(
     signal: AbortSignal,
-    priority: Priority | null,
+    priority: Priority,
     send: (signal: AbortSignal) => Promise<Response>,
   ): Promise<Response> {
-    const call: Call = { priority, end: priority && new AbortController(), startMs: 0 };
-    this.#waiting.add(call);
-    while (!signal.aborted && !(this.#next === call && this.#makeRoom(call))) {
+    const call: Call = { ...priority, end: priority.isSpare && new AbortController(), startMs: 0 };
+    if (call.rank === "unlimited") this.#makeRoom();
+    else this.#waiting.add(call);
+    while (this.#waiting.has(call) && !signal.aborted) {
+      if (this.#next === call && this.#makeRoom()) break;
       const { promise, resolve } = Promise.withResolvers<void>();
       call.wake = resolve;
       const timer = setTimeout(resolve, checkMs);
@@ -75,18 +72,18 @@ export class Connections {
     }
   }
 
-  /** Returns false if all connections are in use, and no call gives way. */
-  #makeRoom(next: Call): boolean {
+  /** Ends spare calls until a connection is free. Returns false if the next call has to wait. */
+  #makeRoom(): boolean {
+    for (const call of this.#open) {
+      if (this.#open.size < this.#limit) break;
+      if (call.isSpare?.(call.startMs) !== true) continue;
+      this.#open.delete(call);
+      call.end!.abort();
+    }
     if (this.#open.size < this.#limit) return true;
-    const spare = [...this.#open].find(
-      (call) => (isLow(call) && !isLow(next)) || call.priority?.isSpare(call.startMs),
-    );
-    spare?.end?.abort();
-    return spare !== undefined && this.#open.delete(spare);
+    return [...this.#open].filter(({ rank }) => rank !== "unlimited").length < this.#limit;
   }
 }
-
-const isLow = ({ priority }: Call): boolean => priority?.isLow === true;
 
 /** Returns the connections of a request. All its clients of replicas share them. */
 export function connectionsOf(c: Context): Connections {
@@ -94,9 +91,4 @@ export function connectionsOf(c: Context): Connections {
   if (connections === undefined)
     c.set("connections", (connections = new Connections(maxOpenCalls)));
   return connections;
-}
-
-/** Lets a request that examines many namespaces open as many calls as the platform allows. */
-export function liftConnectionLimit(c: Context): void {
-  c.set("connections", new Connections(Infinity));
 }

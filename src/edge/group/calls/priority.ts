@@ -1,4 +1,4 @@
-/** Decides which calls give up their connections to other calls (connections.ts). */
+/** Decides which calls wait for a connection, and which give theirs up (connections.ts). */
 import { replicaPaths } from "../../../protocol/replica-call.ts";
 import type { ReplicaGroupClient } from "./client.ts";
 import type { Priority } from "./connections.ts";
@@ -11,29 +11,39 @@ export interface CallKind {
   readonly isPrompt?: boolean;
   /** True if the call only asks a follower for the results of writes that the leader has got. */
   readonly isReport?: boolean;
+  /** True if the call asks for the status of the replica. */
+  readonly isDescription?: boolean | undefined;
   /** True if the call has requests of clients, unlike a probe or a confirmation. */
   readonly hasRequests?: boolean;
 }
 
-/** Returns null for a call that never gives way, such as a write. */
-export function priorityOf(group: ReplicaGroupClient, call: CallKind): Priority | null {
-  const { id, path, isPrompt = false, isReport = false, hasRequests = false } = call;
-  if (!isPrompt && !isReport) return null;
+/** The calls that serve the requests of clients, or find the leader for them. */
+const paths: readonly string[] = [
+  replicaPaths.client,
+  replicaPaths.relay,
+  replicaPaths.checkLeader,
+];
+
+export function priorityOf(group: ReplicaGroupClient, call: CallKind): Priority {
+  const { id, path, isPrompt, isReport, isDescription, hasRequests } = call;
   const { health, known } = group;
-  // A search repeats its calls for a status.
-  const isForStatus = path !== replicaPaths.client;
+  // Each of these calls is made once, and its timeout would pass while it waits.
+  if (!paths.includes(path) || isDescription === true) return { rank: "unlimited" };
+  if (isPrompt !== true && isReport !== true) return { rank: "usual" };
+  const isCheck = path === replicaPaths.checkLeader;
   const isSpare = (startMs: number): boolean => {
     if (Date.now() - startMs < dueMs(group, id, "late")) return false;
     const isSilent = health.isUnreachable(id);
-    if (isReport || isForStatus) return isReport || isSilent;
+    // The leader has the results too, and a search repeats its leader checks.
+    if (isReport === true || isCheck) return isReport === true || isSilent;
     const { voters } = group;
-    // A read may still need a replica that another voter has overtaken.
-    if (voters.some((voter) => health.hasRespondedSince(voter.id, startMs)))
-      return !hasRequests || (isSilent && known.leader.id !== id);
+    // Another voter of the group has overtaken this one, which a read may still need.
+    const hasGroup = known.leader.presence === "group";
+    if (hasGroup && voters.some((voter) => health.hasRespondedSince(voter.id, startMs)))
+      return hasRequests !== true || (isSilent && known.leader.id !== id);
     // All replicas may be far, so the calls to a majority, and to at least three voters, stay open.
-    return (
-      isSilent && voters.findIndex((voter) => voter.id === id) > Math.max(2, voters.length / 2)
-    );
+    const position = voters.findIndex((voter) => voter.id === id);
+    return isSilent && position > Math.max(2, voters.length / 2);
   };
-  return { isLow: isForStatus && health.isUnreachable(id), isSpare };
+  return { rank: isCheck && health.isUnreachable(id) ? "low" : "usual", isSpare };
 }

@@ -153,8 +153,7 @@ function reportFailure(
   call.then(
     () => clearTimeout(timer),
     (error: unknown) => {
-      // A call that has only given up its connection still becomes silent.
-      if (!isAborted(error) || deadline.isOver) clearTimeout(timer);
+      clearTimeout(timer);
       // An abort is the caller's decision, and an overloaded replica runs.
       const isFault = !isAborted(error) && !isCallerLimit(error) && !health.isShedding(id);
       if (isFault) health.noteFailure(id, startMs, false);
