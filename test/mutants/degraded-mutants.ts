@@ -179,7 +179,7 @@ export const degradedMutants: readonly PlatformMutant[] = [
     name: "slow-disk-keeps-group-active",
     what: "each quiesce flag to a follower with a slow disk times out",
     in: "FetchTransport.#timeoutMs",
-    find: "this.#flagMs.get(to) ?? 0",
+    find: "ms + flagGrowthMs * (3 ** failures - 1)",
     replace: "0",
     caughtBy: "test/service/sleep/slow-disks.slow.test.ts",
     named: "600, 600 and 600",
