@@ -206,7 +206,7 @@ export const degradedMutants: readonly PlatformMutant[] = [
     name: "error-overtakes-open-attempt",
     what: "a request fails while an attempt is open",
     in: "OpenAttempts.race",
-    find: "!this.#progress.hasTokenEnded",
+    find: "!progress.hasTokenEnded",
     replace: "false",
     caughtBy: "test/service/failover/late-calls.slow.test.ts",
     named: "An error of a later attempt",

@@ -17,7 +17,7 @@ export const platformMutants: readonly PlatformMutant[] = [
     name: "starting-leader-is-late",
     what: "an edge sends leader checks to the followers while their leader is starting",
     in: "unlessReplaced",
-    find: "if (mayBeStarting(group, leader)) return;",
+    find: " || mayBeStarting(group, leader)",
     replace: "",
     caughtBy: coldStarts,
     named: "a rare write from an edge that knows the leader",
