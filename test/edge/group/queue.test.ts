@@ -175,7 +175,7 @@ test.each<[string, string, string, BodyInit | null, boolean]>([
     "POST",
     "/txn",
     '{"if":[{"key":"a","version":1}],"then":[]}',
-    false,
+    true,
   ],
   ["a list", "GET", "/keys", null, true],
   ["a read that may wait at a replica", "GET", "/keys/a?consistency=any", null, false],
