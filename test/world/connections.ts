@@ -12,28 +12,24 @@ export const withConnections = <T>(connections: Connections | null, work: () => 
 export class Connections {
   #free: number;
   readonly #waiting: (() => void)[] = [];
-  /** The counted calls that are sent or waiting. */
+  /** The calls that are sent or waiting. */
   readonly #open = new Set<{ readonly signal: AbortSignal | null }>();
   readonly #onCall: ((open: number) => void) | null;
 
-  /** @param onCall gets the number of open counted calls, including the new one. */
+  /** @param onCall gets the number of open calls, including the new one. */
   constructor(most: number, onCall: ((open: number) => void) | null = null) {
     this.#free = most;
     this.#onCall = onCall;
   }
 
   /** The signal aborts the call, waiting or sent. */
-  use<T>(call: () => Promise<T>, signal: AbortSignal | null, isCounted = false): Promise<T> {
-    return untilAborted(this.#inTurn(call, signal, isCounted), signal);
+  use<T>(call: () => Promise<T>, signal: AbortSignal | null): Promise<T> {
+    return untilAborted(this.#inTurn(call, signal), signal);
   }
 
-  async #inTurn<T>(
-    call: () => Promise<T>,
-    signal: AbortSignal | null,
-    isCounted: boolean,
-  ): Promise<T> {
+  async #inTurn<T>(call: () => Promise<T>, signal: AbortSignal | null): Promise<T> {
     const open = { signal };
-    if (isCounted) this.#open.add(open);
+    this.#open.add(open);
     this.#onCall?.([...this.#open].filter((each) => each.signal?.aborted !== true).length);
     if (this.#free === 0) await new Promise<void>((resolve) => this.#waiting.push(resolve));
     else this.#free--;

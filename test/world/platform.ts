@@ -33,13 +33,6 @@ export interface PlatformOptions extends Omit<ObjectEnvironment, "envOf"> {
 export const homeNear = (hint: Region): Region =>
   homeRegions.reduce((a, b) => (roundTripMs(hint, b) < roundTripMs(hint, a) ? b : a));
 
-const describeField = Buffer.from("\xa8describe\xc3", "latin1");
-
-/** True for the calls that serve a client's request or find its leader, unlike those for a status or a change of a group. */
-const isForClient = (url: string, body: RequestInit["body"]): boolean =>
-  /\/(client|batch|relay|poke)$/.test(url) &&
-  !(body instanceof Uint8Array && body.length < 200 && Buffer.from(body).includes(describeField));
-
 /** The objects of a world, and the binding through which edges and objects call them. */
 export class Platform {
   readonly objects = new Map<string, SimulatedObject>();
@@ -107,7 +100,6 @@ export class Platform {
           const request = currentRequest();
           // An edge has its own limit for each request.
           const connections = (instance === null ? currentConnections() : null) ?? own;
-          const isCounted = instance === null && isForClient(url, init.body);
           const call = async (): Promise<Response> => {
             await leaves;
             const object = this.#objectAt(name, locationHint);
@@ -117,8 +109,8 @@ export class Platform {
             void request?.ended.then(() => socketOf(response)?.close());
             return response;
           };
-          if (request !== null) return request.call(() => connections.use(call, signal, isCounted));
-          const answer = connections.use(call, signal, isCounted);
+          if (request !== null) return request.call(() => connections.use(call, signal));
+          const answer = connections.use(call, signal);
           return instance === null ? answer : instance.hear(answer);
         },
       }),

@@ -1,4 +1,4 @@
-/** A request has six connections. `world.run` also checks that each request leaves one of them to its application. */
+/** A request has six connections, which it shares with its application. */
 import { expect, test } from "vitest";
 import { regions } from "../../world/scenario-run.ts";
 import { Tenants } from "../../world/tenants.ts";
@@ -18,8 +18,9 @@ test.each([
       await world.pause(70_000);
       if (fault === "silent") world.strikeRegion("enam", "silent");
       else world.degrade({ region: "enam", kind: "latency", degree: 3000 });
+      world.mostOpenCalls = 0;
       await world.succeed("weur", "PUT", "/keys/a?timeout=1950", { body: "2" });
-      expect(world.mostOpenCalls.count).toBe(5);
+      expect(world.mostOpenCalls, "one connection remains for the application").toBe(5);
     });
   },
 );

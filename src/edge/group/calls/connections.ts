@@ -16,8 +16,8 @@ const checkMs = 20;
 
 /** Says when a call gives way to others. */
 export interface Priority {
-  /** A `low` call lets other waiting calls pass. An `unlimited` one neither waits nor makes others wait, except at the platform. */
-  readonly rank: "low" | "usual" | "unlimited";
+  /** False if the call neither waits nor makes others wait, except at the platform. */
+  readonly isLimited: boolean;
   /** Returns true if the request can do without the open call, which began at `startMs`. By default, it never can. */
   readonly isSpare?: (startMs: number) => boolean;
 }
@@ -39,8 +39,7 @@ export class Connections {
   }
 
   get #next(): Call | undefined {
-    const waiting = [...this.#waiting];
-    return waiting.find(({ rank }) => rank !== "low") ?? waiting[0];
+    return this.#waiting.values().next().value;
   }
 
   /** Makes a call as soon as it has a connection: usually before this method returns. */
@@ -50,8 +49,8 @@ export class Connections {
     send: (signal: AbortSignal) => Promise<Response>,
   ): Promise<Response> {
     const call: Call = { ...priority, end: priority.isSpare && new AbortController(), startMs: 0 };
-    if (call.rank === "unlimited") this.#makeRoom();
-    else this.#waiting.add(call);
+    if (call.isLimited) this.#waiting.add(call);
+    else this.#makeRoom();
     while (this.#waiting.has(call) && !signal.aborted) {
       if (this.#next === call && this.#makeRoom()) break;
       const { promise, resolve } = Promise.withResolvers<void>();
@@ -81,7 +80,7 @@ export class Connections {
       call.end!.abort();
     }
     if (this.#open.size < this.#limit) return true;
-    return [...this.#open].filter(({ rank }) => rank !== "unlimited").length < this.#limit;
+    return [...this.#open].filter(({ isLimited }) => isLimited).length < this.#limit;
   }
 }
 

@@ -28,8 +28,10 @@ export function priorityOf(group: ReplicaGroupClient, call: CallKind): Priority 
   const { id, path, isPrompt, isReport, isDescription, hasRequests } = call;
   const { health, known } = group;
   // Each of these calls is made once, and its timeout would pass while it waits.
-  if (!paths.includes(path) || isDescription === true) return { rank: "unlimited" };
-  if (isPrompt !== true && isReport !== true) return { rank: "usual" };
+  if (!paths.includes(path) || isDescription === true) return { isLimited: false };
+  // Before a group is found, the request may have to create one, which needs all connections.
+  const isLimited = known.leader.presence === "group";
+  if (isPrompt !== true && isReport !== true) return { isLimited };
   const isCheck = path === replicaPaths.checkLeader;
   const isSpare = (startMs: number): boolean => {
     if (Date.now() - startMs < dueMs(group, id, "late")) return false;
@@ -45,5 +47,5 @@ export function priorityOf(group: ReplicaGroupClient, call: CallKind): Priority 
     const position = voters.findIndex((voter) => voter.id === id);
     return isSilent && position > Math.max(2, voters.length / 2);
   };
-  return { rank: isCheck && health.isUnreachable(id) ? "low" : "usual", isSpare };
+  return { isLimited, isSpare };
 }
