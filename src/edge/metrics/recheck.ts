@@ -20,6 +20,8 @@ export async function recheckAlone<Result>(
 ): Promise<Result[]> {
   const corrected = [...results];
   const failed = results.flatMap((result, i) => (hasFailed(result) ? [i] : []));
+  // The first namespace is the least suspect, since its calls have waited for no connection.
+  if (failed[0] === 0) failed.push(failed.shift()!);
   let confirmed = 0;
   for (const i of failed.slice(0, maxRechecks)) {
     if (lastStart.isOver || confirmed === maxConfirmed) break;

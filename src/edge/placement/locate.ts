@@ -2,7 +2,7 @@ import { jurisdictionOf, systemNamespace } from "../../protocol/limits.ts";
 import { hasPlacedId } from "../../protocol/member-ids.ts";
 import { anyRegion } from "../../protocol/settings.ts";
 import type { Member } from "../../raft/types.ts";
-import type { Deadline } from "../deadline.ts";
+import { type Deadline, pause } from "../deadline.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
 import { fetchStatus } from "../group/calls/status.ts";
 import { type Region, regions, roundTripMs } from "../group/regions.ts";
@@ -98,7 +98,13 @@ function isUnmarkedGuess(
 const asUncertain = (member: Member): Member => ({ ...member, isRegionUncertain: true });
 
 /** Returns the time of a call that does nothing, in ms; infinite if it fails. */
-function timeCall(group: ReplicaGroupClient, id: string, deadline: Deadline): Promise<number> {
+async function timeCall(
+  group: ReplicaGroupClient,
+  id: string,
+  deadline: Deadline,
+): Promise<number> {
+  // The wait for a connection would look like distance.
+  while (group.connections.isCrowded && !deadline.isOver) await pause(10, deadline.signal);
   const beganMs = Date.now();
   return fetchStatus(group, id, deadline).then(
     () => Date.now() - beganMs,

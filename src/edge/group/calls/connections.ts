@@ -18,11 +18,14 @@ const checkMs = 20;
 export interface Priority {
   /** False if the call neither waits nor makes others wait, except at the platform. */
   readonly isLimited: boolean;
-  /** Returns true if the request can do without the open call, which began at `startMs`. By default, it never can. */
-  readonly isSpare?: (startMs: number) => boolean;
+  /** True for the attempt of a request, unlike a copy or a call that only helps it. */
+  readonly isUrgent?: boolean;
+  /** Returns true if the open call, which began at `startMs`, gives way to the next one. By default, it never does. */
+  readonly isSpare?: (startMs: number, next: Priority) => boolean;
 }
 
 interface Call extends Priority {
+  readonly signal: AbortSignal;
   readonly end: AbortController | undefined;
   startMs: number;
   wake?: () => void;
@@ -39,7 +42,13 @@ export class Connections {
   }
 
   get #next(): Call | undefined {
-    return this.#waiting.values().next().value;
+    const waiting = [...this.#waiting];
+    return waiting.find(({ isUrgent }) => isUrgent) ?? waiting[0];
+  }
+
+  /** True if a further call might wait at the platform. */
+  get isCrowded(): boolean {
+    return this.#open.size > this.#limit;
   }
 
   /** Makes a call as soon as it has a connection: usually before this method returns. */
@@ -48,11 +57,16 @@ export class Connections {
     priority: Priority,
     send: (signal: AbortSignal) => Promise<Response>,
   ): Promise<Response> {
-    const call: Call = { ...priority, end: priority.isSpare && new AbortController(), startMs: 0 };
+    const call: Call = {
+      ...priority,
+      signal,
+      end: priority.isSpare && new AbortController(),
+      startMs: 0,
+    };
     if (call.isLimited) this.#waiting.add(call);
-    else this.#makeRoom();
+    else this.#makeRoom(call);
     while (this.#waiting.has(call) && !signal.aborted) {
-      if (this.#next === call && this.#makeRoom()) break;
+      if (this.#next === call && this.#makeRoom(call)) break;
       const { promise, resolve } = Promise.withResolvers<void>();
       call.wake = resolve;
       const timer = setTimeout(resolve, checkMs);
@@ -72,14 +86,15 @@ export class Connections {
   }
 
   /** Ends spare calls until a connection is free. Returns false if the next call has to wait. */
-  #makeRoom(): boolean {
+  #makeRoom(next: Priority): boolean {
+    if (this.#open.size < this.#limit) return true;
+    for (const call of this.#open) if (call.signal.aborted) this.#open.delete(call);
     for (const call of this.#open) {
       if (this.#open.size < this.#limit) break;
-      if (call.isSpare?.(call.startMs) !== true) continue;
+      if (call.isSpare?.(call.startMs, next) !== true) continue;
       this.#open.delete(call);
       call.end!.abort();
     }
-    if (this.#open.size < this.#limit) return true;
     return [...this.#open].filter(({ isLimited }) => isLimited).length < this.#limit;
   }
 }

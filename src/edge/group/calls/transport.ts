@@ -55,8 +55,6 @@ export interface Call extends CallKind {
   readonly path: ReplicaPath;
   readonly deadline: Deadline;
   readonly body?: object | undefined;
-  /** The voter that gets the call, and relays it unless it is the replica itself. The default is the known path. */
-  readonly via?: string | undefined;
 }
 
 /** Calls a replica directly, or through its relay if this isolate cannot reach it. */

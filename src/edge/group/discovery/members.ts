@@ -72,6 +72,13 @@ export async function fetchMemberStatuses(
     calls.set(id, call);
     deadlines.set(id, deadline);
     await record(id, await call);
+    // A member of a new group may be joining just now. The majority would otherwise wait for a replica that hangs.
+    const isJoining =
+      statuses.get(id)?.type === "uninitialised" && group.known.regionOf(id) !== null;
+    const isNeeded =
+      needed === "majority" && group.voters.some((each) => group.health.isUnreachable(each.id));
+    if (isJoining && isNeeded && !deadline.isOver)
+      await record(id, await fetchOne(group, id, deadline).catch(() => null));
   };
   const record = async (id: string, response: StatusResult | null): Promise<void> => {
     const status = response ?? statuses.get(id) ?? null;

@@ -9,7 +9,7 @@ import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
 import { isExpensive } from "../../../protocol/cost.ts";
 import { jurisdictionOf, systemNamespace } from "../../../protocol/limits.ts";
 import { jurisdictionHints } from "../../../protocol/replica-call.ts";
-import type { Deadline } from "../../deadline.ts";
+import { type Deadline, pause } from "../../deadline.ts";
 import { homeRegions } from "../../placement/choose.ts";
 import { isJustDeployed } from "../../env.ts";
 import { type Attempt, ifCompleted, isFinalResult } from "../attempt.ts";
@@ -152,10 +152,14 @@ export async function sendThroughBatchers(
     // The group of a deleted namespace has a leader. An attempt at an outdated one could make the write ambiguous.
     group.known.leader.observeHint(last.servedBy.replica, last.servedBy.term);
     // The batcher and the replicas may have needed a cold start each, and a third in sequence would leave too little time.
-    preloadVoters(registryOf(group), []);
-    // A new store needs the signposts of its registry too.
-    if (Date.now() - sentMs > maxColdStartMs)
-      group.waitUntil(hasReferral(registryOf(group), "main", progress.deadline));
+    const prepareRegistry = async (isSlow: boolean): Promise<void> => {
+      // The next attempt takes its connection first.
+      await pause(0);
+      preloadVoters(registryOf(group), []);
+      // A new store needs the signposts of its registry too.
+      if (isSlow) await hasReferral(registryOf(group), "main", progress.deadline);
+    };
+    group.waitUntil(prepareRegistry(Date.now() - sentMs > maxColdStartMs));
   }
   if (last !== null && isFinalResult(last.result)) return completeAt(level, last);
   if (last?.result.type === "batcherShed" && hasCutOffRegion && progress.hasTime()) return null;
