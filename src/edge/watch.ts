@@ -176,7 +176,7 @@ function requestWatch(
   const timer = setTimeout(() => timeout.abort(), responseTimeoutMs);
   const call = { path: replicaPaths.watch, method: "GET", headers };
   return group.connections
-    .use(timeout.signal, { isLimited: true }, (signal) => fetchFrom(group, id, { ...call, signal }))
+    .use(timeout.signal, { rank: "urgent" }, (signal) => fetchFrom(group, id, { ...call, signal }))
     .finally(() => clearTimeout(timer))
     .catch(nullUnlessOverloaded);
 }

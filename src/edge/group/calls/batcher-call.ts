@@ -55,7 +55,7 @@ export async function callBatcher(
   let isSent = false;
   try {
     known.load.ownDemand.add(1);
-    const http = await group.connections.use(deadline.signal, { isLimited: true }, (signal) =>
+    const http = await group.connections.use(deadline.signal, { rank: "urgent" }, (signal) =>
       fetchFromBatcher(group, body, signal),
     );
     isSent = true;

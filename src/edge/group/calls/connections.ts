@@ -14,20 +14,27 @@ const maxOpenCalls = 5;
 /** A waiting call looks for a spare call this often, in ms. */
 const checkMs = 20;
 
-/** Says when a call gives way to others. */
+/**
+ * Waiting calls leave in this order. An `unlimited` call never waits, and only a `low` call waits for it. The platform can
+ * delay each of them.
+ */
+const ranks = ["unlimited", "urgent", "usual", "low"] as const;
+
 export interface Priority {
-  /** False if the call neither waits nor makes others wait, except at the platform. */
-  readonly isLimited: boolean;
-  /** True for the attempt of a request, unlike a copy or a call that only helps it. */
-  readonly isUrgent?: boolean;
-  /** Returns true if the open call, which began at `startMs`, gives way to the next one. By default, it never does. */
-  readonly isSpare?: (startMs: number, next: Priority) => boolean;
+  readonly rank: (typeof ranks)[number];
+  /** Returns true if the open call gives way to the next one. By default, it never does. */
+  readonly isSpare?: (open: OpenCall, next: Priority) => boolean;
 }
 
-interface Call extends Priority {
+export interface OpenCall {
+  startMs: number;
+  /** True once another call of the request has got its response meanwhile. */
+  isOvertaken: boolean;
+}
+
+interface Call extends Priority, OpenCall {
   readonly signal: AbortSignal;
   readonly end: AbortController | undefined;
-  startMs: number;
   wake?: () => void;
 }
 
@@ -35,19 +42,14 @@ export class Connections {
   readonly #limit: number;
   /** From the oldest call. */
   readonly #open = new Set<Call>();
-  readonly #waiting = new Set<Call>();
+  #waiting: Call[] = [];
 
   constructor(limit: number) {
     this.#limit = limit;
   }
 
-  get #next(): Call | undefined {
-    const waiting = [...this.#waiting];
-    return waiting.find(({ isUrgent }) => isUrgent) ?? waiting[0];
-  }
-
-  /** True if a further call might wait at the platform. */
-  get isCrowded(): boolean {
+  /** True if the platform may delay a further call. */
+  get isFull(): boolean {
     return this.#open.size > this.#limit;
   }
 
@@ -57,31 +59,28 @@ export class Connections {
     priority: Priority,
     send: (signal: AbortSignal) => Promise<Response>,
   ): Promise<Response> {
-    const call: Call = {
-      ...priority,
-      signal,
-      end: priority.isSpare && new AbortController(),
-      startMs: 0,
-    };
-    if (call.isLimited) this.#waiting.add(call);
-    else this.#makeRoom(call);
-    while (this.#waiting.has(call) && !signal.aborted) {
-      if (this.#next === call && this.#makeRoom(call)) break;
+    const end = priority.isSpare && new AbortController();
+    const call: Call = { ...priority, signal, end, startMs: 0, isOvertaken: false };
+    this.#waiting.push(call);
+    this.#waiting.sort((a, b) => ranks.indexOf(a.rank) - ranks.indexOf(b.rank));
+    while (!signal.aborted && !(this.#waiting[0] === call && this.#makeRoom(call))) {
       const { promise, resolve } = Promise.withResolvers<void>();
       call.wake = resolve;
       const timer = setTimeout(resolve, checkMs);
       await promise;
       clearTimeout(timer);
     }
-    this.#waiting.delete(call);
-    this.#next?.wake?.();
+    this.#waiting = this.#waiting.filter((each) => each !== call);
+    this.#waiting[0]?.wake?.();
     call.startMs = Date.now();
-    if (!signal.aborted) this.#open.add(call);
+    this.#open.add(call);
     try {
-      return await send(call.end ? AbortSignal.any([signal, call.end.signal]) : signal);
+      const response = await send(end ? AbortSignal.any([signal, end.signal]) : signal);
+      for (const other of this.#open) other.isOvertaken = true;
+      return response;
     } finally {
       this.#open.delete(call);
-      this.#next?.wake?.();
+      this.#waiting[0]?.wake?.();
     }
   }
 
@@ -90,12 +89,14 @@ export class Connections {
     if (this.#open.size < this.#limit) return true;
     for (const call of this.#open) if (call.signal.aborted) this.#open.delete(call);
     for (const call of this.#open) {
-      if (this.#open.size < this.#limit) break;
-      if (call.isSpare?.(call.startMs, next) !== true) continue;
+      if (this.#open.size < this.#limit || call.isSpare?.(call, next) !== true) continue;
       this.#open.delete(call);
       call.end!.abort();
     }
-    return [...this.#open].filter(({ isLimited }) => isLimited).length < this.#limit;
+    const counted = [...this.#open].filter(
+      ({ rank }) => rank !== "unlimited" || next.rank === "low",
+    );
+    return next.rank === "unlimited" || counted.length < this.#limit;
   }
 }
 

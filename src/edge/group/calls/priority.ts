@@ -1,8 +1,8 @@
 /** Decides which calls wait for a connection, and which give theirs up (connections.ts). */
-import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
+import { maxColdStartMs, maxCreationMs } from "../../../protocol/cold-starts.ts";
 import { replicaPaths } from "../../../protocol/replica-call.ts";
 import type { ReplicaGroupClient } from "./client.ts";
-import type { Priority } from "./connections.ts";
+import type { OpenCall, Priority } from "./connections.ts";
 import { dueMs, maxDelayMs } from "./lateness.ts";
 
 export interface CallKind {
@@ -28,34 +28,45 @@ const paths: readonly string[] = [
 ];
 
 export function priorityOf(group: ReplicaGroupClient, call: CallKind): Priority {
-  const { id, path, isPrompt, isReport, isDescription, hasRequests, via } = call;
-  const { health, known } = group;
-  // Each of these calls is made once, and its timeout would pass while it waits.
-  if (!paths.includes(path) || isDescription === true) return { isLimited: false };
-  // Before a group is found, the request may have to create one, which needs all connections.
-  const isLimited = known.leader.presence === "group";
-  const isUrgent = hasRequests === true && isReport !== true && via === undefined;
-  if (isPrompt !== true && isReport !== true) return { isLimited, isUrgent };
-  const isSpare = (startMs: number, next: Priority): boolean => {
-    const overdueMs = Date.now() - startMs - dueMs(group, id, "late");
-    // A search repeats its leader checks. A replica that may only be starting gets its time, unless a request can leave.
-    if (path === replicaPaths.checkLeader)
-      return (
-        (next.isLimited && next.isUrgent === true) ||
-        (overdueMs >= 0 && health.waitingMs(id) >= maxColdStartMs + maxDelayMs)
-      );
-    // The leader has the results too, but may need a cold start and a slow disk for them.
-    if (isReport === true) return overdueMs >= maxColdStartMs;
-    if (overdueMs < 0) return false;
-    const isSilent = health.isUnreachable(id);
-    const { voters } = group;
-    // Another voter of the group has overtaken this one, which a read may still need.
-    const hasGroup = known.leader.presence === "group";
-    if (hasGroup && voters.some((voter) => health.hasRespondedSince(voter.id, startMs)))
-      return hasRequests !== true || (isSilent && known.leader.id !== id);
-    // All replicas may be far, so the calls to a majority, and to at least three voters, stay open.
-    const position = voters.findIndex((voter) => voter.id === id);
-    return isSilent && position > Math.max(2, voters.length / 2);
-  };
-  return { isLimited, isUrgent, isSpare };
+  // Each other call is made once, and its timeout would pass while it waits.
+  if (!paths.includes(call.path) || call.isDescription === true) return { rank: "unlimited" };
+  const rank = rankOf(group, call);
+  if (call.isPrompt !== true && call.isReport !== true) return { rank };
+  return { rank, isSpare: (open, next) => isSpare(group, call, open, next) };
+}
+
+/** True if a replica has owed a response for longer than the start or creation of an object takes. */
+const isHanging = ({ health }: ReplicaGroupClient, id: string): boolean =>
+  health.waitingMs(id) >= maxCreationMs + maxDelayMs;
+
+function rankOf(group: ReplicaGroupClient, call: CallKind): Priority["rank"] {
+  if (call.path === replicaPaths.checkLeader && isHanging(group, call.id)) return "low";
+  // The request may have to create the group, which needs all connections.
+  if (group.known.leader.presence !== "group") return "unlimited";
+  const isAttempt = call.hasRequests === true && call.isReport !== true && call.via === undefined;
+  return isAttempt ? "urgent" : "usual";
+}
+
+function isSpare(
+  group: ReplicaGroupClient,
+  { id, path, isReport, hasRequests }: CallKind,
+  { startMs, isOvertaken }: OpenCall,
+  next: Priority,
+): boolean {
+  const { health, known, voters } = group;
+  const overdueMs = Date.now() - startMs - dueMs(group, id, "late");
+  // A search repeats its leader checks.
+  if (path === replicaPaths.checkLeader)
+    return (
+      next.rank === "urgent" || (isHanging(group, id) && (next.rank !== "low" || overdueMs >= 0))
+    );
+  // The leader has the results too, but may need a cold start and a slow disk for them.
+  if (isReport === true) return overdueMs >= maxColdStartMs;
+  if (overdueMs < 0) return false;
+  const isSilent = health.isUnreachable(id);
+  // A probe is needless once another voter has responded, but a read may need this one.
+  if (isOvertaken && known.leader.presence === "group")
+    return hasRequests !== true || (isSilent && known.leader.id !== id);
+  // All replicas may be far, so the calls to a majority, and to at least three voters, stay open.
+  return isSilent && voters.findIndex((voter) => voter.id === id) > Math.max(2, voters.length / 2);
 }

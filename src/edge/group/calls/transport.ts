@@ -117,12 +117,13 @@ async function callDirect<T>(group: ReplicaGroupClient, call: Call): Promise<T> 
   const { id, path, deadline, body } = call;
   const method = path === replicaPaths.status ? "GET" : "POST";
   const init = { path, method, ...(body && { body: toBytes(body) }) };
+  const mayWait = group.connections.isFull;
   const response = await group.connections.use(
     deadline.signal,
     priorityOf(group, call),
     (signal) => {
       const fetching = fetchFrom(group, id, { ...init, signal });
-      if (call.isPrompt === true) reportFailure(group, call, fetching);
+      if (call.isPrompt === true) reportFailure(group, call, fetching, mayWait);
       return fetching;
     },
   );
@@ -138,16 +139,22 @@ async function callDirect<T>(group: ReplicaGroupClient, call: Call): Promise<T> 
   throw errorOfStatus(group, call, response.status, new TextDecoder().decode(bytes));
 }
 
-/** Tells the record of a replica if a prompt call fails or becomes silent. */
+/**
+ * Tells the record of a replica if a prompt call fails or becomes silent.
+ *
+ * @param mayWait true if the call may have to wait until the cold start of another replica frees a connection.
+ */
 function reportFailure(
   group: ReplicaGroupClient,
   { id, deadline }: Call,
   call: Promise<unknown>,
+  mayWait: boolean,
 ): void {
   const { health } = group;
   const startMs = Date.now();
   health.notePromptCall(id);
-  const timer = setTimeout(() => health.noteFailure(id, startMs, true), dueMs(group, id, "silent"));
+  const silentMs = dueMs(group, id, "silent") + (mayWait ? maxColdStartMs : 0);
+  const timer = setTimeout(() => health.noteFailure(id, startMs, true), silentMs);
   call.then(
     () => clearTimeout(timer),
     (error: unknown) => {
