@@ -85,12 +85,23 @@ test("An isolate sends no write to a leader that it knows to be replaced", () =>
 describe("With batchers and slow cold starts", () => {
   const options = { regions, vars: { ...vars, BATCHERS: "on" } };
 
+  const five: Region[] = [...regions, "eeur", "apac-se"];
+
   test.each(["put", "transaction"])("a %s creates a store with five replicas", (kind) => {
-    const five: Region[] = [...regions, "eeur", "apac-se"];
-    const world = new GeographySimulation({ ...options, regions: five, coldStartMs: 700 });
+    const slow = { regions: five, coldStartMs: 700, requestConnections: Infinity };
+    const world = new GeographySimulation({ ...options, ...slow });
     return world.run(async () => {
       if (kind === "put") await world.succeed("oc", "PUT", "/keys/n", { body: "1" });
       else await increment(world, "oc");
+      expect(await counterOf(world)).toBe("1");
+    });
+  });
+
+  // Twelve objects have to start, and six connections make that take longer than the default timeout.
+  test("[W4] a put creates that store within 6 s with six connections", () => {
+    const world = new GeographySimulation({ ...options, regions: five, coldStartMs: 700 });
+    return world.run(async () => {
+      await world.succeed("oc", "PUT", "/keys/n?timeout=6000", { body: "1" });
       expect(await counterOf(world)).toBe("1");
     });
   });

@@ -76,7 +76,7 @@ test("[W4] The first put into a new store ends no call to an object that is bein
 
 test("One scrape covers namespaces with different silent regions if their calls have not waited", () => {
   const names = ["a", "b", "c", "d", "e"];
-  return new Tenants({ connections: Infinity }).run(names, async (store) => {
+  return new Tenants({ requestConnections: Infinity }).run(names, async (store) => {
     for (const [id, name] of ["3a", "3b", "2c"]) store.world.replica(id!, name).strike("silent");
     expect(await store.scrape()).toMatchObject({
       store_namespaces: 5,
