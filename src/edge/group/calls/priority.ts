@@ -21,15 +21,15 @@ export interface CallKind {
 }
 
 /** The calls that serve the requests of clients, or find the leader for them. */
-const paths: readonly string[] = [
+const paths: ReadonlySet<string> = new Set([
   replicaPaths.client,
   replicaPaths.relay,
   replicaPaths.checkLeader,
-];
+]);
 
 export function priorityOf(group: ReplicaGroupClient, call: CallKind): Priority {
   // Each other call is made once, and its timeout would pass while it waits.
-  if (!paths.includes(call.path) || call.isDescription === true) return { rank: "unlimited" };
+  if (!paths.has(call.path) || call.isDescription === true) return { rank: "unlimited" };
   const rank = rankOf(group, call);
   if (call.isPrompt !== true && call.isReport !== true) return { rank };
   return { rank, isSpare: (open, next) => isSpare(group, call, open, next) };
