@@ -8,6 +8,7 @@
  *
  * All late calls of an isolate share the leader checks. These checks wake no quiescent group whose leader works (G8).
  */
+import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
 import { ExpectedError } from "../../../protocol/error-log.ts";
 import { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
@@ -129,6 +130,23 @@ export function mayBeStarting(group: ReplicaGroupClient, leader: string): boolea
     Date.now() >= health.startedMs(id) - leadMs(id) + writeMs + 2 * startingMs;
   if (!mayBeEvicted(group, leader) && !isPastStart(leader)) return true;
   return !voters.some(({ id }) => id !== leader && isPastStart(id));
+}
+
+/**
+ * True while the time in which a request has found the leader explains the wait for its first attempt. A leader or a follower that
+ * the request has only just heard of needs a cold start of its own, and an edge may not know its distances.
+ */
+export function isExplainedBySearch(
+  { health, voters, clientRegion }: ReplicaGroupClient,
+  leader: string,
+  searchMs: number,
+  waitedMs: number,
+): boolean {
+  const isCalledWithOthers = health.waitingMs(leader) >= waitedMs + searchMs / 2;
+  const writeMs = writeMsViaLeader(voters, leader, clientRegion) + 2 * startingMs;
+  return (
+    !isCalledWithOthers && waitedMs < distanceFactor * Math.min(searchMs, maxColdStartMs) + writeMs
+  );
 }
 
 /** False if election timeouts are so short, as in a local cluster, that they replace a leader before a leader check could. */
