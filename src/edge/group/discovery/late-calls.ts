@@ -10,6 +10,7 @@
  */
 import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
 import { ExpectedError } from "../../../protocol/error-log.ts";
+import type { Member } from "../../../raft/types.ts";
 import { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { writeMsViaLeader } from "../known/fastest-follower.ts";
@@ -133,20 +134,18 @@ export function mayBeStarting(group: ReplicaGroupClient, leader: string): boolea
 }
 
 /**
- * True while the time in which a request has found the leader explains the wait for its first attempt. A leader or a follower that
- * the request has only just heard of needs a cold start of its own, and an edge may not know its distances.
+ * Returns the time in which the first attempt of a request gets no copy, in ms. A voter that the request has only just heard of needs a
+ * cold start of its own, and an edge may not know its distances. The time in which it has found the leader estimates both.
  */
-export function isExplainedBySearch(
-  { health, voters, clientRegion }: ReplicaGroupClient,
-  leader: string,
-  searchMs: number,
-  waitedMs: number,
-): boolean {
-  const isCalledWithOthers = health.waitingMs(leader) >= waitedMs + searchMs / 2;
+export function copyDelayMs(group: ReplicaGroupClient, leader: string, searchMs: number): number {
+  const { health, voters, clientRegion } = group;
+  const isCalledLate = ({ id }: Member): boolean =>
+    mayBeEvicted(group, id) &&
+    !health.hasRespondedSince(id, Date.now() - searchMs) &&
+    health.waitingMs(id) < searchMs / 2;
+  if (clientRegion !== null && !voters.some(isCalledLate)) return 0;
   const writeMs = writeMsViaLeader(voters, leader, clientRegion) + 2 * startingMs;
-  return (
-    !isCalledWithOthers && waitedMs < distanceFactor * Math.min(searchMs, maxColdStartMs) + writeMs
-  );
+  return distanceFactor * Math.min(searchMs, maxColdStartMs) + writeMs;
 }
 
 /** False if election timeouts are so short, as in a local cluster, that they replace a leader before a leader check could. */
@@ -181,7 +180,9 @@ export function unlessReplaced<T>(
   const check = (): void => {
     timer = setTimeout(check, checkMs);
     endIfReplaced();
-    if (untilLateMs() > 0 || mayBeStarting(group, leader)) return;
+    // An edge that knows its distances has allowed for them, so the leader is late even if it has answered an earlier call.
+    const isExcused = group.clientRegion === null && untilLateMs() > 0;
+    if (isExcused || mayBeStarting(group, leader)) return;
     for (const { id } of group.voters)
       if (id !== leader) void calls.checkLeader(group, id).then(endIfReplaced);
   };
