@@ -60,8 +60,9 @@ function isSpare(
     return (
       next.rank === "urgent" || (isHanging(group, id) && (next.rank !== "low" || overdueMs >= 0))
     );
-  // The leader has the results too, but may need a cold start and a slow disk for them.
-  if (isReport === true) return overdueMs >= maxColdStartMs;
+  // The leader has the results too. A quiescent one may need a cold start and a slow flush before it even sends the entry.
+  const mayBeQuiescent = group.settings.quiesceAfterMs > 0 && !health.isActive;
+  if (isReport === true) return overdueMs >= (mayBeQuiescent ? maxColdStartMs : 0);
   if (overdueMs < 0) return false;
   const isSilent = health.isUnreachable(id);
   // A probe is needless once another voter has responded, but a read may need this one.

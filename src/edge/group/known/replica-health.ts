@@ -83,6 +83,11 @@ export class ReplicaHealth {
     return isWithin(minInMemoryMs, this.#writtenMs);
   }
 
+  /** True if a replica has just shown that the group is awake. */
+  get isActive(): boolean {
+    return isWithin(minInMemoryMs, this.#activeMs);
+  }
+
   wasCold(id: string): boolean {
     return this.#of(id).wasCold;
   }
