@@ -216,6 +216,13 @@ export function handle(
   }
 }
 
+const headers = new Headers();
+
 /** The parts of a response that the edge reads. */
 const responseOf = (bytes: Uint8Array): Response =>
-  ({ ok: true, status: 200, arrayBuffer: () => Promise.resolve(bytes) }) as unknown as Response;
+  ({
+    ok: true,
+    status: 200,
+    headers,
+    arrayBuffer: () => Promise.resolve(bytes),
+  }) as unknown as Response;
