@@ -84,3 +84,16 @@ test("One scrape covers namespaces with different silent regions if their calls 
     });
   });
 });
+
+test.each(["enam", "wnam", "weur"] as const)(
+  "[W4] The search of a new isolate in %s ends no read that is only as late as all others",
+  (from) => {
+    const world = new GeographySimulation({ regions: regions.slice(0, 3) });
+    return world.run(async () => {
+      await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
+      world.forget();
+      world.degrade({ from: "*", to: "*", callers: "edges", kind: "latency", degree: 500 });
+      expect((await world.succeed(from, "GET", "/keys/a?timeout=950")).text).toBe("1");
+    });
+  },
+);

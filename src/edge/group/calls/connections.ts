@@ -28,8 +28,8 @@ export interface Priority {
 
 export interface OpenCall {
   startMs: number;
-  /** True once another call of the request has got its response meanwhile. */
-  isOvertaken: boolean;
+  /** The time of the first response to another call of the request since then; null without one. */
+  overtakenMs: number | null;
 }
 
 interface Call extends Priority, OpenCall {
@@ -60,7 +60,7 @@ export class Connections {
     send: (signal: AbortSignal) => Promise<Response>,
   ): Promise<Response> {
     const end = priority.isSpare && new AbortController();
-    const call: Call = { ...priority, signal, end, startMs: 0, isOvertaken: false };
+    const call: Call = { ...priority, signal, end, startMs: 0, overtakenMs: null };
     this.#waiting.push(call);
     this.#waiting.sort((a, b) => ranks.indexOf(a.rank) - ranks.indexOf(b.rank));
     while (!signal.aborted && !(this.#waiting[0] === call && this.#makeRoom(call))) {
@@ -76,7 +76,7 @@ export class Connections {
     this.#open.add(call);
     try {
       const response = await send(end ? AbortSignal.any([signal, end.signal]) : signal);
-      for (const other of this.#open) other.isOvertaken = true;
+      for (const other of this.#open) other.overtakenMs ??= Date.now();
       return response;
     } finally {
       this.#open.delete(call);

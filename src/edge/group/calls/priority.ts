@@ -16,6 +16,8 @@ export interface CallKind {
   readonly via?: string | undefined;
   /** True if the call asks for the status of the replica. */
   readonly isDescription?: boolean | undefined;
+  /** True if the call only starts its replica, and asks it for the leader. */
+  readonly isProbe?: boolean;
   /** True if the call has requests of clients, unlike a probe or a confirmation. */
   readonly hasRequests?: boolean;
 }
@@ -49,8 +51,8 @@ function rankOf(group: ReplicaGroupClient, call: CallKind): Priority["rank"] {
 
 function isSpare(
   group: ReplicaGroupClient,
-  { id, path, isReport, hasRequests }: CallKind,
-  { startMs, isOvertaken }: OpenCall,
+  { id, path, isReport, isProbe, hasRequests }: CallKind,
+  { startMs, overtakenMs }: OpenCall,
   next: Priority,
 ): boolean {
   const { health, known, voters } = group;
@@ -65,9 +67,12 @@ function isSpare(
   if (isReport === true) return overdueMs >= (mayBeQuiescent ? maxColdStartMs : 0);
   if (overdueMs < 0) return false;
   const isSilent = health.isUnreachable(id);
-  // A probe is needless once another voter has responded, but a read may need this one.
-  if (isOvertaken && known.leader.presence === "group")
-    return hasRequests !== true || (isSilent && known.leader.id !== id);
+  if (overtakenMs !== null && known.leader.presence === "group") {
+    if (isProbe === true) return true;
+    // A read may need this voter, so it gets as much extra time as the first response has needed.
+    const isOverdue = Date.now() - overtakenMs >= dueMs(group, id, "late");
+    return isOverdue && (hasRequests !== true || (isSilent && known.leader.id !== id));
+  }
   // All replicas may be far, so the calls to a majority, and to at least three voters, stay open.
   return isSilent && voters.findIndex((voter) => voter.id === id) > Math.max(2, voters.length / 2);
 }
