@@ -7,7 +7,7 @@ import type { Command } from "../../src/kv/command.ts";
 export class CommandShapes {
   readonly shapes = new Set<string>();
   readonly #requestIds = new Set<string>();
-  /** Whether each part is empty, by upload and number. */
+  /** True for each empty part, by upload and number. */
   readonly #uploads = new Map<string, Map<number, boolean>>();
   /** The pieces of restores that have begun. */
   readonly #pieces = new Set<string>();
