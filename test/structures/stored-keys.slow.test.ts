@@ -53,11 +53,12 @@ const shapes = (keys: Stored[]): string[] =>
 test("Collections and queues write the recorded keys", () =>
   withStore(async ({ kv }) => {
     const keys = await write(kv);
-    // Release 0.5 ignores these additions: the first receipt of a job, and the time of a dead letter.
+    // Release 0.5 ignores these additions: the first receipt of a job, the owner of a claim, and the time of a dead letter.
     const expected = recorded();
     for (const key of expected) {
       const attempts = key.value === '"delayed"' ? 0 : "new";
       if (key.name.includes(":data/")) key.metadata = { receipt: `TIME/${attempts}/ID` };
+      if (/:due\/\d+\/1\//.test(key.name)) key.metadata = { owner: "ID" };
       if (key.name.includes(":dead/")) key.value = key.value.replace(/}$/, ',"failedAt":"DATE"}');
     }
     expect(shapes(keys)).toEqual(shapes(expected));

@@ -122,6 +122,9 @@ export class Transitions<Data> {
     const [{ kv, keys }, startMs] = [this, performance.now()];
     const [endMs, dueMs] = [startMs + timeoutMs, this.clock.latestMs + timeoutMs];
     const read = { consistency: "linearizable", signal } as const;
+    // Another consumer can compute the same receipts in the same millisecond.
+    const owner = crypto.randomUUID();
+    let isMarked = true;
     let claims = jobs.map((old) => {
       const receipt = toReceipt(Math.max(dueMs, old.dueMs), old.attempts + newAttempts, old.id);
       return { old, receipt, timeoutMs, endMs, json: "" };
@@ -133,22 +136,34 @@ export class Transitions<Data> {
         for (const { old, receipt } of claims) {
           const key = keys.due + old.text;
           txn.check({ key, exists: true });
-          txn.delete(key).put(keys.due + receipt.text, "");
+          txn.delete(key).put(keys.due + receipt.text, "", isMarked ? { metadata: { owner } } : {});
         }
         const { succeeded, results, failed } = await txn.commit();
         mayBeMine ||= succeeded;
-        const mine = succeeded ? claims : mayBeMine ? await this.#stored(claims, signal) : [];
-        await Promise.all(
+        const mine = succeeded
+          ? claims
+          : mayBeMine
+            ? await this.#stored(claims, isMarked ? [owner] : [owner, undefined], signal)
+            : [];
+        const isThere = await Promise.all(
           mine.map(async (claim, i) => {
+            const entry = results[i]?.op === "get" ? results[i].entry : undefined;
             const json =
-              results[i]?.op === "get" ? (results[i].entry?.value as string | null) : null;
-            claim.json = json ?? (await kv.get(keys.data(claim.old.id), read)) ?? "";
+              (entry?.value as string | null) ?? (await kv.get(keys.data(claim.old.id), read));
+            claim.json = json ?? "";
+            // A job without data was cancelled after its claim, unless the claim itself has found none.
+            return json !== null || (succeeded && entry === null);
           }),
         );
-        if (mine.length > 0) return mine;
+        if (mine.length > 0) return mine.filter((_, i) => isThere[i]);
         claims = claims.filter(({ old }) => !failed!.includes(keys.due + old.text));
       } catch (error) {
         mayBeMine ||= isRetryable(error) && error.outcome === "unknown";
+        // A full namespace accepts only a claim that adds no bytes.
+        if (isMarked && hasCode(error, "storage_full")) {
+          isMarked = false;
+          continue;
+        }
         if (!mayBeMine || performance.now() >= endMs || patience?.isOver(startMs)) throw error;
         if (isTransient(error)) patience?.report(error);
         await pauseAfter(error, failures++, signal);
@@ -159,11 +174,18 @@ export class Transitions<Data> {
 
   async #stored<Each extends Hold>(
     holds: Each[],
+    owners: readonly (string | undefined)[],
     signal: AbortSignal | undefined,
   ): Promise<Each[]> {
     const names = holds.map(({ receipt }) => this.keys.due + receipt.text);
-    const found = await this.kv.get(names, { consistency: "linearizable", signal });
-    return holds.filter((_, i) => found.get(names[i]!) === "");
+    const found = await this.kv.entry<{ readonly owner?: string }>(names, {
+      consistency: "linearizable",
+      signal,
+    });
+    return holds.filter((_, i) => {
+      const entry = found.get(names[i]!);
+      return entry?.value === "" && owners.includes(entry.metadata?.owner);
+    });
   }
 
   /** @throws QuorumKVError `invalid_record`. During a deployment, newer code may understand the job at its next attempt. */
