@@ -25,8 +25,8 @@ export interface Deadline {
   outcome: Outcome;
   /** The error of the last attempt. */
   cause?: QuorumKVError;
-  /** Ends the call with the error `timeout`. */
-  expire(): void;
+  /** Ends the call with the error `timeout`. `retryAfterMs` is a pause that `cause` asks for, and the call has not made. */
+  expire(retryAfterMs?: number): void;
 }
 
 const deadlines = new WeakMap<AbortSignal, Deadline>();
@@ -62,13 +62,14 @@ export async function withDeadline<Result>(
     endMs: Date.now() + ms,
     given,
     outcome: "not_applied",
-    expire() {
+    expire(retryAfterMs = 0) {
       const { cause, outcome } = deadline;
-      const message = `no result from ${address} within ${ms} ms${cause ? `: ${cause.message}` : ""}`;
+      const refusal = retryAfterMs > 0 ? ` (${cause!.code}, retry after ${retryAfterMs} ms)` : "";
+      const message = `no result from ${address} within ${ms} ms${refusal}${cause ? `: ${cause.message}` : ""}`;
       controller.abort(
         new QuorumKVError(
           outcome === "not_applied" ? message : afterUnknownAttempt(message),
-          { code: "timeout", outcome, retryable: true },
+          { code: "timeout", outcome, retryable: true, retryAfterMs },
           {},
           { cause },
         ),

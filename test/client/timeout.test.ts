@@ -245,6 +245,32 @@ describe.each(["a URL", "a binding"])("With %s", (source) => {
     });
   });
 
+  test.each([
+    [503, "overloaded", "not_applied"],
+    [500, "outcome_unknown", "unknown"],
+    [503, "unavailable", "not_applied"],
+  ])("a pause beyond the timeout is reported: %i %s", async (status, code, outcome) => {
+    const responses = [value(), problem(status, code, outcome, { "Retry-After": "12" })];
+    const { kv } = open(() => responses.shift()!, { timeout: 5 });
+    await kv.get("a");
+    const { error, ms } = await failureOf(kv.put("a", "1"));
+    expect(error).toMatchObject({ code: "timeout", outcome, status: 0, retryAfterMs: 12_000 });
+    expect(error.cause).toMatchObject({ code });
+    expect(error.message).toContain(`within 5000 ms (${code}, retry after 12000 ms): `);
+    expect(ms).toBe(0);
+  });
+
+  test("a pause that the call has made is not reported", async () => {
+    const responses: Respond[] = [
+      () => problem(503, "overloaded", "not_applied", { "Retry-After": "1" }),
+    ];
+    const { kv } = open((url, init) => (responses.shift() ?? silence)(url, init));
+    const { error, ms } = await failureOf(kv.put("a", "1", { timeout: 5 }));
+    expect(error).toMatchObject({ code: "timeout", outcome: "unknown", retryAfterMs: 0 });
+    expect(error.message).not.toContain("retry after");
+    expect(ms).toBe(5000);
+  });
+
   test("a long timeout extends the retries, unless retryMs is given", async () => {
     const read = (options: object) => failureOf(open(outage, options).kv.get("a", { timeout: 60 }));
     expect((await read({})).ms).toBeGreaterThan(55_000);

@@ -7,6 +7,7 @@ import { Scheduler } from "../simulation/scheduler.ts";
 import { type Capacity, costOfResponse, Thread } from "./capacity.ts";
 import { withLightBodies } from "./light-bodies.ts";
 import { WriteLedger } from "./traffic-loads.ts";
+import { countedCode } from "./traffic-results.ts";
 import { GeographySimulation } from "./world.ts";
 
 /** Runs a test in a world whose calls take only CPU time. `call` resolves with its latency, or with its error. */
@@ -125,3 +126,11 @@ test("the check after a run finds lost writes, doubled ones, and stored ones tha
       "refused was written 1 times instead of 0 to 0",
     ]);
   }));
+
+test("a timeout counts as an overload only if the refusal has ended the call", () => {
+  const cause = new QuorumKVError("", { code: "overloaded", retryAfterMs: 2000 });
+  const timeout = (retryAfterMs: number): QuorumKVError =>
+    new QuorumKVError("", { code: "timeout", retryAfterMs }, {}, { cause });
+  const errors = [cause, timeout(2000), timeout(0)];
+  expect(errors.map(countedCode)).toEqual(["overloaded", "overloaded", "timeout"]);
+});

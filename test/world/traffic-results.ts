@@ -1,4 +1,5 @@
 /** Turns the records of a run of traffic.ts into figures. */
+import type { QuorumKVError } from "../../src/client/index.ts";
 import type { Region } from "../../src/edge/group/regions.ts";
 import { workerDollars } from "../../src/protocol/prices.ts";
 import { dollarsOf } from "./bill.ts";
@@ -12,9 +13,13 @@ export interface ClientCall {
   readonly isGet: boolean;
   readonly startMs: number;
   readonly endMs: number;
-  /** The code of the error, or "ok". */
+  /** The `countedCode` of the error, or "ok". */
   readonly code: string;
 }
+
+/** A `timeout` counts as its cause if the call has ended because of that error's `Retry-After`. */
+export const countedCode = ({ code, retryAfterMs, cause }: QuorumKVError): string =>
+  code === "timeout" && retryAfterMs > 0 ? (cause as QuorumKVError).code : code;
 
 /** The totals at one moment. */
 export interface Sample {

@@ -15,6 +15,7 @@ import type { FailureMode, SimulatedObject } from "./object.ts";
 import { type Load, type Operation, trafficLoads, WriteLedger } from "./traffic-loads.ts";
 import {
   type ClientCall,
+  countedCode,
   type IntervalResult,
   resultBetween,
   type Sample,
@@ -307,7 +308,7 @@ class TrafficRun {
       failure = error;
     }
     if (written !== null) this.#ledgers.get(namespace)!.note(written, failure);
-    const code = failure?.code ?? "ok";
+    const code = failure === null ? "ok" : countedCode(failure);
     this.#calls.push({ region, isLinearizable, isGet, startMs, endMs: this.#nowMs, code });
   }
 

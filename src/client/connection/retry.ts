@@ -164,7 +164,7 @@ function pauseBeforeRetry(
   if (retryAtMs + minRetryMs + (remote?.travelMs ?? 0) > deadline.endMs) {
     // The deadline would cut the retry off, and so make its outcome unknown. A rate limit says more than `timeout`.
     if (error.status === 429) throw error;
-    deadline.expire();
+    deadline.expire(error.retryAfterMs);
   } else if (
     failingMs > maxSilentRetryMs &&
     hasCode(error, ...outageCodes) &&
