@@ -11,7 +11,7 @@ import { Pool } from "./pool.ts";
 import { measurePrices } from "./prices.ts";
 import { printPhases, printSeries } from "./print.ts";
 import { defaultIsolates, measureRows } from "./report.ts";
-import { type Row, rows } from "./rows.ts";
+import { failureSeeds, type Row, rows } from "./rows.ts";
 import type { Run, Scenario } from "./scenario.ts";
 import { simulate } from "./simulate.ts";
 import { registryRows, tokenPriceRows } from "./token-rows.ts";
@@ -22,7 +22,7 @@ const { values } = parseArgs({
     slowdown: { type: "string" },
     // The table of goals.
     only: { type: "string", multiple: true },
-    seeds: { type: "string", default: "1" },
+    seeds: { type: "string" },
     seconds: { type: "string" },
     jobs: { type: "string", default: "1" },
     // One scenario.
@@ -112,6 +112,13 @@ async function runScenario(scenario: Scenario): Promise<void> {
   if (result.violations.length > 0) process.exitCode = 1;
 }
 
+function describeSeeds(seeds: number | null): string {
+  if (seeds === null)
+    return `The rows about overload, jumps, failures and deployments show the worst of ${failureSeeds} seeds for each figure. The other rows and the chart use one seed.`;
+  if (seeds === 1) return "The rows and the chart use one seed.";
+  return `The rows show the worst of ${seeds} seeds for each figure. The chart uses one seed.`;
+}
+
 async function runRows(): Promise<void> {
   const { only } = values;
   const all = [...rows, ...applicationRows, ...registryRows, ...tokenPriceRows];
@@ -120,7 +127,7 @@ async function runRows(): Promise<void> {
   );
   if (chosen.length === 0)
     throw new Error(`--only must name one of ${all.map(({ id }) => id).join(", ")}`);
-  const seeds = positive("seeds", values.seeds, 1);
+  const seeds = values.seeds === undefined ? null : positive("seeds", values.seeds, 1);
   const seconds = values.seconds === undefined ? undefined : positive("seconds", values.seconds, 1);
   const pool = new Pool(positive("jobs", values.jobs, 1));
   const run: Run = async (scenario) => {
@@ -141,7 +148,7 @@ async function runRows(): Promise<void> {
       await drawLoadCharts(run, { isolates, seed: 1 }),
     );
     const image = "![Goodput and latency by offered load, and goodput around a failure](load.svg)";
-    const conditions = `Simulated with ${isolates.toLocaleString("en-US")} isolates; ${seeds === 1 ? "one seed" : `the worst of ${seeds} seeds`}.`;
+    const conditions = `Simulated with ${isolates.toLocaleString("en-US")} isolates. ${describeSeeds(seeds)}`;
     writeMeasured("reference/load.md", `${image}\n\n${conditions}\n\n${measured}`);
     const options = { slowdown: null, isolates: null, seconds, seeds: 3 };
     writeMeasured(

@@ -11,7 +11,8 @@ export interface ReportOptions {
   /** Null for the isolates of each row. */
   readonly isolates: number | null;
   readonly seconds: number | undefined;
-  readonly seeds: number;
+  /** Null for the seeds of each row. */
+  readonly seeds: number | null;
 }
 
 function isMet({ value, goal }: Figure): boolean {
@@ -35,7 +36,7 @@ async function measureRow(row: Row, run: Run, options: ReportOptions): Promise<s
   const slowdown = options.slowdown ?? row.slowdown;
   const isolates = options.isolates ?? row.isolates ?? defaultIsolates;
   const bySeed = await Promise.all(
-    Array.from({ length: options.seeds }, (_, i) =>
+    Array.from({ length: options.seeds ?? row.seeds ?? 1 }, (_, i) =>
       row.measure(run, { slowdown, isolates, seed: i + 1 }, options.seconds),
     ),
   );

@@ -24,6 +24,8 @@ export interface Row {
   readonly slowdown: number;
   /** The isolates unless `--isolates` sets a number. The default is 1,000. */
   readonly isolates?: number;
+  /** The seeds unless `--seeds` sets a number. The default is 1. */
+  readonly seeds?: number;
   /** @param seconds the length of the measurement, if `--seconds` sets one. */
   readonly measure: (
     run: Run,
@@ -38,6 +40,9 @@ export const figure = (
   unit: Figure["unit"],
   ...goal: Goal | []
 ): Figure => ({ name, value, unit, goal: goal.length === 0 ? null : goal });
+
+/** The results of failures and overload vary so much that one seed cannot tell a regression from chance. */
+export const failureSeeds = 3;
 
 const count = (value: number): string => value.toLocaleString("en-US");
 
@@ -64,6 +69,7 @@ const overload: Row = {
   id: "overload",
   title: "puts at three times the peak goodput, for 4 s",
   slowdown: heavySlowdown,
+  seeds: failureSeeds,
   measure: async (run, conditions) => {
     const steps = (await run(staircase("puts", conditions))).phases;
     const peak = Math.max(1, ...steps.map(({ goodput }) => goodput));
@@ -106,6 +112,7 @@ const jump = (slowdown: number): Row => ({
   id: `jump${slowdown > 1 ? "-slow" : ""}`,
   title: `a jump from ${100 / slowdown} to ${count(2000 / slowdown)} requests a second`,
   slowdown,
+  seeds: failureSeeds,
   measure: async (run, conditions) => {
     const phases = [
       { perSecond: 100, seconds: 1 },
@@ -137,6 +144,7 @@ const survival = (event: keyof typeof failureTitles, perSecond: number, slowdown
   id: `${event}-${perSecond}${slowdown > 1 ? "-slow" : ""}`,
   title: `${failureTitles[event]} at ${count(perSecond / slowdown)} requests a second`,
   slowdown,
+  seeds: failureSeeds,
   measure: async (run, conditions) => {
     const phase = (await run(failure(event, perSecond, conditions))).phases.at(-1)!;
     // The successes of the other regions would hide the gap of the region whose batchers have died.
