@@ -1,4 +1,4 @@
-/** One workerd: the present code opens the state that replicas of a release have stored. */
+/** One workerd for each release: the present code opens the state that replicas of a release have stored. */
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -38,7 +38,14 @@ import { Workerd } from "../support/workerd.ts";
 
 const textOf = (body: unknown): string => (typeof body === "string" ? body : JSON.stringify(body));
 
-describe.each(releases)("the state stored by release %s", (release) => {
+// Each erasure of `default` waits a minute for an unfinished upload to expire, so the releases run concurrently.
+// Vitest's `maxConcurrency` limits the number of processes.
+describe.concurrent.each(releases)("release %s", (release) => {
+  describe("its stored state", { concurrent: false }, () => defineTests(release));
+});
+
+/** The tests share one store, and depend on their order. */
+function defineTests(release: (typeof releases)[number]): void {
   const recording = join(import.meta.dirname, `../fixtures/release-${release}`);
   const state = JSON.parse(readFileSync(join(recording, "state.json"), "utf8")) as StoredState;
   const namespaces: Readonly<Record<string, StoredNamespace>> = { default: state, ...state.others };
@@ -48,8 +55,8 @@ describe.each(releases)("the state stored by release %s", (release) => {
   let client: PatientClient;
 
   async function start(secrets: Readonly<Record<string, string>> = {}): Promise<void> {
-    const [port] = await freePorts(1);
     const script = withoutJurisdictions(await bundleWorker(null));
+    const [port] = await freePorts(1);
     workerd = new Workerd({
       folder,
       port: port!,
@@ -274,4 +281,4 @@ describe.each(releases)("the state stored by release %s", (release) => {
       expect(await json(response)).toEqual({ revoked: [{ id: revoked }] });
     });
   }
-});
+}
