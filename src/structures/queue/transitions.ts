@@ -131,8 +131,10 @@ export class Transitions<Data> {
     });
     for (let failures = 0, mayBeMine = false; claims.length > 0;) {
       try {
-        const txn: Transaction = kv.txn({ signal });
-        for (const { old } of claims) txn.get(keys.data(old.id), "text");
+        // Without a mark, only the store's record of the response identifies the claim. That record must stay small.
+        const once = isMarked ? {} : { idempotencyKey: `${owner}-${claims.length}` };
+        const txn: Transaction = kv.txn({ signal, ...once });
+        if (isMarked) for (const { old } of claims) txn.get(keys.data(old.id), "text");
         for (const { old, receipt } of claims) {
           const key = keys.due + old.text;
           txn.check({ key, exists: true });
@@ -143,7 +145,7 @@ export class Transitions<Data> {
         const mine = succeeded
           ? claims
           : mayBeMine
-            ? await this.#stored(claims, isMarked ? [owner] : [owner, undefined], signal)
+            ? await this.#stored(claims, owner, signal)
             : [];
         const isThere = await Promise.all(
           mine.map(async (claim, i) => {
@@ -174,7 +176,7 @@ export class Transitions<Data> {
 
   async #stored<Each extends Hold>(
     holds: Each[],
-    owners: readonly (string | undefined)[],
+    owner: string,
     signal: AbortSignal | undefined,
   ): Promise<Each[]> {
     const names = holds.map(({ receipt }) => this.keys.due + receipt.text);
@@ -182,10 +184,7 @@ export class Transitions<Data> {
       consistency: "linearizable",
       signal,
     });
-    return holds.filter((_, i) => {
-      const entry = found.get(names[i]!);
-      return entry?.value === "" && owners.includes(entry.metadata?.owner);
-    });
+    return holds.filter((_, i) => found.get(names[i]!)?.metadata?.owner === owner);
   }
 
   /** @throws QuorumKVError `invalid_record`. During a deployment, newer code may understand the job at its next attempt. */
