@@ -311,8 +311,9 @@ export const coreMutants: readonly Mutant[] = [
     name: "poke-deposes-the-leader",
     what: "a follower that gets a leader check takes its leader for hanging without a call of its own",
     in: "Follower.checkLeader",
-    find: "else this.#contactLeader()",
-    replace: "else this.reportUnreachable(this.#leader, false, true)",
+    find: "this.#contactLeader()",
+    replace:
+      "this.#leader === null ? this.#contactLeader() : this.reportUnreachable(this.#leader, false, true)",
   },
   {
     name: "old-leader-in-a-new-term",

@@ -67,4 +67,13 @@ export const loadMutants: readonly PlatformMutant[] = [
     caughtBy: "test/raft/follower/follower.test.ts",
     named: "[E26]",
   },
+  {
+    name: "answered-contact-stays-pending",
+    what: "a follower ignores leader checks for a second after its leader has answered a contact",
+    in: "FetchTransport.#exchange",
+    find: "messages.some(isContact) && !isSuperseded",
+    replace: "false",
+    caughtBy: "test/service/failover/leader-checks.slow.test.ts",
+    named: "once it is dead",
+  },
 ];

@@ -44,22 +44,21 @@ export const leaderHint = (
   raft: Context & { readonly leader: NodeId | null; readonly isInactive: boolean },
 ): NodeId | null => raft.leader ?? (raft.isInactive ? probableLeader(raft) : null);
 
-/** A follower's call to its leader, which has not been heard since. */
+/** A follower's call to its leader, which has neither answered nor been heard since. */
 export class LeaderContact {
+  readonly to: NodeId;
   readonly #context: Context;
   readonly #sentMs: number;
   /** The last request that was ignored meanwhile to protect the leader. */
   #ignored: PreVoteRequest | null = null;
 
-  constructor(context: Context) {
+  constructor(context: Context, to: NodeId) {
+    this.to = to;
     this.#context = context;
     this.#sentMs = context.nowMs;
   }
 
-  /**
-   * True if the host has had ample time to report a loss. Either the leader has responded, or this
-   * machine was suspended and the response may be waiting.
-   */
+  /** True if the host has had ample time for its report. This machine may have been suspended, and the response may be waiting. */
   get isOutdated(): boolean {
     const { nowMs, config } = this.#context;
     return nowMs - this.#sentMs >= 2 * config.contactTimeoutMs;

@@ -279,6 +279,16 @@ describe("a follower whose leader has ended", () => {
     expect(n1.checkLeader()).toEqual([contact]);
   });
 
+  test("[E20] contacts its leader again once that leader has answered, without a heartbeat", () => {
+    const n1 = follower();
+    n1.checkLeader();
+    n1.step({ type: "contactAnswered", node: "n3" });
+    expect(n1.checkLeader()).toEqual([]);
+    expect(n1.step({ type: "contactAnswered", node: "n2" })).toEqual([]);
+    expect(n1.checkLeader()).toEqual([contact]);
+    expect(n1.checkLeader()).toEqual([]);
+  });
+
   test("[E20] campaigns at once, long before its election timeout", () => {
     const n1 = follower();
     expect(n1.isDown("n3")).toEqual([]);
@@ -362,6 +372,16 @@ describe("a follower whose leader hangs", () => {
     n1.receive("n2->n1 appendEntriesRequest t1 prev 0/0 commit 0");
     n1.wait(30);
     expect(n1.unreachable("n2")).toEqual([]);
+  });
+
+  test("[E24] [E8] takes an answer neither for a timeout nor for a heartbeat", () => {
+    const n1 = contacting(3);
+    const deadline = n1.raft.nextDeadlineMs;
+    n1.wait(10);
+    expect(n1.step({ type: "contactAnswered", node: "n2" })).toEqual([]);
+    expect(n1.unreachable("n2")).toEqual([]);
+    expect(n1.receive("n3->n1 preVoteRequest t2 last 0/0")).toEqual([]);
+    expect(n1.raft.nextDeadlineMs).toBe(deadline);
   });
 
   test("[E24] [E8] leader checks alone neither start an election nor end the protection", () => {
