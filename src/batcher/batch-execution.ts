@@ -18,21 +18,10 @@ import { isCallerLimit } from "../protocol/platform-errors.ts";
 import { isRefusedBatch } from "../edge/compat/refusals.ts";
 import { Deadline, pause } from "../edge/deadline.ts";
 import { Problem } from "../edge/problem.ts";
-import {
-  type Attempt,
-  isAmbiguous,
-  isFinalResult,
-  withoutResponse,
-} from "../edge/group/attempt.ts";
+import { type Attempt, isFinalResult, withoutResponse } from "../edge/group/attempt.ts";
 import { deliver, failedAttempt } from "../edge/group/attempts/deliver.ts";
 import { findRelay } from "../edge/group/calls/find-relay.ts";
-import {
-  dueMs,
-  isLate,
-  maxDelayMs,
-  mayBeEvicted,
-  startingMs,
-} from "../edge/group/calls/lateness.ts";
+import { dueMs, isLate, maxDelayMs } from "../edge/group/calls/lateness.ts";
 import type { ReplicaGroupClient } from "../edge/group/calls/client.ts";
 import { sendClientBatch } from "../edge/group/calls/client-batch.ts";
 import { checkOtherVoters } from "../edge/group/discovery/late-calls.ts";
@@ -113,10 +102,8 @@ class BatchExecution {
     let last: Attempt | null = null;
     // A call can outlast its requests. The route must still learn of its loss, or the next batch would call the same replica.
     while (!this.isComplete || last?.result.type === "lost") {
-      const startMs = Date.now();
       const target: ReplicaTarget | null = await route(last);
       if (last !== null && last.result.type !== "dropped") this.#pace.noteFailover();
-      if (target !== null) this.#returnLateWrites(target.replica, Date.now() - startMs);
       this.#returnOldFloors();
       if (target === null || this.isComplete || !this.progress.hasTime()) break;
       last = await this.#attemptUntilServed(target);
@@ -130,28 +117,6 @@ class BatchExecution {
       if (!held.hasUncheckedFloor || held.mayBeApplied) continue;
       const refusal = refusalOfFloor(held.request, this.#group.known.sequence ?? 0);
       if (refusal !== null) held.end(refusal);
-    }
-  }
-
-  /**
-   * Returns the writes whose hold time would end during a further cold start, which would make them ambiguous. Their edges
-   * send them again with a new hold time, and the leader is known by then.
-   *
-   * @param searchMs the time in which the leader was found, as an estimate of a cold start.
-   */
-  #returnLateWrites(leader: string, searchMs: number): void {
-    const group = this.#group;
-    const { voters, clientRegion, known } = group;
-    if (searchMs <= startingMs || known.leader.presence !== "group") return;
-    const isReady = (id: string): boolean => !mayBeEvicted(group, id);
-    if (isReady(leader) && voters.filter(({ id }) => isReady(id)).length > voters.length / 2)
-      return;
-    const callMs =
-      Math.min(searchMs, maxColdStartMs) + writeMsViaLeader(voters, leader, clientRegion);
-    for (const held of this.#open) {
-      const canBecomeAmbiguous = "requestId" in held.request && !held.mayBeApplied;
-      if (canBecomeAmbiguous && held.endMs < Date.now() + callMs)
-        held.end(withoutResponse("notSent"));
     }
   }
 
@@ -191,20 +156,16 @@ class BatchExecution {
 
   async #attempt(target: ReplicaTarget, signal: AbortSignal): Promise<Attempt> {
     const open = this.#open;
-    const wereAmbiguous = open.map(({ mayBeApplied }) => mayBeApplied);
-    for (const held of open) held.mayBeApplied = true;
-    const attempts = await this.#send(
-      target,
-      open.map(({ request }) => request),
-      signal,
-    );
+    for (const held of open) held.beginCall();
+    const attempts = await this.#send(target, open, signal);
     const isServed = attempts.some(({ result }) => isFinalResult(result));
     for (const [i, held] of open.entries()) {
       const attempt = attempts[i]!;
-      held.mayBeApplied = wereAmbiguous[i]! || isAmbiguous(attempt);
+      held.endCall(attempt);
       if (!retriedTypes.has(attempt.result.type)) held.end(attempt);
       // The replica has had no room for its result.
       else if (isServed && attempt.result.type === "dropped") held.turnAway(this.#pace);
+      else held.endIfLate();
     }
     return (
       attempts.find(
@@ -217,12 +178,14 @@ class BatchExecution {
 
   async #send(
     target: ReplicaTarget,
-    requests: readonly ClientRequest[],
+    open: readonly HeldRequest[],
     signal: AbortSignal,
   ): Promise<Attempt[]> {
     const group = this.#group;
+    const requests = open.map(({ request }) => request);
     const { replica, isMissing = false } = target;
-    const deadline = this.progress.deadline.within(this.progress.attemptMs).until(signal);
+    const waitMs = Math.max(this.progress.attemptMs, ...open.map(({ wait }) => wait.leftMs));
+    const deadline = this.progress.deadline.within(waitMs).until(signal);
     const sent = toBatch(requests, target);
     // The report of a follower would need a further connection, and confirmations only serve reads.
     const options = { deadline, isFirstAttempt: false, asksOthers: !("requestId" in sent[0]!) };

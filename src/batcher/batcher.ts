@@ -186,7 +186,7 @@ class Batcher {
     const refusal = isFirstAttempt ? refusalOfFloor(request, sequence) : null;
     if (refusal !== null) return refusal;
     const lane = this.#laneOf(request);
-    const held = new HeldRequest(request, holdMs, lane.pace.scanCost);
+    const held = new HeldRequest(request, holdMs, lane.pace.scanCost, holdMs + (call.graceMs ?? 0));
     held.hasUncheckedFloor = isFirstAttempt && this.#known.sequence === null;
     lane.add(held);
     this.#sendDueBatches();

@@ -2,7 +2,8 @@ import { isClientCommand } from "../kv/command.ts";
 import { dedupWindowSize } from "../kv/dedup/dedup-window.ts";
 import type { ClientRequest } from "../protocol/client.ts";
 import { costOf, isExpensive, isScan, smallCostOf } from "../protocol/cost.ts";
-import { type Attempt, withoutResponse } from "../edge/group/attempt.ts";
+import { Deadline } from "../edge/deadline.ts";
+import { type Attempt, isAmbiguous, withoutResponse } from "../edge/group/attempt.ts";
 import { requestBytes } from "../edge/group/calls/batchable.ts";
 
 /** Expresses a cost as a whole number of small requests. */
@@ -21,7 +22,7 @@ export const refusalOfFloor = (request: ClientRequest, sequence: number): Attemp
 /**
  * A request that a batcher holds until it has a result, or its time is over.
  *
- * Invariant: a request that has ended is never sent again, and its attempt says whether a call may have applied it.
+ * Invariant: a request is not sent after its end or its hold time, and its attempt says whether a call may have applied it.
  */
 export class HeldRequest {
   readonly request: ClientRequest;
@@ -30,19 +31,22 @@ export class HeldRequest {
   readonly weight: number;
   readonly isExpensive: boolean;
   readonly arrivedMs = Date.now();
-  /** The end of the hold time, at which the request ends without a result. */
+  /** The end of the hold time, at which the request ends without a result unless a call carries it. */
   readonly endMs: number;
+  /** The time for which the request waits for such a call. */
+  readonly wait: Deadline;
   readonly ended: Promise<Attempt>;
-  /** True while a call carries the request, and after a call that has had no definite result for it. */
-  mayBeApplied = false;
   /** True for a first attempt that has arrived before the batcher knew a sequence number. */
   hasUncheckedFloor = false;
   #hasEnded = false;
+  #isInCall = false;
+  #isLate = false;
+  #hasUnknownOutcome = false;
   readonly #resolve: (attempt: Attempt) => void;
-  readonly #timer: ReturnType<typeof setTimeout>;
+  #timer: ReturnType<typeof setTimeout>;
 
   /** @param scanCost the usual cost of a list or count, most of which meet far fewer keys than they could. */
-  constructor(request: ClientRequest, holdMs: number, scanCost = Infinity) {
+  constructor(request: ClientRequest, holdMs: number, scanCost = Infinity, waitMs = holdMs) {
     const { promise, resolve } = Promise.withResolvers<Attempt>();
     this.request = request;
     this.bytes = requestBytes(request);
@@ -50,9 +54,33 @@ export class HeldRequest {
     this.weight = weightOf(request, cost);
     this.isExpensive = isExpensive(request, cost);
     this.endMs = this.arrivedMs + holdMs;
+    this.wait = new Deadline(waitMs);
     this.ended = promise;
     this.#resolve = resolve;
-    this.#timer = setTimeout(() => this.end(withoutResponse("notSent")), holdMs);
+    this.#timer = setTimeout(() => {
+      this.#isLate = true;
+      if (this.#isInCall) this.#timer = setTimeout(() => this.endIfLate(), waitMs - holdMs);
+      else this.endIfLate();
+    }, holdMs);
+  }
+
+  /** True while a call carries the request, and after a call that has had no definite result for it. */
+  get mayBeApplied(): boolean {
+    return this.#isInCall || this.#hasUnknownOutcome;
+  }
+
+  beginCall(): void {
+    this.#isInCall = true;
+  }
+
+  endCall(attempt: Attempt): void {
+    this.#isInCall = false;
+    this.#hasUnknownOutcome ||= isAmbiguous(attempt);
+  }
+
+  /** Ends the request if its hold time is over. Its edge then checks the token, and sends it again. */
+  endIfLate(): void {
+    if (this.#isLate) this.end(withoutResponse("notSent"));
   }
 
   get hasEnded(): boolean {

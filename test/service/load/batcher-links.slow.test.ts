@@ -1,6 +1,7 @@
 /** Requests through a batcher succeed again after its calls to the leader, or to all replicas, get no response. */
-import { expect, test } from "vitest";
-import { inWorld } from "../../world/in-world.ts";
+import { describe, expect, test } from "vitest";
+import { inWorld, replicas } from "../../world/in-world.ts";
+import { GeographySimulation } from "../../world/world.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 
 /** With election timeouts this short, late writes send no leader checks (discovery/late-writes.ts). */
@@ -139,4 +140,48 @@ test("[F2] A batcher keeps its call if a relay is hardly faster", () =>
     await world.succeed("weur", "PUT", "/keys/a", { body: "2" });
     await world.pause(2000);
     expect(writes).toBe(1);
+  }));
+
+describe.each([200, 700, 900])("[N10] With cold starts of %i ms", (coldStartMs) => {
+  const vars = { BATCHERS: "on", SLEEP_AFTER_MS: "1000" };
+  const faults = {
+    "the link to the leader's region is cut": (world: GeographySimulation) =>
+      void world.degrade({ from: "wnam", to: "enam", isTwoWay: true, kind: "loss", degree: 1 }),
+    "the batchers of both regions reach no replica": (world: GeographySimulation) => {
+      for (const region of ["wnam", "enam"])
+        for (const { name } of world.replicas())
+          world.links.set(`shop/batcher-${region}-0 ${name}`, "request");
+    },
+  };
+  const cases = (Object.keys(faults) as (keyof typeof faults)[]).flatMap((fault) =>
+    ["GET", "PUT"].map((method) => [method, fault] as const),
+  );
+
+  test.each(cases)("a sleeping namespace serves a %s while %s", (method, fault) => {
+    const world = new GeographySimulation({ regions: replicas, seed: 5, coldStartMs, vars });
+    return world.run(async () => {
+      await world.succeed("weur", "PUT", "/keys/a", { body: "1" });
+      await world.pause(30_000);
+      faults[fault](world);
+      const init = method === "PUT" ? { body: "2" } : {};
+      expect((await world.ask("wnam", method, "/keys/a", init)).status).toBe(200);
+    });
+  });
+});
+
+test("[N10] A distant put creates a store although each cold start takes 950 ms", () => {
+  const vars = { BATCHERS: "on", SLEEP_AFTER_MS: "1000" };
+  const world = new GeographySimulation({ regions: replicas, coldStartMs: 950, vars });
+  return world.run(async () => {
+    expect((await world.ask("apac", "PUT", "/keys/a", { body: "1" })).status).toBe(201);
+  });
+});
+
+test("[N5] A get succeeds if each call from its region takes 3.8 s", () =>
+  inWorld({ coldStartMs: 0, vars: { BATCHERS: "on" } }, async (world) => {
+    await world.succeed("oc", "GET", "/keys/a");
+    await world.pause(1000);
+    for (const to of [...replicas, "apac-se"] as const)
+      world.degrade({ from: "oc", to, kind: "latency", degree: 3800 });
+    expect((await world.ask("oc", "GET", "/keys/a")).status).toBe(200);
   }));

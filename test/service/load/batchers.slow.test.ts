@@ -347,8 +347,10 @@ describe("Writes", () => {
   test("[N3] A write has an unknown outcome if its time ends during the call of a batcher", () =>
     withBatchers(async (world) => {
       const seen = observe(world);
-      for (const { name } of world.replicas())
+      for (const { name } of world.replicas()) {
         world.links.set(`shop/batcher-enam-0 ${name}`, "response");
+        world.links.set(`enam ${name}`, "request");
+      }
       const response = await increment(world, "enam", { timeout: "1s" });
       expect(seen.atBatchers[0]!.response.attempt.mayBeApplied).toBe(true);
       world.mend();
@@ -407,7 +409,59 @@ describe("Writes", () => {
       batcher.restart();
       const seen = observe(world);
       expect((await increment(world, "enam")).status).toBe(200);
+      // The edge has not waited for the batcher.
+      await world.pause(1000);
       expect([seen.atBatchers.length, seen.batches, seen.direct.length]).toEqual([1, [], 1]);
+    }));
+
+  /** Calls the batcher in enam with an increment, as an edge does that allows this grace after a hold time of 500 ms. */
+  async function incrementWithGrace(world: World, graceMs: number | undefined) {
+    const seen = observe(world);
+    await increment(world, "enam");
+    const { call } = seen.atBatchers[0]!;
+    const request = { ...call.request, requestId: "own" };
+    const sentMs = Date.now();
+    const body = toBytes({ ...call, request, sentMs, holdMs: 500, graceMs });
+    const response = await world.callObject("shop/batcher-enam-0", batcherPath, {
+      method: "POST",
+      body,
+    });
+    const { attempt } = fromBytes<BatcherResponse>(await response.arrayBuffer());
+    return [attempt.result.type, attempt.mayBeApplied ?? false, Date.now() - sentMs > 3000];
+  }
+
+  const isOwn = ({ requests }: ClientBatch) =>
+    requests.some((each) => "requestId" in each && each.requestId === "own");
+
+  test.each([
+    { graceMs: 3500, expected: ["transaction", false, true] },
+    { graceMs: 1000, expected: ["notSent", true, false] },
+    { graceMs: undefined, expected: ["notSent", true, false] },
+  ])(
+    "[N5] A batcher waits $graceMs ms longer for a call that it has sent",
+    ({ graceMs, expected }) =>
+      withBatchers(async (world) => {
+        interceptBatchers(async (batch, pass) => {
+          if (isOwn(batch)) await world.pause(3200);
+          return pass();
+        });
+        expect(await incrementWithGrace(world, graceMs)).toEqual(expected);
+      }),
+  );
+
+  test("[N5] A batcher does not repeat a call that fails after the hold time", () =>
+    withBatchers(async (world) => {
+      let calls = 0;
+      interceptBatchers(async (batch, pass) => {
+        if (!isOwn(batch)) return pass();
+        calls++;
+        await world.pause(600);
+        return refuse(batch, pass, "dropped");
+      });
+      expect([await incrementWithGrace(world, 3500), calls]).toEqual([
+        ["notSent", false, false],
+        1,
+      ]);
     }));
 });
 

@@ -45,6 +45,7 @@ export async function callBatcher(
     isFirstAttempt,
     sentMs: Date.now(),
     holdMs,
+    graceMs: Math.floor(holdShare * deadline.leftMs) - holdMs,
     ...(known.leader.id !== null &&
       !known.load.mayMakeExtraCalls && {
         leader: { id: known.leader.id, term: known.leader.term },

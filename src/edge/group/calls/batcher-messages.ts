@@ -17,8 +17,10 @@ export interface BatcherRequest {
   readonly isFirstAttempt: boolean;
   /** The edge's wall clock, as Unix time in ms. */
   readonly sentMs: number;
-  /** The time from `sentMs` within which the batcher responds, and after which it no longer sends the request, in ms. */
+  /** The time from `sentMs` after which the batcher no longer sends the request, in ms. */
   readonly holdMs: number;
+  /** The further time for which the batcher waits for a call that it has sent, in ms. Edges of 0.7 allow none. */
+  readonly graceMs?: number;
   /** The leader that the edge knows, which saves a new batcher the calls of a search. */
   readonly leader?: { readonly id: string; readonly term: number };
   /** The batcher accepts the report only if a replica responds to the request. */

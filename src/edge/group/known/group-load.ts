@@ -59,9 +59,9 @@ export class GroupLoad {
     return !this.#isEdge || !this.explainsDelays;
   }
 
-  /** False if a late call to a batcher gets no second one in another region. */
-  get mayHedgeBatchers(): boolean {
-    return !this.#expectsLongQueues && !this.#isStalled;
+  /** True if the edge calls the replicas itself beside a late batcher. Under load, that would only lengthen their queues. */
+  get mayBypassBatchers(): boolean {
+    return !this.explainsDelays && !this.#expectsLongQueues && !this.#isStalled;
   }
 
   /** False if a call that only saves time must be left out. */

@@ -3,25 +3,22 @@
  *
  * The first attempt goes to a random batcher of the nearest region. If that batcher fails, the next attempt goes to
  * another region. If a second one fails too, or a batcher declines the request, the edge calls the replicas itself.
+ * It also does that beside a late batcher, unless it knows of load.
  */
 import type { AcceptedState, ConsistencyLevel } from "../../../protocol/client.ts";
 import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
 import { isExpensive } from "../../../protocol/cost.ts";
 import { jurisdictionOf, systemNamespace } from "../../../protocol/limits.ts";
 import { jurisdictionHints } from "../../../protocol/replica-call.ts";
-import { type Deadline, pause } from "../../deadline.ts";
+import type { Deadline } from "../../deadline.ts";
 import { homeRegions } from "../../placement/choose.ts";
 import { isJustDeployed } from "../../env.ts";
 import { type Attempt, ifCompleted, isFinalResult } from "../attempt.ts";
-import { isBatchable } from "../calls/batchable.ts";
-import { isLate, maxDelayMs } from "../calls/lateness.ts";
-import { preloadVoters } from "../calls/preload.ts";
+import { canBeCopied, isBatchable } from "../calls/batchable.ts";
+import { maxDelayMs } from "../calls/lateness.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
-import { registryOf } from "../discovery/bootstrap.ts";
-import { hasReferral } from "../discovery/signposts.ts";
 import { isClientRetry, isWrite, type RequestDraft } from "../draft.ts";
 import type { Execution, Target } from "../attempts/execution.ts";
-import type { RequestProgress } from "../attempts/progress.ts";
 import { type Region, roundTripMs } from "../regions.ts";
 import type { Completed } from "../result.ts";
 import type { BatcherAddress } from "../known/batcher-address.ts";
@@ -35,6 +32,9 @@ const maxRegions = 2;
 const shedPauseMs = 400;
 
 const maxBackoffMs = 250;
+
+/** A cold start does not explain a longer call to a batcher, in ms. */
+const silentMs = maxDelayMs + maxColdStartMs;
 
 /** The longest time by which `askForLoad` delays a request, in ms. */
 const maxAskMs = 800;
@@ -95,7 +95,7 @@ export async function sendThroughBatchers(
   { level, accepts = level && acceptedBy(level) }: Staleness,
 ): Promise<Completed | null> {
   const { progress } = execution;
-  const { batchers, throttle, sequence, floorAge } = group.known;
+  const { batchers, load, throttle, sequence, floorAge } = group.known;
   const kind = kindOf(draft, accepts);
   const isTooExpensive = throttle.holdsBack(`expensive ${kind}`) && isExpensive(draft);
   if (throttle.holdsBack(kind) || isTooExpensive) throw progress.problem("overloaded");
@@ -103,8 +103,7 @@ export async function sendThroughBatchers(
   let lacksFloor =
     kind === "write" && !isClientRetry(draft) && (sequence === null || floorAge.isOld);
   let retries = 0;
-  let sentMs = 0;
-  let holdMs = 0;
+  let hasLateAttempt = false;
   // A shed call in the last region ends the request, since the replicas may be overloaded too.
   // A region that is cut off gives no evidence of that.
   const hasCutOffRegion = regionsOf(group).some((region) => batchers.isCutOff(region));
@@ -120,30 +119,38 @@ export async function sendThroughBatchers(
       if (type === "declined" || type === "missing" || isNear) return null;
       if (!isRegional && progress.isFatal(failed)) return null;
       if (type === "batcherShed") batchers.avoid(regions[0]!, shedPauseMs);
-      // A batcher that has used nearly all of its hold time in vain may be in a degraded region.
-      const isSlow =
-        type === "notSent" &&
-        regions.length > 1 &&
-        Date.now() - sentMs > Math.max(maxColdStartMs, holdMs - maxDelayMs);
-      if (isRegional || isSlow || batchers.avoids(regions[0]!)) regions.shift();
+      hasLateAttempt ||= failed.isLate === true;
+      if (hasLateAttempt && load.mayBypassBatchers) return null;
+      if (isRegional || batchers.avoids(regions[0]!)) regions.shift();
       else await progress.deadline.backOff(retries++, maxBackoffMs);
     }
-    if (regions.length === 0) return null;
-    const { batcher, asked } = lacksFloor
-      ? await fetchFirstFloor(group, regions, progress)
-      : { batcher: batchers.chooseIn(regions[0]!), asked: null };
-    const { region } = batcher;
-    if (region !== regions[0]) regions.reverse();
-    if (asked !== null && isRegionalFailure(asked)) return next(asked);
-    // No write was sent, so an overload leaves its outcome certain.
-    progress.throwIfFatal(asked);
+    const [region] = regions;
+    if (region === undefined) return null;
+    const batcher = batchers.chooseIn(region);
+    if (lacksFloor) {
+      const lateAtMs = Date.now() + roundTripMs(group.clientRegion ?? region, region) + maxDelayMs;
+      // Even a late response is worth the wait, since it can report load.
+      const limitMs = Math.min(load.mayBypassBatchers ? silentMs : Infinity, progress.attemptMs);
+      const asked = await fetchFloor(group, batcher, progress.deadline.within(limitMs));
+      // The batcher is starting or degraded. The replicas and the registry may need a cold start too.
+      if (Date.now() > lateAtMs && load.mayBypassBatchers) return null;
+      if (isRegionalFailure(asked)) return next(asked);
+      // No write was sent, so an overload leaves its outcome certain.
+      progress.throwIfFatal(asked);
+    }
     lacksFloor = false;
-    sentMs = Date.now();
-    holdMs = holdMsOf(progress.deadline.leftMs);
-    // While all batchers are slow, a second attempt would only add to their load.
-    const isSlow = progress.deadline.leftMs < 3 * batchers.slowestMs(region);
     const complete = (attempt: Attempt): Completed | null => completeAt(level, attempt);
-    return { batcher, accepts, complete, ...(isSlow && { waitMs: Infinity }) };
+    return { batcher, accepts, complete, waitMs: waitMsIn(region) };
+  };
+  /** The time after which an attempt is late, in ms. */
+  const waitMsIn = (region: Region): number => {
+    const { attemptMs, deadline } = progress;
+    if (load.mayBypassBatchers && canBeCopied(draft)) return Math.min(silentMs, attemptMs);
+    // While all batchers are slow, a further attempt would only add to their load.
+    const isSlow = hasLateAttempt || deadline.leftMs < 3 * batchers.slowestMs(region);
+    // After its hold time, a batcher in a degraded region can no longer repeat a lost call.
+    const holdMs = regions.length > 1 ? holdMsOf(deadline.leftMs) : Infinity;
+    return Math.min(holdMs, isSlow ? Infinity : attemptMs);
   };
   const last = await execution.run(next);
   // The batcher has found that there is no group, so the edge need not search for one again.
@@ -151,15 +158,6 @@ export async function sendThroughBatchers(
     group.known.leader.observeBatch({ ...last, results: [last.result] }, group.bootstrapReplicaId);
     // The group of a deleted namespace has a leader. An attempt at an outdated one could make the write ambiguous.
     group.known.leader.observeHint(last.servedBy.replica, last.servedBy.term);
-    // The batcher and the replicas may have needed a cold start each, and a third in sequence would leave too little time.
-    const prepareRegistry = async (isSlow: boolean): Promise<void> => {
-      // The next attempt takes its connection first.
-      await pause(0);
-      preloadVoters(registryOf(group), []);
-      // A new store needs the signposts of its registry too.
-      if (isSlow) await hasReferral(registryOf(group), "main", progress.deadline);
-    };
-    group.waitUntil(prepareRegistry(Date.now() - sentMs > maxColdStartMs));
   }
   if (last !== null && isFinalResult(last.result)) return completeAt(level, last);
   if (last?.result.type === "batcherShed" && hasCutOffRegion && progress.hasTime()) return null;
@@ -182,28 +180,6 @@ async function fetchFloor(
   const attempt = await callBatcher(group, batcher, null, { deadline, isFirstAttempt: true });
   if (attempt.sequence > 0) group.known.noteSequence(attempt.sequence, group.known.epoch);
   return attempt;
-}
-
-/** Also asks the second region if the first one is late, and returns the batcher that has responded first. */
-async function fetchFirstFloor(
-  group: ReplicaGroupClient,
-  [nearest, other]: readonly Region[],
-  progress: RequestProgress,
-): Promise<{ readonly batcher: BatcherAddress; readonly asked: Attempt }> {
-  const { batchers, load } = group.known;
-  const ask = async (region: Region) => {
-    const batcher = batchers.chooseIn(region);
-    return {
-      batcher,
-      asked: await fetchFloor(group, batcher, progress.deadline.within(progress.attemptMs)),
-    };
-  };
-  const first = ask(nearest!);
-  if (other === undefined || !load.mayHedgeBatchers) return first;
-  const lateMs = roundTripMs(group.clientRegion ?? nearest!, nearest!) + maxDelayMs;
-  if (!(await isLate(first, lateMs))) return first;
-  const second = ask(other).then((each) => (each.asked.result.type === "notSent" ? each : first));
-  return Promise.race([first, second]);
 }
 
 /** Expresses a consistency level as a bounded read, which can share a batch. */
