@@ -122,9 +122,11 @@ export class StoreScan {
       late,
     );
     const isCut = page.length < entries.length;
+    // The calls of the registry have waited behind those of the namespaces.
+    const isDoubtful = ofRegistry !== null && entries.length > 0 && hasFailed(ofRegistry);
     return {
       namespaces: page,
-      registry: ofRegistry,
+      registry: isDoubtful ? await examineRegistry(examination) : ofRegistry,
       rest: isCut ? { ...range, from: nextKey(entryKeyOf(page.at(-1)!.name)) } : rest,
     };
   }
