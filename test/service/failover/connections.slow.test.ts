@@ -97,3 +97,35 @@ test.each(["enam", "wnam", "weur"] as const)(
     });
   },
 );
+
+test.each([null, "silent"] as const)(
+  "The status reports no replica of the registry that has only waited for a connection (weur: %s)",
+  (fate) =>
+    new Tenants().run(
+      Array.from({ length: 12 }, (_, i) => `tenant-${10 + i}`),
+      async (store) => {
+        store.world.strikeRegion("weur", fate);
+        const { registry } = await store.page();
+        expect(registry?.replicas.map(({ reachable }) => reachable)).toEqual([true, true, !fate]);
+      },
+    ),
+);
+
+test("[W4] The hanging attempts of an import's finished batches give way to the next ones", () => {
+  const world = new GeographySimulation({ regions: regions.slice(0, 3), seed: 3 });
+  return world.run(async () => {
+    for (const from of ["enam", "weur", "weur"] as const)
+      await world.succeed(from, "PUT", "/keys/a", { body: "1" });
+    for (let n = 0; n < 20; n++) {
+      const then = Array.from({ length: 128 }, (_, i) => ({
+        op: "put",
+        key: `k${n}/${i}`,
+        value: "v",
+      }));
+      await world.succeed("enam", "POST", "/txn", { body: JSON.stringify({ then }) });
+    }
+    const body = (await world.succeed("enam", "GET", "/export")).text;
+    world.degrade({ from: "weur", to: "enam", callers: "edges", kind: "loss", degree: 0.3 });
+    expect((await world.succeed("weur", "POST", "/import", { body })).ms).toBeLessThan(5000);
+  });
+});

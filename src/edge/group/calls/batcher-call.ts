@@ -8,6 +8,7 @@ import { batcherIdOf, batcherPath, callReplica } from "../../../protocol/replica
 import type { Deadline } from "../../deadline.ts";
 import { type Attempt, hasResponse, withoutResponse } from "../attempt.ts";
 import type { ReplicaGroupClient } from "./client.ts";
+import type { Priority } from "./connections.ts";
 import type { BatcherAddress } from "../known/batcher-address.ts";
 import { type BatcherRequest, type BatcherResponse, batcherVersion } from "./batcher-messages.ts";
 import { maxDelayMs } from "./lateness.ts";
@@ -23,6 +24,8 @@ const holdShare = 0.9;
 
 /** The time for which an isolate avoids a region after a failed call, in ms. A call that hangs costs much more than an error. */
 const avoidMs = { error: 1000, timeout: 30_000 };
+
+const priority: Priority = { rank: "urgent", isSpare: ({ isOutlived }) => isOutlived === true };
 
 /** Returns the time for which a batcher may send a request whose attempt has `attemptMs`, in ms. */
 export const holdMsOf = (attemptMs: number): number =>
@@ -56,7 +59,7 @@ export async function callBatcher(
   let isSent = false;
   try {
     known.load.ownDemand.add(1);
-    const http = await group.connections.use(deadline.signal, { rank: "urgent" }, (signal) =>
+    const http = await group.connections.use(deadline.signal, priority, (signal) =>
       fetchFromBatcher(group, body, signal),
     );
     isSent = true;

@@ -30,6 +30,8 @@ export interface OpenCall {
   startMs: number;
   /** The time of the first response to another call of the request since then; null without one. */
   overtakenMs: number | null;
+  /** True once the read or write that has made the call has ended. */
+  isOutlived?: true;
 }
 
 interface Call extends Priority, OpenCall {
@@ -43,6 +45,7 @@ export class Connections {
   /** From the oldest call. */
   readonly #open = new Set<Call>();
   #waiting: Call[] = [];
+  #operations = 0;
 
   constructor(limit: number) {
     this.#limit = limit;
@@ -51,6 +54,14 @@ export class Connections {
   /** True if the platform may delay a further call. */
   get isFull(): boolean {
     return this.#open.size > this.#limit;
+  }
+
+  /** Follows a read or write. A request can run several at once, so their calls are outlived when the last one ends. */
+  follow<T>(operation: Promise<T>): Promise<T> {
+    this.#operations++;
+    return operation.finally(() => {
+      if (--this.#operations === 0) for (const call of this.#open) call.isOutlived = true;
+    });
   }
 
   /** Makes a call as soon as it has a connection: usually before this method returns. */

@@ -33,7 +33,6 @@ export function priorityOf(group: ReplicaGroupClient, call: CallKind): Priority 
   // Each other call is made once, and its timeout would pass while it waits.
   if (!paths.has(call.path) || call.isDescription === true) return { rank: "unlimited" };
   const rank = rankOf(group, call);
-  if (call.isPrompt !== true && call.isReport !== true) return { rank };
   return { rank, isSpare: (open, next) => isSpare(group, call, open, next) };
 }
 
@@ -51,11 +50,13 @@ function rankOf(group: ReplicaGroupClient, call: CallKind): Priority["rank"] {
 
 function isSpare(
   group: ReplicaGroupClient,
-  { id, path, isReport, isProbe, hasRequests }: CallKind,
-  { startMs, overtakenMs }: OpenCall,
+  { id, path, isPrompt, isReport, isProbe, hasRequests }: CallKind,
+  { startMs, overtakenMs, isOutlived }: OpenCall,
   next: Priority,
 ): boolean {
   const { health, known, voters } = group;
+  if (isPrompt !== true && isReport !== true)
+    return isOutlived === true && Date.now() - startMs >= dueMs(group, id, "silent");
   const overdueMs = Date.now() - startMs - dueMs(group, id, "late");
   // A search repeats its leader checks.
   if (path === replicaPaths.checkLeader)
