@@ -3,6 +3,7 @@ import type { PlatformMutant } from "./platform-mutants.ts";
 const history = "test/service/creation/default-history.slow.test.ts";
 const hanging = "test/service/failover/hanging-region.slow.test.ts";
 const routes = "test/service/creation/bootstrap-routes.slow.test.ts";
+const signposts = "test/service/creation/signposts.slow.test.ts";
 
 /** Errors in the creation of a namespace: its default history, and the replicas that the edge avoids. */
 export const creationMutants: readonly PlatformMutant[] = [
@@ -140,6 +141,33 @@ export const creationMutants: readonly PlatformMutant[] = [
     replace: "",
     caughtBy: hanging,
     named: "is silent, only",
+  },
+  {
+    name: "write-awaits-last-entry",
+    what: "a write waits for a hanging entry replica although the others have failed",
+    in: "askForLeader",
+    find: "++lost",
+    replace: "lost",
+    caughtBy: signposts,
+    named: "the third hangs (PUT)",
+  },
+  {
+    name: "read-awaits-last-entry",
+    what: "a confirmed read waits for a hanging entry replica although the others have failed",
+    in: "ConfirmedRead.#orPastLostEntries",
+    find: "++state.lost",
+    replace: "state.lost",
+    caughtBy: signposts,
+    named: "the third hangs (GET)",
+  },
+  {
+    name: "near-reads-await-last-entry",
+    what: "each read at the nearest replica waits for a hanging entry replica although the others have failed",
+    in: "readAtNearest",
+    find: "++failures",
+    replace: "failures",
+    caughtBy: signposts,
+    named: "for its next reads",
   },
   {
     name: "registry-reads-unshared",

@@ -131,6 +131,19 @@ describe("[H8] A new isolate finds a healthy majority", () => {
       }),
   );
 
+  test("for its next reads, while its first read at the level any waits for a hanging entry replica", () =>
+    inStore({ coldStartMs: 0 }, async (world) => {
+      for (const replaces of ["1", "2", "3"])
+        await add(world, "shop", { replaces, region: "weur" });
+      for (const id of ["1", "2"]) world.strike(id, "dead");
+      world.strike("3", "silent");
+      const path = "/keys/a?consistency=any";
+      const first = ask(world, "GET", path);
+      await world.pause(700);
+      expect((await world.succeed("eeur", "GET", path, root)).ms).toBeLessThan(200);
+      expect((await first).status).toBe(200);
+    }));
+
   test("if the main signposts are lost too, also of the registry", () =>
     inStore({}, async (world) => {
       const { token } = await createToken(world);
