@@ -1,6 +1,7 @@
 import type { PlatformMutant } from "./platform-mutants.ts";
 
 const caughtBy = "test/service/load/applications.slow.test.ts";
+const overload = "test/service/load/overload.slow.test.ts";
 
 /** Errors in the handling of expensive requests and of deployments. */
 export const loadMutants: readonly PlatformMutant[] = [
@@ -57,6 +58,42 @@ export const loadMutants: readonly PlatformMutant[] = [
     replace: "false",
     caughtBy,
     named: "A few long lists",
+  },
+  {
+    name: "stall-is-ignored",
+    what: "an isolate sends new requests to replicas that have stopped responding",
+    in: "GroupLoad.#isStalled",
+    find: "waitedMs >= stalledMs.min",
+    replace: "false",
+    caughtBy,
+    named: "a jump to twice the rate",
+  },
+  {
+    name: "nothing-is-throttled",
+    what: "an isolate keeps calling an object that has no room",
+    in: "Throttle.holdsBack",
+    find: "leftMs > 0",
+    replace: "false",
+    caughtBy: overload,
+    named: "isolates throttle",
+  },
+  {
+    name: "overload-never-lasts",
+    what: "clients keep retrying during a lasting overload",
+    in: "Throttle.isOverloadLasting",
+    find: "Date.now() <= this.#lastingUntilMs",
+    replace: "false",
+    caughtBy,
+    named: "Retries do not prolong",
+  },
+  {
+    name: "everything-is-admitted",
+    what: "an isolate lets any number of requests wait for a replica",
+    in: "AdmissionControl.isOverloaded",
+    find: "this.#pending.size < minConcurrencyLimit",
+    replace: "true",
+    caughtBy: overload,
+    named: "one isolate refuses the excess",
   },
   {
     name: "denied-leader-is-awaited",

@@ -125,6 +125,13 @@ test("A few long lists start the batchers, which refuse them and let the gets pa
   expect(sum(results.map(({ newTerms }) => newTerms))).toBe(0);
 });
 
+test("Retries do not prolong a lasting overload", { tags: "soak" }, async () => {
+  const calm = { perSecond: 5, seconds: 1 };
+  const phases = [calm, { perSecond: 60, seconds: 12 }, calm, { ...calm, seconds: 4 }];
+  const [, , , after] = await run({ load: "long-lists", gets: 20, isolates: 50, phases });
+  expect(after!.timelyShare).toBeGreaterThan(0.91);
+});
+
 test("A replica tells a batcher how long its reads have waited for the removal of an expired key", () =>
   inWorld({ vars: { BATCHERS: "on" } }, async (world) => {
     await world.succeed("enam", "PUT", "/keys/a?ttl=1s", { body: "1" });
@@ -148,6 +155,8 @@ describe("With 500 isolates that know of no load", () => {
     const [, jump] = await run({ load: "mixed", isolates: 500, phases });
     expect(jump!.failedShare).toBeLessThan(0.01);
     expect(jump!.gapMs).toBeLessThanOrEqual(2000);
+    // About a quarter if stalled isolates keep calling the replicas.
+    expect(jump!.timelyShare).toBeGreaterThan(1 / 3);
   });
 
   test("a deployment under puts causes only a short gap", { tags: "soak" }, async () => {

@@ -1,5 +1,6 @@
 /** Scattered traffic at objects that take 250 calls a second. `npm run bench -- load` has the runs at full size. */
 import { describe, expect, test } from "vitest";
+import type { Load } from "../../world/traffic-loads.ts";
 import { sum } from "../../world/traffic-results.ts";
 import { type PhaseResult, runTraffic, type Traffic } from "../../world/traffic.ts";
 
@@ -40,6 +41,30 @@ test("100 requests a second from 1,000 isolates start no batcher", { tags: "soak
 test("One isolate batches by itself", async () => {
   const [phase] = await run({ slowdown: 1, isolates: 1, phases: [{ perSecond: 600, seconds: 3 }] });
   expect([batcherCount(phase!), phase!.failedShare]).toEqual([0, 0]);
+});
+
+describe("Without batchers", () => {
+  const direct = { hasRetries: false, vars: { BATCHERS: "off" } };
+  const calm = { perSecond: 100, seconds: 1 };
+
+  test("one isolate refuses the excess before the platform does, so all outcomes are known", async () => {
+    const value = "x".repeat(8000);
+    const put: Load = (n) => {
+      const key = `p${n % 100}`;
+      return { written: key, isLinearizable: true, send: (kv) => kv.put(key, value) };
+    };
+    const phases = [calm, { perSecond: 800, seconds: 2 }];
+    const [, overload] = await run({ ...direct, load: () => put, isolates: 1, phases });
+    expect(Object.keys(overload!.codes).toSorted()).toEqual(["ok", "overloaded"]);
+    expect(overload!.p99Ms).toBeLessThan(1000);
+  });
+
+  test("isolates throttle after a shed call, so few outcomes are unknown", async () => {
+    const phases = [calm, { perSecond: 500, seconds: 3 }];
+    const [, overload] = await run({ ...direct, isolates: 20, phases });
+    expect(overload!.codes["overloaded"]).toBeGreaterThan(300);
+    expect(overload!.codes["outcome_unknown"] ?? 0).toBeLessThan(30);
+  });
 });
 
 test(
