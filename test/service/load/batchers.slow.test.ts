@@ -465,6 +465,76 @@ describe("Writes", () => {
     }));
 });
 
+test.each([
+  ["1h", true],
+  ["2s", false],
+])(
+  "[N5] A read that a batcher returns after the hold time needs a token that is still valid (%s)",
+  (ttl, isServed) =>
+    withAccessControl(
+      async (world) => {
+        const { token } = await createToken(world, { ttl });
+        await world.succeed("enam", "GET", "/keys/a", bearer(token));
+        for (const { name } of world.replicas()) world.links.set(`enam ${name}`, "request");
+        interceptBatchers(async ({ requests: [request] }, pass) => {
+          if (request!.type === "get" && request!.key === "a") await world.pause(3500);
+          return pass();
+        });
+        const { status } = await world.ask("enam", "GET", "/keys/a", bearer(token));
+        expect(status === 200).toBe(isServed);
+      },
+      { vars },
+    ),
+);
+
+describe("[N10] While the replicas report load,", () => {
+  const underLoad = (work: (world: World, delay: { ms: () => number }) => Promise<void>) =>
+    withBatchers(async (world) => {
+      const delay = { ms: () => 0 };
+      interceptBatchers(async (_, pass) => {
+        await world.pause(delay.ms());
+        const result = fromBytes<ClientBatchResult>(await (await pass()).arrayBuffer());
+        return new Response(toBytes({ ...result, demand: 2000, work: 400 }));
+      });
+      for (const isolate of [0, 1, 2, 0, 1, 2]) await put(world, "1", "enam", isolate);
+      await work(world, delay);
+    });
+
+  test("an edge with one region left does not call a slow leader itself", () =>
+    underLoad(async (world, delay) => {
+      world.links.set("enam shop/batcher-enam-0", "request");
+      await put(world, "1");
+      await world.pause(5000);
+      for (let n = 0; n < 3; n++) await put(world, "1");
+      delay.ms = () => 2700;
+      const seen = observe(world);
+      await increment(world, "enam");
+      expect(seen.direct).toEqual([]);
+    }));
+
+  test("an isolate that has heard of it 11 s ago does not call slow replicas itself", () =>
+    underLoad(async (world, delay) => {
+      for (let n = 0; n < 11; n++)
+        await Promise.all([put(world, "1", "enam", 1), world.pause(1000)]);
+      delay.ms = () => 1500;
+      const seen = observe(world);
+      expect(await valueOf(world, "a")).toBe("1");
+      await world.pause(500);
+      expect(seen.direct).toEqual([]);
+    }));
+
+  test("two lost calls block a lane for at most 2.5 s", () =>
+    underLoad(async (world, delay) => {
+      let calls = 0;
+      delay.ms = () => (calls++ < 2 ? 20_000 : 0);
+      void increment(world, "enam", { isolate: 1 });
+      await world.pause(20);
+      void increment(world, "enam", { isolate: 2 });
+      await world.pause(2700);
+      expect((await increment(world, "enam", { timeout: "2s" })).ms).toBeLessThan(900);
+    }));
+});
+
 describe.each(["missing", "deleted"])("[N4] In a %s namespace", (state) => {
   const path = "/v1/ns/other";
 

@@ -17,7 +17,7 @@ import { maxDelayMs } from "./lateness.ts";
  * The longest time for which a batcher may send a request, in ms. The edge checks the client's token before each attempt,
  * and a revoked token must stop working in time, with a margin of 100 ms.
  */
-const maxHoldMs = revocationMs - maxProofAgeMs - 100;
+export const maxHoldMs = revocationMs - maxProofAgeMs - 100;
 
 /** The share of an attempt's time that a batcher may use. The rest is for its response. */
 const holdShare = 0.9;
@@ -48,7 +48,8 @@ export async function callBatcher(
     isFirstAttempt,
     sentMs: Date.now(),
     holdMs,
-    graceMs: Math.floor(holdShare * deadline.leftMs) - holdMs,
+    // Under load, only a response tells a slow replica from a hanging batcher, and a lost call would block its lane.
+    graceMs: known.load.mayBypassBatchers ? Math.floor(holdShare * deadline.leftMs) - holdMs : 0,
     ...(known.leader.id !== null &&
       !known.load.mayMakeExtraCalls && {
         leader: { id: known.leader.id, term: known.leader.term },

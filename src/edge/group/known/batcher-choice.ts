@@ -80,7 +80,8 @@ export class BatcherChoice {
 
   /** Lets the next requests go to the batchers of another region. */
   avoid(region: Region, ms: number): void {
-    this.#avoidedUntilMs.set(region, Date.now() + ms);
+    const untilMs = Math.max(Date.now() + ms, this.#avoidedUntilMs.get(region) ?? 0);
+    this.#avoidedUntilMs.set(region, untilMs);
     this.#slowest.delete(region);
   }
 

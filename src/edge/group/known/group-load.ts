@@ -61,7 +61,7 @@ export class GroupLoad {
 
   /** True if the edge calls the replicas itself beside a late batcher. Under load, that would only lengthen their queues. */
   get mayBypassBatchers(): boolean {
-    return !this.explainsDelays && !this.#expectsLongQueues && !this.#isStalled;
+    return !this.mayHaveQueues && !this.#expectsLongQueues && !this.needsBatchers(true);
   }
 
   /** False if a call that only saves time must be left out. */

@@ -103,7 +103,6 @@ export async function sendThroughBatchers(
   let lacksFloor =
     kind === "write" && !isClientRetry(draft) && (sequence === null || floorAge.isOld);
   let retries = 0;
-  let hasLateAttempt = false;
   // A shed call in the last region ends the request, since the replicas may be overloaded too.
   // A region that is cut off gives no evidence of that.
   const hasCutOffRegion = regionsOf(group).some((region) => batchers.isCutOff(region));
@@ -119,8 +118,7 @@ export async function sendThroughBatchers(
       if (type === "declined" || type === "missing" || isNear) return null;
       if (!isRegional && progress.isFatal(failed)) return null;
       if (type === "batcherShed") batchers.avoid(regions[0]!, shedPauseMs);
-      hasLateAttempt ||= failed.isLate === true;
-      if (hasLateAttempt && load.mayBypassBatchers) return null;
+      if (failed.isLate === true && load.mayBypassBatchers) return null;
       if (isRegional || batchers.avoids(regions[0]!)) regions.shift();
       else await progress.deadline.backOff(retries++, maxBackoffMs);
     }
@@ -147,7 +145,7 @@ export async function sendThroughBatchers(
     const { attemptMs, deadline } = progress;
     if (load.mayBypassBatchers && canBeCopied(draft)) return Math.min(silentMs, attemptMs);
     // While all batchers are slow, a further attempt would only add to their load.
-    const isSlow = hasLateAttempt || deadline.leftMs < 3 * batchers.slowestMs(region);
+    const isSlow = deadline.leftMs < 3 * batchers.slowestMs(region);
     // After its hold time, a batcher in a degraded region can no longer repeat a lost call.
     const holdMs = regions.length > 1 ? holdMsOf(deadline.leftMs) : Infinity;
     return Math.min(holdMs, isSlow ? Infinity : attemptMs);
