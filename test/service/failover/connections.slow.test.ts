@@ -129,3 +129,12 @@ test("[W4] The hanging attempts of an import's finished batches give way to the 
     expect((await world.succeed("weur", "POST", "/import", { body })).ms).toBeLessThan(5000);
   });
 });
+
+test("[W4] A distant Worker creates a store with five chosen regions although cold starts take 700 ms", () => {
+  const five = ["enam", "wnam", "weur", "eeur", "apac-se"] as const;
+  const world = new GeographySimulation({ regions: five, coldStartMs: 700 });
+  return world.run(async () => {
+    const body = JSON.stringify({ regions: five.toReversed() });
+    expect((await world.ask("oc", "PUT", "", { body })).status).toBe(201);
+  });
+});

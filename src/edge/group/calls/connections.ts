@@ -51,9 +51,9 @@ export class Connections {
     this.#limit = limit;
   }
 
-  /** True if the platform may delay a further call. */
-  get isFull(): boolean {
-    return this.#open.size > this.#limit;
+  /** The number of calls that may use a connection in turn before the platform sends a further one. */
+  get turnsAhead(): number {
+    return Math.floor(this.#open.size / (this.#limit + 1));
   }
 
   /** Follows a read or write. A request can run several at once, so their calls are outlived when the last one ends. */

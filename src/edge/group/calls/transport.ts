@@ -117,13 +117,13 @@ async function callDirect<T>(group: ReplicaGroupClient, call: Call): Promise<T> 
   const { id, path, deadline, body } = call;
   const method = path === replicaPaths.status ? "GET" : "POST";
   const init = { path, method, ...(body && { body: toBytes(body) }) };
-  const mayWait = group.connections.isFull;
+  const waitMs = group.connections.turnsAhead * maxColdStartMs;
   const response = await group.connections.use(
     deadline.signal,
     priorityOf(group, call),
     (signal) => {
       const fetching = fetchFrom(group, id, { ...init, signal });
-      if (call.isPrompt === true) reportFailure(group, call, fetching, mayWait);
+      if (call.isPrompt === true) reportFailure(group, call, fetching, waitMs);
       return fetching;
     },
   );
@@ -142,18 +142,18 @@ async function callDirect<T>(group: ReplicaGroupClient, call: Call): Promise<T> 
 /**
  * Tells the record of a replica if a prompt call fails or becomes silent.
  *
- * @param mayWait true if the call may have to wait until the cold start of another replica frees a connection.
+ * @param waitMs the time for which the call may have to wait until the cold starts of other replicas free a connection.
  */
 function reportFailure(
   group: ReplicaGroupClient,
   { id, deadline }: Call,
   call: Promise<unknown>,
-  mayWait: boolean,
+  waitMs: number,
 ): void {
   const { health } = group;
   const startMs = Date.now();
   health.notePromptCall(id);
-  const silentMs = dueMs(group, id, "silent") + (mayWait ? maxColdStartMs : 0);
+  const silentMs = dueMs(group, id, "silent") + waitMs;
   const timer = setTimeout(() => health.noteFailure(id, startMs, true), silentMs);
   call.then(
     () => clearTimeout(timer),
@@ -162,7 +162,7 @@ function reportFailure(
       // An abort is the caller's decision, and an overloaded replica runs.
       const isFault = !isAborted(error) && !isCallerLimit(error) && !health.isShedding(id);
       if (isFault) health.noteFailure(id, startMs, false);
-      else if (deadline.hasTimedOut && Date.now() - startMs >= maxColdStartMs)
+      else if (deadline.hasTimedOut && Date.now() - startMs >= maxColdStartMs + waitMs)
         health.noteFailure(id, startMs, true);
     },
   );
