@@ -228,6 +228,42 @@ describe("[W3] Copies", () => {
       }),
   );
 
+  test("are not sent by an isolate that does not know its region, beside a voter that is far from the leader", () =>
+    warm(
+      { regions: ["enam", "weur", "apac-se"], vars: { SLEEP_AFTER_MS: "1000" } },
+      async (world) => {
+        await world.succeed("enam", "POST", "/cluster/leader", { body: '{"replica":"3"}' });
+        await world.pause(6000);
+        const writes = countWrites(world);
+        await world.succeed("enam", "POST", "/txn", { body, isolate: 1, hasLocation: false });
+        expect([await finalCount(world), writes()]).toEqual(["1", 1]);
+      },
+    ));
+
+  test.each([true, false])(
+    "are not sent after the refusal of an old floor, if the followers only have to start (region known: %s)",
+    (hasLocation) =>
+      warm({ coldStartMs: 700, vars: { SLEEP_AFTER_MS: "1000" } }, async (world) => {
+        // A deletion makes the floor 0 too old.
+        await world.succeed("enam", "DELETE", "?confirm=shop");
+        await world.succeed("enam", "PUT", "/keys/n", { body: "0" });
+        await world.pause(500);
+        for (const id of ["1", "3"]) world.strike(id, "dead");
+        const confirm = "I accept that acknowledged writes may be lost";
+        const rebuild = { survivor: "2", lost: ["1", "3"], confirm };
+        await world.succeed("wnam", "POST", "/cluster/rebuild", { body: JSON.stringify(rebuild) });
+        for (const region of ["eeur", "apac-se"])
+          await world.succeed("wnam", "POST", "/cluster/members", {
+            body: JSON.stringify({ region }),
+          });
+        await world.pause(70_000);
+        const writes = countWrites(world);
+        await world.succeed("weur", "POST", "/txn", { body, isolate: 1, hasLocation });
+        // The first attempt has had no floor.
+        expect([await finalCount(world), writes()]).toEqual(["1", 2]);
+      }),
+  );
+
   test("are not sent while no voter responds", () =>
     warm({}, async (world) => {
       const writes = countWrites(world);

@@ -10,7 +10,7 @@ import {
 import { logError } from "../../../protocol/error-log.ts";
 import { isUnknownRequestType } from "../../compat/refusals.ts";
 import type { Deadline } from "../../deadline.ts";
-import { type Attempt, attemptAt, withoutResponse } from "../attempt.ts";
+import { type Attempt, attemptAt, isFinalResult, withoutResponse } from "../attempt.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { sendClientBatch } from "../calls/client-batch.ts";
 import { unlessReplaced } from "../discovery/late-calls.ts";
@@ -107,8 +107,9 @@ function deliverWrites(
       : sendWithReport(group, writes, { leader, follower, deadline, isFirstAttempt });
   // Without a group, a call would create the objects of the other voters.
   if (known.leader.presence === "group") preloadVoters(group, [leader, follower ?? leader]);
+  // A refused write has not reached the followers, which may still be evicted.
   call.then(
-    () => known.health.noteWrite(),
+    ({ results }) => results.some(isFinalResult) && known.health.noteWrite(),
     () => {},
   );
   return unlessReplaced(group, leader, call);

@@ -144,8 +144,10 @@ export function copyDelayMs(group: ReplicaGroupClient, leader: string, searchMs:
     !health.hasRespondedSince(id, Date.now() - searchMs) &&
     health.waitingMs(id) < searchMs / 2;
   if (clientRegion !== null && !voters.some(isCalledLate)) return 0;
-  const writeMs = writeMsViaLeader(voters, leader, clientRegion) + 2 * startingMs;
-  return distanceFactor * Math.min(searchMs, maxColdStartMs) + writeMs;
+  // Any voter may have been the near one that named the leader.
+  const origins = clientRegion === null ? voters.map(({ region }) => region) : [clientRegion];
+  const writeMs = Math.max(0, ...origins.map((from) => writeMsViaLeader(voters, leader, from)));
+  return distanceFactor * Math.min(searchMs, maxColdStartMs) + writeMs + 2 * startingMs;
 }
 
 /** False if election timeouts are so short, as in a local cluster, that they replace a leader before a leader check could. */

@@ -47,7 +47,7 @@ export function findFastestFollower(
 export function writeMsViaLeader(
   voters: readonly Member[],
   leader: string,
-  from: Region | null,
+  from: string | null,
 ): number {
   const home = voters.find(({ id }) => id === leader)?.region;
   if (home === undefined) return 0;
