@@ -477,7 +477,7 @@ test.each([
         await world.succeed("enam", "GET", "/keys/a", bearer(token));
         for (const { name } of world.replicas()) world.links.set(`enam ${name}`, "request");
         interceptBatchers(async ({ requests: [request] }, pass) => {
-          if (request!.type === "get" && request!.key === "a") await world.pause(3500);
+          if (request!.type === "get" && request.key === "a") await world.pause(3500);
           return pass();
         });
         const { status } = await world.ask("enam", "GET", "/keys/a", bearer(token));
