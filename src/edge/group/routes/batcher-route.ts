@@ -143,7 +143,10 @@ export async function sendThroughBatchers(
   /** The time after which an attempt is late, in ms. */
   const waitMsIn = (region: Region): number => {
     const { attemptMs, deadline } = progress;
-    if (load.mayBypassBatchers && canBeCopied(draft)) return Math.min(silentMs, attemptMs);
+    // A new batcher needs one trip to find the leader, and one for the request.
+    const tripMs = Math.max(...group.voters.map((voter) => roundTripMs(region, voter.region)));
+    if (load.mayBypassBatchers && canBeCopied(draft))
+      return Math.min(silentMs + 2 * tripMs, attemptMs);
     // While all batchers are slow, a further attempt would only add to their load.
     const isSlow = deadline.leftMs < 3 * batchers.slowestMs(region);
     // After its hold time, a batcher in a degraded region can no longer repeat a lost call.
