@@ -240,6 +240,29 @@ describe("[W3] Copies", () => {
       },
     ));
 
+  test("are not sent by a distant isolate that knows the leader, but not its own region", () =>
+    warm({ regions: ["weur", "enam", "wnam"], vars: { SLEEP_AFTER_MS: "1000" } }, async (world) => {
+      await world.succeed("oc", "POST", "/txn", { body, hasLocation: false });
+      await world.pause(6000);
+      const writes = countWrites(world);
+      await world.succeed("oc", "POST", "/txn", { body, hasLocation: false });
+      expect([await finalCount(world), writes()]).toEqual(["2", 1]);
+    }));
+
+  test("[N10] are not sent beside a distant batcher that only has to start", () =>
+    warm(
+      { coldStartMs: 1000, vars: { BATCHERS: "on", SLEEP_AFTER_MS: "60000" } },
+      async (world) => {
+        await increment(world, 5000, "apac");
+        await increment(world, 5000, "apac");
+        await world.pause(1000);
+        world.replica("batcher-apac-se-0").restart();
+        const writes = countWrites(world);
+        await increment(world, 5000, "apac");
+        expect([await finalCount(world), writes()]).toEqual(["3", 1]);
+      },
+    ));
+
   test.each([true, false])(
     "are not sent after the refusal of an old floor, if the followers only have to start (region known: %s)",
     (hasLocation) =>

@@ -15,6 +15,7 @@ import { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { writeMsViaLeader } from "../known/fastest-follower.ts";
 import { perGroup } from "../known/known-group.ts";
+import { regions } from "../regions.ts";
 import { checkLeader } from "../calls/status.ts";
 import { dueMs, mayBeEvicted, roundTripTo, startingMs } from "../calls/lateness.ts";
 import { crowdedCheckMs } from "./shared-leader-check.ts";
@@ -144,9 +145,8 @@ export function copyDelayMs(group: ReplicaGroupClient, leader: string, searchMs:
     !health.hasRespondedSince(id, Date.now() - searchMs) &&
     health.waitingMs(id) < searchMs / 2;
   if (clientRegion !== null && !voters.some(isCalledLate)) return 0;
-  // Any voter may have been the near one that named the leader.
-  const origins = clientRegion === null ? voters.map(({ region }) => region) : [clientRegion];
-  const writeMs = Math.max(0, ...origins.map((from) => writeMsViaLeader(voters, leader, from)));
+  const origins = clientRegion === null ? regions : [clientRegion];
+  const writeMs = Math.max(...origins.map((from) => writeMsViaLeader(voters, leader, from)));
   return distanceFactor * Math.min(searchMs, maxColdStartMs) + writeMs + 2 * startingMs;
 }
 

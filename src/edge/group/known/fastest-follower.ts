@@ -47,7 +47,7 @@ export function findFastestFollower(
 export function writeMsViaLeader(
   voters: readonly Member[],
   leader: string,
-  from: string | null,
+  from: Region | null,
 ): number {
   const home = voters.find(({ id }) => id === leader)?.region;
   if (home === undefined) return 0;
