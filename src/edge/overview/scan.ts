@@ -107,9 +107,10 @@ export class StoreScan {
     };
     const length =
       concurrency[registry.settings.remoteReplicas === null ? "ownObjects" : "separateWorkers"];
-    const [, ofRegistry] = await Promise.all([
-      Promise.all(Array.from({ length }, examineNext)),
+    // The calls of the registry leave first, so that they cannot time out behind those of the namespaces.
+    const [ofRegistry] = await Promise.all([
       includesRegistry && isRegistryVisible ? examineRegistry(examination) : null,
+      Promise.all(Array.from({ length }, examineNext)),
     ]);
     // A summary cannot save its position without the registry's leader, so each scrape would end at the same namespace.
     if (lastRecheck && !this.isListConfirmed) late.clear();
@@ -122,11 +123,9 @@ export class StoreScan {
       late,
     );
     const isCut = page.length < entries.length;
-    // The calls of the registry have waited behind those of the namespaces.
-    const isDoubtful = ofRegistry !== null && entries.length > 0 && hasFailed(ofRegistry);
     return {
       namespaces: page,
-      registry: isDoubtful ? await examineRegistry(examination) : ofRegistry,
+      registry: ofRegistry,
       rest: isCut ? { ...range, from: nextKey(entryKeyOf(page.at(-1)!.name)) } : rest,
     };
   }
