@@ -55,6 +55,17 @@ describe("a pre-candidate", () => {
     expect(n1.raft.nextDeadlineMs! - n1.clock.nowMs).toBeLessThan(102);
   });
 
+  test("[E21] ends the longer timeouts when voters respond in time", () => {
+    const n1 = preCandidate({ electionMinMs: 100, electionMaxMs: 101 });
+    const timeoutMs = () => n1.raft.nextDeadlineMs! - n1.clock.nowMs;
+    for (let n = 0; n < 2; n++) n1.wait(timeoutMs());
+    n1.receive("n2->n1 preVoteResponse t1 granted");
+    expect(timeoutMs()).toBeGreaterThan(399);
+    for (const id of ["n2", "n3"]) n1.receive(`${id}->n1 requestVoteResponse t1 refused`);
+    expect(n1.raft.role).toBe("follower");
+    expect(timeoutMs()).toBeLessThan(102);
+  });
+
   test("[E19] repeats lost requests on a leader check, once", () => {
     const n1 = preCandidate();
     expect(n1.checkLeader()).toEqual([]);
