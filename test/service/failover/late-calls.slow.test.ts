@@ -374,3 +374,19 @@ test("[W2] A write to a deleted namespace gets no copy, whose loss would forbid 
     expect((await writing).status).toBe(200);
     expect(await finalCount(world)).toBe("1");
   }));
+
+test("A request for a named replica ends in time although all replicas fall silent after its refusal", () =>
+  warm({ vars: { SLEEP_AFTER_MS: "1000" } }, async (world) => {
+    await world.pause(70_000);
+    world.observeCalls(({ to, path }) => {
+      if (to !== "shop/2" || path !== replicaPaths.client) return;
+      // The refusal is on its way by then.
+      void world
+        .pause(100)
+        .then(() => replicas.forEach((each) => world.strikeRegion(each, "silent")));
+    });
+    const { status, ms } = await world.ask("oc", "PUT", "/replicas/2/keys/n?timeout=2500", {
+      body: "1",
+    });
+    expect([status, ms < 2600]).toEqual([503, true]);
+  }));

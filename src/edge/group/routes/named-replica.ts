@@ -3,6 +3,7 @@ import type { ConsistencyLevel, ServedBy } from "../../../protocol/client.ts";
 import type { Deadline } from "../../deadline.ts";
 import { Problem } from "../../problem.ts";
 import { ifCompleted } from "../attempt.ts";
+import { isLate } from "../calls/lateness.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import type { NamespaceCreation } from "./namespace-creation.ts";
 import type { Execution } from "../attempts/execution.ts";
@@ -40,7 +41,9 @@ export async function sendToNamedReplica(
   if (result.type === "dropped") throw progress.problem("overloaded");
   if (result.type === "unknown") throw progress.problem("no_leader");
   const named = result.type === "notLeader" ? result.leader : group.known.leader.server;
-  const leader = named ?? (await findLeaderOf(group, servedBy, level, progress.deadline));
+  // A search can take several timeouts in turn: at the voters, and then at the signposts.
+  const finding = Promise.resolve(named ?? findLeaderOf(group, servedBy, level, progress.deadline));
+  const leader = (await isLate(finding, progress.deadline.leftMs)) ? null : await finding;
   if (leader === null || leader === replica) throw progress.problem("no_leader");
   return { ...last, result: { type: "redirected", leader } };
 }
