@@ -3,6 +3,7 @@ import { describe, expect, test } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
+import { bearer, createToken, withAccessControl } from "../../world/access-control.ts";
 import { leadershipOf } from "../../world/degraded-traffic.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { runScenario } from "../../world/scenario.ts";
@@ -149,6 +150,16 @@ test("[W2] A write with an open attempt has an unknown outcome, whatever later a
     await world.pause(100);
     for (const id of ["1", "2", "3"]) world.links.set(`weur shop/${id}`, "limit");
     expect(JSON.parse((await writing).text)).toMatchObject({ outcome: "unknown" });
+  }));
+
+test("[W1] A write with an open attempt has an unknown outcome if its token expires", () =>
+  withAccessControl(async (world) => {
+    const { token } = await createToken(world, { can: ["write"], ttl: "2s" });
+    await world.succeed("weur", "PUT", "/keys/n", { body: "0", ...bearer(token) });
+    world.degrade({ ...fromEdge, to: "enam", degree: 4000 });
+    // A range deletion gets no copies, so its first attempt stays the only one.
+    const { text } = await world.ask("weur", "DELETE", "/keys?prefix=n", bearer(token));
+    expect(JSON.parse(text)).toMatchObject({ outcome: "unknown" });
   }));
 
 test("[W1] A retry creates a deleted namespace again once the late attempt has returned", () =>
