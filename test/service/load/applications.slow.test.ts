@@ -128,8 +128,13 @@ test("A few long lists start the batchers, which refuse them and let the gets pa
 test("Retries do not prolong a lasting overload", { tags: "soak" }, async () => {
   const calm = { perSecond: 5, seconds: 1 };
   const phases = [calm, { perSecond: 60, seconds: 12 }, calm, { ...calm, seconds: 4 }];
-  const [, , , after] = await run({ load: "long-lists", gets: 20, isolates: 50, phases });
-  expect(after!.timelyShare).toBeGreaterThan(0.91);
+  // The last phase has only 100 calls, so the share of one seed varies by several points.
+  const shares: number[] = [];
+  for (const seed of [1, 2, 3]) {
+    const [, , , after] = await run({ load: "long-lists", gets: 20, isolates: 50, phases, seed });
+    shares.push(after!.timelyShare);
+  }
+  expect(sum(shares) / shares.length).toBeGreaterThan(0.91);
 });
 
 test("A replica tells a batcher how long its reads have waited for the removal of an expired key", () =>
