@@ -11,13 +11,6 @@ const mutants: readonly Mutant[] = [
     replace: "[]",
   },
   {
-    name: "read-ignores-earlier-reads",
-    what: "the function of a transaction sees two revisions",
-    in: "Attempt.#fetch",
-    find: "this.#begin()",
-    replace: "this.kv.txn(this.limits())",
-  },
-  {
     name: "unique-value-is-not-checked",
     what: "a record takes a unique value that another record has",
     in: "writeRecord",
@@ -274,6 +267,19 @@ const ofChanges: readonly PlatformMutant[] = [
   },
 ];
 
+/** A seeded run catches these only if a commit happens to fall between two reads. */
+const ofTransactions: readonly PlatformMutant[] = [
+  {
+    name: "read-ignores-earlier-reads",
+    what: "the function of a transaction sees two revisions",
+    in: "Attempt.#fetch",
+    find: "this.#begin()",
+    replace: "this.kv.txn(this.limits())",
+    caughtBy: "test/structures/transact.slow.test.ts",
+    named: "never sees two revisions",
+  },
+];
+
 const operated = { caughtBy: "test/structures/operations.slow.test.ts" };
 const edited = { caughtBy: "test/structures/edits.slow.test.ts", named: "with seed 1" };
 
@@ -284,4 +290,5 @@ export const structureMutants: readonly PlatformMutant[] = [
   ...queueMutants,
   ...ofEdits.map((mutant) => Object.assign(mutant, edited)),
   ...ofChanges,
+  ...ofTransactions,
 ];
