@@ -1,6 +1,7 @@
 /** Imports that read a backup instead of their body. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { Right } from "../../../src/edge/access/principal.ts";
+import { writeLimits } from "../../../src/edge/backups/writer.ts";
 import { GuardedStore } from "../access/guarded-store.ts";
 import { problemIn } from "../edge-under-test.ts";
 import { jsonIn, onRealStores } from "../store-under-test.ts";
@@ -43,6 +44,17 @@ test("Each file is a piece, and all keys are replaced with the last", async () =
   const last = await restorePiece(store, id, files.length);
   expect(await jsonIn(last)).toMatchObject({ imported: 6, skipped: { leased: 0, expired: 0 } });
   expect(await keysOf(store)).toEqual(lines);
+});
+
+test("A backup lacks the keys that have expired before it, and its restore skips those that expire later", async () => {
+  const store = new BackupsUnderTest();
+  for (const key of ["early?ttl=10s", "late?ttl=20s", "lasting"]) await store.put(key);
+  store.pass(10_100);
+  const id = await store.backUp(writeLimits);
+  expect(store.keysOf(id)).toEqual([["lasting", "late"]]);
+  store.pass(10_000);
+  const restored = await jsonIn(await restorePiece(store, id, 1));
+  expect(restored).toMatchObject({ imported: 1, skipped: { expired: 1 } });
 });
 
 describe("The settings of the namespace", () => {

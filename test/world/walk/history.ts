@@ -53,6 +53,7 @@ export interface Read {
   readonly boundMs: number;
   readonly bookmark: number | null;
   readonly bypassesCache: boolean;
+  readonly isBackup?: boolean;
   readonly past: { revision: number } | { atMs: number } | null;
   /** The keys on which the result depends. */
   readonly covers: (key: string) => boolean;

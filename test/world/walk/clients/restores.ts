@@ -81,7 +81,7 @@ export class Restores {
     return exported && { ...exported, backup: null, keepMs: null };
   }
 
-  /** The oracle checks the files of a backup as a linearizable read of all keys. */
+  /** The oracle checks the files of a backup as a linearizable read of all keys, except for the expiry of concurrent writes. */
   async #backUp(at: Place): Promise<Source | null> {
     const scene = this.#scene;
     const call = await this.#http.send(at, { method: "POST", path: "/backups" });
@@ -101,6 +101,7 @@ export class Restores {
       boundMs: 0,
       bookmark: null,
       bypassesCache: true,
+      isBackup: true,
       covers: () => true,
       result: { revision, rows },
     });

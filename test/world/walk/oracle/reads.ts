@@ -75,9 +75,17 @@ export function checkRead(timeline: Timeline, read: Read): void {
     history.reads.some((each) => hasWaited(each.call));
   if (!isStrict && isExcused()) return;
   const byMs = call.beganMs - (isStrict ? 0 : 2 * second);
+  // A backup has the expired values removed when it begins. A concurrent write can add one, which a restore skips.
+  const newest = read.isBackup === true ? timeline.knownBefore(call.began) : Infinity;
+  const expiredKey = (step: Step): string | undefined =>
+    expiredIn(
+      timeline,
+      step,
+      (key) => read.covers(key) && step.rows!.get(key)!.revision <= newest,
+      byMs,
+    );
   require("expiry", (step) =>
-    expiredIn(timeline, step, read.covers, byMs) ===
-    undefined, `${expiredIn(timeline, steps.at(-1)!, read.covers, byMs)} has expired`);
+    expiredKey(step) === undefined, `${expiredKey(steps.at(-1)!)} has expired`);
 }
 
 /** The newest revision that the isolate of a read has acknowledged, and that affects the read. */
