@@ -155,7 +155,7 @@ function openSocket(
   const { replica, term } = candidate.servedBy;
   if (leader !== undefined || !group.voters.some(({ id }) => id === replica))
     return open(candidate);
-  return askNearest(group, { from, canHedge: true }, async (id, overtaken) => {
+  return askNearest(group, { from }, async (id, overtaken) => {
     if (id === replica) return open(candidate);
     if (overtaken().length === 0 || watchCheckOf(group.known).isStale(id)) return null;
     const status = await statusOrNull(group, id);
@@ -280,7 +280,7 @@ async function findExpectedReplica(
   const statuses = new Map<string, Promise<StatusResult | null>>();
   const statusOf = (id: string): Promise<StatusResult | null> =>
     statuses.get(id) ?? statuses.set(id, statusOrNull(group, id)).get(id)!;
-  const status = await askNearest(group, { from, canHedge: true }, async (id) => {
+  const status = await askNearest(group, { from }, async (id) => {
     if ((sparesLeader && id === knownLeader) || check.isStale(id)) return null;
     const each = await statusOf(id);
     const isLeader = each?.type === "status" && each.leader === id;

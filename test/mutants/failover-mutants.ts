@@ -40,4 +40,13 @@ export const failoverMutants: readonly PlatformMutant[] = [
     caughtBy: "test/service/load/batcher-links.slow.test.ts",
     named: "creates a store",
   },
+  {
+    name: "unused-view-stays-open",
+    what: "a hedged stream leaves a view open at the late replica",
+    in: "closeUnusedViews",
+    find: "result.view !== usedId",
+    replace: "usedId === null",
+    caughtBy: "test/service/reads/streams.slow.test.ts",
+    named: "closes the view",
+  },
 ];

@@ -10,8 +10,6 @@ import { reaches } from "./lateness.ts";
 interface HedgeOptions {
   /** The region from which distances are measured; null if it is unknown. */
   readonly from: Region | null;
-  /** False if two calls must not be in flight at once. */
-  readonly canHedge: boolean;
   /** A replica that is asked at the same time as the nearest one. */
   readonly also?: string | null;
 }
@@ -45,7 +43,7 @@ export async function waitUnlessLate(
  */
 export function askNearest<T>(
   group: ReplicaGroupClient,
-  { from, canHedge, also = null }: HedgeOptions,
+  { from, also = null }: HedgeOptions,
   ask: (id: string, overtaken: () => readonly string[]) => Promise<T | null>,
 ): Promise<T | null> {
   const { promise, resolve, reject } = Promise.withResolvers<T | null>();
@@ -69,7 +67,7 @@ export function askNearest<T>(
     if (id === undefined || hasResult || errors.length > 0) return;
     asked.add(id);
     const calling = call(id).catch((error: unknown) => errors.push(error));
-    const isOverdue = canHedge && (await reaches("late", group, id, calling));
+    const isOverdue = await reaches("late", group, id, calling);
     if (isOverdue && group.known.load.mayHedge) late.add(id);
     else await calling;
     await Promise.all([calling, askFrom()]);

@@ -50,7 +50,7 @@ async function askVoters(
   onLateHint: (leader: string) => void,
   onLost: () => void = () => {},
 ): Promise<string | null> {
-  const options = { from: group.clientRegion, canHedge: true };
+  const options = { from: group.clientRegion };
   const { leader, floorAge } = group.known;
   const preloads: Preloads = new Map();
   // The write would start the other voters anyway, but only after the nearest one has responded or is late.

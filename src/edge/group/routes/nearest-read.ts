@@ -20,8 +20,6 @@ interface NearestRead {
   readonly level: ConsistencyLevel;
   /** The region from which distances are measured; null if it is unknown. */
   readonly from: Region | null;
-  /** False if the read opens a view, which a hedged read would leave open at the slower replica. */
-  readonly canHedge: boolean;
 }
 
 /** A route waits for at most half of the remaining time, so that any number of hanging replicas leaves time for the next. */
@@ -32,14 +30,13 @@ const waitMsOf = ({ progress }: Attempts): number =>
 export function readAtNearest(
   group: ReplicaGroupClient,
   execution: Attempts,
-  { level, from, canHedge }: NearestRead,
+  { level, from }: NearestRead,
 ): Promise<Completed | null> {
   const { deadline } = execution.progress;
   const [nearest] = nearestVoters(group, from);
-  const also =
-    canHedge && !isKnownToServe(group.known, nearest!, level) ? group.known.leader.server : null;
+  const also = isKnownToServe(group.known, nearest!, level) ? null : group.known.leader.server;
   let failures = 0;
-  return askNearest(group, { from, canHedge, also }, async (replica) => {
+  return askNearest(group, { from, also }, async (replica) => {
     const waitMs = waitMsOf(execution);
     const attempt = await execution.run(onlyTo({ replica, level, waitMs }));
     if (attempt?.result.type === "shed") execution.progress.throwIfFatal(attempt);
