@@ -97,7 +97,7 @@ export const batcherMutants: readonly PlatformMutant[] = [
     find: "failed.isLate === true",
     replace: "false",
     caughtBy: "test/service/load/batcher-links.slow.test.ts",
-    named: "a sleeping namespace serves",
+    named: "A put succeeds within 2 s",
   },
   {
     name: "batcher-shares-all-changes",

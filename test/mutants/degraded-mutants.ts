@@ -246,7 +246,7 @@ export const degradedMutants: readonly PlatformMutant[] = [
     find: " && untilLateMs!() === 0",
     replace: "",
     caughtBy: "test/service/failover/late-calls.slow.test.ts",
-    named: "that does not know its region",
+    named: "an earlier call that has got its response",
   },
   {
     name: "copies-fill-the-connections",

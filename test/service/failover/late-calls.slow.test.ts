@@ -260,6 +260,19 @@ describe("[W3] Copies", () => {
       expect([await finalCount(world), writes()]).toEqual(["2", 1]);
     }));
 
+  test("are not sent because of an earlier call that has got its response", () =>
+    warm({}, async (world) => {
+      for (let i = 0; i < 2; i++) await world.succeed("enam", "PUT", "/keys/n", { body: "0" });
+      await world.pause(200);
+      const writes = countWrites(world);
+      // Each call alone ends before it is late, but the write ends 400 ms after the start of the get.
+      world.degrade({ ...fromEdge, from: "enam", to: "enam", degree: 160 });
+      const reading = world.succeed("enam", "GET", "/keys/n");
+      await world.pause(140);
+      await Promise.all([reading, increment(world, 5000, "enam")]);
+      expect([await finalCount(world), writes()]).toEqual(["1", 1]);
+    }));
+
   test("[N10] are not sent beside a distant batcher that only has to start", () =>
     warm(
       { coldStartMs: 1000, vars: { BATCHERS: "on", SLEEP_AFTER_MS: "60000" } },

@@ -169,6 +169,15 @@ describe.each([200, 700, 900])("[N10] With cold starts of %i ms", (coldStartMs) 
   });
 });
 
+test("[N10] A put succeeds within 2 s although the batchers of both regions reach no replica", () =>
+  inWorld({ vars: { BATCHERS: "on" } }, async (world) => {
+    for (let i = 0; i < 3; i++) await world.succeed("wnam", "PUT", "/keys/a", { body: "1" });
+    for (const region of ["wnam", "enam"])
+      for (const { name } of world.replicas())
+        world.links.set(`shop/batcher-${region}-0 ${name}`, "request");
+    expect((await world.ask("wnam", "PUT", "/keys/a?timeout=2s", { body: "2" })).status).toBe(200);
+  }));
+
 test("[N10] A distant put creates a store although each cold start takes 950 ms", () => {
   const vars = { BATCHERS: "on", SLEEP_AFTER_MS: "1000" };
   const world = new GeographySimulation({ regions: replicas, coldStartMs: 950, vars });
