@@ -82,3 +82,19 @@ test.each([
   vi.advanceTimersByTime(1000);
   expect([first, take()]).toEqual(is);
 });
+
+test.each([
+  [[0], false],
+  [[499, 0], false],
+  [[500, 0], true],
+  [[9000, 9000, 9999], true],
+  [[500, 10_000], false],
+  [[10_000, 0], false],
+])("[W3] After late results with the pauses %j, the leader is slow: %s", (pausesMs, isSlow) => {
+  const load = new GroupLoad("edge", new ReplicaHealth());
+  for (const ms of pausesMs) {
+    load.noteLateResult();
+    vi.advanceTimersByTime(ms);
+  }
+  expect([load.isLeaderSlow, load.takeCopy()]).toEqual([isSlow, !isSlow]);
+});

@@ -320,6 +320,28 @@ describe("[W3] Copies", () => {
       expect(writes()).toBe(1);
     }));
 
+  test("are not sent to a leader that keeps responding late, which also causes fewer leader checks", () =>
+    warm({}, async (world) => {
+      const callsOfWrite = async (slowMs: number) => {
+        for (const replica of world.replicas()) replica.disk.slowMs = slowMs;
+        const calls = { writes: 0, checks: 0 };
+        world.observeCalls(({ to, path }) => {
+          if (to === "shop/1" && path === replicaPaths.client) calls.writes++;
+          if (to === "shop/3" && path === replicaPaths.checkLeader) calls.checks++;
+        });
+        expect((await increment(world, 5000)).status).toBe(200);
+        await world.pause(1500);
+        return calls;
+      };
+      expect((await callsOfWrite(600)).writes).toBeGreaterThan(1);
+      for (let n = 0; n < 4; n++) await callsOfWrite(600);
+      world.degrade({ ...fromEdge, to: "enam", degree: 1800 });
+      const { writes, checks } = await callsOfWrite(0);
+      expect(writes).toBe(1);
+      expect(checks).toBeGreaterThan(0);
+      expect(checks).toBeLessThanOrEqual(2);
+    }));
+
   test("stay within the budget of their isolate if all disks are slow", () =>
     warm({}, async (world) => {
       const writes = countWrites(world);

@@ -99,11 +99,11 @@ class LateCalls {
     }).catch(() => null);
     const isElecting = status?.type === "status" && status.leader === null;
     const soonMs = Math.min(this.#nextCheckMs.get(id)!, Date.now() + checkMs);
-    this.#nextCheckMs.set(
-      id,
-      isElecting && group.known.load.mayMakeExtraCalls ? soonMs : Date.now() + pauseMs,
-    );
-    this.#overlapUntilMs.set(id, isElecting ? Date.now() + pauseMs : 0);
+    // A slow leader is late for all isolates. Their checks would delay heartbeats and votes at followers that are as slow.
+    const { isLeaderSlow } = group.known.load;
+    const laterMs = Date.now() + pauseMs * (isLeaderSlow ? 3 : 1);
+    this.#nextCheckMs.set(id, isElecting && group.known.load.mayMakeExtraCalls ? soonMs : laterMs);
+    this.#overlapUntilMs.set(id, isElecting && !isLeaderSlow ? Date.now() + pauseMs : 0);
   }
 }
 

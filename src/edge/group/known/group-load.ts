@@ -32,6 +32,9 @@ const commitMs = 100;
 /** The budget of an isolate for copies of late requests: so many at once, and then one in this many ms. */
 const copyBudget = { burst: 14, intervalMs: 250 };
 
+/** A leader counts as slow if its late results spread over this time, in ms. One delay makes several results late at once. */
+const minSlowMs = 500;
+
 export class GroupLoad {
   /** This isolate's part of the demand: its calls to replicas and to batchers. Stays 0 in a batcher. */
   readonly ownDemand = new DemandMeter();
@@ -46,6 +49,8 @@ export class GroupLoad {
   #loadedAtMs = -Infinity;
   /** The time of the first call since the last response; null without one. */
   #waitingSinceMs: number | null = null;
+  /** The times of the last series of results that were late although no copy has overtaken them. */
+  #lateResults = { firstMs: -Infinity, lastMs: -Infinity };
   /** The time up to which the budget of copies is spent. */
   #copiedUntilMs = -Infinity;
 
@@ -77,6 +82,12 @@ export class GroupLoad {
   /** True if a working replica may keep a call waiting for a second. */
   get mayHaveQueues(): boolean {
     return Date.now() < this.#loadedAtMs + busyMs;
+  }
+
+  /** True if the leader keeps responding late. Slow objects have queues long before they report load. */
+  get isLeaderSlow(): boolean {
+    const { firstMs, lastMs } = this.#lateResults;
+    return Date.now() < lastMs + busyMs && lastMs - firstMs >= minSlowMs;
   }
 
   /** True if a read asks only as many voters as a majority needs. */
@@ -126,9 +137,16 @@ export class GroupLoad {
   takeCopy(): boolean {
     const { burst, intervalMs } = copyBudget;
     const untilMs = Math.max(this.#copiedUntilMs, Date.now() - burst * intervalMs) + intervalMs;
-    if (!this.mayHedge || untilMs > Date.now()) return false;
+    if (!this.mayHedge || this.isLeaderSlow || untilMs > Date.now()) return false;
     this.#copiedUntilMs = untilMs;
     return true;
+  }
+
+  /** Records that a late attempt at the leader has had a result before any copy. */
+  noteLateResult(): void {
+    const isSeries = Date.now() < this.#lateResults.lastMs + busyMs;
+    const firstMs = isSeries ? this.#lateResults.firstMs : Date.now();
+    this.#lateResults = { firstMs, lastMs: Date.now() };
   }
 
   /** Counts a call that adds to the demand at a replica. */
