@@ -36,6 +36,7 @@ const { values } = parseArgs({
     "revoke-at": { type: "string", multiple: true },
     lifetime: { type: "string", default: "600" },
     queue: { type: "string", default: "1000" },
+    "cold-start": { type: "string" },
     seed: { type: "string", default: "1" },
     batchers: { type: "string", default: "auto" },
     "no-retries": { type: "boolean", default: false },
@@ -96,6 +97,8 @@ function parseScenario(phases: string): Scenario {
     lifetimeSeconds: positive("lifetime", values.lifetime),
     slowdown: slowdown ?? 1,
     maxQueueMs: positive("queue", values.queue),
+    coldStartMs:
+      values["cold-start"] === undefined ? undefined : positive("cold-start", values["cold-start"]),
     seed: positive("seed", values.seed, 1),
     hasRetries: !values["no-retries"],
     isPlain: values.plain,

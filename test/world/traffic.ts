@@ -76,6 +76,7 @@ export interface Traffic extends Capacity {
   /** The length of a step of `series`: a multiple of 250. The default is 1,000. */
   readonly stepMs?: number;
   readonly seed?: number;
+  readonly coldStartMs?: number | undefined;
   readonly vars?: WorldOptions["vars"];
   /** Another design, which must serve the client's gets and puts. The run then has no leader, and checks no writes. */
   readonly worker?: WorldOptions["worker"];
@@ -146,6 +147,7 @@ class TrafficRun {
       vars,
       worker: traffic.worker,
       hasLightBodies: true,
+      ...(traffic.coldStartMs !== undefined && { coldStartMs: traffic.coldStartMs }),
     });
     this.#isolates = new Isolates(this.#world, {
       count: isolates,
