@@ -8,6 +8,7 @@ import { Random } from "../../../src/raft/random.ts";
 import type { SnapshotExport } from "../../../src/raft/io.ts";
 import { asIndex, asTerm, type Entry } from "../../../src/raft/types.ts";
 import { dedupWindowSize } from "../../../src/kv/dedup/dedup-window.ts";
+import { isValid } from "../../../src/kv/dedup/idempotency.ts";
 import { Applier } from "../../../src/replica/applier.ts";
 import type { RowsView, StateStorage, Storage } from "../../../src/replica/ports.ts";
 import { unpackChunk } from "../../../src/replica/storage/snapshots/chunk.ts";
@@ -339,7 +340,9 @@ function contentOf(
       const found = idempotencyRecords.find(
         state.deletedAt === undefined ? `i${i}` : `${state.deletedAt}\ni${i}`,
       );
-      return found && [found.expiresMs, found.result];
+      // Each replica deletes invalid records in its own time.
+      const isVisible = found !== null && isValid(found, idempotencyRecords.newest()!, state.nowMs);
+      return isVisible ? [found.expiresMs, found.result] : null;
     }),
     earlier: revisions
       .filter((each) => each >= oldest && each < revision)
