@@ -100,9 +100,9 @@ export const transactionOperations: readonly ApiOperation[] = [
   }),
 ];
 
-function conditionsFailed({ failed }: TransactionResult, headers: HeaderMap): Problem {
+function conditionsFailed({ failed, revision }: TransactionResult, headers: HeaderMap): Problem {
   const detail = `conditions that did not hold: ${failed.join(", ")} (counted from 0); nothing was changed`;
-  return new Problem("precondition_failed", detail, { headers, extra: { failed } });
+  return new Problem("precondition_failed", detail, { headers, extra: { failed, revision } });
 }
 
 function describeOperationResult(operation: OperationBody, result: OperationResult): object {

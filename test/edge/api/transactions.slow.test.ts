@@ -227,6 +227,7 @@ describe("a condition", () => {
       status: 412,
       outcome: "not_applied",
       failed: [1, 3, 4],
+      revision: 4,
     });
     expect(await store.revision()).toBe(4);
   });
