@@ -42,6 +42,9 @@ export interface Seen {
   readonly expiry: TransactionPutOptions;
 }
 
+/** Null for a missing key. */
+type Fetched = Entry<string | null> | null;
+
 /** The store's limit for the JSON of a transaction. */
 const maxBytes = 1024 * 1024;
 
@@ -80,6 +83,8 @@ export class Attempt implements Tx {
   readonly warnings: string[] = [];
   /** A key that has caused the conflict, if the store has named one. */
   changedKey: string | undefined;
+  /** True if the commit has had its conflict in a namespace that has never had a write. */
+  isNamespaceNew = false;
   /** True once a read has found that an earlier one is outdated. The function may have caught that error. */
   hasConflict = false;
   /** True if the function has read a value that expires at a time. */
@@ -90,6 +95,8 @@ export class Attempt implements Tx {
   readonly #read = new Map<string, Seen | null>();
   /** The keys for the next request, which concurrent reads share. */
   readonly #wanted = new Set<string>();
+  /** The keys of `prefetch`, each with its entry at the last read; undefined if that read has not included it. */
+  readonly #prefetched = new Map<string, Fetched | undefined>();
   /** Undefined for a value that only the store can compute. */
   readonly #written = new Map<string, Seen | null | undefined>();
   readonly #operations: ((txn: Transaction) => void)[] = [];
@@ -173,6 +180,17 @@ export class Attempt implements Tx {
     return this.#afterReads(() => this.#fetch());
   }
 
+  /** Adds a key to the next requests that have room. It becomes a condition only if it is read, which then needs no request. */
+  prefetch(key: string): void {
+    if (!this.#prefetched.has(key)) this.#prefetched.set(key, undefined);
+  }
+
+  /** Takes a value as read; null for none. The commit has a conflict if the key has another. */
+  assume(key: string, value: string | null): void {
+    this.#read.set(key, value === null ? null : { value, metadata: null, expiry: {} });
+    this.#conditions.push(value === null ? { key, revision: 0 } : { key, value });
+  }
+
   /** Adds a condition without a read. */
   require(condition: Condition): void {
     this.#conditions.push(condition);
@@ -189,6 +207,34 @@ export class Attempt implements Tx {
     this.#wanted.clear();
     if (keys.length === 0 && !isConfirmation) return;
     if (this.#conditions.length + keys.length > maxSteps) throw tooLarge(`${maxSteps} reads`);
+    const isKnown = !isConfirmation && keys.every((key) => this.#prefetched.get(key) !== undefined);
+    const entries = isKnown
+      ? keys.map((key) => this.#prefetched.get(key)!)
+      : await this.#requestWithPrefetched(keys);
+    for (const [i, key] of keys.entries()) {
+      const entry = entries[i] as Fetched;
+      this.#conditions.push({ key, revision: entry?.revision ?? 0 });
+      this.hasReadExpiring ||= typeof entry?.expires === "number";
+      this.#read.set(key, entry && (await this.#toSeen(key, entry)));
+    }
+  }
+
+  /** Each request renews the prefetched entries, so that they belong to the revision that the function sees. */
+  async #requestWithPrefetched(keys: readonly string[]): Promise<Fetched[]> {
+    const unread = [...this.#prefetched.keys()].filter(
+      (key) => !this.#read.has(key) && !keys.includes(key),
+    );
+    const further = unread.slice(0, maxSteps - keys.length);
+    const entries = await this.#request([...keys, ...further]).catch((error: unknown) => {
+      // The token may allow only the keys that the function reads.
+      if (further.length === 0 || !hasCode(error, "forbidden")) throw error;
+      return this.#request(keys);
+    });
+    for (const [i, key] of unread.entries()) this.#prefetched.set(key, entries[keys.length + i]);
+    return entries;
+  }
+
+  async #request(keys: readonly string[]): Promise<Fetched[]> {
     const txn = this.#begin();
     for (const key of keys) txn.get(key, "text");
     const { succeeded, results, failed } = await txn.commit().catch((error: unknown) => {
@@ -198,12 +244,7 @@ export class Attempt implements Tx {
         : error;
     });
     if (!succeeded) throw this.#conflict(failed?.[0]);
-    for (const [i, key] of keys.entries()) {
-      const { entry } = results[i] as { readonly entry: Entry<string | null> | null };
-      this.#conditions.push({ key, revision: entry?.revision ?? 0 });
-      this.hasReadExpiring ||= typeof entry?.expires === "number";
-      this.#read.set(key, entry && (await this.#toSeen(key, entry)));
-    }
+    return results.map((result) => (result as { readonly entry: Fetched }).entry);
   }
 
   async #toSeen(key: string, listed: Entry<string | null>): Promise<Seen> {
@@ -314,9 +355,10 @@ export class Attempt implements Tx {
         writtenKeys: new Set(this.#written.keys()),
         characters: this.#characters,
       };
-      const { succeeded, failed } = await (group?.send(commit) ??
+      const { succeeded, failed, revision } = await (group?.send(commit) ??
         sendCommits(this.kv, [commit], this.limits()));
       this.changedKey = failed?.[0];
+      this.isNamespaceNew = revision === 0;
       this.wasSurprised ||= failed?.every((key) => this.#expected.has(key)) ?? false;
       if (succeeded) for (const message of this.warnings) warn(this.kv, message);
       return succeeded;

@@ -19,7 +19,7 @@ export interface Commit {
   readonly characters: number;
 }
 
-type Outcome = Pick<TransactionOutcome, "succeeded" | "failed">;
+type Outcome = Pick<TransactionOutcome, "succeeded" | "failed" | "revision">;
 
 export async function sendCommits(
   kv: QuorumKV,

@@ -217,7 +217,7 @@ const ofChanges: readonly PlatformMutant[] = [
     what: "after a conflict, a put stores what its caller has changed since",
     in: "Collection.#put",
     find: "encoding.then",
-    replace: "layout.encode(tx.kv, key, given).then",
+    replace: "encode().then",
     ...queried,
   },
   {
@@ -272,7 +272,7 @@ const ofTransactions: readonly PlatformMutant[] = [
   {
     name: "read-ignores-earlier-reads",
     what: "the function of a transaction sees two revisions",
-    in: "Attempt.#fetch",
+    in: "Attempt.#request",
     find: "this.#begin()",
     replace: "this.kv.txn(this.limits())",
     caughtBy: "test/structures/transact.slow.test.ts",
@@ -280,6 +280,40 @@ const ofTransactions: readonly PlatformMutant[] = [
   },
 ];
 
+/** The guards of the writes that save a read. */
+const ofUnread: readonly Mutant[] = [
+  {
+    name: "assumed-key-is-not-checked",
+    what: "an insert replaces a record",
+    in: "Attempt.assume",
+    find: "this.#conditions.push(value === null ? { key, revision: 0 } : { key, value });",
+    replace: "if (value !== null) this.#conditions.push({ key, value });",
+  },
+  {
+    name: "insert-ignores-earlier-records",
+    what: "the first insert calls an index complete that lacks records",
+    in: "insertUnread",
+    find: "states !== null || hasNoRecords",
+    replace: "true",
+  },
+  {
+    name: "refusal-hides-record",
+    what: "an insert into a full namespace does not report an existing record",
+    in: "insertUnread",
+    find: "!error.retryable",
+    replace: "false",
+  },
+  {
+    name: "prefetched-entry-gets-old",
+    what: "a transaction sees the state of the indexes from before its later reads",
+    in: "Attempt.#requestWithPrefetched",
+    find: "!this.#read.has(key) && !keys.includes(key)",
+    replace:
+      "this.#prefetched.get(key) === undefined && !this.#read.has(key) && !keys.includes(key)",
+  },
+];
+
+const unread = { caughtBy: "test/structures/unread.slow.test.ts" };
 const operated = { caughtBy: "test/structures/operations.slow.test.ts" };
 const edited = { caughtBy: "test/structures/edits.slow.test.ts", named: "with seed 1" };
 
@@ -291,4 +325,5 @@ export const structureMutants: readonly PlatformMutant[] = [
   ...ofEdits.map((mutant) => Object.assign(mutant, edited)),
   ...ofChanges,
   ...ofTransactions,
+  ...ofUnread.map((mutant) => Object.assign(mutant, unread)),
 ];

@@ -50,6 +50,57 @@ test("Each method of a collection takes the documented number of requests", () =
     });
   }));
 
+test("An insert usually takes one request, and the first one no more than a put", () =>
+  withStore(async (store) => {
+    const count = store.count.bind(store);
+    const [all, notes] = [users(store.kv), collection("notes", z.string())(store.kv)];
+    const reordered = collection("pairs", User, { index: { a: () => 1, b: () => 2 } });
+    const pairs = collection("pairs", User, { index: { b: () => 2, a: () => 1 } })(store.kv);
+    await reordered(store.kv).put("ann", { email: "a" });
+    const refusal = async (id: string, email: string) => {
+      let code = "";
+      return [await count(async () => (code = await codeOf(all.insert(id, { email })))), code];
+    };
+    expect({
+      first: await count(() => all.insert("ann", { email: "a" })),
+      second: await count(() => all.insert("bob", { email: "b" })),
+      "first of the namespace": await count(() =>
+        users(store.open({ namespace: "new" })).insert("ann", { email: "a" }),
+      ),
+      "first without indexes": await count(() => notes.insert("a", "x")),
+      "second without indexes": await count(() => notes.insert("b", "x")),
+      "other order of the indexes": await count(() => pairs.insert("bob", { email: "b" })),
+      "same id": await refusal("bob", "c"),
+      "same email": await refusal("cy", "b"),
+    }).toEqual({
+      // The second and the third request run at the same time.
+      first: 4,
+      second: 1,
+      "first of the namespace": 2,
+      "first without indexes": 2,
+      "second without indexes": 1,
+      "other order of the indexes": 4,
+      "same id": [1, "record_exists"],
+      "same email": [3, "not_unique"],
+    });
+    expect((await all.find("email", "b"))?.id).toBe("bob");
+    expect([await all.count({ index: "team" }), await pairs.count({ index: "a" })]).toEqual([2, 2]);
+  }));
+
+test("A transaction that reads records of two collections and writes them takes two requests", () =>
+  withStore(async (store) => {
+    const [seats, orders] = [collection("seats", z.string()), collection("orders", z.string())];
+    const hold = (id: string) =>
+      transact(store.kv, async (tx) => {
+        await Promise.all([seats(tx).get(id), orders(tx).get(id)]);
+        await seats(tx).put(id, "held");
+        await orders(tx).put(id, "pending");
+      });
+    expect([await store.count(() => hold("1")), await store.count(() => hold("2"))]).toEqual([
+      2, 2,
+    ]);
+  }));
+
 test("Each method of a queue takes the documented number of requests", () =>
   withStore(async (store) => {
     const jobs = mails(store.kv);

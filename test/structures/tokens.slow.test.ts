@@ -19,6 +19,8 @@ test("A token for the name of a collection or queue is enough, and one that read
     const reader = await open({ can: ["read"], prefixes: ["app/users"] });
     expect((await transact(reader, (tx) => users(tx).find("email", "a")))?.id).toBe("ann");
     expect(await codeOf(users(reader).delete("ann"))).toBe("forbidden");
+    const ofRecords = await open({ can: ["read"], prefixes: ["app/users/"] });
+    expect(await transact(ofRecords, (tx) => users(tx).get("ann"))).toBe("a");
     const producer = await open({ can: ["write"], prefixes: ["app/mails"] });
     await mails(producer).enqueue("a");
     const consumer = await open({ can: ["read", "write"], prefixes: ["app/mails"] });

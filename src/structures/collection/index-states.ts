@@ -25,6 +25,10 @@ export const incomplete = (name: string, index: string): QuorumKVError =>
     { index: index.split("/")[1] },
   );
 
+/** The usual states of a collection that has had a write. */
+export const allComplete = <Value>({ indexes }: Layout<Value>): States =>
+  Object.fromEntries([...indexes.keys()].map((index) => [index, "complete"]));
+
 /** Returns a warning for each index that a write by this code makes incomplete. */
 const warningsFor = <Value>({ name, indexes }: Layout<Value>, states: States): string[] =>
   Object.keys(states)
@@ -41,8 +45,7 @@ export async function statesForWrite<Value>(tx: Attempt, layout: Layout<Value>):
   const count = known.length;
   if (!stored && layout.indexes.size > 0) {
     // Another first write would create the key too, and so conflict with this one.
-    if (await isEmpty(tx.kv, layout, tx.limits))
-      known = [...layout.indexes.keys()].map((index) => [index, "complete"]);
+    if (await isEmpty(tx.kv, layout, tx.limits)) known = Object.entries(allComplete(layout));
     else await tx.confirm();
   }
   tx.warnings.push(...warningsFor(layout, Object.fromEntries(known)));
@@ -70,7 +73,7 @@ export async function checkReadable<Value>(
   throw incomplete(layout.name, index);
 }
 
-async function isEmpty<Value>(
+export async function isEmpty<Value>(
   kv: QuorumKV,
   layout: Layout<Value>,
   limits: Limits,
@@ -124,7 +127,7 @@ export async function continueBuilding<Value>(
     const isBuilding = [...layout.indexes.keys()].every((index) => index in states);
     if (stored?.revision !== revision || !isBuilding) throw incomplete(layout.name, missing);
     if (!isDone) return;
-    const all = Object.fromEntries([...layout.indexes.keys()].map((index) => [index, "complete"]));
+    const all = allComplete(layout);
     if ((await kv.txn(limits()).check({ key, revision }).put(key, all).commit()).succeeded) return;
   }
 }

@@ -1,5 +1,5 @@
 /** The methods of a collection, for a client or a transaction. */
-import { type CallOptions, type QuorumKV, QuorumKVError } from "../../client/index.ts";
+import type { CallOptions, QuorumKV } from "../../client/index.ts";
 import { ignore } from "../../client/time.ts";
 import { Attempt, type Tx } from "../attempt.ts";
 import { toJson } from "../json.ts";
@@ -16,6 +16,7 @@ import {
 import { decode, withUnknownFields } from "../schema.ts";
 import { asWrite, clientOf, runAttempts } from "../transact.ts";
 import { checkReadable } from "./index-states.ts";
+import { insertUnread, recordExists } from "./insert.ts";
 import type { Item, Layout, Stored } from "./layout.ts";
 import { countRecords, listRecords, type Page, type Query, type Range } from "./query.ts";
 import { type RewriteOptions, rewritePage, type RewriteResult } from "./rewrite.ts";
@@ -133,21 +134,30 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
     const { ttl } = options;
     if ((ttl ?? null) !== null) checkDuration("ttl", ttl!, "1s", "3660d");
     const limits = limitsOf(method, options, "ttl");
+    const kv = clientOf(this.#store);
+    const encode = async () => {
+      const encoded = await layout.encode(kv, key, given);
+      return { ...encoded, entries: await layout.entries(kv, id, encoded.value) };
+    };
     // Once for all attempts: the caller can change the value after the call.
-    const encoding = layout.encode(clientOf(this.#store), key, given);
+    const encoding = encode();
+    // In a larger transaction, a wrong assumption would run the user's function again.
+    if (method === "insert" && kv === this.#store) {
+      const { value, text, entries } = await encoding;
+      if (await insertUnread(kv, layout, limits, { id, text, entries, expiry: { ttl } }))
+        return value;
+    }
     return runAttempts(this.#store, limits, (tx) => {
       // One request reads all that the put needs, before its turn, so concurrent puts can share that request.
       const prepared = encoding.then(async (encoded) => {
-        const entries = await layout.entries(tx.kv, id, encoded.value);
-        const unique = entries.filter(isUnique).map((entry) => layout.entryKey(entry, id));
+        const unique = encoded.entries.filter(isUnique).map((entry) => layout.entryKey(entry, id));
         await tx.read([key, layout.statesKey, ...unique]);
-        return { ...encoded, entries };
+        return encoded;
       });
       prepared.catch(ignore);
       return tx.inTurn(async () => {
         const { value, text, entries } = await prepared;
-        if (method === "insert" && (await tx.read([key]))[0])
-          throw new QuorumKVError(`"${key}" exists already`, { code: "record_exists" }, { id });
+        if (method === "insert" && (await tx.read([key]))[0]) throw recordExists(key, id);
         await writeRecord(tx, layout, { id, text, entries, expiry: { ttl } });
         return value;
       });
@@ -237,7 +247,11 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
 
   async #read(keys: readonly string[], limits: Limits): Promise<Read[]> {
     const store = this.#store;
-    if (store instanceof Attempt) return store.read(keys);
+    if (store instanceof Attempt) {
+      // A write of a record usually follows.
+      store.prefetch(this.#layout.statesKey);
+      return store.read(keys);
+    }
     const kv = clientOf(store);
     if (keys.length === 1) return [await kv.entry(keys[0]!, limits())];
     const found = await kv.entry(keys, limits());
