@@ -35,8 +35,8 @@ export interface EdgeEnv {
     basePath: string;
     /** Undefined if the request has no valid token. */
     principal: Principal | undefined;
-    /** True while a read runs beside the first check of its token. */
-    isReadingAhead: boolean | undefined;
+    /** The first check of the token, if the handler has begun beside it, and the check has not succeeded yet. */
+    firstCheck: Promise<unknown> | undefined;
     /** The namespace of the request, once it was found to have the rights for it. */
     namespace: string | undefined;
     /** The operation of the request in its namespace, set after its rights were checked. */

@@ -1,6 +1,7 @@
 import type { PlatformMutant } from "./platform-mutants.ts";
 
 const revocations = "test/service/tokens/revocations.slow.test.ts";
+const firstCheck = "test/service/tokens/first-check.slow.test.ts";
 const walks = "test/world/walk/revocations.slow.test.ts";
 const restoredData = "test/kv/restored-data.slow.test.ts";
 const restoredRetries = "test/service/writes/restored-retries.slow.test.ts";
@@ -36,10 +37,29 @@ export const revocationMutants: readonly PlatformMutant[] = [
   {
     name: "read-shown-despite-check",
     what: "a read that has run beside a failed check gets its response",
-    in: "readAhead",
+    in: "runAhead",
     find: `checked.status === "rejected"`,
     replace: "false",
     caughtBy: walks,
+  },
+  {
+    name: "write-overtakes-first-check",
+    what: "a write is sent beside the first check of its token",
+    in: "checkClient",
+    file: "src/edge/access/check-token.ts",
+    find: "isRead || isPlainRead(c.req.method, c.req.path)",
+    replace: "true",
+    caughtBy: firstCheck,
+    named: "changes nothing",
+  },
+  {
+    name: "creation-overtakes-first-check",
+    what: "a write creates its namespace beside the first check of its token",
+    in: "NamespaceCreation.#create",
+    find: "await progress.checkClient();",
+    replace: "",
+    caughtBy: firstCheck,
+    named: "changes nothing",
   },
   {
     name: "slow-proof-accepted",

@@ -11,7 +11,7 @@ import { ReplicaGroupClient } from "../group/calls/client.ts";
 import { connectionsOf } from "../group/calls/connections.ts";
 import { clientRegionOf } from "../group/regions.ts";
 import { Problem } from "../problem.ts";
-import { isPlainRead } from "../request/target.ts";
+import { isPlainRead, isPlainWrite } from "../request/target.ts";
 import { tokenExpired } from "./invalid-token.ts";
 import type { Principal } from "./principal.ts";
 import { revocationsOf, type TokenState } from "./revocations.ts";
@@ -27,7 +27,8 @@ export const canTokenEnd = (c: Context<EdgeEnv>): boolean =>
   (c.get("principal")?.expiresMs ?? null) !== null;
 
 /**
- * Makes the first check of a token, and handles its request. A read does not wait for the registry, but its response does.
+ * Makes the first check of a token, and handles its request. A read and the search for the leader run beside the check.
+ * A write (`checkClient`) and the response wait for it.
  *
  * @throws Problem if the token has ended, or cannot be checked.
  */
@@ -39,25 +40,27 @@ export async function admitToken(
   if (principal.expiresMs !== null) {
     const known = peekToken(c, principal);
     const check = readToken(c, principal, maxAgeMs, known);
-    if ((known?.ageMs ?? Infinity) > maxAgeMs && isPlainRead(c.req.method, c.req.path))
-      return readAhead(c, principal, check, next);
+    const { method, path } = c.req;
+    const needsRegistry = (known?.ageMs ?? Infinity) > maxAgeMs;
+    if (needsRegistry && (isPlainRead(method, path) || isPlainWrite(method, path)))
+      return runAhead(c, principal, check, next);
     await check;
   }
   c.set("principal", principal);
   return next();
 }
 
-async function readAhead(
+async function runAhead(
   c: Context<EdgeEnv>,
   principal: Principal,
   check: Promise<unknown>,
   next: Next,
 ): Promise<void> {
   c.set("principal", principal);
-  c.set("isReadingAhead", true);
+  c.set("firstCheck", check);
   // The handler sets the response of the context, so it must have ended before a refusal replaces that.
   const [checked, handled] = await Promise.allSettled([
-    check.finally(() => c.set("isReadingAhead", false)),
+    check.then(() => c.set("firstCheck", undefined)),
     next(),
   ]);
   if (checked.status === "rejected") {
@@ -70,6 +73,18 @@ async function readAhead(
     throw checked.reason;
   }
   if (handled.status === "rejected") throw handled.reason;
+}
+
+/**
+ * Checks the token before a call for its request. Only a read may overtake the first check.
+ *
+ * @throws Problem if the token has ended, or cannot be checked.
+ */
+export async function checkClient(c: Context<EdgeEnv>, isRead: boolean): Promise<void> {
+  const first = c.get("firstCheck");
+  if (first !== undefined && (isRead || isPlainRead(c.req.method, c.req.path))) return;
+  await first;
+  await checkToken(c);
 }
 
 /**

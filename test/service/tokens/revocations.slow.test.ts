@@ -83,6 +83,8 @@ describe("A revoked token", () => {
     ["HEAD", "/keys/secret", undefined],
     ["GET", "/keys?values=true", undefined],
     ["POST", "/get", '{"keys":["secret"]}'],
+    ["POST", "/txn", '{"then":[{"op":"get","key":"secret"}]}'],
+    ["PUT", "/keys/secret", "hidden"],
   ])("learns nothing from %s %s, which runs beside its check", (method, path, body) =>
     withAccessControl(async (world) => {
       const { token, id } = await createToken(world, all);

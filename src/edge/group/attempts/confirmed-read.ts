@@ -32,6 +32,7 @@ import type { EntryId, Member } from "../../../raft/types.ts";
 import { isCallerLimit, isOverloaded } from "../../../protocol/platform-errors.ts";
 import type { ClientBatchResult, ReadClaim, StateRead } from "../../../protocol/client.ts";
 import { ExpectedError, logErrorOf } from "../../../protocol/error-log.ts";
+import { systemNamespace } from "../../../protocol/limits.ts";
 import { Deadline } from "../../deadline.ts";
 import { nearestVoters, waitUnlessLate } from "../calls/hedged-call.ts";
 import { dueMs, mayBeEvicted, reaches, roundTripTo } from "../calls/lateness.ts";
@@ -42,6 +43,9 @@ import { sortByLatency } from "../regions.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { sendClientBatch } from "../calls/client-batch.ts";
 import { checkLeader } from "../calls/status.ts";
+
+/** A longer round trip is worth a further call, in ms. */
+const distantMs = 50;
 
 /** The response of a replica; null if it is unreachable. */
 type PendingBatch = Promise<ClientBatchResult | null>;
@@ -144,9 +148,10 @@ export class ConfirmedRead {
 
   /** Sends bounded reads to the nearest replica, and confirms them as linearizable ones unless it serves them. */
   async nearestFirst(id: string): Promise<ClientBatchResult> {
+    const needsAll = this.#isFirstOfDistantRegistry(id);
     const response = this.#askUnlessSilent(id, { findLeader: true });
     // A replica that has just started cannot serve the reads alone, and the others would start only afterwards.
-    const nearest = (await this.#isStarting(id, response)) ? null : await response;
+    const nearest = needsAll || (await this.#isStarting(id, response)) ? null : await response;
     if (nearest !== null && hasResults(nearest) && nearest.claim === undefined) return nearest;
     if (this.#fatalError !== null) return this.#fail();
     const batch =
@@ -209,6 +214,14 @@ export class ConfirmedRead {
 
   #votersExcept(id: string): string[] {
     return this.#group.voters.map((voter) => voter.id).filter((voter) => voter !== id);
+  }
+
+  /** The registry is usually quiescent, so its nearest replica would only refer the check of a token to the leader. */
+  #isFirstOfDistantRegistry(nearest: string): boolean {
+    const group = this.#group;
+    const isFirst =
+      group.namespace === systemNamespace && group.known.leader.presence === "unknown";
+    return isFirst && this.#load.mayHedge && roundTripTo(group, nearest) > distantMs;
   }
 
   /**

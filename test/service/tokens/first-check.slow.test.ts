@@ -1,0 +1,74 @@
+/** A new isolate checks a token beside the search for the leader, and changes nothing before that check has succeeded. */
+import { expect, test } from "vitest";
+import { systemNamespace } from "../../../src/protocol/limits.ts";
+import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
+import type { GeographySimulation as World } from "../../world/world.ts";
+
+const sleeping = { vars: { SLEEP_AFTER_MS: "1000", AUTO_CREATE: "on" } };
+const all = { can: ["read", "write"], namespaces: ["*"] };
+const root = bearer(rootToken);
+
+/** Delays the calls of edges to the registry, so that a write would be ready long before the check ends. */
+function slowRegistry(world: World, ms: number): void {
+  for (const replica of world.replicas(systemNamespace)) replica.strike("silent");
+  world.agenda.after(ms, () => world.heal());
+}
+
+test("A distant put with an access token takes no longer than one with the root token", () =>
+  withAccessControl(async (world) => {
+    const { token } = await createToken(world, all);
+    await world.succeed("enam", "PUT", "/keys/a", { body: "0", ...root });
+    const timeOf = async (credential: string, isolate: number): Promise<number> => {
+      await world.pause(70_000);
+      const startMs = world.agenda.nowMs;
+      await world.succeed("apac", "PUT", "/keys/a", { body: "1", isolate, ...bearer(credential) });
+      return world.agenda.nowMs - startMs;
+    };
+    // A further trip would add a quarter.
+    expect((await timeOf(token, 1)) / (await timeOf(rootToken, 2))).toBeLessThan(1.15);
+  }, sleeping));
+
+test.each([
+  ["PUT", "/keys/a", "1"],
+  ["PUT", "/keys/a", "x".repeat(1_500_000)],
+  ["DELETE", "/keys/a", undefined],
+  ["POST", "/txn", '{"then":[{"op":"increment","key":"a"}]}'],
+  ["POST", "/locks/job?ttl=1m", undefined],
+  ["PUT", "/v1/ns/fresh/keys/a", "1"],
+  ["POST", "/v1/ns/fresh/txn", '{"then":[{"op":"increment","key":"a"}]}'],
+])("A revoked token changes nothing with %s %s (%#)", (method, path, body) =>
+  withAccessControl(async (world) => {
+    const { token, id } = await createToken(world, all);
+    await world.succeed("enam", "PUT", "/keys/a", { body: "0", ...root });
+    await world.succeed("enam", "DELETE", `/v1/tokens/${id}`, root);
+    const state = async (): Promise<unknown[]> => [
+      (await world.succeed("enam", "GET", "/keys?values=true", root)).text,
+      (await world.ask("enam", "GET", "/v1/ns/fresh", root)).status,
+    ];
+    const before = await state();
+    const writes: string[] = [];
+    world.observeCalls(({ path: called, request }) => {
+      const { requests = [] } = (called === "/client" ? request : {}) as { requests?: object[] };
+      if (called === "/reserve" || requests.some((each) => "requestId" in each))
+        writes.push(called);
+    });
+    slowRegistry(world, 1500);
+    const init = { isolate: 1, ...bearer(token), ...(body && { body }) };
+    expect((await world.ask("weur", method, path, init)).status).toBe(401);
+    await world.pause(5000);
+    world.observeCalls(null);
+    expect([writes, await state()]).toEqual([[], before]);
+  }, sleeping),
+);
+
+test("A write whose time has passed during the check is not sent", () =>
+  withAccessControl(async (world) => {
+    const { token } = await createToken(world, all);
+    await world.succeed("enam", "PUT", "/keys/a", { body: "0", ...root });
+    slowRegistry(world, 1500);
+    const init = { body: "1", isolate: 1, ...bearer(token) };
+    const { text } = await world.ask("weur", "PUT", "/keys/a?timeout=1s", init);
+    expect(JSON.parse(text)).toMatchObject({ code: "unavailable", outcome: "not_applied" });
+    await world.pause(5000);
+    expect((await world.succeed("enam", "GET", "/keys/a", root)).text).toBe("0");
+  }, sleeping));
