@@ -17,7 +17,10 @@ const commit = "c876cd38";
 const folders = ["test/client/", "test/cli/"];
 
 /** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
-const intendedDifferences = [];
+const intendedDifferences = [
+  // Server-Timing is a list, and has further entries now. The client and the CLI look for theirs by name.
+  "test/cli/verify.slow.test.ts: The Worker names its isolate only in a temporary namespace",
+];
 
 /** The paths that these tests import, and that have moved since. */
 const moves = {};

@@ -257,7 +257,7 @@ test("The Worker names its isolate only in a temporary namespace", async () => {
   const timingOf = async (namespace: string) => {
     const init = { method: "PUT", body: "1", headers: { "KV-Request-Id": crypto.randomUUID() } };
     const { headers } = await cli.fetch(`http://store.test/v1/ns/${namespace}/keys/a`, init);
-    return headers.get("Server-Timing")!.replace(/^edge;dur=\d+/, "");
+    return headers.get("Server-Timing")!.replace(/^edge;dur=.*attempts;desc=\d+/, "");
   };
   const first = await timingOf(`verify-${crypto.randomUUID()}`);
   expect(first).toMatch(/^, isolate;desc=[\w-]+$/);

@@ -410,7 +410,9 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     expect(held.headers.get("Retry-After")).toBe("1");
   },
   "response headers: Server-Timing": async () => {
-    expect((await api.get("nothing")).headers.get("Server-Timing")).toMatch(/^edge;dur=\d+$/);
+    expect((await api.get("nothing")).headers.get("Server-Timing")).toMatch(
+      /^edge;dur=\d+(, search;dur=\d+)?, attempts;desc=\d+$/,
+    );
   },
   "response headers: Location": () =>
     inOneTerm(cluster, async ({ leader, replicas }) => {

@@ -12,6 +12,8 @@ import { connectionsOf } from "../group/calls/connections.ts";
 import { clientRegionOf } from "../group/regions.ts";
 import { Problem } from "../problem.ts";
 import { isPlainRead, isPlainWrite } from "../request/target.ts";
+import { commonHeaders } from "../response/headers.ts";
+import { timingOf } from "../timing.ts";
 import { tokenExpired } from "./invalid-token.ts";
 import type { Principal } from "./principal.ts";
 import { revocationsOf, type TokenState } from "./revocations.ts";
@@ -39,7 +41,9 @@ export async function admitToken(
 ): Promise<void> {
   if (principal.expiresMs !== null) {
     const known = peekToken(c, principal);
-    const check = readToken(c, principal, maxAgeMs, known);
+    const timing = timingOf(c);
+    timing.begin("token");
+    const check = readToken(c, principal, maxAgeMs, known).then(() => timing.end("token"));
     const { method, path } = c.req;
     const needsRegistry = (known?.ageMs ?? Infinity) > maxAgeMs;
     if (needsRegistry && (isPlainRead(method, path) || isPlainWrite(method, path)))
@@ -73,6 +77,8 @@ async function runAhead(
     throw checked.reason;
   }
   if (handled.status === "rejected") throw handled.reason;
+  // The response may be older than the end of the check.
+  c.res.headers.set("Server-Timing", commonHeaders(c)["Server-Timing"]!);
 }
 
 /**

@@ -46,6 +46,7 @@ export const responseHeaders = {
   "Idempotency-Replayed":
     "true if this is the response to an earlier request with the same Idempotency-Key",
   "Retry-After": "seconds to wait before the next attempt",
-  "Server-Timing": "time between request and response in the Worker, in ms, as edge;dur=12",
+  "Server-Timing":
+    "time in the Worker, in ms, as edge;dur=12; then its parts token, search and commit, and the number of attempts, where they apply",
   Location: "path of the same request at the leader",
 } as const;

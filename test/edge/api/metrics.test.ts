@@ -96,6 +96,7 @@ test("The trace of a caller that does not name its namespace has the name", asyn
     "quorumkv.namespace": store.namespace,
     "quorumkv.route": "/keys/{key}",
     "quorumkv.outcome": "key_not_found",
+    "quorumkv.attempts": 1,
   });
 });
 
@@ -113,6 +114,7 @@ test("A traced request is described without its key and value", async () => {
       "quorumkv.namespace": store.namespace,
       "quorumkv.route": "/keys/{key}",
       "quorumkv.outcome": "ok",
+      "quorumkv.attempts": 1,
     },
   ]);
 });

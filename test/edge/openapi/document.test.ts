@@ -118,7 +118,9 @@ describe("A page of another origin", () => {
       const response = await edge.fetch(path, { headers });
       expect(response.headers.get("Access-Control-Allow-Origin")).toBe("*");
       expect(response.headers.get("Access-Control-Expose-Headers")).toContain("KV-Revision");
-      expect(response.headers.get("Server-Timing")).toMatch(/^edge;dur=\d+$/);
+      expect(response.headers.get("Server-Timing")).toMatch(
+        /^edge;dur=\d+(, (token|search|commit);dur=\d+)*(, attempts;desc=\d+)?$/,
+      );
     }
   });
 
