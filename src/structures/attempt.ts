@@ -97,6 +97,8 @@ export class Attempt implements Tx {
   readonly #wanted = new Set<string>();
   /** The keys of `prefetch`, each with its entry at the last read; undefined if that read has not included it. */
   readonly #prefetched = new Map<string, Fetched | undefined>();
+  /** False once the store has refused a request with prefetched keys. */
+  #mayPrefetch = true;
   /** Undefined for a value that only the store can compute. */
   readonly #written = new Map<string, Seen | null | undefined>();
   readonly #operations: ((txn: Transaction) => void)[] = [];
@@ -224,10 +226,11 @@ export class Attempt implements Tx {
     const unread = [...this.#prefetched.keys()].filter(
       (key) => !this.#read.has(key) && !keys.includes(key),
     );
-    const further = unread.slice(0, maxSteps - keys.length);
+    const further = this.#mayPrefetch ? unread.slice(0, maxSteps - keys.length) : [];
     const entries = await this.#request([...keys, ...further]).catch((error: unknown) => {
       // The token may allow only the keys that the function reads.
       if (further.length === 0 || !hasCode(error, "forbidden")) throw error;
+      this.#mayPrefetch = false;
       return this.#request(keys);
     });
     for (const [i, key] of unread.entries()) this.#prefetched.set(key, entries[keys.length + i]);

@@ -10,8 +10,9 @@ const mails = queue("app/mails", z.string());
 
 test("A token for the name of a collection or queue is enough, and one that reads can run a transaction that reads", () =>
   withAccessControl(async (world) => {
+    const store = new Store(world);
     const open = async (scope: object) =>
-      new Store(world).open({ token: (await createToken(world, scope)).token });
+      store.open({ token: (await createToken(world, scope)).token });
     const writer = await open({ can: ["read", "write"], prefixes: ["app/users"] });
     await users(writer).put("ann", "a");
     expect((await users(writer).rewrite()).failed).toEqual([]);
@@ -21,6 +22,12 @@ test("A token for the name of a collection or queue is enough, and one that read
     expect(await codeOf(users(reader).delete("ann"))).toBe("forbidden");
     const ofRecords = await open({ can: ["read"], prefixes: ["app/users/"] });
     expect(await transact(ofRecords, (tx) => users(tx).get("ann"))).toBe("a");
+    const readThree = () =>
+      transact(ofRecords, async (tx) => {
+        for (const id of ["ann", "bob", "cy"]) await users(tx).get(id);
+      });
+    // Only the first read asks for the state of the indexes, which this token may not see.
+    expect(await store.count(readThree)).toBe(4);
     const producer = await open({ can: ["write"], prefixes: ["app/mails"] });
     await mails(producer).enqueue("a");
     const consumer = await open({ can: ["read", "write"], prefixes: ["app/mails"] });
