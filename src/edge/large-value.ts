@@ -152,7 +152,7 @@ export class ValueUpload {
     if (this.#needsData) {
       // The other client does not check the token.
       await group.checkClient();
-      group = group.ofNamespace(group.namespace, refuseCreation);
+      group = group.ofNamespace(group.namespace, refuseCreation, group.timing);
     }
     const executed = await execute(group, draft, { deadline: new Deadline(partTimeoutMs) }).catch(
       (error: unknown) => {

@@ -101,7 +101,7 @@ export const outcomeMutants: readonly PlatformMutant[] = [
     name: "parts-create-namespace",
     what: "the parts of a large value create a namespace in which its put must fail",
     in: "ValueUpload.#stagePart",
-    find: "group = group.ofNamespace(group.namespace, refuseCreation);",
+    find: "group = group.ofNamespace(group.namespace, refuseCreation, group.timing);",
     replace: "",
     caughtBy,
     named: "large conditional put",

@@ -32,6 +32,14 @@ test("A put during a failover names its attempts", () =>
     expect(parts["search"]! + parts["commit"]!).toBe(parts["edge"]);
   }));
 
+test("The release of a lock names its commit", () =>
+  withAccessControl(async (world) => {
+    const { text } = await world.succeed("apac", "POST", "/locks/job?ttl=1m", root);
+    const { token } = JSON.parse(text) as { token: number };
+    const { headers } = await world.succeed("apac", "DELETE", `/locks/job?token=${token}`, root);
+    expect(headers.get("Server-Timing")).toMatch(/, commit;dur=\d+, attempts;desc=1$/);
+  }));
+
 test("A get that has waited for the check of its token includes that time", () =>
   withAccessControl(async (world) => {
     const { token } = await createToken(world);
