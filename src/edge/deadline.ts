@@ -10,7 +10,7 @@
  */
 export class Deadline {
   readonly #startMs = Date.now();
-  readonly #durationMs: number;
+  #durationMs: number;
   readonly #cancellation: AbortSignal | null;
   /** Created on demand, since it needs a timer, and most deadlines are only compared with the clock. */
   #signal: AbortSignal | null = null;
@@ -69,6 +69,12 @@ export class Deadline {
   until(cancellation: AbortSignal): Deadline {
     const both = this.#cancellation && AbortSignal.any([this.#cancellation, cancellation]);
     return new Deadline(this.isOver ? 0 : this.leftMs, both ?? cancellation);
+  }
+
+  /** Gives back the time of a wait that does not count. Calls that have the present signal keep their limit. */
+  postpone(ms: number): void {
+    this.#durationMs += Math.max(ms, 0);
+    this.#signal = null;
   }
 
   /** Waits before retry `n` (from 0), at most until the deadline. */

@@ -66,6 +66,8 @@ export async function receiveValue(
   // A value known to be too large must not use up the quota of other uploads.
   if (size !== null && size > maxLargeValueBytes) await readBody(request, 0, valueTooLarge);
   const isSmall = size !== null && size <= maxValueBytes;
+  // A refusal in the middle of the body would close the connection, and hide the response from many clients.
+  if (size !== null && !isSmall) await group.checkClient();
   const body = isSmall ? await readSmallBody(request) : null;
   // The length is checked again, since the header may be wrong.
   if (body !== null && body.byteLength <= maxValueBytes) return { value: body, fingerprint: body };

@@ -7,7 +7,7 @@
 import type { Context, Next } from "hono";
 import { maxProofAgeMs, systemNamespace } from "../../protocol/limits.ts";
 import type { EdgeEnv } from "../env.ts";
-import { ReplicaGroupClient } from "../group/calls/client.ts";
+import { type CheckedCall, ReplicaGroupClient } from "../group/calls/client.ts";
 import { connectionsOf } from "../group/calls/connections.ts";
 import { clientRegionOf } from "../group/regions.ts";
 import { Problem } from "../problem.ts";
@@ -86,10 +86,18 @@ async function runAhead(
  *
  * @throws Problem if the token has ended, or cannot be checked.
  */
-export async function checkClient(c: Context<EdgeEnv>, isRead: boolean): Promise<void> {
+export async function checkClient(
+  c: Context<EdgeEnv>,
+  { isRead = false, deadline }: CheckedCall,
+): Promise<void> {
   const first = c.get("firstCheck");
-  if (first !== undefined && (isRead || isPlainRead(c.req.method, c.req.path))) return;
-  await first;
+  if (first !== undefined) {
+    if (isRead || isPlainRead(c.req.method, c.req.path)) return;
+    const startMs = Date.now();
+    await first;
+    // A slow registry would otherwise leave a write too little time, and its outcome unknown.
+    deadline?.postpone(Date.now() - startMs);
+  }
   await checkToken(c);
 }
 

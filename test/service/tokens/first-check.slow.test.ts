@@ -61,14 +61,55 @@ test.each([
   }, sleeping),
 );
 
-test("A write whose time has passed during the check is not sent", () =>
+test.each([
+  ["PUT", "/keys/a?timeout=1s", "1"],
+  ["PUT", "/v1/ns/fresh/keys/a?timeout=2s", "1"],
+  ["POST", "/locks/job?ttl=1m&timeout=1s", ""],
+  [
+    "POST",
+    "/txn?timeout=1s&consistency=bounded&max_staleness=1s",
+    '{"then":[{"op":"get","key":"a"}]}',
+  ],
+])("The wait for the first check takes no time from %s %s", (method, path, body) =>
   withAccessControl(async (world) => {
     const { token } = await createToken(world, all);
-    await world.succeed("enam", "PUT", "/keys/a", { body: "0", ...root });
     slowRegistry(world, 1500);
-    const init = { body: "1", isolate: 1, ...bearer(token) };
+    const init = { body, isolate: 1, ...bearer(token) };
+    expect((await world.succeed("apac", method, path, init)).ms).toBeGreaterThan(2000);
+  }, sleeping),
+);
+
+test("A write whose time has passed during a later check is not sent", () =>
+  withAccessControl(async (world) => {
+    const { token } = await createToken(world, all);
+    const body = new ReadableStream({
+      async start(controller) {
+        await world.pause(10_000);
+        slowRegistry(world, 1500);
+        controller.enqueue(new TextEncoder().encode("2"));
+        controller.close();
+      },
+    });
+    const init = { body, duplex: "half", isolate: 1, ...bearer(token) };
     const { text } = await world.ask("weur", "PUT", "/keys/a?timeout=1s", init);
     expect(JSON.parse(text)).toMatchObject({ code: "unavailable", outcome: "not_applied" });
     await world.pause(5000);
-    expect((await world.succeed("enam", "GET", "/keys/a", root)).text).toBe("0");
+    expect((await world.succeed("enam", "GET", "/keys/a", root)).text).toBe("1");
   }, sleeping));
+
+test("The refusal of a large put follows its whole body, so that any client reads it", () =>
+  withAccessControl(async (world) => {
+    const { token, id } = await createToken(world, all);
+    await world.succeed("enam", "DELETE", `/v1/tokens/${id}`, root);
+    let unsent = 10;
+    const body = new ReadableStream({
+      pull(controller) {
+        controller.enqueue(new Uint8Array(1_000_000));
+        if (--unsent === 0) controller.close();
+      },
+    });
+    const headers = { ...bearer(token).headers, "Content-Length": "10000000" };
+    const init = { body, duplex: "half", isolate: 1, headers };
+    const { status } = await world.ask("weur", "PUT", "/keys/a", init);
+    expect([status, unsent]).toEqual([401, 0]);
+  }));

@@ -106,7 +106,7 @@ export class RequestProgress {
   /** @throws Problem if the client's token has expired or was revoked. */
   async checkClient(): Promise<void> {
     try {
-      await this.#group.checkClient({ isRead: !this.#isWrite });
+      await this.#group.checkClient({ isRead: !this.#isWrite, deadline: this.deadline });
     } catch (error) {
       this.#hasTokenEnded = true;
       if (!this.isAmbiguous || !(error instanceof Problem)) throw error;
