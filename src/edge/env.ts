@@ -37,6 +37,8 @@ export interface EdgeEnv {
     principal: Principal | undefined;
     /** The first check of the token, if the handler has begun beside it, and the check has not succeeded yet. */
     firstCheck: Promise<unknown> | undefined;
+    /** True if the handler has run beside a successful check, so that its response may be older than the end of that check. */
+    hasRunAhead: boolean | undefined;
     /** The namespace of the request, once it was found to have the rights for it. */
     namespace: string | undefined;
     /** The operation of the request in its namespace, set after its rights were checked. */

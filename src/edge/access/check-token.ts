@@ -12,7 +12,6 @@ import { connectionsOf } from "../group/calls/connections.ts";
 import { clientRegionOf } from "../group/regions.ts";
 import { Problem } from "../problem.ts";
 import { isPlainRead, isPlainWrite } from "../request/target.ts";
-import { commonHeaders } from "../response/headers.ts";
 import { timingOf } from "../timing.ts";
 import { tokenExpired } from "./invalid-token.ts";
 import type { Principal } from "./principal.ts";
@@ -77,8 +76,7 @@ async function runAhead(
     throw checked.reason;
   }
   if (handled.status === "rejected") throw handled.reason;
-  // The response may be older than the end of the check.
-  c.res.headers.set("Server-Timing", commonHeaders(c)["Server-Timing"]!);
+  c.set("hasRunAhead", true);
 }
 
 /**
