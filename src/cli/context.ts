@@ -74,6 +74,16 @@ export class Context {
     return new QuorumKV({ ...this.#store, namespace, retryMs });
   }
 
+  /** Returns a client that retries no request, and passes the headers of each response to `onHeaders`. */
+  openObserved(namespace: string, onHeaders: (headers: Headers) => void): QuorumKV {
+    const fetch: Io["fetch"] = async (...request) => {
+      const response = await this.#store.fetch!(...request);
+      onHeaders(response.headers);
+      return response;
+    };
+    return new QuorumKV({ ...this.#store, fetch, namespace, retryMs: 0 });
+  }
+
   /**
    * Returns a connection for requests that the client has no method for.
    *

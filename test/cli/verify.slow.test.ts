@@ -65,9 +65,49 @@ test("A correct store passes, and keeps nothing", async () => {
   for (const name of ["put", "linearizable", "session", "bounded", "any"]) {
     expect(stdout).toMatch(new RegExp(`^${name} +[\\d.]+ ms +[\\d.]+ ms +\\d{2,}$`, "m"));
   }
+  expect(stdout).toMatch(/^first of isolate +[\d.]+ ms +[\d.]+ ms +1$/m);
   expect(stderr).toMatch(/^quorumkv: sending requests to the temporary namespace verify-\S+\n$/);
   expect(code).toBe(0);
   expect(await cli.output(["ns", "list"])).toBe("");
+});
+
+/** Replaces the isolate in the response to each request for a key. `nameOf` gets the number of the request. */
+const withIsolates =
+  (nameOf: (number: number) => string | null): Proxy =>
+  (fetch) => {
+    let requests = 0;
+    return async (url, init) => {
+      if (!url.includes("/keys/")) return fetch(url, init);
+      const name = nameOf(requests++);
+      const original = await fetch(url, init);
+      const response = new Response(original.body, original);
+      const isolate = name === null ? "" : `, isolate;desc=${name}`;
+      response.headers.set("Server-Timing", `edge;dur=1, attempts;desc=1${isolate}`);
+      return response;
+    };
+  };
+
+test("The first request of each isolate has its own row", async () => {
+  const cli = new VerifyCli();
+  const threeIsolates = withIsolates((number) => `id-${Math.floor(number / 15) % 3}`);
+  const text = await cli.verify(threeIsolates, "--requests", "60");
+  expect(text.stdout).toMatch(/^any .*\nfirst of isolate +[\d.]+ ms +[\d.]+ ms +3\n\n/m);
+  const json = await cli.verify(threeIsolates, "--requests", "60", "--json");
+  expect(JSON.parse(json.stdout).latency_ms.first_of_isolate).toEqual({
+    median: expect.any(Number),
+    p99: expect.any(Number),
+    samples: 3,
+  });
+  expect([text.code, json.code]).toEqual([0, 0]);
+});
+
+test("A store that names no isolates gets no row for first requests", async () => {
+  const cli = new VerifyCli();
+  const unnamed = withIsolates(() => null);
+  expect((await cli.verify(unnamed, "--requests", "20")).stdout).not.toContain("isolate");
+  const { stdout } = await cli.verify(unnamed, "--requests", "20", "--json");
+  const kinds = ["put", "linearizable", "session", "bounded", "any"];
+  expect(Object.keys(JSON.parse(stdout).latency_ms)).toEqual(kinds);
 });
 
 test("The replicas are compared although a request for their status is lost", async () => {

@@ -1,8 +1,12 @@
 import { QuorumKVError } from "../../client/error.ts";
 import type { QuorumKV } from "../../client/quorumkv.ts";
 import type { Operation, OperationStatus } from "../../linearizability/operation.ts";
+import { isolateIn } from "./isolates.ts";
 import type { Recording, RequestKind, WeakRead } from "./recording.ts";
 import { type Request, type Response, send } from "./request.ts";
+
+/** Returns a client that retries no failed request, since each attempt is an operation of its own. */
+export type Connect = (onHeaders: (headers: Headers) => void) => QuorumKV;
 
 /** A client that sends one request at a time, and records its result. */
 export class RecordingClient {
@@ -12,11 +16,12 @@ export class RecordingClient {
   /** The last known revision of each key, 0 for an absent one. */
   readonly #revisions = new Map<string, number>();
   #sent = 0;
+  /** The isolate that has responded to the current request. */
+  #isolate: string | undefined;
 
-  /** @param kv must repeat no failed request, since each attempt is an operation of its own. */
-  constructor(name: string, kv: QuorumKV, recording: Recording) {
+  constructor(name: string, connect: Connect, recording: Recording) {
     this.#name = name;
-    this.#kv = kv;
+    this.#kv = connect((headers) => (this.#isolate = isolateIn(headers.get("Server-Timing"))));
     this.#recording = recording;
   }
 
@@ -27,20 +32,26 @@ export class RecordingClient {
    */
   async request(key: string, kind: RequestKind): Promise<QuorumKVError | null> {
     const request = this.#createRequest(key, kind);
+    this.#isolate = undefined;
     const call = nowNs();
     const { response, error } = await attempt(send(this.#kv, key, request));
     const end = nowNs();
     const { found, ...result } = response;
     const common = { client: this.#name, key, call, return: end, status: statusOf(error) };
     this.#record({ ...common, ...request, ...result } as Operation | WeakRead);
+    this.#recording.timings.push({
+      kind,
+      startMs: call / 1e6,
+      ms: error === null ? (end - call) / 1e6 : null,
+      isolate: this.#isolate,
+      isFirstOfClient: this.#sent === 1,
+    });
     if (error !== null) {
       this.#recording.addError(error.code);
       return error;
     }
     if (found !== undefined) this.#recording.found.push({ ...found, key });
     this.#learn(key, request, response);
-    // The first request of a client opens its connection.
-    if (this.#sent > 1) this.#recording.latencies.get(kind)?.push((end - call) / 1e6);
     return null;
   }
 

@@ -1,3 +1,7 @@
+import { firstOfEachIsolate } from "./isolates.ts";
+import type { Timing } from "./recording.ts";
+import { levels } from "./request.ts";
+
 /** The distribution of response times. */
 export interface Latency {
   /** In ms; null without samples, and so is `p99`. */
@@ -14,4 +18,20 @@ export function summarise(times: readonly number[]): Latency {
     return time === undefined ? null : Math.round(time * 10) / 10;
   };
   return { median: at(0.5), p99: at(0.99), samples: sorted.length };
+}
+
+/**
+ * Returns the latencies of successful puts and reads, by kind. If the store names its isolates, their first requests
+ * of any kind count only in the entry `first_of_isolate`.
+ */
+export function latenciesOf(timings: readonly Timing[]): ReadonlyMap<string, Latency> {
+  const first = firstOfEachIsolate(timings);
+  const later = timings.filter((timing) => !first.has(timing) && !timing.isFirstOfClient);
+  const latencyOf = (some: readonly Timing[]): Latency =>
+    summarise(some.flatMap(({ ms }) => ms ?? []));
+  const latencies = new Map<string, Latency>();
+  for (const kind of ["put", ...levels])
+    latencies.set(kind, latencyOf(later.filter((timing) => timing.kind === kind)));
+  if (first.size > 0) latencies.set("first_of_isolate", latencyOf([...first]));
+  return latencies;
 }

@@ -1,7 +1,6 @@
-import type { QuorumKV } from "../../client/quorumkv.ts";
 import { pause } from "../../client/time.ts";
 import { maxTimeoutMs } from "../../protocol/limits.ts";
-import { RecordingClient } from "./client.ts";
+import { type Connect, RecordingClient } from "./client.ts";
 import type { Recording, RequestKind } from "./recording.ts";
 
 /**
@@ -41,8 +40,7 @@ export interface Load {
   readonly requests: number;
   /** The maximum time, in ms. */
   readonly ms: number;
-  /** Returns a client that repeats no failed request. */
-  readonly connect: () => QuorumKV;
+  readonly connect: Connect;
   readonly recording: Recording;
   /** Called at the end of each request. */
   readonly onRequest: () => Promise<void>;
@@ -61,7 +59,7 @@ export async function runLoad(load: Load, signal: AbortSignal): Promise<void> {
   let begun = 0;
   let openUntilMs = 0;
   const runClient = async (number: number): Promise<void> => {
-    const client = new RecordingClient(`c${number + 1}`, connect(), recording);
+    const client = new RecordingClient(`c${number + 1}`, connect, recording);
     let failures = 0;
     for (const { key, kind } of planRequests(number, () => begun)) {
       if (end.aborted || begun === requests) return;

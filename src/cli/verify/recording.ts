@@ -1,6 +1,6 @@
 import type { Entry } from "../../client/value.ts";
 import type { Get, Operation } from "../../linearizability/operation.ts";
-import { type Level, levels } from "./request.ts";
+import type { Level } from "./request.ts";
 
 /** Requests at a consistency level are reads. */
 export type RequestKind = "put" | "cas" | "delete" | Level;
@@ -10,6 +10,18 @@ export type WeakRead = Get & { readonly level: Exclude<Level, "linearizable"> };
 
 /** The value that a read has found. */
 export type FoundValue = Entry & { readonly key: string };
+
+/** The response time of one request. */
+export interface Timing {
+  readonly kind: RequestKind;
+  readonly startMs: number;
+  /** Null if the request has failed. */
+  readonly ms: number | null;
+  /** Undefined if no response has named an isolate. */
+  readonly isolate: string | undefined;
+  /** The first request of a client also opens its connection. */
+  readonly isFirstOfClient: boolean;
+}
 
 /** The highest share of failed requests that passes. One failover can fail about 30 of the default 400 requests. */
 export const maxErrorPercent = 10;
@@ -21,10 +33,7 @@ export class Recording {
   readonly weakReads: WeakRead[] = [];
   /** The values that reads at any level have found. */
   readonly found: FoundValue[] = [];
-  /** The response times of acknowledged puts and reads, in ms. */
-  readonly latencies: ReadonlyMap<RequestKind, number[]> = new Map(
-    (["put", ...levels] as const).map((kind) => [kind, []]),
-  );
+  readonly timings: Timing[] = [];
   /** The number of failed requests, by the code of the error. */
   readonly errors = new Map<string, number>();
 

@@ -4,7 +4,7 @@ import { formatTable } from "../terminal/format.ts";
 import { assumed } from "./assumptions.ts";
 import type { Check } from "./features.ts";
 import type { HistoryVerdict } from "./history.ts";
-import { type Latency, summarise } from "./latency.ts";
+import { latenciesOf } from "./latency.ts";
 import { maxErrorPercent, type Recording } from "./recording.ts";
 import type { Comparison } from "./replicas.ts";
 import type { Verification } from "./run.ts";
@@ -31,9 +31,6 @@ function errorResultOf({ errorPercent, hasTooManyErrors }: Recording): Check["re
 const round = (number: number): number => Math.round(number * 10) / 10;
 const formatMs = (ms: number | null): string => (ms === null ? "-" : `${round(ms)} ms`);
 
-const latenciesOf = ({ recording }: Verification): readonly (readonly [string, Latency])[] =>
-  [...recording.latencies].map(([name, times]) => [name, summarise(times)]);
-
 /** Describes the result in JSON, with names as in the HTTP API. */
 export function describeVerification(verification: Verification): object {
   const { startup, recording, seconds, history, replicas, checks, dollars } = verification;
@@ -53,7 +50,7 @@ export function describeVerification(verification: Verification): object {
     history: { result: history.type, ...("reason" in history && { reason: history.reason }) },
     replicas: { result: type, count: replicas.count, ...compared },
     ...checks,
-    latency_ms: Object.fromEntries(latenciesOf(verification)),
+    latency_ms: Object.fromEntries(latenciesOf(recording.timings)),
     assumed,
     calculated_dollars: dollars,
   };
@@ -71,8 +68,8 @@ export function formatVerification(verification: Verification): string {
     "",
     formatTable([
       ["latency", "median", "99 %", "samples"],
-      ...latenciesOf(verification).map(([name, { median, p99, samples }]) => [
-        name,
+      ...[...latenciesOf(recording.timings)].map(([name, { median, p99, samples }]) => [
+        name.replaceAll("_", " "),
         formatMs(median),
         formatMs(p99),
         String(samples),
@@ -86,8 +83,9 @@ export function formatVerification(verification: Verification): string {
 }
 
 function formatAssumptions({ startup, recording }: Verification): string {
+  const latencies = latenciesOf(recording.timings);
   const latencyRows = (["put", "linearizable"] as const).flatMap((kind) => {
-    const { median, p99 } = summarise(recording.latencies.get(kind)!);
+    const { median, p99 } = latencies.get(kind)!;
     const tail = formatMs(median === null ? null : p99! - median);
     return [
       [

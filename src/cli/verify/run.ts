@@ -12,7 +12,7 @@ import {
   skipped,
 } from "./features.ts";
 import { checkHistory, type HistoryVerdict } from "./history.ts";
-import { runLoad } from "./load.ts";
+import { type Load, runLoad } from "./load.ts";
 import { publicReasonOf } from "./reason.ts";
 import { Recording } from "./recording.ts";
 import { checkReplicas, type ReplicaCheck } from "./replicas.ts";
@@ -84,10 +84,10 @@ async function sendRequests(
   signal: AbortSignal,
 ): Promise<number> {
   const progress = new Progress(context.io.stderr, requests, String);
-  const load = {
+  const load: Load = {
     requests,
     ms: time,
-    connect: () => context.open(namespace, 0),
+    connect: (onHeaders) => context.openObserved(namespace, onHeaders),
     recording,
     onRequest: () => progress.add(1),
   };

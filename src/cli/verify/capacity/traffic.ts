@@ -3,6 +3,7 @@ import { hasCode, QuorumKVError } from "../../../client/error.ts";
 import { pause } from "../../../client/time.ts";
 import { maxTimeoutMs } from "../../../protocol/limits.ts";
 import { isTransient } from "../client.ts";
+import { isolateIn } from "../isolates.ts";
 
 /** One request in this many is a put. */
 export const requestsPerPut = 10;
@@ -118,7 +119,7 @@ export class Traffic {
     }
     const endMs = performance.now();
     if (error === null) {
-      this.#isolates.add(/\bisolate;desc=([\w-]+)/.exec(timing)?.[1]);
+      this.#isolates.add(isolateIn(timing));
       if (kind === "put") this.written.push(key);
       else if (key === known && value !== key) this.lost.add(key);
     } else if (error.outcome === "unknown") {
