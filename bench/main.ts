@@ -11,6 +11,7 @@ const benchmarks = new Map<string, readonly [about: string, file: string, ...fla
   ["degraded", ["simulated failures beside a degraded region", "degraded.ts", ...simulated]],
   ["deployed", ["CPU time of the leader, the followers and the Worker", "deployed/main.ts"]],
   ["expiry", ["latency while many values expire", "expiry.ts"]],
+  ["first", ["simulated first requests of new isolates", "first.ts", ...simulated]],
   ["geography", ["simulated latencies between regions", "geography/main.ts", ...simulated]],
   ["growth", ["puts and restarts by the number of keys", "growth.ts"]],
   ["idempotency", ["writes beside many idempotency keys", "idempotency.ts", "--expose-gc"]],

@@ -1,0 +1,53 @@
+/** Records the calls of a Worker to its objects. */
+import type { EdgeBindings } from "../../src/edge/env.ts";
+import { fromBytes } from "../../src/protocol/codec.ts";
+import type { OtherWorker } from "../../test/world/world.ts";
+
+export interface Call {
+  /** The object, and the types of the requests or else the path. */
+  readonly about: string;
+  readonly startMs: number;
+  /** Infinity until the call ends. */
+  endMs: number;
+}
+
+/** Returns a `fetch` for the Worker that appends each of its calls to `calls`. */
+export function recordCalls(fetch: OtherWorker["fetch"], calls: Call[]): OtherWorker["fetch"] {
+  // The Worker keeps the state of an isolate by the identity of its bindings.
+  const wrapped = new WeakMap<EdgeBindings, EdgeBindings>();
+  return (request, env, context) => {
+    if (!wrapped.has(env)) wrapped.set(env, { ...env, REPLICA: recording(env.REPLICA, calls) });
+    return fetch(request, wrapped.get(env)!, context);
+  };
+}
+
+function recording(objects: EdgeBindings["REPLICA"], calls: Call[]): EdgeBindings["REPLICA"] {
+  const get = (id: DurableObjectId, options: object) => {
+    const stub = objects.get(id, options);
+    return {
+      fetch(url: string, init: RequestInit): Promise<Response> {
+        const about = `${String(id)} ${describe(url, init)}`;
+        const call = { about, startMs: Date.now(), endMs: Infinity };
+        calls.push(call);
+        return stub.fetch(url, init).finally(() => (call.endMs = Date.now()));
+      },
+    };
+  };
+  const idFromName = (name: string): DurableObjectId => objects.idFromName(name);
+  return { idFromName, get } as unknown as EdgeBindings["REPLICA"];
+}
+
+function describe(url: string, { body }: RequestInit): string {
+  const { requests }: { requests?: readonly { type: string }[] | null } =
+    body instanceof Uint8Array ? fromBytes<object>(body) : {};
+  if (!requests) return new URL(url).pathname;
+  return requests.map(({ type }) => type).join() || "empty batch";
+}
+
+/** The length of the longest chain of calls that have ended by `endMs`, in which each call begins after the end of the one before. */
+export function countSequential(calls: readonly Call[], endMs: number): number {
+  let [count, lastMs] = [0, -Infinity];
+  for (const call of calls.filter((each) => each.endMs <= endMs).sort((a, b) => a.endMs - b.endMs))
+    if (call.startMs >= lastMs) [count, lastMs] = [count + 1, call.endMs];
+  return count;
+}
