@@ -7,7 +7,7 @@ test.each<[string, string, string, string]>([
   ["the nearest one and the leader", "/keys/a", "1.1.42", "3 1"],
   ["only the nearest one if that has shown the revision", "/keys/a", "1.1.41", "3"],
   ["both if that has shown one of an earlier epoch", "/keys/a", "1.2.41", "3 1"],
-  ["only one, twice, for a view: it would stay open at the other", "/keys", "1.1.42", "3 3"],
+  ["both for a view too, and then from the one that has opened it", "/keys", "1.1.42", "3 1 1"],
 ])("A session reads from %s", async (_, path, bookmark, expected) => {
   const edge = new EdgeUnderTest({ regions: "enam,wnam,weur" });
   const { group } = edge;
