@@ -31,6 +31,7 @@ const linearizable: HeaderRecord = { "kv-consistency": "linearizable", "kv-stale
 const resultAt = (revision: number): HeaderRecord => ({
   "kv-bookmark": `1.1.${revision}.{ns}`,
   "kv-served-by": "enam/leader/1",
+  "server-timing": expect.stringMatching(/^edge;dur=0, attempts;desc=\d$/),
 });
 const revision = (number: number): HeaderRecord => ({ "kv-revision": String(number) });
 
