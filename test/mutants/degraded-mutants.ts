@@ -249,6 +249,15 @@ export const degradedMutants: readonly PlatformMutant[] = [
     named: "an earlier call that has got its response",
   },
   {
+    name: "registry-start-keeps-connections",
+    what: "the calls that prepare a new store delay the write to an existing one",
+    in: "NamespaceCreation.prepareIfSlow",
+    find: "group.known.voters.length > 0",
+    replace: "false",
+    caughtBy: "test/service/failover/connections.slow.test.ts",
+    named: "The start of the registry",
+  },
+  {
     name: "copies-fill-the-connections",
     what: "a request keeps all its copies open",
     in: "OpenCopies.makeRoom",
