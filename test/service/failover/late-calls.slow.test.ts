@@ -287,6 +287,23 @@ describe("[W3] Copies", () => {
       },
     ));
 
+  test("[N10] are not sent beside a starting batcher by a distant isolate that does not know its region", () =>
+    warm(
+      { coldStartMs: 1000, vars: { BATCHERS: "on", SLEEP_AFTER_MS: "60000" } },
+      async (world) => {
+        const send = () => world.succeed("apac", "POST", "/txn", { body, hasLocation: false });
+        await send().then(send);
+        await world.pause(1000);
+        world.replica("batcher-enam-0").restart();
+        // Within the usual delay of a call.
+        world.degrade({ ...fromEdge, from: "apac", degree: 220 });
+        const called = new Set<string>();
+        world.observeCalls(({ from, to }) => void (from === "apac" && called.add(to)));
+        await send();
+        expect([await finalCount(world), ...called]).toEqual(["3", "shop/batcher-enam-0"]);
+      },
+    ));
+
   test.each([true, false])(
     "are not sent after the refusal of an old floor, if the followers only have to start (region known: %s)",
     (hasLocation) =>

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { GeographySimulation } from "../../world/world.ts";
+import type { ClientBatchResult } from "../../../src/protocol/client.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 
 /** With election timeouts this short, late writes send no leader checks (discovery/late-writes.ts). */
@@ -193,4 +194,16 @@ test("[N5] A get succeeds if each call from its region takes 3.8 s", () =>
     for (const to of [...replicas, "apac-se"] as const)
       world.degrade({ from: "oc", to, kind: "latency", degree: 3800 });
     expect((await world.ask("oc", "GET", "/keys/a")).status).toBe(200);
+  }));
+
+test("[N4] The edge creates a namespace at once that its batcher has found missing", () =>
+  inWorld({ vars: { BATCHERS: "on" } }, async (world) => {
+    const results: string[] = [];
+    world.observeCalls(({ from, to, path, response }) => {
+      if (from !== "oc" || !/^fresh\/\d/.test(to) || path !== replicaPaths.client) return;
+      results.push(...(response as ClientBatchResult).results.map(({ type }) => type));
+    });
+    const body = JSON.stringify({ then: [{ op: "increment", key: "n" }] });
+    await world.succeed("oc", "POST", "/v1/ns/fresh/txn", { body });
+    expect(results).toEqual(["transaction"]);
   }));

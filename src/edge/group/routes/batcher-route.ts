@@ -20,6 +20,8 @@ import type { ReplicaGroupClient } from "../calls/client.ts";
 import { isClientRetry, isWrite, type RequestDraft } from "../draft.ts";
 import type { Execution, Target } from "../attempts/execution.ts";
 import { type Region, roundTripMs } from "../regions.ts";
+import { isWithoutGroup } from "../known/known-leader.ts";
+import type { NamespaceCreation } from "./namespace-creation.ts";
 import type { Completed } from "../result.ts";
 import type { BatcherAddress } from "../known/batcher-address.ts";
 import { callBatcher, holdMsOf } from "../calls/batcher-call.ts";
@@ -93,6 +95,7 @@ export async function sendThroughBatchers(
   execution: Execution,
   draft: RequestDraft,
   { level, accepts = level && acceptedBy(level) }: Staleness,
+  creation?: NamespaceCreation,
 ): Promise<Completed | null> {
   const { progress } = execution;
   const { batchers, load, throttle, sequence, floorAge } = group.known;
@@ -145,8 +148,12 @@ export async function sendThroughBatchers(
     const { attemptMs, deadline } = progress;
     // A new batcher needs one trip to find the leader, and one for the request.
     const tripMs = Math.max(...group.voters.map((voter) => roundTripMs(region, voter.region)));
-    if (load.mayBypassBatchers && canBeCopied(draft))
-      return Math.min(silentMs + 2 * tripMs, attemptMs);
+    if (load.mayBypassBatchers && canBeCopied(draft)) {
+      // An edge without a location can be anywhere.
+      const origins = group.clientRegion === null ? homeRegions : [];
+      const ownMs = Math.max(0, ...origins.map((from) => roundTripMs(from, region)));
+      return Math.min(silentMs + ownMs + 2 * tripMs, attemptMs);
+    }
     // While all batchers are slow, a further attempt would only add to their load.
     const isSlow = deadline.leftMs < 3 * batchers.slowestMs(region);
     // After its hold time, a batcher in a degraded region can no longer repeat a lost call.
@@ -159,6 +166,8 @@ export async function sendThroughBatchers(
     group.known.leader.observeBatch({ ...last, results: [last.result] }, group.bootstrapReplicaId);
     // The group of a deleted namespace has a leader. An attempt at an outdated one could make the write ambiguous.
     group.known.leader.observeHint(last.servedBy.replica, last.servedBy.term);
+    // A replica would only say the same.
+    if (isWithoutGroup(last.servedBy)) await creation?.createAfter(last);
   }
   if (last !== null && isFinalResult(last.result)) return completeAt(level, last);
   if (last?.result.type === "batcherShed" && hasCutOffRegion && progress.hasTime()) return null;
