@@ -166,8 +166,7 @@ export async function sendThroughBatchers(
     group.known.leader.observeBatch({ ...last, results: [last.result] }, group.bootstrapReplicaId);
     // The group of a deleted namespace has a leader. An attempt at an outdated one could make the write ambiguous.
     group.known.leader.observeHint(last.servedBy.replica, last.servedBy.term);
-    // A replica would only say the same.
-    if (isWithoutGroup(last.servedBy)) await creation?.createAfter(last);
+    if (isWithoutGroup(last.servedBy)) await creation?.createInAdvance();
   }
   if (last !== null && isFinalResult(last.result)) return completeAt(level, last);
   if (last?.result.type === "batcherShed" && hasCutOffRegion && progress.hasTime()) return null;
