@@ -230,3 +230,32 @@ test("[F1] A candidate that cannot win does not hide the leader that a majority 
     const { text } = await world.succeed("enam", "GET", "/cluster/members");
     expect(JSON.parse(text)).toMatchObject({ leader: "1", term: 1 });
   }));
+
+test("[F1] A new isolate gets a floor before its write to a leader that only others have named", () => {
+  const world = new GeographySimulation({ regions: ["enam", "wnam", "weur"] });
+  return world.run(async () => {
+    // A deletion makes the floor 0 too old.
+    await world.succeed("enam", "PUT", "/keys/n", { body: "0" });
+    await world.succeed("enam", "DELETE", "?confirm=shop");
+    await world.succeed("enam", "PUT", "/keys/n", { body: "0" });
+    world.strike("3", "dead");
+    world.links.set("eeur shop/1", "error");
+    await increment(world);
+    expect((await read(world)).text).toBe("1");
+  });
+});
+
+test("[F1] A write with an open copy waits for a relay that slow commits have filled", () =>
+  cutOff("response", "0", async (world) => {
+    world.links.set("eeur shop/2", "response");
+    await increment(world);
+    await world.pause(1000);
+    world.degrade({ region: "enam", kind: "flush", degree: 500 });
+    const writes: Promise<unknown>[] = [];
+    for (let i = 0; i < 5; i++) {
+      writes.push(increment(world));
+      await world.pause(30);
+    }
+    await Promise.all(writes);
+    expect((await read(world)).text).toBe("6");
+  }));

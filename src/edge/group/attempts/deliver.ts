@@ -72,7 +72,8 @@ export function failedAttempt(error: unknown): Attempt {
   logError("a request to a replica", error);
   if (isCallerLimit(error)) return withoutResponse("callerLimit");
   if (isOverloaded(error)) return withoutResponse("shed");
-  return withoutResponse(error instanceof RefusedCall && error.isRelayBusy ? "overloaded" : "lost");
+  const isRelayBusy = error instanceof RefusedCall && error.isRelayBusy;
+  return isRelayBusy ? { ...withoutResponse("overloaded"), isRelayBusy } : withoutResponse("lost");
 }
 
 export function deliver(

@@ -11,7 +11,9 @@ import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
 import { pause } from "../../deadline.ts";
 import { type Attempt, ifCompleted } from "../attempt.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
+import { nearestVoters } from "../calls/hedged-call.ts";
 import { dueMs, maxDelayMs } from "../calls/lateness.ts";
+import { probe } from "../calls/preload.ts";
 import type { NamespaceCreation } from "./namespace-creation.ts";
 import type { Attempts, ReplicaTarget as Target } from "../attempts/execution.ts";
 import type { RequestProgress } from "../attempts/progress.ts";
@@ -156,11 +158,26 @@ export class LeaderRoute {
     if (this.#isHandedOver()) return null;
     if (replica !== null) return { replica };
     const target = await this.#find();
+    if (target !== null && !this.#isConfirmable) await this.#fetchFloorFor(target.replica);
     const isAtEmptyReplica =
       target?.replica === bootstrapReplicaId && this.#search.survey.isEmpty(bootstrapReplicaId);
     if (!isAtEmptyReplica || target.isMissing === true) return target;
     // Creating the namespace now saves the attempt that would only show that it is missing.
     return (await this.#createInAdvance(bootstrapReplicaId)) ?? target;
+  }
+
+  /** A leader that only others have named may be out of reach. The lost write would then keep the floor 0, and expire. */
+  async #fetchFloorFor(leader: string): Promise<void> {
+    const group = this.#group;
+    const { known, health, clientRegion } = group;
+    const hasResponded = (id: string): boolean => health.hasRespondedSince(id, 0);
+    if (known.sequence !== null || known.leader.presence !== "group" || hasResponded(leader))
+      return;
+    const id = nearestVoters(group, clientRegion).find(hasResponded);
+    if (id === undefined) return;
+    const limit = this.#progress.deadline.within(dueMs(group, id, "late"));
+    const batch = await probe(group, id, limit).catch(() => null);
+    if (batch !== null) known.noteSequence(batch.sequence, batch.servedBy.epoch);
   }
 
   #firstReader(): string {
@@ -194,6 +211,9 @@ export class LeaderRoute {
     const { leader } = this.#group.known;
     const { replica, term, relay } = this.#asked;
     const { result, servedBy } = failed;
+    // A few slow commits fill a relay. A write with an open copy could not even report the refusal.
+    const needsRelay = failed.isRelayBusy === true && this.#progress.isAmbiguous;
+    if (needsRelay && (await this.#waitForRoom())) return { replica };
     if (result.type !== "shed") this.#progress.throwIfFatal(failed);
     if (this.#isHandedOver() && result.type !== "missing") return null;
     this.#progress.throwIfFatal(failed);
