@@ -47,8 +47,11 @@ export class Connections {
 
 function untilAborted<T>(work: Promise<T>, signal: AbortSignal | null): Promise<T> {
   if (signal === null) return work;
-  const aborted = new Promise<never>((_, reject) => {
-    signal.addEventListener("abort", () => reject(signal.reason as Error));
-  });
+  let abort = (): void => {};
+  const aborted = new Promise<never>((_, reject) => (abort = () => reject(signal.reason as Error)));
+  signal.addEventListener("abort", abort);
+  // Node keeps a signal of `AbortSignal.any` alive while it has a listener, and with it the whole request.
+  const forget = (): void => signal.removeEventListener("abort", abort);
+  work.then(forget, forget);
   return Promise.race([work, aborted]);
 }
