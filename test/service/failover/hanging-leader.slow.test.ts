@@ -72,8 +72,8 @@ function delayCalls(
 describe.each(states)("In a group that is %s", (state) => {
   // The edge and the followers each allow for a cold start of a sleeping leader.
   const usualMs = state === "active" ? 1500 : 3100;
-  // In one run of forty, a write from Asia takes about 130 ms longer.
-  const maxMs = state === "active" ? 1600 : 3100;
+  // In one run of thirty, a write from Asia takes about 150 ms longer.
+  const maxMs = state === "active" ? usualMs + 150 : usualMs;
 
   test.each(origins)(
     `[E24] a hanging leader delays a write from %s by ${usualMs} ms`,

@@ -34,7 +34,8 @@ test.each<[number, Partial<HotReads>]>([
 ])(
   "[K8] %d bounded reads a second set no alarm, and cost less than linearizable ones: %o",
   async (perSecond, more) => {
-    const times = { warmUpSeconds: 20 / perSecond, seconds: 300 / perSecond };
+    // In a shorter time, the start of the replicas would decide.
+    const times = { warmUpSeconds: 20 / perSecond, seconds: Math.max(6, 300 / perSecond) };
     const load = { from: "weur", perSecond, writesPerSecond: 0, ...times, ...more } as const;
     const bounded = await measureHotReads({ ...load, bound: "1s" });
     expect(bounded.alarms).toBe(0);
