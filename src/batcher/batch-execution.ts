@@ -21,7 +21,7 @@ import { Problem } from "../edge/problem.ts";
 import { type Attempt, isFinalResult, withoutResponse } from "../edge/group/attempt.ts";
 import { deliver, failedAttempt } from "../edge/group/attempts/deliver.ts";
 import { findRelay } from "../edge/group/calls/find-relay.ts";
-import { dueMs, isLate, maxDelayMs } from "../edge/group/calls/lateness.ts";
+import { dueMs, isLate, maxDelayMs, roundTripTo } from "../edge/group/calls/lateness.ts";
 import type { ReplicaGroupClient } from "../edge/group/calls/client.ts";
 import { sendClientBatch } from "../edge/group/calls/client-batch.ts";
 import { checkOtherVoters } from "../edge/group/discovery/late-calls.ts";
@@ -30,6 +30,7 @@ import type { ReplicaTarget, NextTarget } from "../edge/group/attempts/execution
 import { RequestProgress } from "../edge/group/attempts/progress.ts";
 import { readBoundedAtNearest } from "../edge/group/routes/nearest-read.ts";
 import { writeMsViaLeader } from "../edge/group/known/fastest-follower.ts";
+import { roundTripMs } from "../edge/group/regions.ts";
 import { type HeldRequest, refusalOfFloor, weightOf } from "./held-request.ts";
 import type { Pace } from "./pace.ts";
 import { kindOf } from "../edge/group/known/request-kind.ts";
@@ -223,7 +224,8 @@ class BatchExecution {
       if (isScan(request) && isFinalResult(results[i]!)) this.#pace.noteScan(cost);
     }
     // A write waits for the followers, whose queues count too.
-    const waitedMs = "requestId" in sent[0]! ? 0 : batch.waitedMs;
+    const isWrite = "requestId" in sent[0]!;
+    const waitedMs = isWrite ? 0 : batch.waitedMs;
     const extraCalls = extraCallsOf(sent, results);
     const { replica } = servedBy;
     const { voters, clientRegion, known, health } = this.#group;
@@ -232,7 +234,11 @@ class BatchExecution {
     if (health.hasFailureSince(startMs)) return;
     const distanceMs = writeMsViaLeader(voters, replica, clientRegion) || unknownDistanceMs;
     const expectedMs = known.load.demand === null ? Infinity : distanceMs + maxServiceMs;
-    this.#pace.noteCall({ replica, ms, expectedMs, requests, extraCalls, waitedMs, work });
+    const farthestMs = Math.max(
+      ...voters.map(({ region }) => roundTripMs(servedBy.region, region)),
+    );
+    const trips = isWrite ? { leaderMs: roundTripTo(this.#group, replica), farthestMs } : undefined;
+    this.#pace.noteCall({ replica, ms, expectedMs, requests, extraCalls, waitedMs, trips, work });
   }
 }
 

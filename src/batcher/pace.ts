@@ -37,6 +37,12 @@ const maxCallMs = 1000 / loadedWork;
 /** Batches grow below this delay, and shrink above it, in ms. */
 const targetDelayMs = 150;
 
+/**
+ * A leader has few entries in flight, so a write can wait for a whole earlier commit. That is no queue, but from this
+ * duration of a commit, in ms, it would pass for one.
+ */
+const longCommitMs = 100;
+
 /** A lane counts as congested for this long after a call with the target delay, in ms. */
 const congestedMs = 2000;
 
@@ -65,6 +71,8 @@ export interface ServedCall {
   readonly extraCalls?: number;
   /** The time for which its reads have waited in the replica, such as for the removal of an expired key. That is no queue. */
   readonly waitedMs?: number | undefined;
+  /** Only for writes: the round trips from the batcher to the leader, and from there to the farthest voter. */
+  readonly trips?: { readonly leaderMs: number; readonly farthestMs: number } | undefined;
   /** See ClientBatchResult. */
   readonly work?: number | undefined;
 }
@@ -173,19 +181,21 @@ export class Pace {
       requests,
       extraCalls = 0,
       waitedMs = 0,
+      trips,
       work = loadedWork,
     } = call;
     // A clock was set back or forward.
     if (ms < 0 || waitedMs < 0) return;
     this.#servedStartMs = Date.now() - ms;
-    this.#waitedMs = waitedMs;
     const fastest = this.#fastest.get(replica) ?? new FastestCall();
     this.#fastest.set(replica, fastest);
     const fastestMs = fastest.add(ms, expectedMs);
+    const commitMs = trips ? Math.min(fastestMs - trips.leaderMs, trips.farthestMs) : 0;
+    this.#waitedMs = waitedMs + (commitMs > longCommitMs ? commitMs : 0);
     this.#queueShare = queueShareAt(work);
     this.#baseMs =
       fastestMs + (1 - this.#queueShare) * Math.max(0, ms / (1 + jitterShare) - fastestMs);
-    const ownMs = waitedMs + extraCalls * maxCallMs;
+    const ownMs = this.#waitedMs + extraCalls * maxCallMs;
     this.#adapt(Math.max(0, ms - this.#usualMs - ownMs), requests);
   }
 

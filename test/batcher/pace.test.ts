@@ -122,6 +122,18 @@ test("The time for which reads wait in the replica is no queueing delay", () => 
   expect([pace.hasQueue, pace.intervalMs(500), pace.callMs]).toEqual([false, 40, 520]);
 });
 
+test.each([
+  ["a distant follower", 150, 140, false],
+  ["a near follower", 150, 80, true],
+  ["a distant voter that no commit needs", 80, 140, true],
+])(
+  "The wait for an earlier commit is a queue only if commits are short: %s",
+  (_, ms, farthestMs, isCongested) => {
+    const call = { trips: { leaderMs: 5, farthestMs } };
+    expect(serve(after([ms], call), [360, 360], call).isCongested).toBe(isCongested);
+  },
+);
+
 test("A call that the replica has confirmed itself does not make the others look slow", () => {
   const pace = serve(after([80], { waitedMs: 70 }), [80, 80]);
   expect([pace.hasQueue, pace.intervalMs(0)]).toEqual([false, 40]);

@@ -45,7 +45,7 @@ export const loadMutants: readonly PlatformMutant[] = [
     name: "expiry-is-a-queue",
     what: "a lane takes the wait for an expiry for a queue",
     in: "Pace.noteCall",
-    find: "waitedMs + extraCalls",
+    find: "this.#waitedMs + extraCalls",
     replace: "extraCalls",
     caughtBy: "test/batcher/pace.test.ts",
     named: "reads wait in the replica",
