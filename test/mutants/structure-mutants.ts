@@ -298,7 +298,7 @@ const ofUnread: readonly Mutant[] = [
   },
   {
     name: "refusal-hides-record",
-    what: "an insert into a full namespace does not report an existing record",
+    what: "an insert that the store refuses does not report an existing record",
     in: "insertUnread",
     find: "!error.retryable",
     replace: "false",

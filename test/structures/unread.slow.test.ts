@@ -2,7 +2,8 @@
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { collection, transact } from "../../src/structures/collection.ts";
-import { codeOf, withStore } from "./store.ts";
+import { createToken, rootToken, withAccessControl } from "../world/access-control.ts";
+import { codeOf, Store, withStore } from "./store.ts";
 
 const users = collection("users", z.string(), { unique: { email: (email) => email } });
 const withoutIndex = collection("users", z.string());
@@ -37,6 +38,15 @@ describe("An insert", () => {
       await kv.delete("users/ann");
       await users(kv).insert("bob", "a");
       expect((await users(kv).find("email", "a"))?.id).toBe("bob");
+    }));
+
+  test("with a token that only reads still names an existing record", () =>
+    withAccessControl(async (world) => {
+      const store = new Store(world);
+      await users(store.open({ token: rootToken })).insert("ann", "a");
+      const reader = users(store.open({ token: (await createToken(world)).token }));
+      expect(await codeOf(reader.insert("ann", "b"))).toBe("record_exists");
+      expect(await codeOf(reader.insert("bob", "b"))).toBe("forbidden");
     }));
 
   test("into a full namespace still names an existing record", () =>

@@ -50,7 +50,7 @@ export async function insertUnread<Value>(
     if (failed?.changedKey === statesKey) failed = await commitAfter(failed);
     if (failed?.changedKey !== key) return failed === null;
   } catch (error) {
-    // A refusal such as `storage_full` would hide that the record or a unique value exists.
+    // A refusal such as `forbidden` would hide that the record or a unique value exists.
     if (error instanceof QuorumKVError && error.outcome === "not_applied" && !error.retryable)
       return false;
     throw error;
