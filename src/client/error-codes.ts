@@ -14,6 +14,7 @@ export type StoreCode =
   | "bad_metadata"
   | "bad_namespace"
   | "bad_parameter"
+  | "bad_time_floor"
   | "body_too_large"
   | "compacted"
   | "forbidden"

@@ -33,6 +33,7 @@ export const problemKinds = {
   bad_condition: { status: 400, title: "Bad condition", retryable: false },
   bad_metadata: { status: 400, title: "Bad metadata", retryable: false },
   bad_idempotency_key: { status: 400, title: "Bad idempotency key", retryable: false },
+  bad_time_floor: { status: 400, title: "Bad time floor", retryable: false },
   bad_bookmark: { status: 400, title: "Bad bookmark", retryable: false },
   future_revision: { status: 400, title: "Future revision", retryable: false },
   bad_cursor: { status: 400, title: "Bad cursor", retryable: false },

@@ -17,6 +17,7 @@ const codes: Readonly<Record<ProblemCode, readonly [status: number, retryable: b
   bad_condition: [400, false],
   bad_metadata: [400, false],
   bad_idempotency_key: [400, false],
+  bad_time_floor: [400, false],
   bad_bookmark: [400, false],
   future_revision: [400, false],
   bad_cursor: [400, false],
