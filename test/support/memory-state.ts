@@ -96,6 +96,10 @@ class MemoryMachine implements StoredMachine {
     return this.#content.machine;
   }
 
+  sequenceBefore(ms: number): number {
+    return this.state.nowMs < ms ? this.state.sequence : 0;
+  }
+
   *requestRecords(from = 0): Iterable<RequestRecord> {
     for (const { state, records } of this.#content.batches)
       if (state.sequence >= from) yield* records;

@@ -89,11 +89,17 @@ const expires = (row: Row | null): boolean => (row?.lease ?? row?.expiresMs ?? n
  * Returns a renewal with a token that no lock has, which fails with a mismatch in each release. It takes the place of
  * the attempt in the log, so all copies of the request get one result, and a deposed leader cannot refuse it.
  */
-const toFailingCommand = ({ key, requestId, floor }: AcquireLockCommand): RenewLockCommand => ({
+const toFailingCommand = ({
+  key,
+  requestId,
+  floor,
+  timeFloor,
+}: AcquireLockCommand): RenewLockCommand => ({
   type: "renewLock",
   key,
   token: 0,
   keepsOtherKeys: true,
   requestId,
   floor,
+  ...(timeFloor && { timeFloor }),
 });
