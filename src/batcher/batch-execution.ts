@@ -31,7 +31,7 @@ import { RequestProgress } from "../edge/group/attempts/progress.ts";
 import { readBoundedAtNearest } from "../edge/group/routes/nearest-read.ts";
 import { writeMsViaLeader } from "../edge/group/known/fastest-follower.ts";
 import { roundTripMs } from "../edge/group/regions.ts";
-import { type HeldRequest, refusalOfFloor, weightOf } from "./held-request.ts";
+import { type HeldRequest, weightOf } from "./held-request.ts";
 import type { Pace } from "./pace.ts";
 import { kindOf } from "../edge/group/known/request-kind.ts";
 import { changesAskedBy, changesFor, mergeChangesRequests } from "./shared-changes.ts";
@@ -79,6 +79,7 @@ export async function sendBatch(
 class BatchExecution {
   /** Has the time of the batch. Each request tracks its own outcome. */
   readonly progress: RequestProgress;
+  readonly floor = null;
   readonly #group: ReplicaGroupClient;
   readonly #batch: readonly HeldRequest[];
   readonly #pace: Pace;
@@ -105,20 +106,10 @@ class BatchExecution {
     while (!this.isComplete || last?.result.type === "lost") {
       const target: ReplicaTarget | null = await route(last);
       if (last !== null && last.result.type !== "dropped") this.#pace.noteFailover();
-      this.#returnOldFloors();
       if (target === null || this.isComplete || !this.progress.hasTime()) break;
       last = await this.#attemptUntilServed(target);
     }
     return last;
-  }
-
-  /** Checks the floors that a new batcher could not check before its search. Once sent, a write may never get a new one. */
-  #returnOldFloors(): void {
-    for (const held of this.#open) {
-      if (!held.hasUncheckedFloor || held.mayBeApplied) continue;
-      const refusal = refusalOfFloor(held.request, this.#group.known.sequence ?? 0);
-      if (refusal !== null) held.end(refusal);
-    }
   }
 
   /** Repeats a late call that a later call or a relay has overtaken. It is lost, since a queue delays calls in their order. */

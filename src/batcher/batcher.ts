@@ -32,7 +32,7 @@ import type { Region } from "../edge/group/regions.ts";
 import { reportIntervalMs } from "../edge/group/known/request-counts.ts";
 import type { BatcherAdvice } from "../edge/group/known/batcher-address.ts";
 import { sendBatch } from "./batch-execution.ts";
-import { HeldRequest, refusalOfFloor } from "./held-request.ts";
+import { HeldRequest } from "./held-request.ts";
 import { Lane } from "./lane.ts";
 import {
   type BatcherRequest,
@@ -119,7 +119,7 @@ class Batcher {
     if (call.report !== undefined && hasResponse(attempt)) this.#addReport(call.report);
     const advice = this.#advise(call, attempt);
     const isPlacementDue = known.takePlacementDue();
-    const isOverload = ["expired", "overloaded", "shed"].includes(attempt.result.type);
+    const isOverload = ["overloaded", "shed"].includes(attempt.result.type);
     const isCutOff =
       this.#needsRelay || (!hasResponse(attempt) && ((isDelayed && !isOverload) || this.#isCutOff));
     const isOverloadLasting = call.request !== null && this.#laneOf(call.request).isOverloadLasting;
@@ -175,7 +175,7 @@ class Batcher {
   }
 
   #attempt(call: BatcherRequest): Attempt | Promise<Attempt> {
-    const { request, isFirstAttempt, sentMs } = call;
+    const { request, sentMs } = call;
     const sequence = this.#known.sequence ?? 0;
     if (request === null) return { ...withoutResponse("notSent"), sequence };
     const ageMs = Date.now() - sentMs;
@@ -183,11 +183,8 @@ class Batcher {
     // The call has waited for too long, or a clock is wrong. Replicas must then see the edge's clock.
     if (holdMs <= 0 || -ageMs > call.holdMs)
       return withoutResponse(this.#scaling.isSaturated ? "overloaded" : "declined");
-    const refusal = isFirstAttempt ? refusalOfFloor(request, sequence) : null;
-    if (refusal !== null) return refusal;
     const lane = this.#laneOf(request);
     const held = new HeldRequest(request, holdMs, lane.pace.scanCost, holdMs + (call.graceMs ?? 0));
-    held.hasUncheckedFloor = isFirstAttempt && this.#known.sequence === null;
     lane.add(held);
     this.#sendDueBatches();
     return held.ended;

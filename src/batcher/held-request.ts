@@ -1,5 +1,3 @@
-import { isClientCommand } from "../kv/command.ts";
-import { dedupWindowSize } from "../kv/dedup/dedup-window.ts";
 import type { ClientRequest } from "../protocol/client.ts";
 import { costOf, isExpensive, isScan, smallCostOf } from "../protocol/cost.ts";
 import { Deadline } from "../edge/deadline.ts";
@@ -9,15 +7,6 @@ import { requestBytes } from "../edge/group/calls/batchable.ts";
 /** Expresses a cost as a whole number of small requests. */
 export const weightOf = (request: ClientRequest, cost: number): number =>
   Math.max(1, Math.round(cost / smallCostOf(request)));
-
-/** A first attempt needs a floor within half of the window of retries, or a retry could expire. */
-const maxFloorLag = dedupWindowSize / 2;
-
-/** Returns the refusal of a first attempt whose floor is too old; otherwise null. */
-export const refusalOfFloor = (request: ClientRequest, sequence: number): Attempt | null =>
-  isClientCommand(request) && sequence - request.floor > maxFloorLag
-    ? { ...withoutResponse("notSent"), result: { type: "expired" }, sequence }
-    : null;
 
 /**
  * A request that a batcher holds until it has a result, or its time is over.
@@ -36,8 +25,6 @@ export class HeldRequest {
   /** The time for which the request waits for such a call. */
   readonly wait: Deadline;
   readonly ended: Promise<Attempt>;
-  /** True for a first attempt that has arrived before the batcher knew a sequence number. */
-  hasUncheckedFloor = false;
   #hasEnded = false;
   #isInCall = false;
   #isLate = false;

@@ -50,6 +50,10 @@ const ambiguousTypes: ReadonlySet<Attempt["result"]["type"]> = new Set([
 export const isAmbiguous = ({ result, mayBeApplied }: Attempt): boolean =>
   mayBeApplied === true || ambiguousTypes.has(result.type);
 
+/** True if the namespace of a write is deleted, and an earlier attempt could have been applied before that. */
+export const mayPrecedeDeletion = ({ result, servedBy }: Attempt): boolean =>
+  result.type === "missing" && servedBy.deletedAt !== undefined && result.isAfterDeletion !== true;
+
 /** An attempt whose result no replica has given. */
 export const withoutResponse = (type: NoResponse | "olderMembers"): Attempt => ({
   result: { type },

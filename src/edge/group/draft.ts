@@ -8,9 +8,17 @@ import type { ReadRequest } from "../../protocol/client.ts";
 export type RequestDraft = ReadRequest | WriteDraft;
 export type WriteDraft = DraftOf<ClientCommand>;
 type DraftOf<T> = T extends ClientCommand
-  ? Omit<T, RetryField> & Partial<Pick<T, RetryField>>
+  ? Omit<T, RetryField> & Partial<Pick<T, RetryField>> & ClientFloors
   : never;
 type RetryField = "requestId" | "floor";
+
+/** The floors that a client can send with its first attempt too: see attempts/write-floor.ts. */
+export interface ClientFloors {
+  /** The time floor, as Unix time in ms. */
+  readonly notBeforeMs?: number;
+  /** A sequence number that the client has just received. */
+  readonly seenSequence?: number;
+}
 
 /** True if a request may change anything. */
 export function isWrite(draft: RequestDraft): draft is WriteDraft {

@@ -23,6 +23,8 @@ interface CallOptions {
   readonly deadline: Deadline;
   /** True if no earlier attempt can still take effect. That also holds for some retries. */
   readonly isFirstAttempt: boolean;
+  /** True for writes whose replica is only guessed to lead. */
+  readonly isGuess?: boolean;
 }
 
 interface SendAloneOptions extends CallOptions {
@@ -96,22 +98,25 @@ function deliverWrites(
   group: ReplicaGroupClient,
   leader: string,
   requests: readonly ClientRequest[],
-  { deadline, isFirstAttempt, asksOthers }: DeliveryOptions,
+  { deadline, isFirstAttempt, asksOthers, isGuess = false }: DeliveryOptions,
 ): Promise<ClientBatchResult> {
   const { known } = group;
+  const mayLead = isGuess || known.leader.id === leader;
   const writes: readonly ClientCommand[] | null =
-    asksOthers && requests.every(isClientCommand) ? requests : null;
+    asksOthers && mayLead && requests.every(isClientCommand) ? requests : null;
   const follower = writes && findReporter(group, leader, writes);
+  const flags = { isFirstAttempt, findLeader: isGuess };
   const call =
     writes === null || follower === null
-      ? sendClientBatch(group, leader, requests, deadline, { isFirstAttempt })
-      : sendWithReport(group, writes, { leader, follower, deadline, isFirstAttempt });
+      ? sendClientBatch(group, leader, requests, deadline, flags)
+      : sendWithReport(group, writes, { leader, follower, deadline, ...flags });
   // Without a group, a call would create the objects of the other voters.
-  if (known.leader.presence === "group") preloadVoters(group, [leader, follower ?? leader]);
+  if (known.leader.presence === "group" || (isGuess && known.voters.length > 0))
+    preloadVoters(group, [leader, follower ?? leader]);
   // A refused write has not reached the followers, which may still be evicted.
   call.then(
     ({ results }) => results.some(isFinalResult) && known.health.noteWrite(),
     () => {},
   );
-  return unlessReplaced(group, leader, call);
+  return unlessReplaced(group, leader, call, isGuess);
 }

@@ -9,31 +9,29 @@
  */
 import { affectsAdmission, type ClientCommand } from "../../../kv/command.ts";
 import type { CommandResult } from "../../../kv/result.ts";
-import type { ClientBatchResult, ClientResult } from "../../../protocol/client.ts";
+import type { ClientBatch, ClientBatchResult, ClientResult } from "../../../protocol/client.ts";
 import { logErrorOf } from "../../../protocol/error-log.ts";
 import type { Deadline } from "../../deadline.ts";
 import { findFastestFollower } from "../known/fastest-follower.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { sendClientBatch } from "../calls/client-batch.ts";
 
-interface ReportOptions {
+interface ReportOptions extends Pick<ClientBatch, "isFirstAttempt" | "findLeader"> {
   readonly leader: string;
   /** The follower that reports the results too. */
   readonly follower: string;
   readonly deadline: Deadline;
-  /** See ClientBatch. */
-  readonly isFirstAttempt: boolean;
 }
 
 /** Sends writes to the leader, asks a follower for their results too, and returns those that arrive first. */
 export async function sendWithReport(
   group: ReplicaGroupClient,
   requests: readonly ClientCommand[],
-  { leader, follower, deadline, isFirstAttempt }: ReportOptions,
+  { leader, follower, deadline, ...flags }: ReportOptions,
 ): Promise<ClientBatchResult> {
   const decided = new AbortController();
   const fromLeader = sendClientBatch(group, leader, requests, deadline, {
-    isFirstAttempt,
+    ...flags,
     awaitedAt: [follower],
   });
   const outcomes = requests.map(
@@ -70,13 +68,13 @@ const needsLeader = (command: ClientCommand): boolean =>
 
 /**
  * Returns the follower that should report writes to `leader`: one so near to the client that its response
- * arrives earlier. Null if there is none, or if `leader` is not known to lead.
+ * arrives earlier. Null if there is none.
  */
 export function findReporter(
-  { known, voters, clientRegion }: ReplicaGroupClient,
+  { voters, clientRegion }: ReplicaGroupClient,
   leader: string,
   requests: readonly ClientCommand[],
 ): string | null {
-  if (known.leader.id !== leader || requests.some(needsLeader)) return null;
+  if (requests.some(needsLeader)) return null;
   return findFastestFollower(voters, leader, clientRegion);
 }

@@ -75,6 +75,7 @@ interface QueuedRequest {
   /** The time within which the request must be sent. */
   readonly limit: Deadline;
   readonly deadline: Deadline;
+  readonly isGuess: boolean;
   readonly admitted: AdmittedRequest;
   /** The expected size of its batch, up to and including this request. */
   readonly batchSoFar: BatchSize;
@@ -86,6 +87,8 @@ interface QueuedRequest {
   result?: Attempt;
   wake: () => void;
 }
+
+type SendOptions = Pick<QueuedRequest, "limit" | "deadline" | "isGuess">;
 
 interface BatchCall {
   readonly batch: readonly QueuedRequest[];
@@ -165,12 +168,13 @@ class RequestQueue {
     group: ReplicaGroupClient,
     id: string,
     request: ClientRequest,
-    { limit, deadline }: Pick<QueuedRequest, "limit" | "deadline">,
+    options: SendOptions,
   ): Promise<Attempt> {
+    const { limit, deadline } = options;
     this.#removeOverdue();
     const isStalled = this.#isStalled;
     if (!isStalled && this.#admission.isOverloaded) return withoutResponse("overloaded");
-    const queued = this.#enqueue(request, limit, deadline);
+    const queued = this.#enqueue(request, options);
     const isFirst = this.#queue.length === 1;
     if (isStalled) this.#sendBatch(group, id, queued);
     if (queued.isCollecting) await waitForWake(queued, batchDelayMs);
@@ -192,12 +196,13 @@ class RequestQueue {
     return sendAlone(group, id, request, { deadline, isFirstAttempt: true });
   }
 
-  #enqueue(request: ClientRequest, limit: Deadline, deadline: Deadline): QueuedRequest {
+  #enqueue(request: ClientRequest, { limit, deadline, isGuess }: SendOptions): QueuedRequest {
     const isFirst = this.#queue.length === 0;
     const queued: QueuedRequest = {
       request,
       limit,
       deadline,
+      isGuess,
       admitted: this.#admission.admit(),
       batchSoFar: sizeWith(request, this.#queue.at(-1)?.batchSoFar),
       isCollecting: isFirst && (this.#hasPendingCall || this.#hasRecentConcurrency),
@@ -280,7 +285,9 @@ class RequestQueue {
     };
     this.#pendingCalls.add(call);
     for (const queued of batch) queued.call = call;
-    const sending = deliver(group, id, requests, { deadline, isFirstAttempt, asksOthers }).then(
+    const isGuess = batch.every((queued) => queued.isGuess);
+    const options = { deadline, isFirstAttempt, asksOthers, isGuess };
+    const sending = deliver(group, id, requests, options).then(
       (result) => batch.map((_, i) => attemptAt(result, i)),
       (error: unknown) => {
         call.isRefused = batch.length > 1 && isRefusedBatch(error);

@@ -13,7 +13,7 @@ export interface BatcherRequest {
   readonly batcher: BatcherAddress;
   /** Null only asks for the sequence number that the batcher knows. */
   readonly request: ClientRequest | null;
-  /** True if no earlier attempt of a write can have taken effect, so that the edge can still raise its floor. */
+  /** True if no earlier attempt of a write can have taken effect, so that a batcher of release 0.7 may refuse an old floor. */
   readonly isFirstAttempt: boolean;
   /** The edge's wall clock, as Unix time in ms. */
   readonly sentMs: number;

@@ -157,16 +157,18 @@ export const checksLateLeaders = ({ settings }: ReplicaGroupClient): boolean =>
 /**
  * Waits for a call to the leader, and sends leader checks while it is late.
  *
+ * @param isGuess true if the checks must wait until a replica has named this leader.
  * @throws Error as soon as another replica leads a newer term. The writes may have taken effect.
  */
 export function unlessReplaced<T>(
   group: ReplicaGroupClient,
   leader: string,
   call: Promise<T>,
+  isGuess = false,
 ): Promise<T> {
   const { known, settings } = group;
   // A missing namespace has no other voters.
-  if (known.leader.presence !== "group" || !checksLateLeaders(group)) return call;
+  if ((known.leader.presence !== "group" && !isGuess) || !checksLateLeaders(group)) return call;
   // Another call may have found the successor while these writes were queued.
   const isOutdated = (known.leader.id ?? leader) !== leader;
   const term = isOutdated ? known.leader.term - 1 : known.leader.term;
@@ -179,8 +181,11 @@ export function unlessReplaced<T>(
     if (known.leader.successorOf(leader, term) !== null)
       reject(new ExpectedError(`replica ${leader} was replaced as the leader`));
   };
+  let isNamed = !isGuess;
   const check = (): void => {
     timer = setTimeout(check, checkMs);
+    isNamed ||= known.leader.id === leader;
+    if (!isNamed) return;
     endIfReplaced();
     // An edge that knows its distances has allowed for them, so the leader is late even if it has answered an earlier call.
     const isExcused = group.clientRegion === null && untilLateMs() > 0;

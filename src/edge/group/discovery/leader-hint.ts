@@ -18,12 +18,14 @@ import { bypassLostEntries, bypassSilentEntries } from "./signposts.ts";
  * Returns the leader that the nearest replicas name; null if it has to be searched for.
  *
  * @param onLateHint gets a leader that a replica names after it has become silent.
+ * @param guess the replica that gets the write meanwhile, and so is not asked.
  * @throws Error if a replica is overloaded, since a search would add to its load.
  */
 export async function askForLeader(
   group: ReplicaGroupClient,
   deadline: Deadline,
   onLateHint: (leader: string) => void = () => {},
+  guess: string | null = null,
 ): Promise<string | null> {
   const askNamed = (): Promise<string | null> => {
     for (const { id } of group.members) group.health.noteLate(id);
@@ -37,7 +39,7 @@ export async function askForLeader(
     if (isFound && isWaiting) await askNamed().then(pastLost.resolve, pastLost.reject);
   };
   let isWaiting = true;
-  const asking = askVoters(group, deadline, onLateHint, () => group.waitUntil(bypassLost()));
+  const asking = askVoters(group, deadline, onLateHint, () => group.waitUntil(bypassLost()), guess);
   const pastSilent = bypassSilentEntries(group, asking, Date.now(), deadline).then((isFound) =>
     isFound ? askNamed() : asking,
   );
@@ -49,14 +51,17 @@ async function askVoters(
   deadline: Deadline,
   onLateHint: (leader: string) => void,
   onLost: () => void = () => {},
+  guess: string | null = null,
 ): Promise<string | null> {
   const options = { from: group.clientRegion };
-  const { leader, floorAge } = group.known;
   const preloads: Preloads = new Map();
+  const others = nearestVoters(group, options.from).filter((id) => id !== guess);
+  if (others.length === 0) return guess;
   // The write would start the other voters anyway, but only after the nearest one has responded or is late.
-  if (leader.id !== null && floorAge.isAfterLongPause)
-    preloadVoters(group, nearestVoters(group, options.from).slice(0, 1), preloads);
+  if (group.known.leader.id !== null) preloadVoters(group, others.slice(0, 1), preloads);
+  else if (guess !== null) preloadVoters(group, [guess, others[0]!], preloads);
   const hint = await askNearest(group, options, async (id, overtaken) => {
+    if (id === guess) return null;
     if (group.health.isUnreachable(id)) return search;
     const asking = hintIn(group, id, ask(group, id, preloads, deadline), onLost);
     if (await reaches("silent", group, id, asking)) {

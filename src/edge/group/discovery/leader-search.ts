@@ -37,7 +37,7 @@ export const maxSearchBackoffMs = 250;
  * The replica to ask. A `server` is the leader, or the bootstrap replica without a group, which finds out itself
  * whether there is one. With the other types, the verdicts of the survey, it is any replica that knows no group.
  */
-interface Found {
+export interface Found {
   readonly type: "server" | "allEmpty" | "majorityEmpty";
   readonly replica: string;
 }

@@ -105,11 +105,6 @@ export class GroupLoad {
     return !this.#isEdge;
   }
 
-  /** True if a write goes to the known leader without a new floor. The writes of a batcher have the floors of their edges. */
-  get skipsLeaderHint(): boolean {
-    return this.#isBusy && !this.#isEdge;
-  }
-
   /** True if a replica may send an expensive request to a batcher. An isolate that knows of the load has a reason for a direct call. */
   get acceptsDetour(): boolean {
     return this.#isEdge && !this.mayHaveQueues;

@@ -18,7 +18,6 @@ import { Throttle } from "./throttle.ts";
 import { GroupLoad } from "./group-load.ts";
 import { UnreportedRequests } from "./request-counts.ts";
 import { ReplicaHealth } from "./replica-health.ts";
-import { FloorAge } from "./floor-age.ts";
 
 /** A revision with its epoch. */
 interface ShownState {
@@ -34,7 +33,7 @@ export class KnownGroup {
    * first response.
    */
   sequence: number | null = null;
-  readonly floorAge = new FloorAge();
+  #sequenceAtMs = -Infinity;
   /** The epoch of `sequence`. In a new epoch, after a rebuild, sequence numbers can be lower. */
   epoch = 1;
   /** The voters in the newest known configuration; empty if none is known. */
@@ -97,6 +96,11 @@ export class KnownGroup {
     return true;
   }
 
+  /** The time since `sequence` was last confirmed, in ms. */
+  get sequenceAgeMs(): number {
+    return Date.now() - this.#sequenceAtMs;
+  }
+
   /** Records a sequence number. Responses can arrive out of order, so an older one is ignored. */
   noteSequence(sequence: number, epoch: number): void {
     if (epoch < this.epoch || (epoch === this.epoch && sequence < (this.sequence ?? 0))) return;
@@ -111,7 +115,7 @@ export class KnownGroup {
 
   /** Records a sequence number that is known to be current, even if it is lower. */
   setSequence(sequence: number): void {
-    this.floorAge.renew(sequence - (this.sequence ?? sequence));
+    this.#sequenceAtMs = Date.now();
     this.sequence = sequence;
   }
 

@@ -17,7 +17,7 @@ import { type Attempt, ifCompleted, isFinalResult } from "../attempt.ts";
 import { canBeCopied, isBatchable } from "../calls/batchable.ts";
 import { maxDelayMs } from "../calls/lateness.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
-import { isClientRetry, isWrite, type RequestDraft } from "../draft.ts";
+import { isWrite, type RequestDraft } from "../draft.ts";
 import type { Execution, Target } from "../attempts/execution.ts";
 import { type Region, roundTripMs } from "../regions.ts";
 import { isWithoutGroup } from "../known/known-leader.ts";
@@ -98,13 +98,12 @@ export async function sendThroughBatchers(
   creation?: NamespaceCreation,
 ): Promise<Completed | null> {
   const { progress } = execution;
-  const { batchers, load, throttle, sequence, floorAge } = group.known;
+  const { batchers, load, throttle } = group.known;
   const kind = kindOf(draft, accepts);
   const isTooExpensive = throttle.holdsBack(`expensive ${kind}`) && isExpensive(draft);
   if (throttle.holdsBack(kind) || isTooExpensive) throw progress.problem("overloaded");
   const regions = regionsOf(group).filter((region) => !batchers.avoids(region));
-  let lacksFloor =
-    kind === "write" && !isClientRetry(draft) && (sequence === null || floorAge.isOld);
+  let lacksFloor = execution.floor?.needsSequence === true;
   let retries = 0;
   // A shed call in the last region ends the request, since the replicas may be overloaded too.
   // A region that is cut off gives no evidence of that.
@@ -177,10 +176,7 @@ export async function sendThroughBatchers(
   throw progress.problem(last?.result.type === "batcherLost" ? "unavailable" : "no_leader");
 }
 
-/**
- * Asks a batcher for a sequence number, before the first write of an isolate and after a pause. With an old floor, a retry
- * after a failed batcher would be refused, and leave the outcome unknown.
- */
+/** Asks a batcher for a sequence number, and for its advice. */
 async function fetchFloor(
   group: ReplicaGroupClient,
   batcher: BatcherAddress,

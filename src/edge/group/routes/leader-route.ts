@@ -2,9 +2,10 @@
  * Sends a request to the leader, and follows the leadership as long as there is time.
  *
  * The first attempt goes to the replica that the isolate knows (known-leader.ts). Without one, a linearizable read
- * begins at any voter, and a write asks the nearest replicas for the leader (leader-hint.ts). After a failed attempt,
- * the next one goes to the leader that the replica has named, that another request has found, or that a search finds
- * (leader-search.ts). If there is no group, `NamespaceCreation` decides how the request continues.
+ * begins at any voter, and a write asks the nearest replicas for the leader (leader-hint.ts). If that question is expensive, the
+ * write _guesses_ meanwhile: it goes to the first voter, which usually leads. After a failed attempt, the next one goes to the
+ * leader that the replica has named, that another request has found, or that a search finds (leader-search.ts). If there is no
+ * group, `NamespaceCreation` decides how the request continues.
  */
 import { isCallerLimit, isOverloaded } from "../../../protocol/platform-errors.ts";
 import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
@@ -12,14 +13,14 @@ import { pause } from "../../deadline.ts";
 import { type Attempt, ifCompleted } from "../attempt.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { nearestVoters } from "../calls/hedged-call.ts";
-import { dueMs, maxDelayMs } from "../calls/lateness.ts";
+import { dueMs, isLate, maxDelayMs, roundTripTo } from "../calls/lateness.ts";
 import { probe } from "../calls/preload.ts";
 import type { NamespaceCreation } from "./namespace-creation.ts";
 import type { Attempts, ReplicaTarget as Target } from "../attempts/execution.ts";
 import type { RequestProgress } from "../attempts/progress.ts";
 import type { Completed } from "../result.ts";
 import { askForLeader } from "../discovery/leader-hint.ts";
-import { LeaderSearch, maxSearchBackoffMs } from "../discovery/leader-search.ts";
+import { type Found, LeaderSearch, maxSearchBackoffMs } from "../discovery/leader-search.ts";
 import { checksLateLeaders } from "../discovery/late-calls.ts";
 
 /**
@@ -27,6 +28,9 @@ import { checksLateLeaders } from "../discovery/late-calls.ts";
  * during which requests are dropped too, takes less; more attempts would only add to an overload.
  */
 const maxOverloadedMs = 1000;
+
+/** A question to a voter with at most this round trip is cheap, in ms. */
+const nearMs = 50;
 
 type Creation = Pick<
   NamespaceCreation,
@@ -56,6 +60,8 @@ export class LeaderRoute {
   readonly #search: LeaderSearch;
   /** The replica of the last attempt, and what the isolate knew when that attempt began: the leader's term, the voters, and the relay. */
   #asked = { replica: "", term: 0, voters: "", relay: null as string | null };
+  /** The question and the search that run beside a guess; null unless the last attempt was one. */
+  #besideGuess: Promise<Found | null> | null = null;
   #dropCount = 0;
   #firstDropMs: number | null = null;
 
@@ -117,7 +123,7 @@ export class LeaderRoute {
     // A replica without a group executes a write without recording its result, so it must get no copy.
     const mayCopy =
       this.#mayCopy &&
-      (this.#isConfirmable || leader.presence === "group") &&
+      (this.#isConfirmable || leader.presence === "group" || "refuted" in target) &&
       target.isMissing !== true;
     // A read has asked all voters by this time. Only a search makes them elect a leader, or finds that there is no group.
     const readMs =
@@ -154,11 +160,76 @@ export class LeaderRoute {
       this.#search.ruleOut(bootstrapReplicaId);
       return this.#find();
     }
-    const replica = await (this.#isConfirmable ? this.#firstReader() : this.#firstLeader());
+    if (this.#isConfirmable) return this.#firstAt(this.#firstReader());
+    const { server, presence } = known.leader;
+    const needsSequence = this.#execution.floor?.needsSequence === true;
+    if (server !== null && (!needsSequence || presence === "missing")) return this.#firstAt(server);
+    // A lost guess makes a write ambiguous. Only the writes of applications are worth that.
+    const isGuessable = this.#execution.floor !== null && this.#group.creator !== null;
+    if (isGuessable && !needsSequence && this.#canGuess) return this.#askOrGuess();
+    return this.#firstAt(await this.#askForLeader());
+  }
+
+  /** False if the isolate has a reason to doubt that the first voter leads, or knows that it is busy. */
+  get #canGuess(): boolean {
+    const { known, health, voters } = this.#group;
+    const isHealthy = !health.isAvoided(voters[0]!.id) && !known.load.explainsDelays;
+    return known.leader.presence === "unknown" && isHealthy && !this.#isHandedOver();
+  }
+
+  /** A guess reaches a busy leader before the isolate has learned of batchers. So it waits for a near voter until the time gets short. */
+  get #guessDelayMs(): number {
+    const group = this.#group;
+    const isNear = group.voters.some(({ id }) => roundTripTo(group, id) <= nearMs);
+    return isNear && group.clientRegion !== null ? this.#progress.deadline.leftMs / 4 : 0;
+  }
+
+  async #askOrGuess(): Promise<Target | null> {
+    const delayMs = this.#guessDelayMs;
+    const checking = this.#progress.checkClient();
+    // While the write waits for the check of its token, only the question can start the first voter.
+    const isAtOnce = !(await isLate(checking, 0)) && delayMs === 0;
+    if (isAtOnce) await checking;
+    const asking = this.#askForLeader(isAtOnce ? this.#group.voters[0]!.id : null);
+    if (!isAtOnce) {
+      await Promise.all([checking, isLate(asking, delayMs)]);
+      if (!(await isLate(asking, 0)) || !this.#canGuess) return this.#firstAt(await asking);
+    }
+    const finding = asking.then((replica): Found | Promise<Found | null> =>
+      replica === null ? this.#searchGroup() : { type: "server", replica },
+    );
+    return this.#guess(finding);
+  }
+
+  #guess(finding: Promise<Found | null>): Target {
+    const replica = this.#group.voters[0]!.id;
+    const { promise: refuted, resolve } = Promise.withResolvers<void>();
+    // An error counts only if the guess fails too.
+    finding.then((found) => found && found.replica !== replica && resolve()).catch(() => {});
+    this.#besideGuess = finding;
+    return { replica, refuted };
+  }
+
+  /** Continues after a guess whose replica has named no leader. */
+  async #afterGuess(finding: Promise<Found | null>): Promise<Target | null> {
+    const { replica, voters } = this.#asked;
+    const isReferred = voters !== this.#voterIds && this.#group.voters[0]!.id !== replica;
+    if (isReferred && (await isLate(finding, this.#guessDelayMs)) && this.#canGuess)
+      return this.#guess(finding);
+    const found = await finding;
+    return found?.replica === replica && found.type === "server"
+      ? this.#find()
+      : this.#targetOf(found);
+  }
+
+  /** @param replica null if the leader has to be searched for. */
+  async #firstAt(replica: string | null): Promise<Target | null> {
+    const { bootstrapReplicaId } = this.#group;
     if (this.#isHandedOver()) return null;
     if (replica !== null) return { replica };
     const target = await this.#find();
-    if (target !== null && !this.#isConfirmable) await this.#fetchFloorFor(target.replica);
+    if (target !== null && this.#execution.floor?.needsSequence)
+      await this.#fetchFloorFor(target.replica);
     const isAtEmptyReplica =
       target?.replica === bootstrapReplicaId && this.#search.survey.isEmpty(bootstrapReplicaId);
     if (!isAtEmptyReplica || target.isMissing === true) return target;
@@ -185,19 +256,12 @@ export class LeaderRoute {
     return known.leader.server ?? known.leader.reader ?? voters[0]!.id;
   }
 
-  /**
-   * A write does not guess the leader, because a lost attempt would make it ambiguous for nothing. It also asks if only
-   * a status has named the leader: a status has no sequence number, which the write needs as its floor. And it asks
-   * if its floor is old, since the leader may have failed meanwhile.
-   */
-  #firstLeader(): string | Promise<string | null> {
-    const { leader, sequence, floorAge, load } = this.#group.known;
-    if (leader.server !== null && load.skipsLeaderHint) return leader.server;
-    const lacksFloor = leader.presence === "group" && sequence === null;
-    if (leader.server !== null && !lacksFloor && !floorAge.isOld) return leader.server;
+  #askForLeader(guess: string | null = null): Promise<string | null> {
+    const { leader } = this.#group.known;
+    const { deadline } = this.#progress;
     // The isolate may know a newer leader than the nearest replica does.
     const newest = (hint: string | null): string | null => hint && (leader.id ?? hint);
-    const asking = askForLeader(this.#group, this.#progress.deadline, this.#search.acceptHint);
+    const asking = askForLeader(this.#group, deadline, this.#search.acceptHint, guess);
     this.#group.waitUntil(this.#creation.prepareIfSlow(asking));
     return asking.then(newest, (error: unknown) => {
       if (!isOverloaded(error)) throw error;
@@ -211,6 +275,8 @@ export class LeaderRoute {
     const { leader } = this.#group.known;
     const { replica, term, relay } = this.#asked;
     const { result, servedBy } = failed;
+    const besideGuess = result.type === "missing" ? null : this.#besideGuess;
+    this.#besideGuess = null;
     // A few slow commits fill a relay. A write with an open copy could not even report the refusal.
     const needsRelay = failed.isRelayBusy === true && this.#progress.isAmbiguous;
     if (needsRelay && (await this.#waitForRoom())) return { replica };
@@ -238,7 +304,8 @@ export class LeaderRoute {
     this.#search.ruleOut(replica, failed.isLate);
     // The replica may have named the leader, or another request may have found it meanwhile.
     const next = this.#search.ifCredible(hint, servedBy.term) ?? leader.successorOf(replica, term);
-    return next === null ? this.#find() : { replica: next };
+    if (next !== null) return { replica: next };
+    return besideGuess === null ? this.#find() : this.#afterGuess(besideGuess);
   }
 
   /** Waits after the leader has dropped the request. Returns false if it has done so for too long. */
@@ -251,13 +318,20 @@ export class LeaderRoute {
 
   /** Searches for the leader, or for any replica if the namespace has no group. */
   async #find({ acceptsMajority = true } = {}): Promise<Target | null> {
+    return this.#targetOf(await this.#searchGroup(acceptsMajority));
+  }
+
+  #searchGroup(acceptsMajority = true): Promise<Found | null> {
     const group = this.#group;
     const isStray = (id: string): boolean =>
       group.health.isShedding(id) && !group.isOverloadedAt(id);
     this.#shedding ??= group.voters.find(({ id }) => isStray(id))?.id ?? null;
-    const found = await this.#search.find({ acceptsMajority }).catch((error: unknown) => {
+    return this.#search.find({ acceptsMajority }).catch((error: unknown) => {
       throw isCallerLimit(error) ? this.#progress.problem("caller_limit") : error;
     });
+  }
+
+  async #targetOf(found: Found | null): Promise<Target | null> {
     if (found === null || this.#progress.hasResult) return null;
     const { type, replica } = found;
     if (type === "server") return { replica };

@@ -1,0 +1,114 @@
+/**
+ * Chooses the fields by which replicas apply all attempts of a write at most once (docs/internals/raft-rules.md, "Floors").
+ *
+ * Invariants:
+ *
+ * - The floor never changes while the write is ambiguous (progress.ts). With a later floor, a replica that has forgotten the
+ *   result would apply the write again.
+ * - A client that retries by its request id owns the time floor. The edge neither adds nor drops one for it, because
+ *   the client's other requests would not know that. It adds no sequence number to that time either: the client may have
+ *   retried already.
+ */
+import { type ClientCommand, expiredFloor } from "../../../kv/command.ts";
+import { Problem } from "../../problem.ts";
+import { type Attempt, hasResponse } from "../attempt.ts";
+import type { ReplicaGroupClient } from "../calls/client.ts";
+import type { WriteDraft } from "../draft.ts";
+import type { KnownGroup } from "../known/known-group.ts";
+import type { RequestProgress } from "./progress.ts";
+
+/** The edge's clock may be this far ahead of the leader's, in ms. */
+export const timeFloorMarginMs = 250;
+
+/** Half of the writes whose retries replicas recognise (kv/dedup/dedup-window.ts). */
+const halfWindow = 16_384;
+
+/** No group executes half a window of writes in this time, in ms. */
+const recentMs = 5000;
+
+/** A group that has had less than half a window of writes is unlikely to fill the window in this time, in ms. */
+const quietMs = 60_000;
+
+export class WriteFloor {
+  readonly #known: KnownGroup;
+  readonly #draft: WriteDraft;
+  readonly #progress: RequestProgress;
+  readonly #requestId: string;
+  /** Null until the first attempt, unless the client has sent a floor. */
+  #sequence: number | null;
+  #notBeforeMs: number | undefined;
+  readonly #mayChooseTime: boolean;
+
+  constructor(group: ReplicaGroupClient, draft: WriteDraft, progress: RequestProgress) {
+    this.#known = group.known;
+    this.#draft = draft;
+    this.#progress = progress;
+    this.#requestId = draft.requestId ?? crypto.randomUUID();
+    this.#sequence = draft.floor ?? (draft.notBeforeMs === undefined ? null : 0);
+    this.#notBeforeMs = draft.notBeforeMs;
+    const isOwn = draft.requestId === undefined || draft.idempotency !== undefined;
+    // Without `mustExist`, only a sequence number keeps a late attempt from creating a deleted namespace again.
+    this.#mayChooseTime = isOwn && this.#sequence === null && group.creator !== null;
+  }
+
+  /** True if the write should get a sequence number first. Otherwise the retry of a lost attempt would probably expire. */
+  get needsSequence(): boolean {
+    const { floor, seenSequence, notBeforeMs } = this.#draft;
+    if ((floor ?? seenSequence ?? notBeforeMs) !== undefined || this.#mayChooseTime) return false;
+    const { sequence, sequenceAgeMs } = this.#known;
+    return sequenceAgeMs > ((sequence ?? 0) < halfWindow ? quietMs : recentMs);
+  }
+
+  /** Returns the command for the next attempt. */
+  nextCommand(): ClientCommand {
+    const hasOwnTime = this.#mayChooseTime && this.#notBeforeMs !== undefined;
+    if (this.#sequence === null || (hasOwnTime && !this.#progress.isAmbiguous)) this.#choose();
+    const { notBeforeMs: _, seenSequence: __, ...draft } = this.#draft;
+    const [requestId, sequence, notBeforeMs] = [
+      this.#requestId,
+      this.#sequence!,
+      this.#notBeforeMs,
+    ];
+    return notBeforeMs === undefined
+      ? { ...draft, requestId, floor: sequence }
+      : { ...draft, requestId, floor: expiredFloor, timeFloor: { notBeforeMs, sequence } };
+  }
+
+  #choose(): void {
+    const { sequence, sequenceAgeMs, leader } = this.#known;
+    // An object that is no member reports 0, whatever the group has executed.
+    const isRecent = sequenceAgeMs <= recentMs && (sequence !== 0 || leader.presence === "missing");
+    this.#sequence = Math.max(sequence ?? 0, isRecent ? 0 : (this.#draft.seenSequence ?? 0));
+    if (this.#mayChooseTime)
+      this.#notBeforeMs = isRecent ? undefined : Date.now() - timeFloorMarginMs;
+  }
+
+  /**
+   * Takes the sequence number of a replica that has refused the floor, and returns whether it has done so. Two such
+   * refusals in a row show an overloaded group, so the second one stands.
+   *
+   * @throws Problem if the refused floor has the client's time.
+   */
+  raise({ result, sequence, servedBy }: Attempt, previous: Attempt | null): boolean {
+    if (result.type !== "expired" || this.#progress.isAmbiguous) return false;
+    if (this.#draft.notBeforeMs !== undefined) throw timeFloorRefused(sequence);
+    // A batcher of release 0.7 refuses a floor without asking a replica, and each deletion of the namespace makes all floors too old.
+    const isSecond =
+      previous?.result.type === "expired" &&
+      hasResponse(previous) &&
+      previous.servedBy.deletedAt === servedBy.deletedAt;
+    if (isSecond) return false;
+    // After a rebuild, a batcher can have given the isolate a sequence number of the old epoch.
+    if (sequence < this.#sequence!) this.#known.setSequence(sequence);
+    this.#sequence = sequence;
+    this.#notBeforeMs = undefined;
+    return true;
+  }
+}
+
+const timeFloorRefused = (sequence: number): Problem =>
+  new Problem(
+    "bad_time_floor",
+    "the leader cannot use this time_floor: send the write again without it",
+    { headers: { "KV-Sequence": String(sequence) } },
+  );
