@@ -1,0 +1,146 @@
+/**
+ * The group is the list of its committed states. It has no leader with a memory: each call meets a leader of either
+ * release, with any clock, that has applied any of these states and remembers any earlier one as a mark. The leader's entry
+ * follows the newest state. That covers restarts, new and deposed leaders, and entries that commit much later.
+ */
+import { clockReadings, type Scenario } from "./scenario.ts";
+
+export interface Machine {
+  readonly sequence: number;
+  readonly time: number;
+  readonly isDeleted: boolean;
+  /** The sequence number of the write; 0 until it is applied. Replicas know it only while it is in the window. */
+  readonly writtenAt: number;
+}
+
+/** The floors of an attempt. The time 0 stands for no time floor. */
+export interface Floors {
+  readonly sequence: number;
+  readonly time: number;
+}
+
+export type Violation =
+  | "the write is applied twice"
+  | "the write is applied despite not_applied"
+  | "the write is applied in a deleted namespace"
+  | "a deleted write creates its namespace again";
+
+/** One way in which a leader can handle a call. */
+export interface Handling {
+  readonly action: string;
+  readonly result: "applied" | "expired" | "missing";
+  /** The state after the leader's entry, if that entry changes it. */
+  readonly committed?: Machine;
+  readonly violation?: Violation;
+  /** For `missing`: true if the leader says that the floor has not expired. */
+  readonly isFloorValid?: boolean;
+  /** For `missing`: true if the deletion has followed the write. Only the checks know this. */
+  readonly wasWritten?: boolean;
+}
+
+export const emptyMachine: Machine = { sequence: 0, time: 0, isDeleted: false, writtenAt: 0 };
+
+/** The state after a command that is no deletion. The tick 0 stands for no tick. */
+export const afterCommand = (machine: Machine, tick: number): Machine => ({
+  ...machine,
+  sequence: machine.sequence + 1,
+  time: Math.max(machine.time, tick),
+  isDeleted: false,
+});
+
+export const afterDeletion = (machine: Machine, tick: number, scenario: Scenario): Machine => ({
+  ...machine,
+  sequence: machine.sequence + scenario.window + 1,
+  time: scenario.mistake === "deletion-resets-time" ? tick : Math.max(machine.time, tick),
+  isDeleted: true,
+});
+
+const hasRecord = ({ writtenAt, sequence }: Machine, { window }: Scenario): boolean =>
+  writtenAt > 0 && sequence - writtenAt < window;
+
+const isExpired = (floor: number, { sequence }: Machine, { window }: Scenario): boolean =>
+  floor < 0 || sequence - floor > window;
+
+/** Returns the handlings of a call that differ in their effect. */
+export function handlingsOf(
+  states: readonly Machine[],
+  call: Floors,
+  scenario: Scenario,
+): Handling[] {
+  const distinct = new Map<string, Handling>();
+  for (const [i, applied] of states.entries()) {
+    // A new leader first applies a deletion that the sender may have seen.
+    if (states.slice(i + 1).some((each) => each.isDeleted && each.sequence <= call.sequence))
+      continue;
+    const marks = scenario.mistake === "floor-at-proposal" ? states : states.slice(0, i + 1);
+    const oldFloor =
+      call.time === 0 || scenario.mistake === "old-leader-accepts" ? call.sequence : -1;
+    const leaders = clockReadings(scenario).flatMap((clock) => [
+      ...floorsOf(marks, call, scenario).map((floor) => ({ isOld: false, applied, clock, floor })),
+      { isOld: true, applied, clock, floor: oldFloor },
+    ]);
+    for (const leader of leaders) {
+      const handling = handle(leader, states.at(-1)!, call, scenario);
+      const effect = JSON.stringify({ ...handling, action: leader.isOld });
+      if (!distinct.has(effect)) distinct.set(effect, handling);
+    }
+  }
+  return [...distinct.values()];
+}
+
+/** The floors that a leader can give a call, depending on the marks that it remembers. */
+function floorsOf(marks: readonly Machine[], call: Floors, { mistake }: Scenario): number[] {
+  if (call.time === 0) return [call.sequence];
+  const earlier = marks.filter(({ time }) =>
+    mistake === "mark-at-floor" ? time <= call.time : time < call.time,
+  );
+  const withoutMark = mistake === "present-state-without-mark" ? marks.at(-1)! : call;
+  return [withoutMark, ...earlier].map(({ sequence }) => Math.max(call.sequence, sequence));
+}
+
+interface Leader {
+  /** True for release 0.7. */
+  readonly isOld: boolean;
+  readonly applied: Machine;
+  readonly clock: number;
+  /** The floor that the leader has given the call. */
+  readonly floor: number;
+}
+
+function handle(
+  { isOld, applied, clock, floor }: Leader,
+  newest: Machine,
+  call: Floors,
+  scenario: Scenario,
+): Handling {
+  const { mistake } = scenario;
+  const name = `a leader${isOld ? " of 0.7" : ""} at sequence ${applied.sequence}`;
+  const isTooOld = isExpired(floor, applied, scenario);
+  if (applied.isDeleted)
+    return {
+      action: `${name} responds missing`,
+      result: "missing",
+      isFloorValid: isOld ? mistake === "creates-at-old-leader" : !isTooOld,
+      wasWritten: applied.writtenAt > 0,
+    };
+  const isBehind = !isOld && Math.max(applied.time, clock) < call.time;
+  if (isBehind && mistake !== "tick-behind-floor")
+    return { action: `${name} is behind the time floor`, result: "expired" };
+  if (isTooOld && !hasRecord(applied, scenario))
+    return { action: `${name} refuses floor ${floor}`, result: "expired" };
+
+  const tick = mistake === "no-tick" ? 0 : clock;
+  const proposal = `${name} proposes floor ${floor} with ${tick === 0 ? "no tick" : `tick ${tick}`}`;
+  const ticked = tick > newest.time && { committed: { ...newest, time: tick } };
+  if (hasRecord(newest, scenario))
+    return { action: `${proposal}, which finds the record`, result: "applied", ...ticked };
+  if (isExpired(floor, newest, scenario))
+    return { action: `${proposal}, which expires`, result: "expired", ...ticked };
+  return {
+    action: `${proposal}, which is applied`,
+    result: "applied",
+    committed: { ...afterCommand(newest, tick), writtenAt: newest.sequence + 1 },
+    ...(newest.isDeleted && { violation: "the write is applied in a deleted namespace" }),
+    ...(newest.writtenAt > 0 && { violation: "the write is applied twice" }),
+  };
+}
