@@ -1,5 +1,5 @@
 /** A process of main.ts. It runs the walk of each seed that it gets, and sends back the result. */
-import type { BatcherMode } from "./plan.ts";
+import { type BatcherMode, homes } from "./plan.ts";
 import { Walk } from "./walk.ts";
 
 const [, , trace] = process.argv;
@@ -13,6 +13,8 @@ const tracer =
 
 process.on(
   "message",
-  ({ seed, batchers }: { seed: number; batchers?: BatcherMode }) =>
-    void new Walk(seed, tracer, batchers).run().then((result) => process.send!(result)),
+  ({ seed, batchers, replicas }: { seed: number; batchers?: BatcherMode; replicas?: string }) => {
+    const fixed = replicas === undefined ? {} : { regions: homes.slice(0, Number(replicas)) };
+    void new Walk(seed, tracer, batchers, fixed).run().then((result) => process.send!(result));
+  },
 );

@@ -16,6 +16,7 @@ Runs random walks over the whole service, and checks each response.
   --seed N           runs only this seed
   --jobs N           the number of processes (default: one for each core)
   --batchers on|off  whether requests go through batchers (default: on for every third seed)
+  --replicas 5       gives all walks five replicas (default: about one in five)
   --bail             starts no walk after a failure
   --trace            prints the requests and faults of --seed
   --calls            prints the calls to replicas as well
@@ -43,6 +44,7 @@ function readOptions() {
     seed: number,
     jobs: number,
     batchers: { type: "string" } as const,
+    replicas: number,
     bail: flag,
     trace: flag,
     calls: flag,
@@ -70,7 +72,8 @@ if (options.help) {
 }
 const isTraced = options.trace || options.calls;
 if (isTraced && options.seed === undefined) refuse("--trace and --calls need --seed");
-const { batchers } = options;
+const { batchers, replicas } = options;
+if (replicas !== undefined && replicas !== "5") refuse("--replicas must be 5");
 if (batchers !== undefined && !["on", "off"].includes(batchers))
   refuse("--batchers must be on or off");
 const first = numberOf("seed", numberOf("first", randomInt(1000, 100_000_000)));
@@ -85,7 +88,8 @@ function report(result: WalkResult): void {
   const { seed, findings } = result;
   results.push(result);
   if (findings.length === 0) return;
-  const forced = batchers === undefined ? "" : ` --batchers ${batchers}`;
+  const forced =
+    (batchers ? ` --batchers ${batchers}` : "") + (replicas ? ` --replicas ${replicas}` : "");
   print(`Seed ${seed} fails. Replay it: npm run walk -- --seed ${seed}${forced} --trace`);
   for (const finding of findings.slice(0, maxFindings)) print(`  ${finding}`);
   if (findings.length > maxFindings) print(`  and ${findings.length - maxFindings} more`);
@@ -99,7 +103,7 @@ async function runJob(): Promise<void> {
   while (nextSeed < first + runs && !(options.bail && failures().length > 0)) {
     const seed = nextSeed++;
     const timer = setTimeout(() => child.kill("SIGKILL"), maxWalkMs);
-    child.send({ seed, batchers });
+    child.send({ seed, batchers, replicas });
     const message = await Promise.race([once(child, "message"), crash]);
     clearTimeout(timer);
     report(

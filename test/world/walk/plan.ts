@@ -12,6 +12,9 @@ export const edges: readonly Region[] = ["enam", "wnam", "weur", "apac", "oc"];
 /** A region whose links never fail. */
 export const healthyEdge: Region = "sam";
 
+/** The regions of clients that are far from the first three replicas. */
+export const farEdges: readonly Region[] = ["apac", "oc", healthyEdge];
+
 /** The random settings of one walk. */
 export interface Plan {
   /**
@@ -51,6 +54,10 @@ export interface Plan {
   readonly rebuildPercent: number;
   /** True if a replica may lose its disk. A group tolerates that once. */
   readonly mayLoseDisk: boolean;
+  /** The share of actions that come from a new client and a new isolate, in a far region or without a location. */
+  readonly newcomerPercent: number;
+  /** True if the walk begins with more writes than the dedup window holds, so that the floor 0 has expired. */
+  readonly isBeyondWindow: boolean;
 }
 
 const shortTtls = [
@@ -106,5 +113,7 @@ export function drawPlan(dice: Dice, seed: number, batchers: BatcherMode): Plan 
     outagePercent: (isSparse ? 8 : 15) * (hasLinksAndNoise ? 1.5 : 1),
     rebuildPercent: isSparse ? 0 : dice.pick([0, 0, 25]),
     mayLoseDisk: dice.chance(45),
+    newcomerPercent: seed > lastNamedSeed ? dice.pick([10, 30, 30, 70]) : 0,
+    isBeyondWindow: seed > lastNamedSeed && !isSparse && dice.chance(50),
   };
 }

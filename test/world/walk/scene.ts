@@ -9,7 +9,7 @@ import { Dice } from "./dice.ts";
 import { GroupView } from "./group-view.ts";
 import { History, type Token } from "./history.ts";
 import { markersIn } from "./markers.ts";
-import { type BatcherMode, drawPlan, edges, type Plan } from "./plan.ts";
+import { type BatcherMode, drawPlan, edges, farEdges, type Plan } from "./plan.ts";
 import { show } from "./shown.ts";
 import { clock } from "./time.ts";
 
@@ -22,6 +22,8 @@ export interface Place {
   readonly timeoutMs?: number;
   /** False if the requests have no `cf`, as through a service binding. */
   readonly hasLocation?: boolean;
+  /** True if neither the isolate nor its client has sent a request before this action. */
+  readonly isNew?: boolean;
 }
 
 /** Prints the steps of a walk. */
@@ -104,6 +106,27 @@ export class Scene {
     const { dice, history } = this;
     const token = dice.chance(30) ? (dice.pick(history.tokens.slice(-2)) ?? null) : null;
     return { region: dice.pick(edges), isolate: dice.between(0, this.plan.isolates - 1), token };
+  }
+
+  /** Draws the place of an action or a retry. Some are new isolates that would guess the leader. */
+  clientPlace(): Place {
+    const { dice, plan } = this;
+    const place = this.place();
+    if (plan.newcomerPercent === 0 || !dice.chance(plan.newcomerPercent)) return place;
+    const where = dice.chance(70) ? { region: dice.pick(farEdges) } : { hasLocation: false };
+    return { ...place, ...where, isolate: plan.isolates + this.nextId(), isNew: true };
+  }
+
+  /** Counts a write if it comes from a new isolate. */
+  countWrite({ isNew = false, hasLocation = true }: Place): void {
+    if (!isNew) return;
+    const { history, plan } = this;
+    history.count(
+      `writes of new isolates ${hasLocation ? "in far regions" : "without a location"}`,
+    );
+    if (plan.regions.length === 5)
+      history.count("writes of new isolates, among them: five replicas");
+    if (plan.isBeyondWindow) history.count("writes of new isolates, among them: beyond the window");
   }
 
   /** Draws the place of a request with the root token. */

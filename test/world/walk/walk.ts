@@ -4,6 +4,8 @@
  *
  * The walk has no wrong clocks, older releases or WebSocket clients, and its rebuilds lose no writes.
  */
+import { fillWindow } from "../fill-window.ts";
+import { leadershipOf } from "../scenario-run.ts";
 import { checkCopies } from "./checks/copies.ts";
 import { DiskScans } from "./checks/disk-scans.ts";
 import {
@@ -21,7 +23,7 @@ import { linearizable } from "./clients/reads.ts";
 import { Faults } from "./faults.ts";
 import { isDefinite } from "./history.ts";
 import { checkHistory } from "./oracle/oracle.ts";
-import { batcherModeOf, type Plan } from "./plan.ts";
+import { batcherModeOf, edges, type Plan } from "./plan.ts";
 import { Scene, type Tracer } from "./scene.ts";
 import { day, healingMs, hour, minute, second, startMs } from "./time.ts";
 
@@ -80,6 +82,7 @@ export class Walk {
         await world.pause(startMs);
         if (plan.isSparse) await this.#createDuringFaults();
         else if (plan.isPlaced) await this.#clients.operator.createElsewhere();
+        if (plan.isBeyondWindow) await this.#fillWindow();
         if (plan.isSparse && dice.chance(30)) this.#clients.watches.watchAll();
         for (
           let left = plan.isSparse ? dice.between(5, 16) : dice.between(3, 9);
@@ -120,6 +123,20 @@ export class Walk {
     if (!isCreated && !(isDown && this.#faults.hasLostDisk))
       history.find("creation", `no write for 30 s with ${group.describeFaults()}`);
     await world.pause(dice.pick([0, 3000, 30_000]));
+  }
+
+  /** No client or isolate keeps an earlier floor, so the oracle need not excuse a forgotten write. */
+  async #fillWindow(): Promise<void> {
+    const scene = this.#scene;
+    const { http, writes } = this.#clients;
+    const at = scene.rootPlace();
+    await writes.probe(at);
+    // The leader may first move to its preferred region.
+    await scene.world.pause(minute);
+    await writes.probe(at);
+    const { leader } = await leadershipOf(scene.world);
+    http.sequence = await fillWindow(scene.world, leader!);
+    for (const region of edges) scene.forget(region);
   }
 
   /** Some traffic, perhaps with faults in it. */

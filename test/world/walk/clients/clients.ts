@@ -80,7 +80,7 @@ export class Clients {
   /** Starts a random action in the background. */
   act(): void {
     const scene = this.#scene;
-    const at = scene.place();
+    const at = scene.clientPlace();
     if (scene.dice.chance(scene.plan.isSparse ? 25 : 3)) scene.forget(at.region);
     scene.start(scene.dice.weighted(this.#actions)(at));
   }

@@ -12,6 +12,8 @@ import { answerOfFailure, type Writer } from "./writer.ts";
 /** Numbers the stores, since the clients of one process share what they know about a URL. */
 let stores = 0;
 
+const newUrl = (): string => `https://store-${++stores}.example`;
+
 /** One method call of the client, with its requests. */
 interface MethodCall<Result> {
   /** The return value, or the error. */
@@ -31,7 +33,7 @@ export class Library {
   readonly #http: Http;
   readonly #writer: Writer;
   readonly #values: Values;
-  readonly #url = `https://store-${++stores}.example`;
+  readonly #url = newUrl();
 
   constructor(scene: Scene, http: Http, writer: Writer, values: Values) {
     this.#scene = scene;
@@ -50,6 +52,8 @@ export class Library {
     const { result, requests } = await this.#call(at, run);
     const last = requests.at(-1)?.call;
     if (last === undefined) return;
+    this.#scene.countWrite(at);
+    if (last.name.includes("time_floor=")) history.count("writes of the client with a time floor");
     for (const { request, call } of requests) this.#writer.noteStored(request, txn, call);
     let answer: Attempt["answer"];
     if (!(result instanceof QuorumKVError)) answer = { revision: revisionOf(last), ...result };
@@ -124,6 +128,7 @@ export class Library {
     run: (kv: QuorumKV) => Promise<Result>,
   ): Promise<MethodCall<Result>> {
     const { dice, history } = this.#scene;
+    const store = at.isNew ? newUrl() : this.#url;
     const requests: Promise<{ request: ApiRequest; call: Call }>[] = [];
     const fetch = async (
       url: string,
@@ -132,14 +137,14 @@ export class Library {
       const isBroken = requests.length < 2 && dice.chance(30);
       const request = {
         method: method!,
-        path: url.slice(`${this.#url}/v1/ns/shop`.length),
+        path: url.slice(`${store}/v1/ns/shop`.length),
         headers: Object.fromEntries(headers as Headers),
         ...(body && { body: Buffer.from(body as string).toString() }),
         fault: isBroken ? drawFault(dice) : null,
         signal: signal!,
       };
       const sending = this.#http.send(
-        requests.length === 0 ? at : { ...this.#scene.place(), token: at.token },
+        requests.length === 0 ? at : { ...this.#scene.clientPlace(), token: at.token },
         request,
       );
       requests.push(sending.then((call) => ({ request, call })));
@@ -148,7 +153,7 @@ export class Library {
       return new Response(call.text || null, call);
     };
     const result = await run(
-      new QuorumKV({ url: this.#url, namespace: "shop", fetch, warn: () => {} }),
+      new QuorumKV({ url: store, namespace: "shop", fetch, warn: () => {} }),
     ).catch((error: unknown) => {
       if (error instanceof QuorumKVError) return error;
       throw error;

@@ -67,6 +67,7 @@ export class Writer {
     const protection = dice.pick(protections);
     const headers = { ...write.headers, ...(protection && { [protection]: `w${scene.nextId()}` }) };
     const floor = protection === "KV-Request-Id" ? this.#http.sequence : null;
+    scene.countWrite(at);
     const attempts: Attempt[] = [];
     const attempt = async (place: Place, query: ApiRequest["query"]): Promise<void> =>
       void attempts.push(
@@ -76,7 +77,7 @@ export class Writer {
       history.count("retries");
       // The store recognises a retry only with the permissions of the first attempt.
       return attempt(
-        { ...scene.place(), token: at.token },
+        { ...scene.clientPlace(), token: at.token },
         floor === null ? {} : { retry_floor: floor },
       );
     };
