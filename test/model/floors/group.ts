@@ -75,10 +75,12 @@ export function handlingsOf(
     const marks = scenario.mistake === "floor-at-proposal" ? states : states.slice(0, i + 1);
     const oldFloor =
       call.time === 0 || scenario.mistake === "old-leader-accepts" ? call.sequence : -1;
-    const leaders = clockReadings(scenario).flatMap((clock) => [
-      ...floorsOf(marks, call, scenario).map((floor) => ({ isOld: false, applied, clock, floor })),
-      { isOld: true, applied, clock, floor: oldFloor },
-    ]);
+    const leaders: Leader[] = [];
+    for (const clock of clockReadings(scenario)) {
+      for (const floor of floorsOf(marks, call, scenario))
+        leaders.push({ isOld: false, applied, clock, floor });
+      leaders.push({ isOld: true, applied, clock, floor: oldFloor });
+    }
     for (const leader of leaders) {
       const handling = handle(leader, states.at(-1)!, call, scenario);
       const effect = JSON.stringify({ ...handling, action: leader.isOld });

@@ -129,8 +129,10 @@ function* clientSteps(state: State, scenario: Scenario): Steps {
   if (edge === null) {
     const times =
       mistake === "ambiguous-client-changes-time" ? clockReadings(scenario) : [client.time];
-    for (const retry of times.map((time) => ({ ...client, time })))
+    for (const time of times) {
+      const retry = { ...client, time };
       yield { action: `the client retries with ${show(retry)}`, next: { ...state, edge: retry } };
+    }
     return;
   }
   if (!edge.isAmbiguous) {
