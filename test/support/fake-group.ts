@@ -50,6 +50,7 @@ export class FakeTable {
   /** The staleness that replicas report for reads with a level. */
   stalenessMs: number | null = 180;
   readonly #windowSize: number;
+  readonly #ticks = [{ ms: -Infinity, after: 0 }];
   readonly #outcomes = new Map<string, { sequence: number; result: CommandResult }>();
 
   constructor(window = dedupWindowSize) {
@@ -84,7 +85,13 @@ export class FakeTable {
     if (request.type === "get") return this.#read(request.key, request.metadataOnly);
     const known = this.#outcomes.get(request.requestId);
     if (known !== undefined) return known.result;
-    if (this.sequence - request.floor > this.#windowSize) return { type: "expired" };
+    const { notBeforeMs = -Infinity, sequence = request.floor } = request.timeFloor ?? {};
+    const floor = Math.max(
+      sequence,
+      this.#ticks.find(({ ms }) => ms >= notBeforeMs)?.after ?? this.sequence,
+    );
+    if (this.sequence - floor > this.#windowSize) return { type: "expired" };
+    if (request.timeFloor) this.#ticks.push({ ms: Date.now(), after: this.sequence });
     const result = request.type === "put" ? this.#put(request) : this.#delete(request.key);
     this.effects.set(request.requestId, (this.effects.get(request.requestId) ?? 0) + 1);
     this.sequence += 1;

@@ -165,11 +165,10 @@ describe("An edge without a known leader", () => {
   test("finds the leader before it sends a write, so that a dead replica does not make it ambiguous", async () => {
     const edge = new EdgeUnderTest();
     edge.group.script("1", "is dead").script("2", "leads").script("3", "follows 2");
-    // A guess with the floor of a new edge could not be repeated: the window has moved on.
     edge.group.table.pass(dedupWindowSize + 1);
     const { value, tookMs } = await inVirtualTime(() => edge.put("a"));
     expect([value.status, tookMs]).toEqual([201, 0]);
-    expect(edge.group.asked).toBe("2 2");
+    expect(edge.group.asked).toBe("2");
     expect(edge.group.pokes).toEqual(["1", "2", "3"]);
   });
 
@@ -372,6 +371,27 @@ describe("The floor of a write", () => {
     edge.group.table.pass(dedupWindowSize + 1);
     expect((await edge.put("a")).status).toBe(201);
     expect(floorsOf(edge)).toEqual([dedupWindowSize + 1]);
+  });
+
+  test.each([
+    [5000, {}, 0, "sequence"],
+    [5001, {}, 0, "time"],
+    [60_000, { "KV-Request-Id": "a" }, 0, "sequence"],
+    [60_001, { "KV-Request-Id": "a" }, 0, "new sequence"],
+    [5000, { "KV-Request-Id": "a" }, dedupWindowSize / 2, "sequence"],
+    [5001, { "KV-Request-Id": "a" }, dedupWindowSize / 2, "new sequence"],
+  ])("after %i ms, with %o and %i earlier writes, is a %s", async (ms, headers, writes, kind) => {
+    const edge = EdgeUnderTest.withLeader();
+    edge.group.table.pass(writes);
+    await inVirtualTime(async () => {
+      await edge.cacheLeader("1");
+      edge.group.table.pass(1);
+      await new Promise((resolve) => setTimeout(resolve, ms));
+      await edge.put("a", "x", headers);
+    });
+    expect(floorsOf(edge)).toEqual([
+      { time: -1, sequence: writes, "new sequence": writes + 1 }[kind],
+    ]);
   });
 
   test("can be as old as the deduplication window", async () => {

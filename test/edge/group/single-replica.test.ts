@@ -59,6 +59,7 @@ test("Concurrent reads of a large value at one replica all succeed", async () =>
 
 test("A write with a floor that is too old is repeated at the same replica", async () => {
   const edge = new EdgeUnderTest();
+  await edge.cacheLeader("2");
   edge.group.table.pass(50_000);
   edge.group.script("2", "leads");
   expect((await edge.send("PUT", "/replicas/2/keys/a")).status).toBe(201);

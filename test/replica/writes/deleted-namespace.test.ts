@@ -27,7 +27,7 @@ test("A write is refused without an entry, unless it may create the namespace", 
   const { sequence: floor } = bench.driver.machine.state;
   const { last } = bench.driver.raft.log;
   expect(await bench.driver.writes.write([{ ...put("a"), floor }], { mustExist: true })).toEqual([
-    { type: "missing" },
+    { type: "missing", isAfterDeletion: true },
   ]);
   expect(bench.driver.raft.log.last).toEqual(last);
   const created = await commit(bench, bench.driver.writes.write([{ ...put("a"), floor }]));
@@ -63,7 +63,7 @@ test("A new leader applies earlier deletions before it decides", async () => {
   expect(bench.driver.raft.role).toBe("leader");
   const write = { ...put("a"), floor: 1 + dedupWindowSize };
   expect(await commit(bench, bench.driver.writes.write([write], { mustExist: true }))).toEqual([
-    { type: "missing" },
+    { type: "missing", isAfterDeletion: true },
   ]);
 });
 

@@ -55,7 +55,8 @@ export class WriteFloor {
   get needsSequence(): boolean {
     const { floor, seenSequence, notBeforeMs } = this.#draft;
     if ((floor ?? seenSequence ?? notBeforeMs) !== undefined || this.#mayChooseTime) return false;
-    const { sequence, sequenceAgeMs } = this.#known;
+    const { sequence, sequenceAgeMs, leader } = this.#known;
+    if (leader.presence === "missing") return false;
     return sequenceAgeMs > ((sequence ?? 0) < halfWindow ? quietMs : recentMs);
   }
 
@@ -75,9 +76,8 @@ export class WriteFloor {
   }
 
   #choose(): void {
-    const { sequence, sequenceAgeMs, leader } = this.#known;
-    // An object that is no member reports 0, whatever the group has executed.
-    const isRecent = sequenceAgeMs <= recentMs && (sequence !== 0 || leader.presence === "missing");
+    const { sequence, sequenceAgeMs } = this.#known;
+    const isRecent = sequenceAgeMs <= recentMs;
     this.#sequence = Math.max(sequence ?? 0, isRecent ? 0 : (this.#draft.seenSequence ?? 0));
     if (this.#mayChooseTime)
       this.#notBeforeMs = isRecent ? undefined : Date.now() - timeFloorMarginMs;

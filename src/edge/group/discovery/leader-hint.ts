@@ -7,12 +7,30 @@
  */
 import { isCallerLimit, isOverloaded } from "../../../protocol/platform-errors.ts";
 import type { ClientBatchResult } from "../../../protocol/client.ts";
+import { jurisdictionOf } from "../../../protocol/limits.ts";
+import { jurisdictionHints } from "../../../protocol/replica-call.ts";
+import { anyRegion } from "../../../protocol/settings.ts";
 import type { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { askNearest, nearestVoters } from "../calls/hedged-call.ts";
 import { preloadVoters, probe } from "../calls/preload.ts";
 import { reaches } from "../calls/lateness.ts";
+import { roundTripMs } from "../regions.ts";
 import { bypassLostEntries, bypassSilentEntries } from "./signposts.ts";
+
+/** A question to a voter with at most this round trip is cheap, in ms. */
+const nearMs = 50;
+
+/** True if the edge expects a voter near its client. A local cluster has no distances. */
+export function hasNearVoter({ namespace, voters, clientRegion }: ReplicaGroupClient): boolean {
+  const jurisdiction = jurisdictionOf(namespace);
+  const places = jurisdiction
+    ? jurisdictionHints[jurisdiction]
+    : voters.map(({ region }) => region);
+  return places.some((place) =>
+    clientRegion === null ? place === anyRegion : roundTripMs(clientRegion, place) <= nearMs,
+  );
+}
 
 /**
  * Returns the leader that the nearest replicas name; null if it has to be searched for.
@@ -105,7 +123,7 @@ async function hintIn(
     onLost();
     return search;
   }
-  known.noteSequence(batch.sequence, batch.servedBy.epoch);
+  known.noteSequenceIn(batch);
   const { leader } = batch;
   if (leader !== undefined) return { leader };
   // A member of a new group has term 0 too, but names the log index of its members.

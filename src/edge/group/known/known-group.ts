@@ -12,7 +12,7 @@ import type { StatusResult } from "../../../protocol/management.ts";
 import { idAbove } from "../../../protocol/member-ids.ts";
 import { Deadline } from "../../deadline.ts";
 import type { EdgeBindings } from "../../env.ts";
-import { KnownLeader } from "./known-leader.ts";
+import { isWithoutGroup, KnownLeader } from "./known-leader.ts";
 import { BatcherChoice } from "./batcher-choice.ts";
 import { Throttle } from "./throttle.ts";
 import { GroupLoad } from "./group-load.ts";
@@ -106,6 +106,12 @@ export class KnownGroup {
     if (epoch < this.epoch || (epoch === this.epoch && sequence < (this.sequence ?? 0))) return;
     this.setSequence(sequence);
     this.epoch = epoch;
+  }
+
+  /** An object that is no member reports 0, whatever the group has executed. */
+  noteSequenceIn({ sequence, servedBy }: Pick<ClientBatchResult, "sequence" | "servedBy">): void {
+    if (isWithoutGroup(servedBy)) this.assumeSequence(sequence);
+    else this.noteSequence(sequence, servedBy.epoch);
   }
 
   /** Records a sequence number that may be outdated, unless one is known. */

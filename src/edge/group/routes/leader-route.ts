@@ -13,13 +13,13 @@ import { pause } from "../../deadline.ts";
 import { type Attempt, ifCompleted } from "../attempt.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { nearestVoters } from "../calls/hedged-call.ts";
-import { dueMs, isLate, maxDelayMs, roundTripTo } from "../calls/lateness.ts";
+import { dueMs, isLate, maxDelayMs } from "../calls/lateness.ts";
 import { probe } from "../calls/preload.ts";
 import type { NamespaceCreation } from "./namespace-creation.ts";
 import type { Attempts, ReplicaTarget as Target } from "../attempts/execution.ts";
 import type { RequestProgress } from "../attempts/progress.ts";
 import type { Completed } from "../result.ts";
-import { askForLeader } from "../discovery/leader-hint.ts";
+import { askForLeader, hasNearVoter } from "../discovery/leader-hint.ts";
 import { type Found, LeaderSearch, maxSearchBackoffMs } from "../discovery/leader-search.ts";
 import { checksLateLeaders } from "../discovery/late-calls.ts";
 
@@ -28,9 +28,6 @@ import { checksLateLeaders } from "../discovery/late-calls.ts";
  * during which requests are dropped too, takes less; more attempts would only add to an overload.
  */
 const maxOverloadedMs = 1000;
-
-/** A question to a voter with at most this round trip is cheap, in ms. */
-const nearMs = 50;
 
 type Creation = Pick<
   NamespaceCreation,
@@ -161,9 +158,9 @@ export class LeaderRoute {
       return this.#find();
     }
     if (this.#isConfirmable) return this.#firstAt(this.#firstReader());
-    const { server, presence } = known.leader;
+    const { server } = known.leader;
     const needsSequence = this.#execution.floor?.needsSequence === true;
-    if (server !== null && (!needsSequence || presence === "missing")) return this.#firstAt(server);
+    if (server !== null && !needsSequence) return this.#firstAt(server);
     // A lost guess makes a write ambiguous. Only the writes of applications are worth that.
     const isGuessable = this.#execution.floor !== null && this.#group.creator !== null;
     if (isGuessable && !needsSequence && this.#canGuess) return this.#askOrGuess();
@@ -179,9 +176,7 @@ export class LeaderRoute {
 
   /** A guess reaches a busy leader before the isolate has learned of batchers. So it waits for a near voter until the time gets short. */
   get #guessDelayMs(): number {
-    const group = this.#group;
-    const isNear = group.voters.some(({ id }) => roundTripTo(group, id) <= nearMs);
-    return isNear && group.clientRegion !== null ? this.#progress.deadline.leftMs / 4 : 0;
+    return hasNearVoter(this.#group) ? this.#progress.deadline.leftMs / 4 : 0;
   }
 
   async #askOrGuess(): Promise<Target | null> {
@@ -248,7 +243,7 @@ export class LeaderRoute {
     if (id === undefined) return;
     const limit = this.#progress.deadline.within(dueMs(group, id, "late"));
     const batch = await probe(group, id, limit).catch(() => null);
-    if (batch !== null) known.noteSequence(batch.sequence, batch.servedBy.epoch);
+    if (batch !== null) known.noteSequenceIn(batch);
   }
 
   #firstReader(): string {
