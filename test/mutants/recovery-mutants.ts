@@ -75,7 +75,7 @@ export const recoveryMutants: readonly PlatformMutant[] = [
   {
     name: "missing-without-registry",
     what: "an edge takes a majority without a group for a missing namespace",
-    in: "LeaderRoute.#find",
+    in: "LeaderRoute.#targetOf",
     find: 'type === "allEmpty" ||',
     replace: "true ||",
     caughtBy: bootstrap,

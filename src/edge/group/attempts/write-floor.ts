@@ -65,14 +65,10 @@ export class WriteFloor {
     const hasOwnTime = this.#mayChooseTime && this.#notBeforeMs !== undefined;
     if (this.#sequence === null || (hasOwnTime && !this.#progress.isAmbiguous)) this.#choose();
     const { notBeforeMs: _, seenSequence: __, ...draft } = this.#draft;
-    const [requestId, sequence, notBeforeMs] = [
-      this.#requestId,
-      this.#sequence!,
-      this.#notBeforeMs,
-    ];
-    return notBeforeMs === undefined
-      ? { ...draft, requestId, floor: sequence }
-      : { ...draft, requestId, floor: expiredFloor, timeFloor: { notBeforeMs, sequence } };
+    const command = { ...draft, requestId: this.#requestId, floor: this.#sequence! };
+    if (this.#notBeforeMs === undefined) return command;
+    const timeFloor = { notBeforeMs: this.#notBeforeMs, sequence: command.floor };
+    return { ...command, floor: expiredFloor, timeFloor };
   }
 
   #choose(): void {
