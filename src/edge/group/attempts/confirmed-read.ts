@@ -167,7 +167,11 @@ export class ConfirmedRead {
     if (isLeader && this.#load.asksFewestVoters) return this.#atBusyLeader(id, canConfirm);
     const others = this.#votersExcept(id);
     const response = this.#ask(id, { canConfirm });
-    const delays = canConfirm ? others.map((voter) => this.#askForConfirmation(voter)) : [];
+    // The group of a reader may have woken. Its usual leader then saves a second trip, without a further call.
+    const guess = isLeader || known.leader.presence === "group" ? null : this.#group.voters[0]!.id;
+    const confirm = (voter: string): Promise<number | null> =>
+      this.#askForConfirmation(voter, voter === guess);
+    const delays = canConfirm ? others.map(confirm) : [];
     const isOverdue = canConfirm && (await this.#isOverdue(id, response, delays));
     // The leader of a busy group has the longest queue, and further reads would lengthen the others.
     const isQueued = isOverdue && isLeader && !this.#load.mayHedge;
@@ -295,9 +299,9 @@ export class ConfirmedRead {
   }
 
   /** Asks a voter to describe itself. Returns how late its response is, in ms; null without one. */
-  async #askForConfirmation(id: string): Promise<number | null> {
+  async #askForConfirmation(id: string, withReads = false): Promise<number | null> {
     const expectedMs = Date.now() + roundTripTo(this.#group, id);
-    const batch = await this.#ask(id, { canConfirm: false, requests: [] });
+    const batch = await this.#ask(id, withReads ? {} : { canConfirm: false, requests: [] });
     return batch && Math.max(0, Date.now() - expectedMs);
   }
 
