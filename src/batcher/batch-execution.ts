@@ -79,7 +79,8 @@ export async function sendBatch(
 class BatchExecution {
   /** Has the time of the batch. Each request tracks its own outcome. */
   readonly progress: RequestProgress;
-  readonly floor = null;
+  /** The writes have the floors of their edges. */
+  readonly needsSequence = false;
   readonly #group: ReplicaGroupClient;
   readonly #batch: readonly HeldRequest[];
   readonly #pace: Pace;
@@ -89,6 +90,11 @@ class BatchExecution {
     this.#batch = batch;
     this.#pace = pace;
     this.progress = new RequestProgress(group, null, new Deadline(defaultTimeoutMs));
+  }
+
+  /** A sequence number from a new batcher may be too old for a retry. */
+  get mayGuess(): boolean {
+    return this.#batch.every(({ request }) => "timeFloor" in request);
   }
 
   get isComplete(): boolean {
@@ -118,13 +124,15 @@ class BatchExecution {
     // A call that was given up must not keep one of the object's six connections.
     const ended = new AbortController();
     const sending = this.#attempt(target, ended.signal);
+    let isRefuted = false;
+    void target.refuted?.then(() => (isRefuted = true));
     let relaying: Promise<void> | null = null;
     for (let ms = this.#pace.callMs + maxDelayMs; await isLate(sending, ms); ms = maxDelayMs / 3) {
-      if (this.#pace.hasServedCallAfter(startMs)) ended.abort();
+      if (isRefuted || this.#pace.hasServedCallAfter(startMs)) ended.abort();
       relaying ??= this.#endIfRelayed(startMs, ended).finally(() => (relaying = null));
     }
     const attempt = await sending;
-    const isOvertaken = ended.signal.aborted && attempt.result.type === "lost";
+    const isOvertaken = !isRefuted && ended.signal.aborted && attempt.result.type === "lost";
     ended.abort();
     return isOvertaken && !this.isComplete ? this.#attemptUntilServed(target) : attempt;
   }
@@ -185,7 +193,7 @@ class BatchExecution {
     try {
       const batch = await (isMissing
         ? sendClientBatch(group, replica, sent, deadline, { isMissing })
-        : deliver(group, replica, sent, options));
+        : deliver(group, replica, sent, { ...options, isGuess: "refuted" in target }));
       const { results, sequence, servedBy } = batch;
       // The sequence number also falls, if the group is created again after a loss of its storage.
       if (servedBy.role === "leader") group.known.setSequence(sequence);

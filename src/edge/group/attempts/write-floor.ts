@@ -11,7 +11,7 @@
  */
 import { type ClientCommand, expiredFloor } from "../../../kv/command.ts";
 import { Problem } from "../../problem.ts";
-import { type Attempt, hasResponse } from "../attempt.ts";
+import { type Attempt, hasResponse, mayPrecedeDeletion } from "../attempt.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import type { WriteDraft } from "../draft.ts";
 import type { KnownGroup } from "../known/known-group.ts";
@@ -85,9 +85,13 @@ export class WriteFloor {
    *
    * @throws Problem if the refused floor has the client's time.
    */
-  raise({ result, sequence, servedBy }: Attempt, previous: Attempt | null): boolean {
-    if (result.type !== "expired" || this.#progress.isAmbiguous) return false;
-    if (this.#draft.notBeforeMs !== undefined) throw timeFloorRefused(sequence);
+  raise(attempt: Attempt, previous: Attempt | null): boolean {
+    const { result, sequence, servedBy } = attempt;
+    if (this.#progress.isAmbiguous) return false;
+    const isExpired = result.type === "expired";
+    if (this.#draft.notBeforeMs !== undefined && (isExpired || mayPrecedeDeletion(attempt)))
+      throw timeFloorRefused(sequence);
+    if (!isExpired) return false;
     // A batcher of release 0.7 refuses a floor without asking a replica, and each deletion of the namespace makes all floors too old.
     const isSecond =
       previous?.result.type === "expired" &&

@@ -103,7 +103,7 @@ export async function sendThroughBatchers(
   const isTooExpensive = throttle.holdsBack(`expensive ${kind}`) && isExpensive(draft);
   if (throttle.holdsBack(kind) || isTooExpensive) throw progress.problem("overloaded");
   const regions = regionsOf(group).filter((region) => !batchers.avoids(region));
-  let lacksFloor = execution.floor?.needsSequence === true;
+  let lacksFloor = execution.needsSequence;
   let retries = 0;
   // A shed call in the last region ends the request, since the replicas may be overloaded too.
   // A region that is cut off gives no evidence of that.

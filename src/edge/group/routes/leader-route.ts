@@ -159,11 +159,9 @@ export class LeaderRoute {
     }
     if (this.#isConfirmable) return this.#firstAt(this.#firstReader());
     const { server } = known.leader;
-    const needsSequence = this.#execution.floor?.needsSequence === true;
+    const { needsSequence, mayGuess } = this.#execution;
     if (server !== null && !needsSequence) return this.#firstAt(server);
-    // A lost guess makes a write ambiguous. Only the writes of applications are worth that.
-    const isGuessable = this.#execution.floor !== null && this.#group.creator !== null;
-    if (isGuessable && !needsSequence && this.#canGuess) return this.#askOrGuess();
+    if (mayGuess && this.#canGuess) return this.#askOrGuess();
     return this.#firstAt(await this.#askForLeader());
   }
 
@@ -223,8 +221,7 @@ export class LeaderRoute {
     if (this.#isHandedOver()) return null;
     if (replica !== null) return { replica };
     const target = await this.#find();
-    if (target !== null && this.#execution.floor?.needsSequence)
-      await this.#fetchFloorFor(target.replica);
+    if (target !== null && this.#execution.needsSequence) await this.#fetchFloorFor(target.replica);
     const isAtEmptyReplica =
       target?.replica === bootstrapReplicaId && this.#search.survey.isEmpty(bootstrapReplicaId);
     if (!isAtEmptyReplica || target.isMissing === true) return target;
