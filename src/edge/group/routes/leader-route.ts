@@ -165,16 +165,17 @@ export class LeaderRoute {
     return this.#firstAt(await this.#askForLeader());
   }
 
-  /** False if the isolate has a reason to doubt that the first voter leads, or knows that it is busy. */
+  /** False if the isolate has known a leader, which may just have failed, or knows that the group is busy. */
   get #canGuess(): boolean {
-    const { known, health, voters } = this.#group;
-    const isHealthy = !health.isAvoided(voters[0]!.id) && !known.load.explainsDelays;
-    return known.leader.presence === "unknown" && isHealthy && !this.#isHandedOver();
+    const { leader, load } = this.#group.known;
+    return leader.presence === "unknown" && !load.explainsDelays && !this.#isHandedOver();
   }
 
   /** A guess reaches a busy leader before the isolate has learned of batchers. So it waits for a near voter until the time gets short. */
   get #guessDelayMs(): number {
-    return hasNearVoter(this.#group) ? this.#progress.deadline.leftMs / 4 : 0;
+    const group = this.#group;
+    const waits = hasNearVoter(group) || group.health.isAvoided(group.voters[0]!.id);
+    return waits ? this.#progress.deadline.leftMs / 4 : 0;
   }
 
   async #askOrGuess(): Promise<Target | null> {
@@ -186,7 +187,8 @@ export class LeaderRoute {
     const asking = this.#askForLeader(isAtOnce ? this.#group.voters[0]!.id : null);
     if (!isAtOnce) {
       await Promise.all([checking, isLate(asking, delayMs)]);
-      if (!(await isLate(asking, 0)) || !this.#canGuess) return this.#firstAt(await asking);
+      if (!(await isLate(asking, 0)) || !this.#canGuess)
+        return this.#firstAt(this.#group.known.leader.id ?? (await asking));
     }
     const finding = asking.then((replica): Found | Promise<Found | null> =>
       replica === null ? this.#searchGroup() : { type: "server", replica },
