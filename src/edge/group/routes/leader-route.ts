@@ -128,7 +128,8 @@ export class LeaderRoute {
         ? dueMs(group, replica, "late") + maxColdStartMs
         : Infinity;
     const complete = (attempt: Attempt): Completed | null => {
-      if (attempt.result.type === "lost" && this.#progress.deadline.isOver)
+      const { deadline, hasResult } = this.#progress;
+      if (attempt.result.type === "lost" && deadline.isOver && !hasResult)
         group.known.noteLostCall(replica);
       return this.#complete(attempt);
     };
