@@ -5,7 +5,7 @@ import { omitUndefined } from "../defined.ts";
 import { readHeaders, retryHeaders } from "../openapi/headers.ts";
 import { type ApiOperation, dataOperation, jsonResponse } from "../operation.ts";
 import { type HeaderMap, Problem } from "../problem.ts";
-import { readRetryFields } from "../request/retry.ts";
+import { readRetryFields, retryParameters } from "../request/retry.ts";
 import { readJsonBody } from "../request/json-body.ts";
 import { parseRevision } from "../request/query.ts";
 import { checkKey } from "../request/target.ts";
@@ -27,7 +27,7 @@ export const transactionOperations: readonly ApiOperation[] = [
     summary: "Execute operations atomically, depending on conditions",
     needs: ["read", "write"],
     example: `curl -X POST {ns}/txn -d '{"if":[{"key":"order/7","exists":false}],"then":[{"op":"put","key":"order/7","value":"paid"},{"op":"increment","key":"sold"}],"else":[{"op":"get","key":"order/7"}]}'`,
-    query: ["retry_floor"],
+    query: retryParameters,
     headers: [...retryHeaders, ...readHeaders],
     body: transactionSchema,
     responses: {

@@ -41,6 +41,7 @@ function impliedErrors(operation: ApiOperation): Codes {
     [query.includes("prefix"), ["bad_key", "key_too_long"]],
     [query.includes("cursor"), ["bad_cursor"]],
     [query.includes("revision") || query.includes("from"), ["future_revision", "compacted"]],
+    [query.includes("time_floor"), ["bad_time_floor"]],
     [query.includes("at"), ["compacted"]],
     [query.includes("lease"), ["lease_not_found"]],
     [headers.includes("If-Match"), ["bad_condition", "precondition_failed"]],

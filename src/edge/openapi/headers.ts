@@ -7,6 +7,7 @@ export const requestHeaders = {
   "Idempotency-Key":
     "unique id of this write: a retry with the same id only returns the first response",
   "KV-Request-Id": "unique id of this write, by which a retry with retry_floor is recognized",
+  "KV-Sequence": "KV-Sequence of a response of the last 5 s; saves a new isolate a round trip",
   "KV-Lock-Id":
     "unique id of this holder of a lock, which keeps the lock closed if somebody deletes its key",
   "KV-Metadata": "JSON to store with the value, in ASCII, at most 1024 bytes",
@@ -21,7 +22,7 @@ export const requestHeaders = {
 export type RequestHeader = keyof typeof requestHeaders;
 
 export const readHeaders = ["KV-Consistency", "KV-Bookmark"] as const;
-export const retryHeaders = ["Idempotency-Key", "KV-Request-Id"] as const;
+export const retryHeaders = ["Idempotency-Key", "KV-Request-Id", "KV-Sequence"] as const;
 
 /** Response headers that browsers show to pages of other origins. */
 export const responseHeaders = {

@@ -139,11 +139,13 @@ const pathParametersOf = (path: string): (readonly [name: string, meaning: strin
 
 /**
  * The parameters and headers with which an operation can succeed. Writes know the consistency
- * parameters too, but only to reject all consistency levels except the default. `retry_floor` is last, since only
- * those who write their own retries need it.
+ * parameters too, but only to reject all consistency levels except the default. The floors are last, since only
+ * those who write their own retries need them.
  */
 function acceptedInput({ query: names = [], headers = [] }: ApiOperation) {
-  const query = names.toSorted((a, b) => Number(a === "retry_floor") - Number(b === "retry_floor"));
+  const query = names.toSorted(
+    (a, b) => Number(a.endsWith("_floor")) - Number(b.endsWith("_floor")),
+  );
   if (headers.includes("KV-Bookmark")) return { query, headers };
   return {
     query: query.filter((name) => name !== "consistency" && name !== "max_staleness"),

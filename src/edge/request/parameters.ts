@@ -140,13 +140,18 @@ export const parameters = {
   ),
   reverse: flagParameter("return the keys in descending order"),
   retry_floor: revisionParameter(
-    "on a retry of a write: the KV-Sequence of a response that came before the first attempt",
+    "on a retry of a write: the KV-Sequence of a response that came before the first attempt, or 0",
   ),
   revision: revisionParameter("read the state at this revision, if the namespace keeps history"),
   safety: flagParameter(
     "mark the backup as a safety backup: a copy of keys that a restore is about to replace",
   ),
   start: textParameter("start of the range of keys, inclusive"),
+  time_floor: limitedParameter(
+    /^\d{1,15}$/,
+    "on every attempt of a write without a recent KV-Sequence: a time shortly before the first attempt",
+    "Unix time in ms",
+  ),
   timeout: limitedParameter(
     duration,
     "timeout, counted from when the whole request has arrived",

@@ -16,7 +16,16 @@ export interface RetryFields {
   readonly requestId?: string;
   /** Only in a retry: see kv/dedup/dedup-window.ts. */
   readonly floor?: number;
+  /** The client's time floor, as Unix time in ms. */
+  readonly notBeforeMs?: number;
+  /** A sequence number that the client has just received. */
+  readonly seenSequence?: number;
 }
+
+/** The edge's clock may be this far ahead of the leader's, in ms. */
+const timeFloorMarginMs = 250;
+
+export const retryParameters = ["time_floor", "retry_floor"] as const;
 
 /** @param body what identifies the body. */
 export async function readRetryFields(
@@ -60,7 +69,7 @@ function parseIdempotencyKey(given: string): string {
  * had received before the first attempt. So the replicas recognise it among their last writes, as they do
  * the retries of the edge, and store nothing more for it.
  *
- * The sequence number is a parameter and no header, because releases that do not recognise retries would
+ * Both floors are parameters and no headers, because releases that do not know them would
  * ignore a header, and apply the write again. They reject unknown parameters.
  */
 async function readRequestId(
@@ -69,6 +78,7 @@ async function readRequestId(
 ): Promise<RetryFields> {
   const id = c.req.header("KV-Request-Id");
   const floor = parseRevision(c.req.query("retry_floor"), "retry_floor");
+  const notBeforeMs = readTimeFloor(c);
   if (id === undefined) {
     if (floor === undefined) return {};
     throw new Problem("bad_parameter", "retry_floor requires the KV-Request-Id of the write");
@@ -78,7 +88,32 @@ async function readRequestId(
   // effect.
   const name = await toScopedName(c.get("principal")!.scope, id);
   const requestId = toShortText(await sha256(encodeJson([name, ...describeHead(c.req.raw)]), body));
-  return floor === undefined ? { requestId } : { requestId, floor };
+  // The header is only a hint. In a retry, its number can be newer than the first attempt.
+  const seen = floor === undefined ? c.req.header("KV-Sequence") : undefined;
+  const seenSequence = /^\d{1,15}$/.test(seen ?? "") ? Number(seen) : undefined;
+  return { requestId, ...omitUndefined({ floor, notBeforeMs, seenSequence }) };
+}
+
+/**
+ * Reads the time floor of a write; undefined without one.
+ *
+ * @throws Problem if that time has not come yet, or the write has no id. A retry is not refused, since a Worker with another clock may have
+ * accepted its first attempt.
+ */
+export function readTimeFloor({ req }: Context<EdgeEnv>): number | undefined {
+  const text = req.query("time_floor");
+  if (text === undefined) return undefined;
+  const timeMs = Number(text);
+  if (req.query("retry_floor") !== undefined) return timeMs;
+  // With this code, a client behind a proxy that drops the header sends its write again without the parameter.
+  if (req.header("KV-Request-Id") === undefined)
+    throw new Problem("bad_time_floor", "time_floor requires the KV-Request-Id of the write");
+  if (timeMs <= Date.now()) return timeMs;
+  throw new Problem(
+    "bad_time_floor",
+    "time_floor is ahead of the store's clock; nothing was changed, so send the write again with the time_floor of this response",
+    { extra: { time_floor: Math.floor(Date.now() - timeFloorMarginMs) } },
+  );
 }
 
 const maxIdBytes = 64;
@@ -123,7 +158,7 @@ const ignoredParameters: readonly ParameterName[] = [
   "timeout",
   "consistency",
   "wait",
-  "retry_floor",
+  ...retryParameters,
 ];
 
 /** Describes what a write does, except for its body. */

@@ -48,6 +48,7 @@ const parameterRows: Readonly<Record<string, Row>> = {
   revision: ["GET /keys/a?revision=X", "-1", revision],
   safety: ["POST /backups?safety=X", "yes", flags],
   start: ["GET /keys?start=X", longText, "at most 2048 bytes"],
+  time_floor: ["PUT /keys/a?time_floor=X", "1.5", "Unix time in ms"],
   timeout: ["GET /keys/a?timeout=X", "6s", "from 50 ms to 5 s"],
   token: ["DELETE /locks/a?token=X", "1.5", revision],
   ttl: ["PUT /keys/a?ttl=X", "0.5", "from 1 s to 3660 d"],
@@ -93,7 +94,7 @@ const fieldRows: Readonly<Record<string, readonly [unknown, string]>> = {
 
 /** Any text is valid for these, or any valid for the key it names. */
 const anyText = new Set(["lease", "verbose", "ns"]);
-const anyHeader = new Set(["Accept", "Prefer", "Upgrade"]);
+const anyHeader = new Set(["Accept", "KV-Sequence", "Prefer", "Upgrade"]);
 
 function expectNamed(detail: string, name: string, value: unknown, accepted: string): void {
   expect(detail).toContain(name);
