@@ -1,5 +1,5 @@
 /** The `eventStore` of the MCP SDK: a client that loses its connection continues on any server. */
-import { type QuorumKV, QuorumKVError } from "../client/index.ts";
+import type { QuorumKV } from "../client/index.ts";
 import { isEndless, toSeconds } from "./common/expiry.ts";
 import { warnOfIgnored } from "./common/ignored-options.ts";
 import { Follower, isResponse, type StoredEvent } from "./mcp/follower.ts";
@@ -62,12 +62,7 @@ export class QuorumKVEvents {
     return this.#turns.run([streamId], async () => {
       const key = this.#ownPrefixOf(streamId) + crypto.randomUUID();
       const ttl = isEndless(this.#ttl) ? null : this.#ttl;
-      const store = () => this.#kv.put(key, json, { ttl });
-      const { revision } = await store().catch((error: unknown) => {
-        // A client does not repeat its first write itself. This one has the same effect if it was applied.
-        if (error instanceof QuorumKVError && error.outcome === "unknown") return store();
-        throw error;
-      });
+      const { revision } = await this.#kv.put(key, json, { ttl });
       // The client may have reconnected to the transport that stores this event. That transport sends the event
       // itself after this call, unless it has passed through `send` by then.
       await this.#followers

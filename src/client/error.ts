@@ -1,6 +1,6 @@
 /**
  * The errors of the client. Only this file knows the wording of other errors: it adapts two messages of the store, and
- * recognises the refusals of the Workers runtime. All other decisions use `code`, `outcome` and `retryable`.
+ * recognises the refusals of the Workers runtime and of earlier releases. All other decisions use `code`, `outcome` and `retryable`.
  */
 import type { AnyCode, ErrorCode } from "./error-codes.ts";
 
@@ -110,6 +110,11 @@ export const afterUnknownAttempt = (message: string): string =>
 /** Shows the client's option in an advice that has the HTTP parameter `wait`. */
 export const withWaitOption = (message: string): string =>
   message.replace(/wait=(\w+)/, '{ wait: "$1" }');
+
+/** True if a store of release 0.7 or earlier has rejected the parameter `time_floor`. */
+export const isTimeFloorUnknown = (error: QuorumKVError): boolean =>
+  hasCode(error, "bad_parameter") &&
+  /^(unknown|there is no) parameter [^;]*\btime_floor/.test(error.message);
 
 /** The messages with which a Worker's runtime refuses to send a request. They have no error code. */
 const refusals =

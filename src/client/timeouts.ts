@@ -3,6 +3,12 @@
 /** The default of the option `retryMs` for a call without a timeout. */
 export const defaultRetryMs = 10_000;
 
+/** The age up to which a sequence number is the only floor of a write. */
+export const maxSequenceAgeMs = 5000;
+
+/** A time floor is this much in the past, so that a store whose clock is a little behind accepts it. */
+export const clockMarginMs = 250;
+
 /** The smallest fraction of a call's remaining time that the store gets. It applies while the travel time is unknown. */
 export const storeShare = 0.8;
 

@@ -203,13 +203,15 @@ describe("docs/guides/handle-outages.md", () => {
     expect(requests.at(-1)!.url).toContain("consistency=any");
   });
 
-  test("the client retries a write whose response is lost, unless it is the first request", async () => {
+  test("the client retries a write whose response is lost, also its first one", async () => {
     const { call, faults } = await load("saveCart", { retryMs: 60_000 });
     faults.push("loseRequest");
-    expect(await call("ann", {})).toBe("maybe saved");
     expect(await call("ann", {})).toBe("saved");
     faults.push("loseResponse");
     expect(await call("ann", {})).toBe("saved");
+    const once = await load("saveCart", { retryMs: 0 });
+    once.faults.push("loseRequest");
+    expect(await once.call("ann", {})).toBe("maybe saved");
   });
 
   test("credit is applied once if the response to the first request is lost", async () => {

@@ -37,8 +37,9 @@ test.each([
 test("A write may be applied if the store's Worker reaches its limit, or the retry is refused", async () => {
   const remote = Object.assign(new Error("Too many subrequests."), { remote: true });
   for (const errors of [[remote], [new Error("reset"), new Error("Too many subrequests.")]]) {
-    const kv = new QuorumKV({ fetch: () => Promise.reject(errors.shift()) }, { warn });
-    const error = errorOf(kv.put("a", "1", errors.length > 1 ? { idempotencyKey: "k" } : {}));
+    const retryMs = errors.length > 1 ? undefined : 0;
+    const kv = new QuorumKV({ fetch: () => Promise.reject(errors.shift()) }, { warn, retryMs });
+    const error = errorOf(kv.put("a", "1"));
     await pass();
     expect([await error, errors]).toMatchObject([{ outcome: "unknown" }, []]);
   }

@@ -28,10 +28,17 @@ async function startRelease(release: Release): Promise<string> {
   return workerd.url;
 }
 
-/** Hides the headers that a browser hides. */
+/** Hides the headers that a browser hides, and checks that a page may send `KV-Sequence`. */
 async function fetchAsPage(url: string, init: RequestInit = {}): Promise<Response> {
   const headers = new Headers(init.headers);
   headers.set("Origin", "https://page.test");
+  if (headers.has("KV-Sequence")) {
+    const preflight = await fetch(url, {
+      method: "OPTIONS",
+      headers: { Origin: "https://page.test", "Access-Control-Request-Headers": "kv-sequence" },
+    });
+    expect(preflight.headers.get("Access-Control-Allow-Headers")).toContain("kv-sequence");
+  }
   const response = await fetch(url, { ...init, headers });
   const exposed = response.headers.get("Access-Control-Expose-Headers")!.toLowerCase().split(",");
   const shown = [...response.headers].filter(

@@ -60,11 +60,10 @@ describe("A lost response", () => {
     expect(results[1].deleted).toBe(1);
   });
 
-  test("is reported if the write cannot be recognised", async () => {
+  test("is reported for a stream, but not for a first write", async () => {
     const client = new ClientUnderTest();
     client.faults.push("loseResponse");
-    const first = client.kv.put("a", "1");
-    await expect(first).rejects.toMatchObject({ code: "connection_failed", outcome: "unknown" });
+    expect(await client.kv.put("a", "1")).toEqual({ revision: 1, created: true });
     client.faults.push("loseResponse");
     const named = await client.kv.put("b", "1", { idempotencyKey: "mine" });
     expect(named.created).toBe(true);

@@ -21,7 +21,9 @@ class Store {
   respond: () => Response = value;
   /** The time of each request. */
   readonly requestsMs: number[] = [];
-  readonly fetch = async (): Promise<Response> => {
+  lastUrl = "";
+  readonly fetch = async (url = ""): Promise<Response> => {
+    this.lastUrl = url;
     this.requestsMs.push(Date.now());
     return this.respond();
   };
@@ -102,7 +104,8 @@ test("A write does not retry with the sequence number of another binding, which 
   await store.client().get("a");
   store.respond = problem(500, "outcome_unknown", "unknown");
   const other = new QuorumKV({ fetch: store.fetch });
-  expect(await store.failureOf(() => other.put("a", "1"))).toMatchObject({ retries: 0 });
+  await store.failureOf(() => other.put("a", "1"));
+  expect(new URL(store.lastUrl).searchParams.get("retry_floor")).toBe("0");
 });
 
 test("The clients of a URL share their budget, and those of another URL do not", async () => {

@@ -1,5 +1,6 @@
 import { batcherMutants } from "./batcher-mutants.ts";
 import { cacheMutants } from "./cache-mutants.ts";
+import { clientFloorMutants } from "./client-floor-mutants.ts";
 import { compactionMutants } from "./compaction-mutants.ts";
 import { creationMutants } from "./creation-mutants.ts";
 import { degradedMutants } from "./degraded-mutants.ts";
@@ -29,6 +30,7 @@ export const testedMutants: readonly PlatformMutant[] = [
   ...restoreMutants,
   ...rareMutants,
   ...outcomeMutants,
+  ...clientFloorMutants,
   ...lockQueueMutants,
   ...batcherMutants,
   ...loadMutants,

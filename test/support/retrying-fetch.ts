@@ -66,8 +66,8 @@ async function outcomeOfSlowness(response: Response, method: string): Promise<st
 export const retryingFetch = withRetries((url, init) => fetch(url, init));
 
 /**
- * Creates namespaces for a test of `QuorumKV`, the CLI or another program. These cannot retry a first write whose
- * outcome is unknown, so that write should not have to create its namespace too.
+ * Creates namespaces for a test of `QuorumKV`, the CLI or another program. On a busy machine, a creation can
+ * outlast their retries.
  */
 export async function createNamespaces(
   url: string,

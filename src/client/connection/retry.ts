@@ -13,8 +13,8 @@
  * - `not_applied`: the store has refused every attempt, so a retry is safe.
  * - `applied`: the store has reported a failure after a partial effect. Its `retryable` says whether a retry is safe.
  * - `unknown`: an attempt may have applied the write. A retry is safe only if the request is idempotent, or if the store
- *   can recognise the retry. For that, all attempts have the same `KV-Request-Id`, and the retry carries `retry_floor`,
- *   a sequence number of the namespace from before the first attempt. The store then returns the result of the earlier
+ *   can recognise the retry. For that, all attempts have the same `KV-Request-Id`, and the retry carries the floors
+ *   from before the first attempt (floors.ts). The store then returns the result of the earlier
  *   attempt, or applies the write, or responds with `outcome_unknown` if it no longer remembers all writes since then.
  *
  * Invariant: no error says `not_applied` if an attempt of this request, or an earlier request of the same call, may have
@@ -29,6 +29,7 @@ import { defaultRetryMs, maxSilentRetryMs, minRetryMs, minTransferSpeed } from "
 import { sendOnce } from "./attempt.ts";
 import { planAttempt, recordTravel } from "./attempt-times.ts";
 import type { Endpoint } from "./endpoint.ts";
+import { chooseFloors, floorsAfterRefusal, hasRecentSequence, recordSequence } from "./floors.ts";
 
 /** Retryable errors that the caller handles itself. A retry here would only delay that. */
 const callerCodes: readonly ErrorCode[] = ["lock_held", "too_many_leases"];
@@ -67,24 +68,28 @@ export async function sendWithRetries(
   signal: AbortSignal,
   onHeaders: (headers: Headers) => void,
 ): Promise<Response> {
-  const { path, body, isWrite, isIdempotent = !isWrite } = request;
+  const { body, isWrite, isIdempotent = !isWrite } = request;
   const deadline = deadlineOf(signal)!;
   const { endMs, outcome: outcomeOfEarlierRequests } = deadline;
   const { token, address, shared } = endpoint;
-  /** The value for `retry_floor`; undefined if the store could not recognise a retry. */
-  const floor = acceptsRetryFloor(path) ? shared.sequence : undefined;
+  const isSentOnce = body instanceof ReadableStream;
+  let floors = isSentOnce ? null : chooseFloors(endpoint, request);
   shared.retryBudget.credit();
   const retryMs = endpoint.retryMs ?? (endMs < Infinity ? Infinity : defaultRetryMs);
-  const id = createId();
+  // Without an id, the store chooses the floors itself.
+  const id = isSentOnce ? undefined : createId();
   let outcome: Outcome = "not_applied";
   /** The time from which `retryMs` counts; undefined before the first failure. */
   let failedAtMs: number | undefined;
-  for (let attempt = 0; ; attempt++) {
+  /** The error that has caused the last retry. */
+  let failure: QuorumKVError | undefined;
+  for (let attempt = 0; ;) {
     const bearer = typeof token === "function" ? await token() : token;
     signal.throwIfAborted();
     const headers = {
       ...request.headers,
       "KV-Request-Id": id,
+      "KV-Sequence": floors && hasRecentSequence(shared) ? shared.sequence?.toString() : undefined,
       Authorization: (bearer ?? null) === null ? undefined : `Bearer ${bearer}`,
     };
     const nowMs = Date.now();
@@ -96,12 +101,14 @@ export async function sendWithRetries(
     const query = {
       timeout: storeMs,
       ...request.query,
-      retry_floor: outcome === "unknown" && !isIdempotent ? floor : undefined,
+      time_floor: floors?.timeMs,
+      retry_floor: outcome === "unknown" && !isIdempotent ? floors?.sequence : undefined,
     };
     /** Each byte of the response extends the busy time. */
     let busyUntilMs = nowMs + busyMs;
     const onResponse = (received: Headers): void => {
       recordTravel(endpoint, received, Date.now() - nowMs);
+      recordSequence(shared, received, isWrite, nowMs);
       onHeaders(received);
     };
     // This stays after a success: if a later request of the call fails, a part of the call has been applied.
@@ -117,16 +124,22 @@ export async function sendWithRetries(
       return result;
     }
     outcome = higher(outcome, result.outcome);
+    const couldApplyTwice = outcome === "unknown" && !isIdempotent;
+    const accepted = floorsAfterRefusal(endpoint, floors, result);
+    if (accepted !== null) {
+      // The time floor must stay, so no retry can succeed. The earlier failure tells the caller more than this refusal.
+      if (couldApplyTwice) throw failure?.outcome === "unknown" ? failure : result;
+      deadline.outcome = higher(outcomeOfEarlierRequests, outcome);
+      floors = accepted;
+      continue;
+    }
     recordFailure(deadline, result, higher(outcomeOfEarlierRequests, outcome));
-    const couldApplyTwice = outcome === "unknown" && !isIdempotent && floor === undefined;
-    if (couldApplyTwice || body instanceof ReadableStream) throw result;
+    if ((couldApplyTwice && floors === null) || isSentOnce) throw result;
+    failure = result;
     failedAtMs ??= Math.min(busyUntilMs, Date.now());
-    await pauseBeforeRetry(endpoint, signal, result, attempt, failedAtMs, retryMs);
+    await pauseBeforeRetry(endpoint, signal, result, attempt++, failedAtMs, retryMs);
   }
 }
-
-/** True for the paths of the writes whose retries the store recognises. */
-const acceptsRetryFloor = (path: string): boolean => /^\/(keys|txn|leases|history)\b/.test(path);
 
 /** The store sends `Retry-After` with `outcome_unknown` only if a limit of the platform has ended the write. */
 const isOverload = ({ code, retryAfterMs }: QuorumKVError): boolean =>

@@ -15,8 +15,14 @@ import { RetryBudget } from "./retry-budget.ts";
 const maxNamespaces = 10_000;
 
 export interface SharedState {
-  /** The last `KV-Sequence` of the namespace. A retry sends it as `retry_floor`: see retry.ts. */
+  /** The last `KV-Sequence` of the namespace. A retry sends it as `retry_floor`: see floors.ts. */
   sequence?: number;
+  /** The Unix time in ms at which `sequence` was current, if that is known. */
+  sequenceAtMs?: number;
+  /** True if the store has rejected `time_floor` as unknown. Later writes rely on `sequence` alone. */
+  isOlderStore?: boolean;
+  /** The last time floor that the store has named, minus the client's clock. The namespaces of a URL share it. */
+  timeFloorOffsetMs?: number;
   /** The estimated travel time to the store, in ms: see attempt-times.ts. Only the state without a namespace has it. */
   travelMs?: number;
   readonly retryBudget: RetryBudget;

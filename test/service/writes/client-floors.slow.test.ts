@@ -1,0 +1,291 @@
+/** The client retries a write for which it has no recent sequence number. */
+import { describe, expect, test } from "vitest";
+import { z } from "zod";
+import { QuorumKV, type QuorumKVOptions } from "../../../src/client/index.ts";
+import { dedupWindowSize } from "../../../src/kv/dedup/dedup-window.ts";
+import { collection } from "../../../src/structures/collection.ts";
+import { inWorld } from "../../world/in-world.ts";
+import type { GeographySimulation as World, OtherWorker } from "../../world/world.ts";
+
+const hourMs = 3_600_000;
+const losses = ["request", "response"] as const;
+
+/** Hours pass quickly in a world whose groups sleep. */
+const sleepy = { vars: { SLEEP_AFTER_MS: "1000" } };
+
+let isolates = 0;
+
+/** A new process in apac. Each of its requests reaches a new isolate. */
+class Application {
+  readonly kv: QuorumKV;
+  /** What the network loses of the next requests, or the responses that it returns instead. */
+  readonly faults: ((typeof losses)[number] | Response | null)[] = [];
+  readonly sent: { readonly url: URL; readonly headers: Headers }[] = [];
+  #clockAheadMs = 0;
+  readonly #world: World;
+
+  constructor(world: World, options: Partial<QuorumKVOptions> = {}) {
+    this.#world = world;
+    const url = `https://kv${++isolates}.test`;
+    this.kv = new QuorumKV({ url, namespace: "shop", fetch: this.#fetch, warn() {}, ...options });
+  }
+
+  /** The client and the store share `Date.now`, so the times in their messages are shifted instead. */
+  async shiftClock(hours: number): Promise<void> {
+    this.#clockAheadMs = hours * hourMs;
+    // The simulated time begins at 0, and no shifted time may be negative.
+    await this.#world.pause(Math.abs(this.#clockAheadMs));
+  }
+
+  get timeFloors(): (string | null)[] {
+    return this.sent.map(({ url }) => url.searchParams.get("time_floor"));
+  }
+
+  readonly #fetch = async (text: string, init: RequestInit = {}): Promise<Response> => {
+    const url = new URL(text);
+    const time = url.searchParams.get("time_floor");
+    if (time !== null)
+      url.searchParams.set("time_floor", String(Number(time) + this.#clockAheadMs));
+    this.sent.push({ url, headers: new Headers(init.headers) });
+    const fault = this.faults.shift();
+    if (fault instanceof Response) return fault;
+    if (fault === "request") throw new TypeError("fetch failed");
+    const request = { ...init, isolate: ++isolates };
+    const response = await this.#world.fetch(
+      "apac",
+      init.method!,
+      url.pathname + url.search,
+      request,
+    );
+    if (fault === "response") throw new TypeError("fetch failed");
+    if (response.status !== 400) return response;
+    const problem = await response.json<{ time_floor?: number }>();
+    if (problem.time_floor !== undefined) problem.time_floor -= this.#clockAheadMs;
+    return Response.json(problem, response);
+  };
+}
+
+const refusal = (more: object = {}): Response =>
+  Response.json(
+    { code: "bad_time_floor", outcome: "not_applied", retryable: false, detail: "", ...more },
+    { status: 400 },
+  );
+
+async function importRelease(release: string): Promise<OtherWorker> {
+  const { pathname } = new URL(`../../fixtures/release-${release}/worker.js`, import.meta.url);
+  const { default: worker, Replica } = await import(pathname);
+  return { fetch: worker.fetch, objectClass: Replica };
+}
+
+const previous = await importRelease("0.7");
+
+async function deleteNamespace(world: World): Promise<void> {
+  await world.succeed("enam", "DELETE", "?confirm=shop");
+  await world.pause(1000);
+}
+
+/** Makes the floor 0 too old. */
+async function recreate(world: World): Promise<void> {
+  await deleteNamespace(world);
+  await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
+  await world.pause(1000);
+}
+
+describe.each(losses)("A first write whose %s is lost", (loss) => {
+  async function expectOnce(application: Application): Promise<void> {
+    application.faults.push(loss);
+    expect(await application.kv.increment("n")).toBe(1);
+    expect(await application.kv.get("n")).toBe("1");
+  }
+
+  test("is applied once, with one time floor", () =>
+    inWorld(sleepy, async (world) => {
+      const application = new Application(world);
+      application.faults.push(loss);
+      await expectOnce(application);
+      const [first] = application.timeFloors;
+      expect(application.timeFloors).toEqual([expect.any(String), first, first, null]);
+    }));
+
+  test("creates its namespace", () =>
+    inWorld(sleepy, (world) => expectOnce(new Application(world, { namespace: "new" }))));
+
+  test("creates a deleted namespace again", () =>
+    inWorld(sleepy, async (world) => {
+      await deleteNamespace(world);
+      await expectOnce(new Application(world));
+    }));
+
+  test("can be a write of any kind", () =>
+    inWorld(sleepy, async (world) => {
+      await recreate(world);
+      const users = collection("users", z.object({ mail: z.string() }), {
+        unique: { mail: ({ mail }) => mail },
+      });
+      const first = async (): Promise<QuorumKV> => {
+        await world.pause(1000);
+        const application = new Application(world);
+        application.faults.push(loss);
+        return application.kv;
+      };
+      expect(await (await first()).put("b", "1", { ifRevision: 0 })).toMatchObject({
+        created: true,
+      });
+      expect(await (await first()).put("c", new Uint8Array(2_200_000))).toMatchObject({
+        created: true,
+      });
+      expect(await (await first()).delete("b")).toMatchObject({ deleted: true });
+      expect(await (await first()).deletePrefix("c")).toBe(1);
+      await (await (await first()).lease()).revoke();
+      for (const id of ["ann", "bob"]) await users(await first()).insert(id, { mail: id });
+      expect(await users(await first()).count()).toBe(2);
+    }));
+
+  test.each([-5, 5])("is applied once if the client's clock is off by %i hours", (hours) =>
+    inWorld(sleepy, async (world) => {
+      const application = new Application(world);
+      await application.shiftClock(hours);
+      // The first request only corrects a clock that is ahead.
+      if (hours > 0) application.faults.push(null);
+      await expectOnce(application);
+    }),
+  );
+
+  test("is applied once by release 0.7, after its refusal of the time floor", () =>
+    inWorld({ worker: previous }, async (world) => {
+      const application = new Application(world);
+      application.faults.push(null);
+      await expectOnce(application);
+      await world.pause(60_000);
+      application.faults.push(loss);
+      expect(await application.kv.increment("n")).toBe(2);
+    }));
+
+  test("is applied once by a leader of 0.7, after its refusal of the time floor", () =>
+    inWorld(sleepy, async (world) => {
+      await recreate(world);
+      world.upgrade(previous.objectClass);
+      await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
+      const application = new Application(world);
+      application.faults.push(null);
+      await expectOnce(application);
+      expect(application.timeFloors).toEqual([expect.any(String), null, null, null]);
+      expect(application.sent[1]!.headers.has("KV-Sequence")).toBe(true);
+    }));
+});
+
+test("A first write, and one after a pause, are retried beyond the last writes", () =>
+  inWorld({ regions: ["enam"], hasLightBodies: true }, async (world) => {
+    const idle = new Application(world);
+    await idle.kv.get("a");
+    const put = () => world.succeed("enam", "PUT", "/keys/a", { body: "1" });
+    for (let count = 0; count <= dedupWindowSize; count += 200)
+      await Promise.all(Array.from({ length: 200 }, put));
+    await world.pause(6000);
+    for (const [i, each] of [idle, new Application(world), new Application(world)].entries()) {
+      each.faults.push(losses[i % 2]!);
+      expect(await each.kv.increment("n")).toBe(i + 1);
+    }
+  }));
+
+describe("[O4] A write that may have been applied", () => {
+  test.each([
+    ["names another time", { time_floor: 1 }],
+    ["refuses any time", {}],
+    ["is of release 0.7", { code: "bad_parameter", detail: "unknown parameter time_floor; known" }],
+  ])("keeps its time floor if the store %s", (_, problem) =>
+    inWorld(sleepy, async (world) => {
+      const { kv, faults, sent } = new Application(world);
+      faults.push("response", refusal(problem));
+      await expect(kv.increment("n")).rejects.toMatchObject({
+        code: "connection_failed",
+        outcome: "unknown",
+      });
+      expect(sent).toHaveLength(2);
+    }),
+  );
+
+  test("gets no time floor when its sequence number becomes old", () =>
+    inWorld(sleepy, async (world) => {
+      const application = new Application(world, { retryMs: 60_000 });
+      await application.kv.get("a");
+      application.faults.push(...Array.from({ length: 12 }, () => "response" as const));
+      expect(await application.kv.increment("n")).toBe(1);
+      expect(new Set(application.timeFloors)).toEqual(new Set([null]));
+    }));
+
+  test("has an unknown outcome if its time floor is hours ahead", () =>
+    inWorld(sleepy, async (world) => {
+      const application = new Application(world);
+      await application.shiftClock(5);
+      application.faults.push("request");
+      await expect(application.kv.increment("n")).rejects.toMatchObject({
+        code: "outcome_unknown",
+      });
+      expect(await application.kv.get("n")).toBeNull();
+    }));
+});
+
+describe("A refused time floor", () => {
+  test("is corrected also without retries, and for later writes", () =>
+    inWorld(sleepy, async (world) => {
+      const application = new Application(world, { retryMs: 0 });
+      await application.shiftClock(5);
+      await application.kv.put("b", "1");
+      await application.kv.namespace("other").put("b", "1");
+      expect(application.timeFloors.map((time) => Number(time ?? NaN) < Date.now())).toEqual([
+        false,
+        true,
+        true,
+      ]);
+    }));
+
+  test("causes at most two more requests", () =>
+    inWorld(sleepy, async (world) => {
+      const application = new Application(world);
+      application.faults.push(...[1, 2, 3].map((time_floor) => refusal({ time_floor })));
+      await expect(application.kv.put("b", "1")).rejects.toMatchObject({ outcome: "not_applied" });
+      expect(application.timeFloors).toEqual([expect.any(String), "1", null]);
+    }));
+
+  test("does not end the retries of an idempotent write", () =>
+    inWorld({ worker: previous }, async (world) => {
+      const { kv, faults } = new Application(world);
+      faults.push("request");
+      await expect((await kv.lease()).revoke()).resolves.toBeUndefined();
+    }));
+});
+
+test("A clock that is hours behind does not prevent a first write", () =>
+  inWorld(sleepy, async (world) => {
+    const application = new Application(world, { retryMs: 0 });
+    await application.shiftClock(-5);
+    await recreate(world);
+    expect(await application.kv.increment("n")).toBe(1);
+  }));
+
+test("A write to a new isolate takes one trip, and names a sequence number only if it is recent", () =>
+  inWorld(sleepy, async (world) => {
+    await recreate(world);
+    const { kv, sent } = new Application(world);
+    const send = async (write = () => kv.put("b", "1")): Promise<string> => {
+      await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
+      const startMs = Date.now();
+      await write();
+      // The commit crosses an ocean too.
+      expect(Date.now() - startMs).toBeLessThan(750);
+      const { url, headers } = sent.at(-1)!;
+      if (url.searchParams.has("time_floor")) return "time";
+      return headers.has("KV-Sequence") ? "sequence" : "none";
+    };
+    expect([await send(), await send()]).toEqual(["time", "sequence"]);
+    await world.pause(5000);
+    await kv.get("a", { consistency: "any" });
+    expect(await send()).toBe("time");
+    await world.pause(5000);
+    await kv.get("a");
+    expect(await send()).toBe("sequence");
+    await world.pause(5000);
+    expect(await send(() => kv.put("b", new Blob(["1"]).stream()))).toBe("none");
+    expect(await send(() => kv.put("b", "1", { idempotencyKey: "k" }))).toBe("none");
+  }));
