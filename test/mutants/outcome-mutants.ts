@@ -36,7 +36,7 @@ export const outcomeMutants: readonly PlatformMutant[] = [
     what: "a failed write does not report that it has created its namespace",
     in: "bootstrap",
     file: "src/edge/namespaces/create-group.ts",
-    find: 'else group.effects.add("created");',
+    find: 'if (creation !== "unconfirmed") group.effects.add("created");',
     replace: "",
     caughtBy,
     named: "names what stays: put with an Idempotency-Key",

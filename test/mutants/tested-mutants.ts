@@ -2,6 +2,7 @@ import { batcherMutants } from "./batcher-mutants.ts";
 import { cacheMutants } from "./cache-mutants.ts";
 import { clientFloorMutants } from "./client-floor-mutants.ts";
 import { compactionMutants } from "./compaction-mutants.ts";
+import { newTenantMutants } from "./new-tenant-mutants.ts";
 import { creationMutants } from "./creation-mutants.ts";
 import { degradedMutants } from "./degraded-mutants.ts";
 import { deploymentMutants } from "./deployment-mutants.ts";
@@ -37,6 +38,7 @@ export const testedMutants: readonly PlatformMutant[] = [
   ...failoverMutants,
   ...degradedMutants,
   ...creationMutants,
+  ...newTenantMutants,
   ...placementMutants,
   ...idempotencyMutants,
   ...deploymentMutants,

@@ -15,6 +15,7 @@ import {
   toRecord,
 } from "../group/discovery/bootstrap.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
+import { hasNearVoter } from "../group/discovery/leader-hint.ts";
 import { confirmNoGroup } from "../group/discovery/no-group.ts";
 import { hasReferral } from "../group/discovery/signposts.ts";
 import { markUncertainRegions } from "../placement/locate.ts";
@@ -33,6 +34,7 @@ export type GroupCreation =
  * completes that creation instead, and never begins a second one.
  *
  * @param locating the members with the regions in which their objects turn out to be.
+ * @param isForWrite true if a write follows. The result can then be "created" as soon as the bootstrap is sent.
  * @throws Problem if the registry is unavailable.
  */
 export async function createGroup(
@@ -40,6 +42,7 @@ export async function createGroup(
   members: readonly Member[],
   locating: Promise<readonly Member[]> | readonly Member[],
   deadline: Deadline,
+  isForWrite = false,
 ): Promise<GroupCreation> {
   // Each of the three can wait for a cold start, or for a replica that is down.
   const unneeded = new AbortController();
@@ -66,7 +69,7 @@ export async function createGroup(
     record = toRecord(located, { ...reservation, lastUsedId });
     stored = await recordGroup(registry, namespace, record, true, deadline);
   }
-  if (stored === "recorded") return bootstrap(group, record, reservation, deadline);
+  if (stored === "recorded") return bootstrap(group, record, reservation, deadline, isForWrite);
   if (stored === "listed") return whyNotEmpty(group, deadline);
   const recorded = group.withCreation({ members: stored.members });
   const present =
@@ -107,14 +110,26 @@ async function bootstrap(
   record: BootstrapRecord,
   present: Reservation,
   deadline: Deadline,
+  isForWrite = false,
 ): Promise<GroupCreation> {
   const obstacle = await referEntryReplicas(group, record, deadline);
   if (obstacle !== null) return obstacle;
-  const members = markUncertainRegions(group, record.members);
-  const creation = await bootstrapGroup(group, { ...record, members }, present, deadline);
-  if (creation === "unconfirmed") group.effects.addPossible("created");
-  else group.effects.add("created");
-  return creation;
+  const marked = { ...record, members: markUncertainRegions(group, record.members) };
+  group.effects.addPossible("created");
+  const creating = bootstrapGroup(group, marked, present, deadline).then((creation) => {
+    if (creation !== "unconfirmed") group.effects.add("created");
+    return creation;
+  });
+  // Near a voter, the election hides this trip, so an early write would risk an unknown outcome for nothing.
+  if (!isForWrite || hasNearVoter(group) || !present.acceptsRecordInBatch) return creating;
+  const replica = intactMembers(record, present)[0]!;
+  const isConfirmed = creating
+    .then((creation) => creation !== "unconfirmed")
+    .finally(() => (group.openBootstrap = null));
+  group.openBootstrap = { replica, record: marked, isConfirmed };
+  group.known.leader.observeBootstrap(replica);
+  group.waitUntil(isConfirmed);
+  return "created";
 }
 
 /** The group exists if a replica or a signpost names its members. */

@@ -1,6 +1,6 @@
 /** Creation of namespaces by their first write. */
 import { Deadline } from "../../../src/edge/deadline.ts";
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { createForWrite } from "../../../src/edge/namespaces/create.ts";
 import { execute } from "../../../src/edge/group/execute.ts";
 import {
@@ -56,6 +56,8 @@ describe("The first write to a namespace", () => {
   });
 
   test("registers it only if it has an effect, when that depends on the state", async () => {
+    vi.setSystemTime(Date.now());
+    onTestFinished(() => void vi.useRealTimers());
     const objects = new NamespacesUnderTest();
     const name = newName();
     const ifExists = { ...put, condition: { type: "exists" } } as const;
@@ -64,7 +66,8 @@ describe("The first write to a namespace", () => {
     const ifAbsent = { ...put, condition: { type: "absent" } } as const;
     const result = await send(objects, name, ifAbsent);
     expect(result).toMatchObject(completed({ type: "put", created: true }));
-    expect(objects.calls).toEqual(callsOfFirstWrite(name));
+    // The isolate has just seen that the namespace is missing.
+    expect(objects.calls).toEqual(callsOfFirstWrite(name).slice(1));
   });
 
   test("founds it with members for its jurisdiction", async () => {

@@ -189,7 +189,8 @@ describe("A creation that was interrupted after its record was stored", () => {
       if (!to.startsWith("_quorumkv") || !JSON.stringify(request)?.includes("group/shop")) return;
       for (const id of ["1", "2", "3"]) world.links.set(`sam shop/${id}`, "error");
     });
-    expect(await put(world, "a")).toBe(503);
+    // The write was sent beside the bootstrap, so its outcome is unknown (B8).
+    expect(await put(world, "a")).toBe(500);
     world.observeCalls(null);
     await world.pause(2 * minuteMs);
     world.mend();

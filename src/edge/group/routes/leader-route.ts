@@ -15,6 +15,7 @@ import type { ReplicaGroupClient } from "../calls/client.ts";
 import { nearestVoters } from "../calls/hedged-call.ts";
 import { dueMs, isLate, maxDelayMs } from "../calls/lateness.ts";
 import { probe } from "../calls/preload.ts";
+import { wasJustEmpty } from "../known/seen-empty.ts";
 import type { NamespaceCreation } from "./namespace-creation.ts";
 import type { Attempts, ReplicaTarget as Target } from "../attempts/execution.ts";
 import type { RequestProgress } from "../attempts/progress.ts";
@@ -222,6 +223,8 @@ export class LeaderRoute {
   async #firstAt(replica: string | null): Promise<Target | null> {
     const { bootstrapReplicaId } = this.#group;
     if (this.#isHandedOver()) return null;
+    if (!this.#isConfirmable && wasJustEmpty(this.#group.known))
+      return (await this.#createInAdvance(bootstrapReplicaId)) ?? { replica: bootstrapReplicaId };
     if (replica !== null) return { replica };
     const target = await this.#find();
     if (target !== null && this.#execution.needsSequence) await this.#fetchFloorFor(target.replica);
