@@ -285,26 +285,28 @@ describe("Writes", () => {
       expect(await valueOf(world, "hits")).toBe("10");
     }));
 
-  test("[N2] A batcher refuses an old floor without a call, and the edge raises it", () =>
+  const withoutTimeFloor = { isolate: 1, headers: { "KV-Request-Id": "a" } };
+
+  test("[N2] A batcher passes an old floor on, and the edge raises it", () =>
     withBatchers(async (world) => {
       await put(world, "1", "weur", 1);
       await raiseSequence(world);
       const seen = observe(world);
-      expect((await increment(world, "weur", { isolate: 1 })).status).toBe(200);
+      expect((await increment(world, "weur", withoutTimeFloor)).status).toBe(200);
       const [refused, accepted, ...more] = seen.atBatchers;
       const { result, sequence } = refused!.response.attempt;
       expect([result.type, more]).toEqual(["expired", []]);
       expect(sequence).toBeGreaterThan(16_384);
       expect(accepted!.call.request).toEqual({ ...refused!.call.request, floor: sequence });
-      expect(writesIn(seen.batches)).toEqual([accepted!.call.request]);
+      expect(writesIn(seen.batches)).toEqual([refused!.call.request, accepted!.call.request]);
     }));
 
-  test("[N2] A new batcher sends no old floor either", () =>
+  test("[N2] The first write of an isolate needs one call to a new batcher", () =>
     withBatchers(async (world) => {
       await raiseSequence(world);
       const seen = observe(world);
       expect((await increment(world, "oc")).status).toBe(200);
-      expect(writesIn(seen.batches).map(({ floor }) => floor > 16_384)).toEqual([true]);
+      expect([seen.atBatchers.length, writesIn(seen.batches).length]).toEqual([1, 1]);
     }));
 
   test("[N2] The floor of an ambiguous write stays", () =>
@@ -313,7 +315,7 @@ describe("Writes", () => {
       await raiseSequence(world);
       const seen = observe(world);
       world.links.set("enam shop/batcher-enam-0", "error");
-      const response = await increment(world, "enam", { isolate: 1 });
+      const response = await increment(world, "enam", withoutTimeFloor);
       expect(problemOf(response).outcome).toBe("unknown");
       expect(writesIn(seen.batches).map(({ floor }) => floor < 100)).toEqual([true]);
       world.mend();

@@ -32,6 +32,9 @@ const fatalResults: Partial<Record<Attempt["result"]["type"], Reason>> = {
   storageFull: "storage_full",
 };
 
+/** The refusals that the client must learn of even if an earlier attempt was lost. */
+const lastingReasons: ReadonlySet<Reason> = new Set(["no_namespace", "deleted", "storage_full"]);
+
 /** Decides whether a request may continue, and with which problem it fails otherwise. */
 export class RequestProgress {
   /** The end of all attempts together. */
@@ -154,7 +157,11 @@ export class RequestProgress {
     const { namespace, accountLimit, known } = this.#group;
     if (reason === "overloaded" && accountLimit === null)
       return overloadProblem(this.isAmbiguous, known.throttle.isOverloadLasting);
-    const problem = this.isAmbiguous ? outcomeUnknown() : failureProblem(reason, namespace);
+    const refusal = failureProblem(reason, namespace);
+    const lasting = lastingReasons.has(reason)
+      ? `no response came, and its retry was refused with ${refusal.code}`
+      : undefined;
+    const problem = this.isAmbiguous ? outcomeUnknown(lasting) : refusal;
     return accountLimit === null ? problem : withAccountLimit(problem, accountLimit, true);
   }
 }

@@ -1,0 +1,52 @@
+/** Guesses that other requests overtake. */
+import { afterEach, expect, test, vi } from "vitest";
+import { fromBytes } from "../../../src/protocol/codec.ts";
+import { inWorld, replicas } from "../../world/in-world.ts";
+import { Network } from "../../world/network.ts";
+import { GeographySimulation } from "../../world/world.ts";
+
+afterEach(() => void vi.restoreAllMocks());
+
+const { call } = Object.getOwnPropertyDescriptors(Network.prototype);
+
+test("[O6] The result of an empty replica does not count once the guess has a copy", async () => {
+  const world = new GeographySimulation({ regions: replicas });
+  await world.run(async () => {
+    await world.succeed("apac", "PUT", "/v1/ns/other/keys/a", { body: "1" });
+    const copied = Promise.withResolvers<void>();
+    let attempts = 0;
+    vi.spyOn(Network.prototype, "call").mockImplementation(async function (this: Network, ...args) {
+      const { body } = args[4];
+      const batch =
+        body instanceof Uint8Array ? fromBytes<{ requests?: { type: string }[] }>(body) : {};
+      const attempt = batch.requests?.[0]?.type === "delete" ? ++attempts : 0;
+      if (attempt > 1) copied.resolve();
+      const response = await call.value!.apply(this, args);
+      if (attempt === 1) await copied.promise.then(() => world.pause(50));
+      return response;
+    });
+    const deleting = world.ask("apac", "DELETE", "/keys/k");
+    await world.succeed("apac", "PUT", "/keys/k", { body: "v" });
+    const { headers } = await deleting;
+    await world.pause(5000);
+    const { status } = await world.ask("enam", "GET", "/keys/k");
+    expect([headers.get("KV-Deleted"), status]).toEqual(["1", 404]);
+  });
+});
+
+test("[O2] A lost guess is retried although writes with ticks have overtaken it", async () => {
+  await inWorld({}, async (world) => {
+    await world.succeed("wnam", "DELETE", "/v1/ns/shop?confirm=shop");
+    await world.succeed("wnam", "PUT", "/keys/a");
+    world.strikeRegion("enam", "dead");
+    await world.pause(10_000);
+    const statuses: Promise<number>[] = [];
+    for (let n = 1; n <= 120; n++) {
+      void world.ask("wnam", "PUT", "/keys/b?ttl=1h");
+      await world.pause(100);
+      if (n % 10 === 0)
+        statuses.push(world.ask("apac", "PUT", `/keys/${n}`, { isolate: n }).then((r) => r.status));
+    }
+    expect(await Promise.all(statuses)).toEqual(Array(12).fill(201));
+  });
+});
