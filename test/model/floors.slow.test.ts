@@ -9,29 +9,33 @@ const small = { owner: "client", window: 1, others: 2, maxTime: 2 } as const;
 const twice = "the write is applied twice";
 const createsAgain = "a deleted write creates its namespace again";
 
-describe("the rules for floors are safe with any clocks", { timeout }, () => {
-  test.for<Partial<Scenario>>([
-    {},
-    { window: 2, others: 3, maxTime: 1 },
-    { owner: "edge", window: 2, others: 3 },
-    { hasLateEdges: true, keepsClientFloor: true },
-  ])("in %j", (scenario) => {
-    const { violation, trace, actions } = searchFloors({ ...small, ...scenario });
-    expect({ violation, trace }).toEqual({ violation: null, trace: [] });
-    const expected = [
-      /late call has floor 0 and time 1: .* proposes floor [1-9] with tick 1, which is applied/,
-      /late call .* time 1: .* finds the record/,
-      /late call .* time 1: .* which expires/,
-      /is behind the time floor/,
-      /leader of 0.7 .* refuses floor -1/,
-      /time 1: .* the ambiguous write creates the namespace/,
-      /reports not_applied/,
-    ];
-    expect(
-      expected.filter((each) => !actions.values().some((action) => each.test(action))),
-    ).toEqual([]);
-  });
-});
+describe(
+  "[O1] [O2] [O3] [O4] [O5] the rules for floors are safe with any clocks",
+  { timeout },
+  () => {
+    test.for<Partial<Scenario>>([
+      {},
+      { window: 2, others: 3, maxTime: 1 },
+      { owner: "edge", window: 2, others: 3 },
+      { hasLateEdges: true, keepsClientFloor: true },
+    ])("in %j", (scenario) => {
+      const { violation, trace, actions } = searchFloors({ ...small, ...scenario });
+      expect({ violation, trace }).toEqual({ violation: null, trace: [] });
+      const expected = [
+        /late call has floor 0 and time 1: .* proposes floor [1-9] with tick 1, which is applied/,
+        /late call .* time 1: .* finds the record/,
+        /late call .* time 1: .* which expires/,
+        /is behind the time floor/,
+        /leader of 0.7 .* refuses floor -1/,
+        /time 1: .* the ambiguous write creates the namespace/,
+        /reports not_applied/,
+      ];
+      expect(
+        expected.filter((each) => !actions.values().some((action) => each.test(action))),
+      ).toEqual([]);
+    });
+  },
+);
 
 describe("a broken rule for floors has a counterexample", { timeout }, () => {
   test.for<[Partial<Scenario>, Violation]>([

@@ -7,6 +7,7 @@ import { creationMutants } from "./creation-mutants.ts";
 import { degradedMutants } from "./degraded-mutants.ts";
 import { deploymentMutants } from "./deployment-mutants.ts";
 import { failoverMutants } from "./failover-mutants.ts";
+import { floorMutants } from "./floor-mutants.ts";
 import { idempotencyMutants } from "./idempotency-mutants.ts";
 import { loadMutants } from "./load-mutants.ts";
 import { lazyExpiryPlatformMutants } from "./lazy-expiry-mutants.ts";
@@ -42,4 +43,5 @@ export const testedMutants: readonly PlatformMutant[] = [
   ...placementMutants,
   ...idempotencyMutants,
   ...deploymentMutants,
+  ...floorMutants,
 ];

@@ -26,6 +26,10 @@ export const currentOwner = (): TimerOwner | null => owners.getStore() ?? null;
 
 export const outsideObjects = <T>(work: () => T): T => owners.run(null, work);
 
+/** Runs code of an edge whose clock may be wrong. */
+export const inEdge = <T>(clockLeadMs: number, work: () => T): T =>
+  owners.run(clockLeadMs === 0 ? null : { clockLeadMs, isOver: false, hold: () => () => {} }, work);
+
 const clearRealTimeout = clearTimeout;
 
 /**

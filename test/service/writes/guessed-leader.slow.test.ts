@@ -1,0 +1,132 @@
+/** The first write of a far isolate goes to replica 1, while the isolate asks another replica for the leader. */
+import { describe, expect, test } from "vitest";
+import { QuorumKV } from "../../../src/client/index.ts";
+import type { ClientBatchResult } from "../../../src/protocol/client.ts";
+import { replicas } from "../../world/in-world.ts";
+import type { ObservedCall } from "../../world/network.ts";
+import type { GeographySimulation as World } from "../../world/world.ts";
+import { Deployment } from "../deployments/releases.ts";
+import {
+  deleteNamespace,
+  hasIncrement,
+  hourMs,
+  increment,
+  readCounter,
+  recordCalls,
+  withOldNamespace,
+} from "./first-writes.ts";
+
+const attemptsIn = (calls: readonly ObservedCall[]): string[] =>
+  calls
+    .filter(hasIncrement)
+    .map(({ to, response }) => `${to} ${(response as ClientBatchResult).results[0]!.type}`);
+
+/** Each increments the counter from a new isolate in a far region, with one HTTP request unless its floor is refused. */
+const senders = {
+  "a plain request": async (world: World, namespace = "shop"): Promise<void> => {
+    const { status, text } = await increment(world, { namespace });
+    expect(status, text).toBe(200);
+  },
+  "a new client": async (world: World, namespace = "shop"): Promise<void> => {
+    const fetch = (url: string, init?: RequestInit): Promise<Response> => {
+      world.forget("apac");
+      return world.fetch("apac", "", url.slice(url.indexOf("/v1/")), init);
+    };
+    await new QuorumKV({ fetch }, { namespace, retryMs: 0 }).increment("counter");
+  },
+};
+
+describe.for(Object.entries(senders))("[O3] [O5] [O6] %s", ([, send]) => {
+  const cases = [3, 5].flatMap((size) =>
+    (["dead", "silent"] as const).flatMap((fate) =>
+      ["existing", "deleted", "missing"].map((state) => [fate, size, state] as const),
+    ),
+  );
+
+  test.for(cases)(
+    "succeeds beside a %s replica 1 of %i, if the namespace is %s",
+    ([fate, size, state]) =>
+      withOldNamespace(
+        { regions: ([...replicas, "eeur", "weur"] as const).slice(0, size) },
+        async (world) => {
+          const namespace = state === "missing" ? "new" : "shop";
+          if (state === "deleted") await deleteNamespace(world);
+          await world.pause(hourMs);
+          // This creates the object, but no group.
+          await world.ask("enam", "GET", `/v1/ns/${namespace}/keys/counter`);
+          await world.pause(hourMs);
+          world.replica("1", namespace).strike(fate);
+          await send(world, namespace);
+          world.heal();
+          expect(await readCounter(world, namespace)).toBe(1);
+          expect((await world.succeed("wnam", "GET", "/v1/ns")).text).toContain(`"${namespace}"`);
+        },
+      ),
+  );
+
+  test("takes one trip, and one more to a leader of 0.7", async () => {
+    const times: number[] = [];
+    for (const build of ["present", "0.7"] as const)
+      await new Deployment(build).run(async (store) => {
+        const { world } = store;
+        store.edge = "present";
+        const calls = recordCalls(world);
+        const startMs = Date.now();
+        await send(world);
+        times.push(Date.now() - startMs);
+        await world.pause(5000);
+        expect(attemptsIn(calls)).toEqual([
+          ...(build === "0.7" ? ["shop/1 expired"] : []),
+          "shop/1 transaction",
+        ]);
+        expect(await readCounter(world)).toBe(1);
+      }, withOldNamespace);
+    // A cold start takes 200 ms, a trip about 220, and a commit up to 80.
+    expect(times[0]).toBeLessThan(550);
+    expect(times[1]! - times[0]!).toBeLessThan(300);
+  });
+});
+
+describe("[O6] if replica 3 leads", () => {
+  const withMovedLeader = (work: (world: World) => Promise<void>): Promise<void> =>
+    withOldNamespace({}, async (world) => {
+      await world.succeed("enam", "POST", "/cluster/leader", { body: '{"replica":"3"}' });
+      await world.pause(60_000);
+      await work(world);
+    });
+
+  test.for([
+    ["a far isolate guesses", { from: "apac" }, ["shop/1 notLeader"]],
+    [
+      "an isolate without a location guesses",
+      { from: "wnam", hasLocation: false },
+      ["shop/1 notLeader"],
+    ],
+    ["an isolate near replica 1 does not guess", { from: "enam" }, []],
+    ["an isolate near replica 2 does not guess", { from: "wnam" }, []],
+    ["an isolate near the leader does not guess", { from: "eeur" }, []],
+  ] as const)("%s", ([, place, guesses]) =>
+    withMovedLeader(async (world) => {
+      const calls = recordCalls(world);
+      expect(await increment(world, place)).toMatchObject({ status: 200 });
+      await world.pause(5000);
+      expect(attemptsIn(calls)).toEqual([...guesses, "shop/3 transaction"]);
+    }),
+  );
+
+  test("a wrong guess leaves the group asleep", () =>
+    withMovedLeader(async (world) => {
+      const calls = recordCalls(world);
+      const body = JSON.stringify({ then: [{ op: "increment", key: "counter", by: 1 }] });
+      const counts = await world.count(async () => {
+        // The request ends before a response can lead it to the leader.
+        const request = world.begin("apac", "POST", "/txn", { body });
+        await world.pause(150);
+        request.cancel();
+        await world.pause(30_000);
+      });
+      expect(attemptsIn(calls)).toEqual(["shop/1 notLeader"]);
+      expect(calls.filter(({ from }) => from !== "apac")).toEqual([]);
+      expect(counts).toMatchObject({ rows: 0, alarmsSet: 0 });
+    }));
+});
