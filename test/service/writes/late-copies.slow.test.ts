@@ -188,6 +188,7 @@ describe("[O3] [O4] [O5] a late request of a client", { timeout }, () => {
         await deleteNamespace(world);
         const { text } = await increment(world, { headers, query: `${query}&retry_floor=0` });
         expect(JSON.parse(text)).toMatchObject({ outcome: "unknown" });
+        expect((await increment(world, { headers, query })).text).toContain("bad_time_floor");
         expect(await world.ask("enam", "GET", "")).toMatchObject({ status: 404 });
       }, withOldNamespace),
   );
