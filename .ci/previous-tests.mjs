@@ -20,6 +20,11 @@ const folders = ["test/client/", "test/cli/"];
 const intendedDifferences = [
   // Server-Timing is a list, and has further entries now. The client and the CLI look for theirs by name.
   "test/cli/verify.slow.test.ts: The Worker names its isolate only in a temporary namespace",
+  // These tests expect that the client does not retry its first write. The changelog names the change.
+  "test/client/documentation.test.ts: docs/guides/handle-outages.md the client retries a write whose response is lost, unless it is the first request",
+  "test/client/outcomes.test.ts: A write may be applied if the store's Worker reaches its limit, or the retry is refused",
+  "test/client/retries.slow.test.ts: A lost response is reported if the write cannot be recognised",
+  "test/client/retry-budget.test.ts: A write does not retry with the sequence number of another binding, which may lead to another namespace",
 ];
 
 /** The paths that these tests import, and that have moved since. */

@@ -166,7 +166,7 @@ describe("A consumer stops during an outage", () => {
         return { signal: stop.signal };
       };
       expect(await codeOf(down().drain(() => {}, { maxTime: "1s" }))).toBe("timeout");
-      expect(await codeOf(down().run(id, () => {}, stopped()))).toBe("connection_failed");
+      expect(await codeOf(down().run(id, () => {}, stopped()))).toBe("timeout");
       const nothing = { done: 0, failed: 0, lost: 0 };
       expect(await slow.drain(() => {}, { maxTime: "1s" })).toEqual(nothing);
       expect(await slow.run(id, () => {}, stopped())).toEqual(nothing);
