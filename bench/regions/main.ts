@@ -2,7 +2,7 @@
  * Measures latency and faults on workerd with delayed links between regions, beside etcd: `npm run bench -- regions`.
  * Updates docs/reference/performance.md, which describes the method. Fails if an increment is lost or doubled.
  *
- * With scenarios as arguments (busy, rare, kill, freeze, slow, cut, distant), or with `--seconds S` for each scenario,
+ * With scenarios as arguments (busy, rare, first, kill, freeze, slow, cut, distant), or with `--seconds S` for each scenario,
  * it only prints.
  */
 import { fork } from "node:child_process";

@@ -1,4 +1,5 @@
 import { join } from "node:path";
+import type { Binding } from "../../src/client/connection.ts";
 import { QuorumKV } from "../../src/client/index.ts";
 import { deployedTimers } from "../../src/cluster/vars.ts";
 import type { Region } from "../../src/edge/group/regions.ts";
@@ -27,6 +28,15 @@ const ids = replicaRegions.map((_, i) => String(i + 1));
 /** More simultaneous creations could stall the processes, and cause elections. */
 const createdAtOnce = 6;
 
+/** A client with a binding of its own shares no sequence number with other clients. */
+const bindToNewIsolates = (edgeUrl: string): Binding => ({
+  fetch(url, init) {
+    const headers = new Headers(init?.headers);
+    headers.set("Bench-New-Isolate", "1");
+    return fetch(url.replace(new URL(url).origin, edgeUrl), { ...init, headers });
+  },
+});
+
 /** Runs each replica and the edge of each client in a process of workerd, with the proxy of the torture run between them. */
 export class QuorumKVStore implements Store {
   readonly name = "quorumkv";
@@ -46,15 +56,21 @@ export class QuorumKVStore implements Store {
       await Promise.all(namespaces.slice(i, i + createdAtOnce).map((name) => this.#create(name)));
   }
 
-  client(index: number, timeoutMs: number): Client {
-    const kv = new QuorumKV(this.#edges[index]!.url, { timeout: `${timeoutMs}ms`, warn: () => {} });
+  client(index: number, timeoutMs: number, isAlwaysNew = false): Client {
+    const { url } = this.#edges[index]!;
+    const options = { timeout: `${timeoutMs}ms`, warn: () => {} };
+    const kv = new QuorumKV(url, options);
     const clients = new Map(this.#options.namespaces.map((name) => [name, kv.namespace(name)]));
+    const clientOf = (namespace: string): QuorumKV =>
+      isAlwaysNew
+        ? new QuorumKV(bindToNewIsolates(url), { ...options, namespace })
+        : clients.get(namespace)!;
     return {
-      get: (namespace, key) => clients.get(namespace)!.get(key),
-      put: (namespace, key) => clients.get(namespace)!.put(key, sampleValue),
-      increment: (namespace, key) => clients.get(namespace)!.increment(key),
+      get: (namespace, key) => clientOf(namespace).get(key),
+      put: (namespace, key) => clientOf(namespace).put(key, sampleValue),
+      increment: (namespace, key) => clientOf(namespace).increment(key),
       counts: async (namespace, keys) => {
-        const values = await clients.get(namespace)!.get([...keys]);
+        const values = await clientOf(namespace).get([...keys]);
         return keys.map((key) => Number(values.get(key) ?? 0));
       },
     };

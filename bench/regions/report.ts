@@ -1,6 +1,5 @@
 import { table } from "../markdown.ts";
 import { median } from "../median.ts";
-import { replicaRegions } from "./network.ts";
 import type { Scenario } from "./scenarios.ts";
 import type { Call, Measurement } from "./traffic.ts";
 
@@ -12,12 +11,15 @@ export interface Result extends Measurement {
 const recoveryMs = 15_000;
 const noCalls = "–";
 
-/** Returns the table of latencies and the table of faults, as far as they have rows. */
+/** Returns the tables of latencies and the table of faults, as far as they have rows. */
 export function describeResults(results: readonly Result[]): string {
   const latencies = results.filter(({ scenario }) => scenario.write === "put");
+  const byRegions = Map.groupBy(latencies, ({ scenario }) => scenario.clientRegions.join());
   const faults = results.filter(({ scenario }) => scenario.write === "increment");
   return [
-    ...(latencies.length > 0 ? ["**Latency**, p50/p99 in ms:\n", latencyTable(latencies)] : []),
+    ...(latencies.length > 0
+      ? ["**Latency**, p50/p99 in ms:\n", ...[...byRegions.values()].map(latencyTable)]
+      : []),
     ...(faults.length > 0 ? ["**Faults:**\n", faultTable(faults)] : []),
   ].join("\n");
 }
@@ -34,7 +36,7 @@ export function describeFailures({ calls }: Result): string {
 }
 
 function latencyTable(results: readonly Result[]): string {
-  const columns = replicaRegions.flatMap((region) =>
+  const columns = results[0]!.scenario.clientRegions.flatMap((region) =>
     ["get", "put"].map((method) => ({ region, method })),
   );
   const rowOf = ({ scenario, store, calls }: Result): string[] => [

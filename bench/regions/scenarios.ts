@@ -13,6 +13,8 @@ export interface Scenario {
   readonly namespaces: number;
   readonly timeoutMs: number;
   readonly clientRegions: readonly Region[];
+  /** True if each call of quorumkv has a client and an isolate that know nothing of its namespace. */
+  readonly isAlwaysNew?: boolean;
   /** Begins with the measurement, and lasts to its end. */
   readonly fault?: (network: Network, stores: readonly Store[]) => void;
 }
@@ -37,6 +39,16 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     seconds: 40,
     perSecond: 6,
     namespaces: 30,
+  },
+  first: {
+    ...usual,
+    title: "a call every 5 s, each from a new isolate",
+    write: "put",
+    seconds: 25,
+    perSecond: 6,
+    namespaces: 30,
+    clientRegions: ["enam", "weur", "apac"],
+    isAlwaysNew: true,
   },
   kill: {
     ...usual,

@@ -14,8 +14,8 @@ export interface Store {
   readonly name: string;
   /** Resolves when the leader is in `leaderRegion`, and each namespace has `sampleKey`. */
   start(): Promise<void>;
-  /** Returns a client in the region at this index of `clientRegions`. */
-  client(index: number, timeoutMs: number): Client;
+  /** Returns a client in the region at this index of `clientRegions`. For `isAlwaysNew`, see `Scenario`. */
+  client(index: number, timeoutMs: number, isAlwaysNew?: boolean): Client;
   /** The sum of the Raft terms of all groups. */
   terms(): Promise<number>;
   /** Sends SIGKILL to the replica in `leaderRegion`. */

@@ -38,7 +38,7 @@ export const namespacesOf = ({ namespaces }: Scenario): string[] =>
  */
 export async function sendCalls(store: Store, scenario: Scenario, zeroMs: number): Promise<Call[]> {
   const { clientRegions, perSecond, seconds, timeoutMs, write } = scenario;
-  const clients = clientRegions.map((_, i) => store.client(i, timeoutMs));
+  const clients = clientRegions.map((_, i) => store.client(i, timeoutMs, scenario.isAlwaysNew));
   const namespaces = namespacesOf(scenario);
   const nowMs = (): number => performance.now() - zeroMs;
 
