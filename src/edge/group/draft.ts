@@ -1,5 +1,6 @@
 import type { ClientCommand } from "../../kv/command.ts";
 import type { ReadRequest } from "../../protocol/client.ts";
+import type { RetryFields } from "../request/retry.ts";
 
 /**
  * A request as a route builds it. The execution adds the fields that let a write take effect only
@@ -13,12 +14,7 @@ type DraftOf<T> = T extends ClientCommand
 type RetryField = "requestId" | "floor";
 
 /** The floors that a client can send with its first attempt too: see attempts/write-floor.ts. */
-export interface ClientFloors {
-  /** The time floor, as Unix time in ms. */
-  readonly notBeforeMs?: number;
-  /** A sequence number that the client has just received. */
-  readonly seenSequence?: number;
-}
+type ClientFloors = Pick<RetryFields, "notBeforeMs" | "seenSequence">;
 
 /** True if a request may change anything. */
 export function isWrite(draft: RequestDraft): draft is WriteDraft {

@@ -5,6 +5,7 @@ import type { Scope } from "../access/principal.ts";
 import { omitUndefined } from "../defined.ts";
 import type { EdgeEnv } from "../env.ts";
 import { Problem } from "../problem.ts";
+import { timingOf } from "../timing.ts";
 import { concatenate } from "./body.ts";
 import { invalidValue } from "./invalid-value.ts";
 import type { ParameterName } from "./parameters.ts";
@@ -23,7 +24,10 @@ export interface RetryFields {
 }
 
 /** The edge's clock may be this far ahead of the leader's, in ms. */
-const timeFloorMarginMs = 250;
+export const timeFloorMarginMs = 250;
+
+/** An older time floor is probably from a wrong clock, and may be outside the window of retries, in ms. */
+const maxTimeFloorAgeMs = 10_000;
 
 export const retryParameters = ["time_floor", "retry_floor"] as const;
 
@@ -97,10 +101,11 @@ async function readRequestId(
 /**
  * Reads the time floor of a write; undefined without one.
  *
- * @throws Problem if that time has not come yet, or the write has no id. A retry is not refused, since a Worker with another clock may have
+ * @throws Problem if that time has not come yet or is long past, or the write has no id. A retry is not refused, since a Worker with another clock may have
  * accepted its first attempt.
  */
-export function readTimeFloor({ req }: Context<EdgeEnv>): number | undefined {
+export function readTimeFloor(c: Context<EdgeEnv>): number | undefined {
+  const { req } = c;
   const text = req.query("time_floor");
   if (text === undefined) return undefined;
   const timeMs = Number(text);
@@ -108,10 +113,10 @@ export function readTimeFloor({ req }: Context<EdgeEnv>): number | undefined {
   // With this code, a client behind a proxy that drops the header sends its write again without the parameter.
   if (req.header("KV-Request-Id") === undefined)
     throw new Problem("bad_time_floor", "time_floor requires the KV-Request-Id of the write");
-  if (timeMs <= Date.now()) return timeMs;
+  if (timeMs <= Date.now() && timeMs >= timingOf(c).startMs - maxTimeFloorAgeMs) return timeMs;
   throw new Problem(
     "bad_time_floor",
-    "time_floor is ahead of the store's clock; nothing was changed, so send the write again with the time_floor of this response",
+    "time_floor must be within the last 10 s by the store's clock; nothing was changed, so send the write again with the time_floor of this response",
     { extra: { time_floor: Math.floor(Date.now() - timeFloorMarginMs) } },
   );
 }

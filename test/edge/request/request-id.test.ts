@@ -36,7 +36,12 @@ describe("A KV-Request-Id", () => {
   test("identifies a retry, also with another time limit", async () => {
     const store = new StoreUnderTest();
     const headers = { "KV-Request-Id": "mine" };
-    for (const query of ["", "?retry_floor=0", "?timeout=2s&retry_floor=0", "?time_floor=1"]) {
+    for (const query of [
+      "",
+      "?retry_floor=0",
+      "?timeout=2s&retry_floor=0",
+      `?time_floor=${Date.now()}`,
+    ]) {
       const response = await store.send("POST", `/txn${query}`, { body: increment, headers });
       expect(await response.json()).toMatchObject({ results: [{ value: 1 }] });
     }

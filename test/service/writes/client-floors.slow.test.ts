@@ -145,8 +145,9 @@ describe.each(losses)("A first write whose %s is lost", (loss) => {
     inWorld(sleepy, async (world) => {
       const application = new Application(world);
       await application.shiftClock(hours);
-      // The first request only corrects a clock that is ahead.
-      if (hours > 0) application.faults.push(null);
+      await recreate(world);
+      // The first request only corrects the clock.
+      application.faults.push(null);
       await expectOnce(application);
     }),
   );

@@ -11,14 +11,12 @@
  */
 import { type ClientCommand, expiredFloor } from "../../../kv/command.ts";
 import { Problem } from "../../problem.ts";
+import { timeFloorMarginMs } from "../../request/retry.ts";
 import { type Attempt, hasResponse, mayPrecedeDeletion } from "../attempt.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import type { WriteDraft } from "../draft.ts";
 import type { KnownGroup } from "../known/known-group.ts";
 import type { RequestProgress } from "./progress.ts";
-
-/** The edge's clock may be this far ahead of the leader's, in ms. */
-export const timeFloorMarginMs = 250;
 
 /** Half of the writes whose retries replicas recognise (kv/dedup/dedup-window.ts). */
 const halfWindow = 16_384;
