@@ -247,7 +247,8 @@ describe("[W3] Copies", () => {
         await world.pause(6000);
         const writes = countWrites(world);
         await world.succeed("enam", "POST", "/txn", { body, isolate: 1, hasLocation: false });
-        expect([await finalCount(world), writes()]).toEqual(["1", 1]);
+        // The first attempt is a wrong guess.
+        expect([await finalCount(world), writes()]).toEqual(["1", 2]);
       },
     ));
 
@@ -322,7 +323,8 @@ describe("[W3] Copies", () => {
           });
         await world.pause(70_000);
         const writes = countWrites(world);
-        await world.succeed("weur", "POST", "/txn", { body, isolate: 1, hasLocation });
+        const headers = { "KV-Request-Id": "without-time-floor" };
+        await world.succeed("weur", "POST", "/txn", { body, headers, isolate: 1, hasLocation });
         // The first attempt has had no floor.
         expect([await finalCount(world), writes()]).toEqual(["1", 2]);
       }),

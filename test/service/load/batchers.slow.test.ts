@@ -38,10 +38,15 @@ const withBatchers = (work: Work, more: Partial<WorldOptions> = {}): Promise<voi
 const put = (world: World, body: string, from: Region = "enam", isolate = 0) =>
   world.succeed(from, "PUT", "/keys/a", { body, isolate });
 
-const increment = (world: World, from: Region, { isolate = 0, timeout = "5s" } = {}) =>
+const increment = (
+  world: World,
+  from: Region,
+  { isolate = 0, timeout = "5s", headers = {} } = {},
+) =>
   world.ask(from, "POST", `/txn?timeout=${timeout}`, {
     body: JSON.stringify({ then: [{ op: "increment", key: "hits" }] }),
     isolate,
+    headers,
   });
 
 async function valueOf(world: World, key: string): Promise<string | number> {

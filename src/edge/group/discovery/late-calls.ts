@@ -150,6 +150,14 @@ export function copyDelayMs(group: ReplicaGroupClient, leader: string, searchMs:
   return distanceFactor * Math.min(searchMs, maxColdStartMs) + writeMs + 2 * startingMs;
 }
 
+/** True while an edge without a location delays the copies of an attempt that has itself started the voters. Their start stands for its search. */
+export function isWithinStart(group: ReplicaGroupClient, leader: string, sentMs: number): boolean {
+  const { health, voters, clientRegion } = group;
+  const starts = voters.map(({ id }) => health.startedMs(id) - sentMs).filter((ms) => ms > 0);
+  if (clientRegion !== null || starts.length === 0) return false;
+  return Date.now() < sentMs + copyDelayMs(group, leader, Math.min(...starts));
+}
+
 /** False if election timeouts are so short, as in a local cluster, that they replace a leader before a leader check could. */
 export const checksLateLeaders = ({ settings }: ReplicaGroupClient): boolean =>
   settings.contactTimeoutMs < settings.electionMinMs;
