@@ -8,8 +8,8 @@ export const floorMutants: readonly PlatformMutant[] = [
   {
     name: "time-floor-without-tick",
     what: "a write with a time floor gets no tick",
-    in: "Writes.#needsTick",
-    find: "(command.timeFloor?.notBeforeMs ?? 0) > machine.state.nowMs ||",
+    in: "Writes.#precedingCommands",
+    find: "&& floorMs <= machine.state.nowMs",
     replace: "",
     caughtBy: guesses,
     named: "takes one trip",

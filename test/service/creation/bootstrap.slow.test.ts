@@ -266,7 +266,8 @@ test("A namespace with one replica is not created again while that is down", () 
     await put(world, "a");
     world.strike("1", "dead");
     world.forget();
-    expect([await put(world, "b"), await get(world, "a")]).toEqual([503, 503]);
+    // The put has guessed the dead replica, so its outcome is unknown.
+    expect([await put(world, "b"), await get(world, "a")]).toEqual([500, 503]);
     world.heal();
     expect(await get(world, "a")).toBe(200);
   }));
@@ -295,7 +296,8 @@ test.each([true, false])(
       await world.pause(minuteMs);
       world.strikeRegion("enam", "dead");
       world.forget();
-      expect([await put(world, "b"), await get(world, "a")]).toEqual([503, 503]);
+      // The put has guessed the dead replica, so its outcome is unknown.
+      expect([await put(world, "b"), await get(world, "a")]).toEqual([500, 503]);
       expect((await world.ask("weur", "PUT", "/v1/ns/other")).status).toBe(503);
       world.heal();
       expect((await world.ask("weur", "PUT", "/v1/ns/other")).status).toBe(201);
@@ -315,7 +317,8 @@ test("[B3] A creation is not resumed if an unrecorded member may have lost the d
     world.strike("1", "dead");
     world.mend();
     world.forget();
-    expect([await put(world, "b"), await get(world, "a")]).toEqual([503, 503]);
+    // The put has guessed the dead replica, so its outcome is unknown.
+    expect([await put(world, "b"), await get(world, "a")]).toEqual([500, 503]);
     world.heal();
     await world.pause(15 * minuteMs);
     expect(await get(world, "a")).toBe(200);

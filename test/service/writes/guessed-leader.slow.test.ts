@@ -130,3 +130,15 @@ describe("[O6] if replica 3 leads", () => {
       expect(counts).toMatchObject({ rows: 0, alarmsSet: 0 });
     }));
 });
+
+test("[O1] A slow cold start does not make the leader ask for the time", async () => {
+  const timeWith = async (coldStartMs: number): Promise<number> => {
+    let ms = 0;
+    await withOldNamespace({ coldStartMs }, async (world) => {
+      await world.pause(hourMs);
+      ms = (await increment(world)).ms - coldStartMs;
+    });
+    return ms;
+  };
+  expect(await timeWith(1100)).toBeLessThan((await timeWith(200)) + 30);
+});
