@@ -44,10 +44,13 @@ function describe(url: string, { body }: RequestInit): string {
   return requests.map(({ type }) => type).join() || "empty batch";
 }
 
-/** The length of the longest chain of calls that have ended by `endMs`, in which each call begins after the end of the one before. */
+/**
+ * The number of calls for which a request has waited in sequence until `endMs`. Each step follows the call that has ended
+ * last before it, so calls that only run beside the others do not count.
+ */
 export function countSequential(calls: readonly Call[], endMs: number): number {
-  let [count, lastMs] = [0, -Infinity];
-  for (const call of calls.filter((each) => each.endMs <= endMs).sort((a, b) => a.endMs - b.endMs))
-    if (call.startMs >= lastMs) [count, lastMs] = [count + 1, call.endMs];
-  return count;
+  const ended = calls.filter((each) => each.endMs <= endMs && each.startMs < endMs);
+  const lastMs = Math.max(...ended.map((each) => each.endMs));
+  const last = ended.filter((each) => each.endMs === lastMs);
+  return Math.max(0, ...last.map(({ startMs }) => 1 + countSequential(calls, startMs)));
 }
