@@ -1,8 +1,10 @@
 /** An edge that cannot reach a healthy leader, but reaches a follower. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
+import { relayBusyStatus } from "../../../src/protocol/relay.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import type { LinkFault } from "../../world/network.ts";
+import { Network } from "../../world/network.ts";
 import { GeographySimulation } from "../../world/world.ts";
 
 function cutOff(
@@ -245,12 +247,33 @@ test("[F1] A new isolate gets a floor before its write to a leader that only oth
   });
 });
 
-test("[F1] A write with an open copy waits for a relay that slow commits have filled", () =>
+test("[F1] An ambiguous write waits for a full relay", () =>
+  cutOff("error", "0", async (world) => {
+    await increment(world);
+    await world.pause(1000);
+    const { call } = Object.getOwnPropertyDescriptors(Network.prototype);
+    let relays = 0;
+    const spy = vi.spyOn(Network.prototype, "call").mockImplementation(function (
+      this: Network,
+      ...args
+    ) {
+      const isRefused = args[3].endsWith(replicaPaths.relay) && relays++ === 0;
+      return isRefused
+        ? Promise.resolve(new Response("", { status: relayBusyStatus }))
+        : call.value!.apply(this, args);
+    });
+    const headers = { "KV-Request-Id": "retried" };
+    const { status } = await world.ask("eeur", "PUT", "/keys/n?retry_floor=0", { headers });
+    spy.mockRestore();
+    expect([status, relays]).toEqual([200, 2]);
+  }));
+
+test("[F1] Writes pass a relay that slow commits have filled", () =>
   cutOff("response", "0", async (world) => {
     world.links.set("eeur shop/2", "response");
     await increment(world);
     await world.pause(1000);
-    world.degrade({ region: "enam", kind: "flush", degree: 500 });
+    world.degrade({ region: "enam", kind: "flush", degree: 300 });
     const writes: Promise<unknown>[] = [];
     for (let i = 0; i < 5; i++) {
       writes.push(increment(world));

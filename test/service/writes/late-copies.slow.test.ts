@@ -16,7 +16,6 @@ import {
   withOldNamespace,
 } from "./first-writes.ts";
 
-const timeout = 60_000;
 const headers = { "KV-Request-Id": "the-write" };
 
 const leaderOf = async (world: World): Promise<string> => (await leadershipOf(world)).leader ?? "1";
@@ -80,11 +79,12 @@ async function deliver(world: World, calls: readonly ObservedCall[]): Promise<st
 
 const clocks = { right: 0, "an hour ahead": hourMs, "an hour behind": -hourMs };
 
-describe("[O1] [O2] [O4] late copies of a write", { timeout }, () => {
+describe("[O1] [O2] [O4] late copies of a write", () => {
   for (const [sender, send] of Object.entries(senders))
     for (const [cause, forget] of Object.entries(waysToForget))
       test.for(Object.entries(clocks))(
         `of ${sender} expire after ${cause}, with a clock that is %s`,
+        cause === "a full window" ? { tags: "soak" } : {},
         ([, leadMs]) =>
           withOldNamespace({}, async (world) => {
             const calls = recordCalls(world);
@@ -161,7 +161,7 @@ describe("[O1] [O2] [O4] late copies of a write", { timeout }, () => {
     }));
 });
 
-describe("[O3] [O4] [O5] a late request of a client", { timeout }, () => {
+describe("[O3] [O4] [O5] a late request of a client", () => {
   test.for(Object.entries(waysToForget))("is not applied again after %s", ([, forget]) =>
     withOldNamespace({}, async (world) => {
       const first = { headers, query: timeFloor() };
