@@ -3,8 +3,7 @@ import { describe, expect, test, vi } from "vitest";
 import { relayBusyStatus } from "../../../src/protocol/relay.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
-import type { LinkFault } from "../../world/network.ts";
-import { Network } from "../../world/network.ts";
+import { type LinkFault, Network } from "../../world/network.ts";
 import { GeographySimulation } from "../../world/world.ts";
 
 function cutOff(
