@@ -29,6 +29,8 @@ export class LoadMeter {
   /** Idempotency keys are kept for a day, so a short burst hardly matters. */
   readonly #idempotentWrites = new RateMeter(60_000);
   readonly #demand = new DemandMeter();
+  /** The questions for the leader. They are all that a follower sees of the writes of new isolates. */
+  readonly #questions = new DemandMeter();
   /** All batches of edges. This rate shows a jump of the load early, while the queue of a slow object is still short. */
   readonly #burst = new RateMeter(200);
   /** The time of the last call of each batcher, oldest first. */
@@ -41,11 +43,12 @@ export class LoadMeter {
     this.#calls.add();
   }
 
-  noteBatch({ requests, batcher, wallMs = Infinity }: ClientBatch): void {
+  noteBatch({ requests, batcher, findLeader, wallMs = Infinity }: ClientBatch): void {
     // An empty batch accompanies a request to another replica, and counts there.
     const calls = batcher === undefined ? Math.min(requests.length, 1) : requests.length;
     this.#demand.add(calls);
     this.#requests.add(calls);
+    if (findLeader === true) this.#questions.add(1);
     // After a jump, a slow object can be full of empty batches before it has seen enough requests.
     if (batcher === undefined) this.#burst.add();
     if (Date.now() - wallMs >= queuedMs) this.#queuedAtMs = Date.now();
@@ -105,7 +108,11 @@ export class LoadMeter {
 
   get #demandPerSecond(): number {
     const hasQueue = Math.abs(Date.now() - this.#queuedAtMs) < 1000;
-    return Math.max(this.#demand.perSecond, hasQueue ? this.#burst.perSecond : 0);
+    return Math.max(
+      this.#demand.perSecond,
+      this.#questions.perSecond,
+      hasQueue ? this.#burst.perSecond : 0,
+    );
   }
 
   #forgetIdleBatchers(): void {
