@@ -91,7 +91,7 @@ export class QuietGroup extends GroupUnderTest {
     const edge = new ReplicaGroupClient({ ...env }, this.namespace, { context });
     if (knows === "nothing") edge.known.leader.forget("1");
     else edge.known.leader.observeServer(firstLeader);
-    if (knows === "floor") edge.known.floorAge.renew(0);
+    if (knows === "floor") edge.known.setSequence(edge.known.sequence ?? 0);
     await execute(edge, draft, { deadline: new Deadline(timeoutMs) });
     await Promise.all(preloads);
     await this.#settle();

@@ -1,5 +1,6 @@
 /** A new isolate checks a token beside the search for the leader, and changes nothing before that check has succeeded. */
 import { expect, test } from "vitest";
+import { roundTripMs } from "../../../src/edge/group/regions.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
 import type { GeographySimulation as World } from "../../world/world.ts";
@@ -14,7 +15,7 @@ function slowRegistry(world: World, ms: number): void {
   world.agenda.after(ms, () => world.heal());
 }
 
-test("A distant put with an access token takes no longer than one with the root token", () =>
+test("A distant put with an access token waits for the check and the write, and for no search", () =>
   withAccessControl(async (world) => {
     const { token } = await createToken(world, all);
     await world.succeed("enam", "PUT", "/keys/a", { body: "0", ...root });
@@ -24,8 +25,9 @@ test("A distant put with an access token takes no longer than one with the root 
       await world.succeed("apac", "PUT", "/keys/a", { body: "1", isolate, ...bearer(credential) });
       return world.agenda.nowMs - startMs;
     };
-    // A further trip would add a quarter.
-    expect((await timeOf(token, 1)) / (await timeOf(rootToken, 2))).toBeLessThan(1.15);
+    // The root token needs no check. A further trip would add a quarter.
+    const twoTripsMs = (await timeOf(rootToken, 2)) + roundTripMs("apac", "enam");
+    expect((await timeOf(token, 1)) / twoTripsMs).toBeLessThan(1.15);
   }, sleeping));
 
 test.each([

@@ -111,7 +111,7 @@ function deliverWrites(
       ? sendClientBatch(group, leader, requests, deadline, flags)
       : sendWithReport(group, writes, { leader, follower, deadline, ...flags });
   // Without a group, a call would create the objects of the other voters.
-  if (known.leader.presence === "group" || (isGuess && known.voters.length > 0))
+  if (known.leader.presence === "group" || isGuess)
     preloadVoters(group, [leader, follower ?? leader]);
   // A refused write has not reached the followers, which may still be evicted.
   call.then(

@@ -15,6 +15,7 @@ import type { ReplicaGroupClient } from "../calls/client.ts";
 import { askNearest, nearestVoters } from "../calls/hedged-call.ts";
 import { preloadVoters, probe } from "../calls/preload.ts";
 import { reaches } from "../calls/lateness.ts";
+import { findFastestFollower } from "../known/fastest-follower.ts";
 import { roundTripMs } from "../regions.ts";
 import { bypassLostEntries, bypassSilentEntries } from "./signposts.ts";
 
@@ -73,13 +74,17 @@ async function askVoters(
 ): Promise<string | null> {
   const options = { from: group.clientRegion };
   const preloads: Preloads = new Map();
-  const others = nearestVoters(group, options.from).filter((id) => id !== guess);
-  if (others.length === 0) return guess;
+  // The follower that reports a guess would get twice as many calls as the leader.
+  const reporter =
+    guess && group.voters.length > 2 && findFastestFollower(group.voters, guess, options.from);
+  const isSkipped = (id: string): boolean => id === guess || id === reporter;
+  const [nearest] = nearestVoters(group, options.from).filter((id) => !isSkipped(id));
+  if (nearest === undefined) return guess;
   // The write would start the other voters anyway, but only after the nearest one has responded or is late.
-  if (group.known.leader.id !== null) preloadVoters(group, others.slice(0, 1), preloads);
-  else if (guess !== null) preloadVoters(group, [guess, others[0]!], preloads);
+  if (group.known.leader.id !== null) preloadVoters(group, [nearest], preloads);
+  else if (guess !== null) group.health.takePreload(nearest);
   const hint = await askNearest(group, options, async (id, overtaken) => {
-    if (id === guess) return null;
+    if (isSkipped(id)) return null;
     if (group.health.isUnreachable(id)) return search;
     const asking = hintIn(group, id, ask(group, id, preloads, deadline), onLost);
     if (await reaches("silent", group, id, asking)) {
