@@ -55,6 +55,19 @@ export const deploymentReset = "reset because its code was updated";
 export const isDeploymentReset = (error: unknown): boolean =>
   String(error).includes(deploymentReset);
 
+const localMessageOf = (error: unknown): string =>
+  error instanceof Error && !isRemote(error) ? error.message : "";
+
+/** True if SQLite cannot read a page of this object's own database. */
+export const isCorruptDatabase = (error: unknown): boolean =>
+  /^(?:database disk image is malformed|malformed database schema|file is not a database)/.test(
+    localMessageOf(error),
+  );
+
+/** Returns the table that a statement has missed in this object's own database; null for other errors. */
+export const missingTableIn = (error: unknown): string | null =>
+  /^no such table: (\w+)/.exec(localMessageOf(error))?.[1] ?? null;
+
 /** True if the class of the called object was declared without SQL storage. */
 export const isMissingSql = (error: unknown): boolean =>
   String(error).includes("SQL is not enabled");

@@ -63,6 +63,8 @@ export type MetaName =
   | "versions"
   /** The notice of the removal of the replica, or a referral in that form. */
   | "left"
+  /** The damage that the replica has found in its storage. */
+  | "damaged"
   /** The time at which the alarms of the replica were last throttled. */
   | "held_back"
   /** The requests of the last days by the region of the client. */
