@@ -39,6 +39,8 @@ export interface ClusterReplica {
   readonly revision: number | null;
   readonly stateHash: string | null;
   readonly diverged: boolean | null;
+  /** Present if the replica has found its storage damaged: the cause. Its `role` is then `none`. */
+  readonly damage?: string;
   /** The operations of the replica since its last start. */
   readonly counts: UsageCounts | null;
   readonly load?: ReplicaLoad | null;
@@ -48,6 +50,7 @@ export interface ClusterReplica {
 
 export interface ClusterWarning {
   readonly code:
+    | "damaged_replica"
     | "missing_copy"
     | "removal_pending"
     | "degraded_replica"

@@ -83,6 +83,11 @@ export interface EdgeMetrics {
 /** The bounded reads that edges have served from their memory, and those for which they have asked a replica. */
 export type CacheCounts = readonly [hits: number, misses: number];
 
+export interface ReplicaDamage {
+  readonly id: string;
+  readonly cause: string;
+}
+
 /**
  * The measurements of a replica besides its status. Counters begin at 0 when the object moves to
  * another isolate.
@@ -98,6 +103,8 @@ export interface ReplicaMetrics {
   readonly pendingRequests: number;
   readonly leaderChanges: number;
   readonly divergences: number;
+  /** The peers that have reported damaged storage within the last hour. Left out if there are none. */
+  readonly damagedPeers?: readonly ReplicaDamage[];
   /** The times from the proposal of a log entry until the leader has applied it. */
   readonly commits: Histogram;
   readonly usage: UsageCounts;

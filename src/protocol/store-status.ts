@@ -5,6 +5,7 @@ import type { MemberStatus } from "./management.ts";
 export const attentionReasons = {
   no_majority: "no majority",
   no_leader: "no leader",
+  damaged_replica: "a replica is damaged",
   diverged: "a replica has diverged",
   not_found: "listed without data",
   unknown: "could not be checked",

@@ -30,9 +30,18 @@ export function healthOf({ leader, asleep, replicas, warnings = [] }: ClusterSta
   );
   const count = (part: readonly ClusterReplica[], verb: string): string =>
     `${part.length} of ${voters.length} replicas ${verb}`;
-  const respond = count(present, present.length < responding.length ? "have joined" : "respond");
+  const damaged = voters.filter(({ damage }) => damage !== undefined).length;
+  const respond =
+    damaged > 0
+      ? `${count(present, "work")}, ${damaged} ${damaged === 1 ? "is" : "are"} damaged`
+      : count(present, present.length < responding.length ? "have joined" : "respond");
   if (countSpareReplicas(voters.length, present.length) < 0) {
     return { state: "no_majority", summary: `Writes fail until a majority is back: ${respond}.` };
+  }
+  // A diverged replica votes, but never leads.
+  if (leader === null && present.every(({ diverged }) => diverged === true)) {
+    const summary = `Writes fail: ${count(present, "have diverged")}, and no other replica can lead.`;
+    return { state: "no_majority", summary };
   }
   if (leader === null) {
     const summary = `Writes fail until an election succeeds: ${respond}, but none leads.`;

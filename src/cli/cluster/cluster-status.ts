@@ -39,7 +39,7 @@ export async function showStatus(context: Context, check: boolean): Promise<void
   const batchers = Object.entries(status.batchers ?? {}).map(([region, n]) => `${n} in ${region}`);
   if (batchers.length > 0) await context.tell(`batchers in use: ${batchers.join(", ")}`);
   for (const warning of status.warnings ?? []) {
-    await context.tell(`warning: ${describeWarning(warning, status)}`);
+    await context.tell(`warning: ${escapeControls(describeWarning(warning, status))}`);
   }
 }
 
@@ -81,10 +81,10 @@ const formatReplicas = (
   formatTable([
     ["id", "region", "role", "applied", "revision", "storage", "calls/s", ""],
     ...replicas.map(
-      ({ id, role, lastApplied, revision, storageBytes, load, diverged, ...member }) => [
+      ({ id, role, lastApplied, revision, storageBytes, load, diverged, damage, ...member }) => [
         id,
         formatRegion(member),
-        role ?? "unreachable",
+        damage === undefined ? (role ?? "unreachable") : "damaged",
         String(lastApplied ?? "-"),
         String(revision ?? "-"),
         storageBytes === null ? "-" : `${(storageBytes / 1e6).toFixed(1)} MB`,

@@ -1,6 +1,7 @@
 import type { ClusterWarning } from "../../protocol/cluster-status.ts";
 import type { ReplicaStatus } from "../../protocol/management.ts";
 import type { MemberWithStatus } from "../group/discovery/members.ts";
+import { damageIn, warnAboutDamage } from "./damaged-replicas.ts";
 
 /** The copies of the data that an outage has left missing, or left behind. */
 export interface UnfinishedCopies {
@@ -32,7 +33,7 @@ export function findUnfinishedCopies(
   };
 }
 
-/** @param members shows which members do not respond. Their data is most likely intact. */
+/** @param members shows which members are damaged, and which do not respond. A silent member is most likely intact. */
 export function warnAboutCopies(
   { missing, removed }: UnfinishedCopies,
   members: readonly MemberWithStatus[] = [],
@@ -46,15 +47,17 @@ export function warnAboutCopies(
     detail: `replica ${id} ${text} within 15 minutes after the other replicas can reach it`,
   });
   return [
-    ...missing.map((id) =>
-      warn(
+    ...missing.map((id) => {
+      const damage = damageIn(members.find(({ member }) => member.id === id)?.status ?? null);
+      if (damage !== undefined) return warnAboutDamage(id, damage);
+      return warn(
         "missing_copy",
         id,
         silent.has(id)
           ? "does not respond; it catches up"
           : "has no current copy of the data; it gets one",
-      ),
-    ),
+      );
+    }),
     ...removed.map((id) =>
       warn("removal_pending", id, "was removed and may still have its copy; it deletes the data"),
     ),

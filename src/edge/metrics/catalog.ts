@@ -7,6 +7,7 @@ import {
   type MutableHistogram,
   type ReplicaMetrics,
 } from "../../protocol/metrics.ts";
+import { findRecentDamage } from "../cluster/damaged-replicas.ts";
 import { countBatchers, measureWindows } from "../cluster/load.ts";
 import { type ProblemCode, problemKinds } from "../problem.ts";
 import type { NamespaceState, ReplicaState } from "./state.ts";
@@ -201,6 +202,20 @@ export const metrics: readonly Metric[] = [
     "size above which the replica rejects writes that add data: STORAGE_BYTES",
     ({ status }) => status?.maxStorageBytes,
   ),
+  ofReplica(
+    "quorumkv_replica_damaged",
+    "1 if the replica has found its storage damaged, and serves nothing",
+    ({ isReachable, damage }) => (isReachable ? damage !== undefined : null),
+  ),
+  {
+    name: "quorumkv_recent_damage",
+    type: "gauge",
+    help: "1 for each damaged replica, by replica and cause; stays for up to an hour after the replacement",
+    read: ({ namespace, replicas }) =>
+      [...findRecentDamage(replicas)].flatMap(([replica, cause]) =>
+        samplesOf({ namespace, replica, cause }, 1),
+      ),
+  },
   ofReplica(
     "quorumkv_replica_diverged",
     "1 if the replica's state differs from the majority's state",

@@ -1,5 +1,6 @@
 import type { ReplicaMetrics } from "../../protocol/metrics.ts";
 import type { Deadline } from "../deadline.ts";
+import { damageIn } from "../cluster/damaged-replicas.ts";
 import { isGroupMissing } from "../cluster/deleted-group.ts";
 import { findUnfinishedCopies } from "../cluster/missing-copies.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
@@ -60,6 +61,7 @@ export async function fetchNamespaceState(
     status: status?.type === "status" ? status : null,
     metrics,
     isReachable: status !== null,
+    damage: damageIn(status),
   }));
   const responding = replicas.filter(({ status }) => status !== null);
   const asleep = responding.filter((each) => each.metrics?.isAsleep === true);

@@ -26,6 +26,8 @@ export interface ReplicaState {
   /** Null if the replica did not respond. */
   readonly metrics: ReplicaMetrics | null;
   readonly isReachable: boolean;
+  /** The cause, if the replica has found its storage damaged. */
+  readonly damage?: string | undefined;
 }
 
 /** Both are 0 before the first backup. */

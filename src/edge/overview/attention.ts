@@ -27,11 +27,15 @@ export function findAttention(state: ReplicasState): readonly Attention[] {
     );
   }
   const newest = newestStatusIn(state);
-  if (newest === undefined)
-    return because("no_majority", "no replica that has the data responds, so all requests fail");
+  const damage = checkDamage(state);
+  if (newest === undefined) {
+    const replica = damage.length > 0 ? "intact replica" : "replica that has the data";
+    return [...because("no_majority", `no ${replica} responds, so all requests fail`), ...damage];
+  }
   const statuses = statusesIn(state);
   return [
     ...checkMajority(state, newest),
+    ...damage,
     ...checkCopies(state),
     ...warnAboutDegraded(state.leader, statuses)
       .slice(0, 1)
@@ -69,6 +73,9 @@ function checkMajority(
   const statuses = statusesIn(state);
   const responding = countAmong(statuses.map(({ id }) => id));
   if (responding.spare < 0) return because("no_majority", `writes fail with ${responding.share}`);
+  // A diverged replica votes, but never leads.
+  if (statuses.every(({ id, diverged }) => diverged || !quorums.flat().includes(id)))
+    return because("no_majority", "writes fail, because all voters that respond have diverged");
   const current = countAmong(
     statuses
       .filter(({ id, diverged }) => !diverged && !state.unfinishedCopies?.missing.includes(id))
@@ -82,9 +89,18 @@ function checkMajority(
   ];
 }
 
+function checkDamage({ replicas }: ReplicasState): readonly Attention[] {
+  const causes = replicas.flatMap(({ member: { id, region }, damage }) =>
+    damage === undefined ? [] : `replica ${id} in ${region}: ${damage}`,
+  );
+  return causes.length === 0 ? [] : because("damaged_replica", causes.join("; "));
+}
+
 function checkCopies({ replicas, unfinishedCopies }: ReplicasState): readonly Attention[] {
   const missing = replicas
-    .filter(({ member }) => unfinishedCopies?.missing.includes(member.id))
+    .filter(
+      ({ member, damage }) => damage === undefined && unfinishedCopies?.missing.includes(member.id),
+    )
     .map(
       ({ member: { id, region }, isReachable }) =>
         `replica ${id} in ${region} ${isReachable ? "has no current copy" : "does not respond"}`,

@@ -15,6 +15,7 @@ import {
   type ReplicaMetrics,
 } from "../../protocol/metrics.ts";
 import { ClientDays } from "./client-days.ts";
+import { DamagedPeers } from "./damaged-peers.ts";
 import { addUsage, createUsageCounts } from "./metering.ts";
 
 /** The events that the driver counts. */
@@ -23,6 +24,7 @@ export interface DriverCounters {
   leaderChanges: number;
   /** The number of times that the state of the replica was found to differ from that of a majority. */
   divergences: number;
+  readonly damaged: DamagedPeers;
   /** See ReplicaMetrics. */
   readonly commits: MutableHistogram;
 }
@@ -30,6 +32,7 @@ export interface DriverCounters {
 export const createDriverCounters = (): DriverCounters => ({
   leaderChanges: 0,
   divergences: 0,
+  damaged: new DamagedPeers(),
   commits: createHistogram(),
 });
 
@@ -94,10 +97,19 @@ export class ReplicaCounters {
     return true;
   }
 
-  get totals(): DriverCounters & Pick<ReplicaMetrics, "usage" | "requests" | "cache"> {
+  get totals(): Omit<DriverCounters, "damaged"> &
+    Pick<ReplicaMetrics, "damagedPeers" | "usage" | "requests" | "cache"> {
     const usage = { ...this.#formerUsage };
     addUsage(usage, this.#usage);
-    return { ...this.driver, usage, requests: [...this.#requests], cache: this.#cache };
+    const { damaged, ...events } = this.driver;
+    const damagedPeers = damaged.recent;
+    return {
+      ...events,
+      ...(damagedPeers.length > 0 && { damagedPeers }),
+      usage,
+      requests: [...this.#requests],
+      cache: this.#cache,
+    };
   }
 }
 

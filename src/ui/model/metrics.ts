@@ -55,6 +55,8 @@ export function stateOf(samples: readonly Sample[]): NamespaceState {
     const { text } = summarize({ leader: null, asleep: false, replicas }, null);
     return state("bad", "No majority", text);
   }
+  const damaged = replicas.find(({ id }) => valueOf("replica_damaged", id) === 1);
+  if (damaged) return state("bad", "Damaged", `The storage of replica ${damaged.id} is damaged.`);
   if (valueOf("has_leader") === 0) {
     return state("warning", "No leader", `${responding}. Writes wait until they elect a leader.`);
   }

@@ -63,6 +63,7 @@ export function healthOf(
   if (faults?.paused.includes(id)) return { level: "bad", text: "Paused" };
   if (faults?.groups?.[1]?.includes(id)) return { level: "bad", text: "Disconnected" };
   if (!reachable) return { level: "bad", text: "No response" };
+  if (replica.damage !== undefined) return { level: "bad", text: "Storage damaged" };
   if (replica.diverged) return { level: "bad", text: "State differs, repair in progress" };
   if (role === "none") return { level: "warning", text: "Not contacted by the group yet" };
   if (role === "leader" && status.leader !== id) {
@@ -107,12 +108,14 @@ export function summarize(
     asleep,
     replicas: members,
   }: Pick<ClusterStatus, "leader" | "asleep"> & {
-    readonly replicas: readonly Pick<ClusterReplica, "id" | "reachable" | "membership">[];
+    readonly replicas: readonly (Pick<ClusterReplica, "id" | "reachable" | "membership"> &
+      Partial<ClusterReplica>)[];
   },
   faults: Faults | null,
 ): Health {
   const replicas = members.filter(({ membership }) => (membership ?? "voter") === "voter");
-  const reachable = replicas.filter((replica) => replica.reachable);
+  const reachable = replicas.filter((each) => each.reachable && each.damage === undefined);
+  const isAnyDamaged = replicas.some(({ damage }) => damage !== undefined);
   const groups = faults?.groups ?? null;
   // Only one part of a partitioned group can have a majority.
   const present =
@@ -120,10 +123,12 @@ export function summarize(
       ? reachable.length
       : Math.max(...groups.map((group) => reachable.filter(({ id }) => group.includes(id)).length));
   const spare = present - (Math.floor(replicas.length / 2) + 1);
-  const ability = groups === null ? "respond" : "reach each other";
+  const ability = groups !== null ? "reach each other" : isAnyDamaged ? "work" : "respond";
   const responding = `${present} of ${replicas.length} replicas ${ability}`;
   if (spare < 0)
     return { level: "bad", text: `${responding}: writes fail until a majority is back.` };
+  if (leader === null && reachable.every(({ diverged }) => diverged === true))
+    return { level: "bad", text: `${responding}, but their states have diverged: writes fail.` };
   if (leader === null) {
     const reason = present < replicas.length ? "" : " normal while the namespace sleeps, and";
     const text = `${responding}. There is no leader:${reason} the next write elects one.`;
@@ -150,12 +155,14 @@ export interface ReplicaEvent {
 export function describeChanges(before: ClusterStatus, after: ClusterStatus): string[] {
   const changes: string[] = [];
   const known = new Map(before.replicas.map((replica) => [replica.id, replica]));
-  for (const { id, region, reachable } of after.replicas) {
+  for (const { id, region, reachable, damage } of after.replicas) {
     const old = known.get(id);
     known.delete(id);
     if (old === undefined) changes.push(`Replica ${id} in ${region} was added`);
     else if (old.reachable && !reachable) changes.push(`Replica ${id} does not respond`);
     else if (!old.reachable && reachable) changes.push(`Replica ${id} responds again`);
+    if (damage !== undefined && old?.damage === undefined)
+      changes.push(`Replica ${id} is damaged: ${damage}`);
   }
   for (const id of known.keys()) changes.push(`Replica ${id} was removed`);
   if (after.leader !== null && (after.leader !== before.leader || after.term !== before.term)) {

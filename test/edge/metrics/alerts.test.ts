@@ -44,6 +44,11 @@ const histories: readonly (readonly [
   alert: string | null,
   values: Readonly<Record<string, string>>,
 ])[] = [
+  [
+    "one scrape sees damage",
+    "QuorumKVReplicaDamaged",
+    { [series("recent_damage")]: "_x20 1 stale" },
+  ],
   ["one request of three fails", null, { [ok]: "9x10 10 11x20", [failed]: "1x11 2x20" }],
   [
     "two requests of six fail",

@@ -27,7 +27,7 @@ export function ReplicaCard({
   transition,
   children,
 }: ReplicaCardProps): VNode {
-  const { id, region, role, term, revision, storageBytes, load, lastError } = replica;
+  const { id, region, role, term, revision, storageBytes, load, lastError, damage } = replica;
   const health = healthOf(replica, status, faults);
   const lag = lagOf(replica, status);
   const isLeader = status.leader === id;
@@ -42,9 +42,12 @@ export function ReplicaCard({
     <li class={`panel replica ${isLeader ? "leader" : ""}`}>
       <div class="title">
         <h2>Replica {id}</h2>
-        <span class={`badge ${isLeader ? "leads" : ""}`}>{nameRole(role, transition)}</span>
+        <span class={`badge ${isLeader ? "leads" : ""}`}>
+          {damage === undefined ? nameRole(role, transition) : "Out of service"}
+        </span>
       </div>
       <p class={`health ${health.level}`}>{health.text}</p>
+      {damage === undefined ? null : <p class="notice warning">Cause: {damage}</p>}
       {lastError ? <p class="notice warning">Last error: {lastError.message}</p> : null}
       <p class="muted" title={region}>
         {nameRegion(region)}
