@@ -3,6 +3,7 @@ import { cacheMutants } from "./cache-mutants.ts";
 import { clientFloorMutants } from "./client-floor-mutants.ts";
 import { compactionMutants } from "./compaction-mutants.ts";
 import { newTenantMutants } from "./new-tenant-mutants.ts";
+import { quarantineMutants } from "./quarantine-mutants.ts";
 import { creationMutants } from "./creation-mutants.ts";
 import { degradedMutants } from "./degraded-mutants.ts";
 import { deploymentMutants } from "./deployment-mutants.ts";
@@ -40,6 +41,7 @@ export const testedMutants: readonly PlatformMutant[] = [
   ...degradedMutants,
   ...creationMutants,
   ...newTenantMutants,
+  ...quarantineMutants,
   ...placementMutants,
   ...idempotencyMutants,
   ...deploymentMutants,

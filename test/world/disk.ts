@@ -83,6 +83,13 @@ export class Disk {
     return cursor;
   }
 
+  /** Changes the database from outside, durably at once. All earlier writes must be durable. */
+  tamper(query: string): void {
+    const redo = ({ database }: Contents): void => void database.exec(query);
+    redo(this.#contents);
+    this.#journal.push({ durableMs: 0, redo });
+  }
+
   setAlarm(alarmMs: number | null): void {
     this.#writeAlarm(alarmMs, this.#flush());
   }

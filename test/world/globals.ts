@@ -50,12 +50,12 @@ const WorldDate = new Proxy(Date, {
 });
 
 /**
- * Installs the globals of the Workers runtime that `VirtualHost` lacks, and collects logged errors.
+ * Installs the globals of the Workers runtime that `VirtualHost` lacks, and passes on logged errors.
  * Returns a function that restores the previous globals.
  */
 export function installGlobals(
   agenda: Scheduler,
-  errors: string[],
+  onError: (line: string) => void,
   hasLightBodies = false,
 ): () => void {
   const restoreGlobals = override(globalThis, {
@@ -81,7 +81,7 @@ export function installGlobals(
     },
   });
   const restoreConsole = override(console, {
-    error: (...parts: unknown[]) => errors.push(parts.map(textOf).join(" ")),
+    error: (...parts: unknown[]) => onError(parts.map(textOf).join(" ")),
     warn: () => {},
   });
   return () => {

@@ -29,6 +29,13 @@ export function objectState(instance: Instance): DurableObjectState {
           return disk.databaseSize;
         },
       },
+      deleteAll: () => {
+        const tables = disk.exec<{ name: string }>(
+          "SELECT name FROM sqlite_master WHERE type = 'table'",
+        );
+        for (const { name } of tables.toArray()) exec(`DROP TABLE ${name}`);
+        return Promise.resolve();
+      },
       sync: () => instance.gate(),
       getAlarm: () => Promise.resolve(object.alarmMs && object.alarmMs + object.clockLeadMs),
       setAlarm,

@@ -1,6 +1,7 @@
 import type { StorageId } from "../../protocol/peer.ts";
-import { initialConfiguration } from "../../raft/membership.ts";
-import type { Member } from "../../raft/types.ts";
+import { isReplicaId } from "../../protocol/replica-call.ts";
+import { initialConfiguration, membersOf } from "../../raft/membership.ts";
+import type { Configuration, Member } from "../../raft/types.ts";
 import type { SqlDatabase } from "../ports.ts";
 import { readMeta, writeMeta } from "./meta.ts";
 
@@ -52,6 +53,19 @@ export const isSameGroup = (a: readonly Member[], b: readonly Member[]): boolean
 
 /** Returns null when the object has never belonged to a group. */
 export const loadIdentity = (sql: SqlDatabase): ReplicaIdentity | null => readMeta(sql, "group");
+
+/** Reads the newest configuration without opening the log, which may be damaged. Returns null if its row is damaged too. */
+export function salvageConfiguration(sql: SqlDatabase): Configuration | null {
+  const query = "SELECT configuration FROM membership ORDER BY log_index DESC LIMIT 1";
+  const [row] = sql.exec<{ configuration: string }>(query).toArray();
+  try {
+    const stored = JSON.parse(row!.configuration) as Configuration;
+    return membersOf(stored).every(({ id }) => isReplicaId(id)) ? stored : null;
+  } catch {
+    // The row is missing, or is no configuration.
+    return null;
+  }
+}
 
 /** Stores the identity, and the initial members as the first configuration of the log. */
 export function saveIdentity(sql: SqlDatabase, group: ReplicaIdentity): void {

@@ -59,6 +59,8 @@ export type MetaName =
   | "last_used_id"
   /** The first storage id that the replica has learnt of each peer. */
   | "storages"
+  /** The last series of replacements of damaged members. */
+  | "replacements"
   /** The version that each peer has shown: see compat/peer-versions.ts. */
   | "versions"
   /** The notice of the removal of the replica, or a referral in that form. */

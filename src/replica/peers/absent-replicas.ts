@@ -16,7 +16,7 @@
 
 import { toBytes } from "../../protocol/codec.ts";
 import { clientProtocolVersion, type RetireRequest } from "../../protocol/management.ts";
-import type { PeerRequest } from "../../protocol/peer.ts";
+import type { DamageFinding, PeerRequest } from "../../protocol/peer.ts";
 import { replicaPaths } from "../../protocol/replica-call.ts";
 import { isMember, isRemoved, removalNoticeFor } from "../../raft/membership.ts";
 import { hasQuiesceFlag } from "../../raft/messages.ts";
@@ -49,7 +49,7 @@ export interface AbsentReplicasPorts {
   readonly removedMembers: RemovedMembers;
   readonly call: StatusCall;
   /** False if the leader could do nothing about a member that has lost its storage. */
-  readonly canReplaceMember: (id: NodeId) => boolean;
+  readonly canReplaceMember: (id: NodeId, finding?: DamageFinding) => boolean;
   readonly wakeGroup: () => void;
   /** Called when the list has become shorter outside of a step of the driver. */
   readonly onProgress: () => void;
@@ -168,7 +168,8 @@ export class AbsentReplicas implements SlowTask {
   async #checkMember(id: NodeId): Promise<void> {
     const status = await this.#ports.call(id, { path: replicaPaths.checkLeader, method: "POST" });
     if (status === null || this.#isStopped) return;
-    if (status.type !== "left" || this.#ports.canReplaceMember(id)) this.#ports.wakeGroup();
+    if (status.type !== "left" || this.#ports.canReplaceMember(id, status.finding))
+      this.#ports.wakeGroup();
   }
 
   async #informOfRemoval(id: NodeId): Promise<void> {

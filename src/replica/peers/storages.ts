@@ -10,6 +10,7 @@
  */
 
 import {
+  type DamageFinding,
   earlierStorage,
   lostStorage,
   type PeerRequest,
@@ -29,7 +30,7 @@ export interface PeerStoragesPorts {
   /** The newest configuration that is known to be committed. */
   readonly committed: () => Configuration;
   /** Called for each response of a peer that has lost its storage. */
-  readonly onPeerLost: (peer: NodeId) => void;
+  readonly onPeerLost: (peer: NodeId, finding?: DamageFinding) => void;
   /** Called when a peer responds that this replica has lost its storage. */
   readonly onLost: (departure: Departure) => void;
 }
@@ -102,14 +103,14 @@ export class PeerStorages {
   }
 
   /** False if the responder or this replica has lost its storage. */
-  acceptsResponse(from: NodeId, { storage, remaining }: PeerResponse): boolean {
+  acceptsResponse(from: NodeId, { storage, remaining, finding }: PeerResponse): boolean {
     if (remaining !== undefined) {
       this.#ports.onLost({ ...remaining, isLost: true });
       return false;
     }
     if (this.#isLost(from, storage)) {
       this.#lostPeers.add(from);
-      this.#ports.onPeerLost(from);
+      this.#ports.onPeerLost(from, finding);
       return false;
     }
     if (storage !== undefined) this.learn([[from, storage]]);

@@ -5,7 +5,8 @@ import { QuorumKV, type QuorumKVOptions } from "../../../src/client/index.ts";
 import { dedupWindowSize } from "../../../src/kv/dedup/dedup-window.ts";
 import { collection } from "../../../src/structures/collection.ts";
 import { inWorld } from "../../world/in-world.ts";
-import type { GeographySimulation as World, OtherWorker } from "../../world/world.ts";
+import { importRelease } from "../../world/releases.ts";
+import type { GeographySimulation as World } from "../../world/world.ts";
 
 const hourMs = 3_600_000;
 const losses = ["request", "response"] as const;
@@ -70,12 +71,6 @@ const refusal = (more: object = {}): Response =>
     { code: "bad_time_floor", outcome: "not_applied", retryable: false, detail: "", ...more },
     { status: 400 },
   );
-
-async function importRelease(release: string): Promise<OtherWorker> {
-  const { pathname } = new URL(`../../fixtures/release-${release}/worker.js`, import.meta.url);
-  const { default: worker, Replica } = await import(pathname);
-  return { fetch: worker.fetch, objectClass: Replica };
-}
 
 const previous = await importRelease("0.7");
 

@@ -147,6 +147,8 @@ export class KnownGroup {
     if (status.type === "uninitialised") return;
     this.health.noteInMemory(status.id);
     this.#noteRegions(status.members);
+    // A damaged replica is still a member, and may know older voters.
+    if (status.type === "left" && status.damage !== undefined && this.configuration[0] > 0) return;
     if (status.type === "left") return this.#noteSuccessors(status.id, status.members);
     const { members, membersIndex, epoch } = status;
     const voters = members.filter(({ role }) => role !== "learner");

@@ -1,0 +1,88 @@
+import type { PlatformMutant } from "./platform-mutants.ts";
+
+const caughtBy = "test/service/failover/damage.slow.test.ts";
+
+/** Errors in the handling of a damaged replica (J1 to J5). */
+export const quarantineMutants: readonly PlatformMutant[] = [
+  {
+    name: "damage-without-proof",
+    what: "each error of a step counts as damage",
+    in: "Membership.#startMember",
+    find: "isDamage(error)",
+    replace: "error instanceof Error",
+    caughtBy,
+    named: "no proof of damage: database",
+  },
+  {
+    name: "damage-forgotten-by-abort",
+    what: "the next instance does not get the finding of one that has aborted",
+    in: "Quarantine.report",
+    find: "isolateFindings.set(objectId, damage);",
+    replace: "",
+    caughtBy,
+    named: "during a write",
+  },
+  {
+    name: "damage-deleted-early",
+    what: "a damaged replica deletes its data without a committed removal",
+    in: "Membership.discardIfRemoved",
+    find: "?? undefined)",
+    replace: "?? undefined) ?? { members: [], nextId: 0 }",
+    caughtBy,
+    named: "until its removal is committed",
+  },
+  {
+    name: "damage-ignores-epoch",
+    what: "a damaged replica accepts its removal from an earlier epoch",
+    in: "Membership.discardIfRemoved",
+    find: "state.configuration ?? undefined",
+    replace: "undefined",
+    caughtBy,
+    named: "the earlier epoch",
+  },
+  {
+    name: "damage-outlasts-deployment",
+    what: "a finding counts in later deployments",
+    in: "Quarantine.load",
+    find: "damage?.deployment === deployment",
+    replace: "!!damage",
+    caughtBy,
+    named: "brings back all 1",
+  },
+  {
+    name: "damage-never-expires",
+    what: "a busy replica without version metadata stays in quarantine",
+    in: "Replica.fetch",
+    find: "expiryOf(state.finding)",
+    replace: "Infinity",
+    caughtBy,
+    named: "1 busy replicas",
+  },
+  {
+    name: "damage-wakes-nobody",
+    what: "a damaged replica lets its group sleep",
+    in: "DamageAlarm.handle",
+    find: "if (isDue)",
+    replace: "if (false)",
+    caughtBy,
+    named: "damaged replica 2 without a request",
+  },
+  {
+    name: "damage-replaced-without-end",
+    what: "replacements have no limit",
+    in: "ReplacementLimit.extendedBy",
+    find: "count > maxReplacements",
+    replace: "false",
+    caughtBy,
+    named: "three attempts",
+  },
+  {
+    name: "damage-count-not-shared",
+    what: "only a leader knows its replacements",
+    in: "ActiveMember.receive",
+    find: "this.runtime.replacementLimit.learn(request.replacements);",
+    replace: "",
+    caughtBy,
+    named: "1 days apart",
+  },
+];

@@ -1,0 +1,301 @@
+/** Replicas that find their storage damaged. */
+import { afterEach, expect, test, vi } from "vitest";
+import { toBytes } from "../../../src/protocol/codec.ts";
+import type { RetireRequest } from "../../../src/protocol/management.ts";
+import { replicaPaths } from "../../../src/protocol/replica-call.ts";
+import { DamagedStorage } from "../../../src/replica/storage/damage.ts";
+import { Disk } from "../../world/disk.ts";
+import { inWorld, replicas } from "../../world/in-world.ts";
+import type { SimulatedObject } from "../../world/object.ts";
+import { findInRows } from "../../world/stored-text.ts";
+import { importRelease } from "../../world/releases.ts";
+import { GeographySimulation, type WorldOptions } from "../../world/world.ts";
+
+afterEach(() => void vi.restoreAllMocks());
+
+const minute = 60_000;
+const day = 86_400_000;
+const previous = await importRelease("0.7");
+
+/** Has a row of its own, which a replica reads only for a request. */
+const value = "precious".repeat(1000);
+const lostValue = "DROP TABLE long_values";
+/** A replica notices this damage when it starts. */
+const lostLog = "DROP TABLE log";
+
+/** Runs a test on a sleeping namespace whose leader is replica 1. */
+function withValue(
+  work: (world: GeographySimulation) => Promise<void>,
+  { isVersioned = true, ...options }: Partial<WorldOptions> & { isVersioned?: boolean } = {},
+): Promise<void> {
+  const world = new GeographySimulation({
+    regions: replicas,
+    vars: { SLEEP_AFTER_MS: "2000" },
+    ...options,
+  });
+  return world.run(async () => {
+    if (isVersioned) world.deploy();
+    await world.succeed("enam", "PUT", "/keys/a", { body: value });
+    // The erasure moves the value from the log into the tables.
+    await world.pause(2 * day);
+    await work(world);
+  });
+}
+
+async function read(world: GeographySimulation, query = ""): Promise<number> {
+  const { status, text } = await world.ask("enam", "GET", `/keys/a?${query}`);
+  if (status === 200) expect(text).toBe(value);
+  return status;
+}
+
+async function members(world: GeographySimulation): Promise<string> {
+  const { text } = await world.succeed("oc", "GET", "/cluster/members");
+  return (JSON.parse(text) as { members: { id: string }[] }).members.map(({ id }) => id).join();
+}
+
+const hasValue = (object: SimulatedObject): boolean =>
+  [...findInRows(object, /precious/g)].length > 0;
+
+/** Damages a replica, and starts it without waking its group. */
+async function damageAndStart(world: GeographySimulation, id: string): Promise<void> {
+  world.replica(id).damage(lostLog);
+  expect(await world.describe(world.replica(id))).toMatchObject({
+    damage: expect.stringContaining("no such table: log"),
+  });
+}
+
+/** Lets statements of the namespace fail, as a bug would, until the mocks are restored. */
+function failStatements(
+  world: GeographySimulation,
+  statement: RegExp,
+  error: Error = new DamagedStorage("a bug"),
+  isHit = (_id: number): boolean => true,
+): void {
+  const { value: exec } = Object.getOwnPropertyDescriptor(Disk.prototype, "exec")!;
+  vi.spyOn(Disk.prototype, "exec").mockImplementation(function (this: Disk, query, ...values) {
+    const object = [...world.objects.values()].find(({ disk }) => disk === this)!;
+    const [namespace, id] = object.name.split("/");
+    if (namespace !== "shop" || !isHit(Number(id)) || !statement.test(query))
+      return exec.call(this, query, ...values);
+    object.isDamaged = error instanceof DamagedStorage;
+    throw error;
+  });
+}
+
+const valueRead = /^SELECT .*data.* FROM long_values/;
+const logWrite = /^\s*(INSERT|UPDATE|REPLACE)[A-Z ]* log\b/;
+
+const retire = (
+  world: GeographySimulation,
+  id: string,
+  request: Omit<RetireRequest, "version">,
+): Promise<Response> =>
+  world.callObject(`shop/${id}`, replicaPaths.retire, {
+    method: "POST",
+    body: toBytes({ version: 1, ...request }),
+  });
+
+const reads = ["linearizable", "bounded&max_staleness=1s", "session", "any"].flatMap((level) =>
+  ["1", "2"].flatMap((id) => ["known", "new"].map((isolate) => [level, id, isolate] as const)),
+);
+
+test.each(reads)(
+  "[J1] A read at %s beside the damaged replica %s is served within 2 s in a %s isolate",
+  (level, id, isolate) =>
+    withValue(async (world) => {
+      const object = world.replica(id);
+      if (isolate === "new") world.forget();
+      else await world.succeed(object.region, "GET", "/keys/a");
+      await world.pause(minute);
+      object.damage(lostValue);
+      const { text } = await world.succeed(
+        object.region,
+        "GET",
+        `/keys/a?timeout=2s&consistency=${level}`,
+      );
+      expect(text).toBe(value);
+      expect(object.hasMeta("damaged")).toBe(true);
+    }),
+);
+
+test.each(["/keys/a?", "/keys?values&"])(
+  "[J1] GET %s at the damaged leader of an active group is served within 2 s",
+  (path) =>
+    withValue(async (world) => {
+      for (let i = 0; i < 12; i++) await world.succeed("enam", "PUT", "/keys/b", { body: "1" });
+      failStatements(world, valueRead, undefined, (id) => id === 1);
+      expect((await world.succeed("enam", "GET", `${path}timeout=2s`)).text).toContain(value);
+      expect(world.replica("1").hasMeta("damaged")).toBe(true);
+    }),
+);
+
+test.each([
+  "database or disk is full: SQLITE_FULL",
+  "Exceeded allowed rows read in Durable Objects free tier.",
+  "Durable Object storage operation exceeded timeout which caused object to be reset.",
+  "Durable Object is overloaded. Too many requests queued.",
+])("[J1] An error is no proof of damage: %s", (message) =>
+  withValue(async (world) => {
+    failStatements(world, valueRead, new Error(message));
+    expect(await read(world, "timeout=1s")).not.toBe(200);
+    vi.restoreAllMocks();
+    failStatements(world, logWrite, new Error(message));
+    await world.ask("enam", "PUT", "/keys/b?timeout=1s", { body: "1" });
+    vi.restoreAllMocks();
+    await world.pause(minute);
+    expect(await members(world)).toBe("1,2,3");
+  }),
+);
+
+test("[J1] A leader that meets damage during a write is replaced, and the write is applied", () =>
+  withValue(async (world) => {
+    failStatements(world, logWrite, undefined, (id) => id === 1);
+    await world.succeed("enam", "PUT", "/keys/b", { body: "1" });
+    await world.pause(minute);
+    expect(await members(world)).toBe("2,3,4");
+    expect((await world.succeed("enam", "GET", "/metrics?ns=shop")).text).toContain("a bug");
+  }));
+
+test("[J1] A replica whose erasure meets damage is replaced without a request", () =>
+  withValue(async (world) => {
+    await world.succeed("enam", "PUT", "/keys/b", { body: "1" });
+    await world.pause(minute);
+    failStatements(world, /^DELETE FROM log/, undefined, (id) => id === 2);
+    await world.pause(day);
+    expect(world.replica("2").hasMeta("left")).toBe(true);
+  }));
+
+test("[J1] A leader of release 0.7 replaces a damaged replica", () =>
+  withValue(async (world) => {
+    for (const id of ["1", "3"]) world.replica(id).replicaClass = previous.objectClass;
+    await damageAndStart(world, "2");
+    await world.pause(minute);
+    expect(hasValue(world.replica("2"))).toBe(false);
+    expect(await members(world)).toBe("1,3,4");
+  }));
+
+test("[J2] A damaged replica keeps its data until its removal is committed", () =>
+  withValue(async (world) => {
+    world.strike("3", "dead");
+    await damageAndStart(world, "2");
+    await retire(world, "2", { epoch: 1, members: [{ id: "1", region: "enam" }] });
+    await world.pause(30 * minute);
+    expect(hasValue(world.replica("2"))).toBe(true);
+    world.heal();
+    await world.pause(15 * minute);
+    expect(hasValue(world.replica("2"))).toBe(false);
+    expect(await members(world)).toBe("1,3,4");
+  }));
+
+test("[J2] A rebuild deletes the damaged replicas, but the earlier epoch cannot delete its survivor", () =>
+  withValue(async (world) => {
+    for (const id of ["1", "2"]) await damageAndStart(world, id);
+    const confirm = "I accept that acknowledged writes may be lost";
+    const body = JSON.stringify({ survivor: "3", lost: ["1", "2"], confirm });
+    await world.succeed("enam", "POST", "/cluster/rebuild", { body });
+    expect(await read(world)).toBe(200);
+    await damageAndStart(world, "3");
+    await retire(world, "3", { epoch: 1, members: [{ id: "1", region: "enam" }], nextId: 5 });
+    expect(["1", "2", "3"].filter((id) => hasValue(world.replica(id)))).toEqual(["3"]);
+  }));
+
+test.each([1, 3])("[J3] A deployment brings back all %i replicas that a bug has hit", (count) =>
+  withValue(
+    async (world) => {
+      const ids = await members(world);
+      failStatements(world, valueRead);
+      expect(await read(world, "consistency=any")).toBe(503);
+      vi.restoreAllMocks();
+      await world.pause(2 * day);
+      expect(world.alarms).toEqual([]);
+      world.forget();
+      expect(await read(world, "consistency=any")).toBe(503);
+      expect((await world.ask("enam", "PUT", "/keys/a", { body: "new" })).status).toBe(503);
+      world.deploy();
+      expect(await read(world)).toBe(200);
+      expect(await members(world)).toBe(ids);
+      expect(world.replica("1").hasMeta("damaged")).toBe(false);
+    },
+    { regions: replicas.slice(0, count) },
+  ),
+);
+
+test.each([1, 3])(
+  "[J3] Without version metadata, %i busy replicas return after ten minutes",
+  (count) =>
+    withValue(
+      async (world) => {
+        failStatements(world, valueRead);
+        const endMs = Date.now() + 10 * minute;
+        expect(await read(world, "consistency=any")).toBe(503);
+        vi.restoreAllMocks();
+        for (; Date.now() < endMs - 2000; await world.pause(5000))
+          expect(await read(world, "consistency=any&timeout=1s")).toBe(503);
+        await world.pause(4000);
+        expect(await read(world)).toBe(200);
+      },
+      { regions: replicas.slice(0, count), isVersioned: false },
+    ),
+);
+
+test.each([
+  ["1", "2,3,4"],
+  ["2", "1,3,4"],
+])("[J4] A sleeping group replaces the damaged replica %s without a request", (id, expected) =>
+  withValue(async (world) => {
+    await damageAndStart(world, id);
+    await world.pause(minute);
+    expect([id, "4"].map((each) => hasValue(world.replica(each)))).toEqual([false, true]);
+    expect(world.alarms).toEqual([]);
+    expect(await members(world)).toBe(expected);
+  }),
+);
+
+test.each([
+  ["learner", /INTO long_values/, "1,3,7"],
+  ["new voter", logWrite, "1,3,6"],
+])(
+  "[J5] A bug that damages each %s causes three attempts, until the next deployment",
+  (_, statement, expected) =>
+    withValue(async (world) => {
+      failStatements(world, statement, undefined, (id) => id > 3);
+      await damageAndStart(world, "2");
+      await world.pause(10 * minute);
+      expect(world.replicas()).toHaveLength(6);
+      expect(world.errors.join()).toContain("3 replacements in a row have not helped");
+      await world.pause(60 * minute);
+      // Only the leader and its deputy call the absent replica, every 12 minutes.
+      expect((await world.count(() => world.pause(60 * minute))).alarmsRung).toBeLessThanOrEqual(
+        12,
+      );
+      vi.restoreAllMocks();
+      world.deploy();
+      await world.pause(15 * minute);
+      expect(await members(world)).toBe(expected);
+    }),
+);
+
+test.each([
+  [1, 6],
+  [8, 7],
+])("[J5] Four leaders that are damaged %i days apart leave %i objects", (days, count) =>
+  withValue(async (world) => {
+    for (const replica of ["1", "4", "5", "6"]) {
+      await world.succeed("enam", "POST", "/cluster/leader", { body: JSON.stringify({ replica }) });
+      await world.pause(days * day);
+      await damageAndStart(world, replica);
+      await world.pause(2 * minute);
+    }
+    expect(world.replicas()).toHaveLength(count);
+    expect(await read(world)).toBe(200);
+  }),
+);
+
+test("A world fails if an undamaged replica reports damage", async () => {
+  const run = inWorld({}, async (world) => {
+    world.replica("2").damage(lostLog);
+    world.replica("2").isDamaged = false;
+    await world.pause(minute);
+  });
+  await expect(run).rejects.toThrow("false alarm: replica shop/2 IS DAMAGED");
+});
