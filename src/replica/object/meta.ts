@@ -4,6 +4,7 @@
  * `stateMeta` are deleted together by `deleteStateMeta`; the others describe the replica itself, and stay.
  */
 import type { SqlDatabase } from "../ports.ts";
+import { fromStoredJson } from "../storage/damage.ts";
 
 /** The meta rows about the log and the state. */
 const stateMeta = [
@@ -76,7 +77,7 @@ export function readMeta<Value>(sql: SqlDatabase, name: MetaName): Value | null 
   const [row] = sql
     .exec<{ value: string }>("SELECT value FROM meta WHERE name = ?", name)
     .toArray();
-  return row === undefined ? null : (JSON.parse(row.value) as Value);
+  return row === undefined ? null : fromStoredJson<Value>(row.value);
 }
 
 /** Stores a meta row. Writes nothing if it has this value already. */

@@ -3,6 +3,7 @@
  * that cannot be decoded, a missing row or table, or a page that SQLite cannot read. Limits, resets and overload
  * never do, because they hit healthy replicas too.
  */
+import { fromBytes } from "../../protocol/codec.ts";
 import { isCorruptDatabase, missingTableIn } from "../../protocol/platform-errors.ts";
 
 /** The tables that a replica creates together, and never lacks afterwards. */
@@ -21,4 +22,31 @@ export const isDamage = (error: unknown): error is Error =>
 /** Checks stored data. Logs and the status show the message, so it must not contain keys or values. */
 export function expectIntact(condition: boolean, message: string): asserts condition {
   if (!condition) throw new DamagedStorage(message);
+}
+
+/** Returns the row of a query for something that the replica has stored. */
+export function expectRow<Row extends Record<string, SqlStorageValue>>(
+  cursor: SqlStorageCursor<Row>,
+  message: string,
+): Row {
+  const [row] = cursor.toArray();
+  expectIntact(row !== undefined, message);
+  return row;
+}
+
+export function fromStored<Value>(bytes: Uint8Array | ArrayBuffer): Value {
+  try {
+    return fromBytes<Value>(bytes);
+  } catch (cause) {
+    throw new DamagedStorage("a stored row is not valid MessagePack", { cause });
+  }
+}
+
+export function fromStoredJson<Value>(text: string): Value {
+  try {
+    return JSON.parse(text) as Value;
+  } catch {
+    // The parser's error quotes the text, which can contain a key.
+    throw new DamagedStorage("a stored row is not valid JSON");
+  }
 }

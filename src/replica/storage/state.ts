@@ -126,15 +126,15 @@ export class StoredState implements StateStorage {
     this.#longValues = new LongValues(sql);
     const tables = listTables(sql);
     this.#legacy = new LegacyTables(sql, tables);
-    this.generations = new Generations(sql, this.#longValues, this.#legacy);
     const isExporting = (): boolean => this.views.isExporting;
+    this.machine = new SqlMachine(sql, isExporting, () => this.#endApplyBatch());
+    this.generations = new Generations(sql, this.#longValues, this.#legacy, this.machine.sums);
     this.restores = new StoredRestores(this.generations);
     this.leases = new StoredLeases(this.generations);
     this.uploads = new StoredUploads(sql, this.generations);
     this.history = new StoredHistory(this.generations, isExporting);
     this.idempotencyRecords = new StoredIdempotencyRecords(this.generations, isExporting);
     this.views = new Views(sql, this);
-    this.machine = new SqlMachine(sql, isExporting, () => this.#endApplyBatch());
     this.#compactor = new Compactor({
       sql,
       trees: () => this.#trees,
@@ -209,6 +209,7 @@ export class StoredState implements StateStorage {
   installSnapshot(snapshot: EntryId): void {
     this.snapshots.install(snapshot);
     this.machine.onStateReplaced();
+    this.machine.saveSums(this.generations.checkpointSums());
     this.#onReplaced();
     this.#keepHistory();
     this.#compactor.checkpoint();
@@ -275,7 +276,7 @@ export class StoredState implements StateStorage {
     if (hasChanges) this.#keepHistory();
     this.generations.checkpoint();
     for (const tree of this.#trees) tree.flush();
-    this.machine.checkpoint();
+    this.machine.checkpoint(this.generations.checkpointSums());
     // The flush has changed the free rows of long values, and the garbage of each tree.
     this.#longValues.save();
     if (hasChanges) this.#compactor.checkpoint();

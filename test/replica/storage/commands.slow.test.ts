@@ -13,7 +13,9 @@ import { Applier } from "../../../src/replica/applier.ts";
 import type { RowsView, StateStorage, Storage } from "../../../src/replica/ports.ts";
 import { unpackChunk } from "../../../src/replica/storage/snapshots/chunk.ts";
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
+import type { StorageScan } from "../../../src/replica/storage/verification.ts";
 import { CommandGenerator } from "../../support/command-generator.ts";
+import { expectIntactStorage } from "../../support/intact-storage.ts";
 import { legacyDatabase } from "../../support/legacy-tables.ts";
 import { foundedBy } from "../../support/members.ts";
 import { nothing } from "../../support/persist.ts";
@@ -31,6 +33,7 @@ class Replica {
   views: RowsView[] = [];
   exporting: SnapshotExport | null = null;
   crashes = 0;
+  #scan: StorageScan | null = null;
   #statementsUntilCrash = Number.POSITIVE_INFINITY;
   readonly #log: readonly Entry[];
   readonly #results: readonly unknown[][];
@@ -48,6 +51,7 @@ class Replica {
   }
 
   start(): void {
+    this.#scan = null;
     this.views = [];
     this.exporting = null;
     const { database } = this;
@@ -116,6 +120,7 @@ class Replica {
   /** Removes all garbage from the trees, as an erasure does, with crashes. Returns false if a history prevents it. */
   compactAll(): boolean {
     this.closeViews();
+    this.#scan?.close();
     for (let isQueued = false; !isQueued;) {
       this.catchUp();
       const { storage } = this;
@@ -127,6 +132,12 @@ class Replica {
     while (this.storage.state.isCompactingAll) this.attempt(() => this.storage.state.compactSome());
     while (this.storage.state.hasLeftovers) this.attempt(() => this.storage.state.settle());
     return true;
+  }
+
+  /** Continues a scan, which stays open through all other steps and must find no damage. */
+  scanSome(): void {
+    for (let slices = 0; slices < 8; slices++)
+      if ((this.#scan ??= this.storage.openScan()).runSlice()) this.#scan = null;
   }
 
   closeViews(): void {
@@ -173,6 +184,7 @@ class Group {
         }
         if (this.#chance(60)) this.#sendSnapshot(replica);
         if (this.#chance(100)) this.#convert(replica);
+        replica.scanSome();
       }
     }
     for (const replica of this.#replicas) {
@@ -282,6 +294,7 @@ class Group {
   }
 
   #check(replica: Replica): void {
+    expectIntactStorage(replica.storage);
     expect(contentOf(replica.storage, replica.applier.machine)).toEqual(
       contentOf(this.#twin.storage, this.#twin.machine),
     );
@@ -368,7 +381,7 @@ const timeout = 600_000;
 
 test("Replicas agree on the results and effects of all commands", { timeout }, () => {
   const total: Record<string, number> = {};
-  for (let seed = 2000; seed < 2000 + seeds; seed++) {
+  for (let seed = 2000; seed <= 2000 + seeds; seed++) {
     const group = new Group(seed);
     group.run(80);
     for (const [name, count] of Object.entries(group.counts))

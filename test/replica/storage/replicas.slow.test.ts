@@ -11,6 +11,7 @@ import { Applier } from "../../../src/replica/applier.ts";
 import type { RowsView, StateStorage, Storage } from "../../../src/replica/ports.ts";
 import { deployedLimits } from "../../../src/replica/storage/lsm/tree.ts";
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
+import { expectIntactStorage } from "../../support/intact-storage.ts";
 import { legacyDatabase } from "../../support/legacy-tables.ts";
 import { foundedBy } from "../../support/members.ts";
 import { nothing } from "../../support/persist.ts";
@@ -174,6 +175,7 @@ class Group {
   }
 
   #check(replica: Replica): void {
+    expectIntactStorage(replica.storage);
     expect(contentOf(replica.storage, replica.applier.machine)).toEqual(
       contentOf(this.#twin.storage, this.#twin.machine),
     );

@@ -13,6 +13,7 @@ import type { KeyedRow } from "../../../src/replica/ports.ts";
 import type { StoredState } from "../../../src/replica/storage/state.ts";
 import type { Generation } from "../../../src/replica/storage/tables/generation.ts";
 import { CommandGenerator } from "../../support/command-generator.ts";
+import { expectIntactStorage } from "../../support/intact-storage.ts";
 import { foundedBy } from "../../support/members.ts";
 import { nothing } from "../../support/persist.ts";
 import { MemoryDatabase } from "../../support/sqlite.ts";
@@ -115,6 +116,7 @@ class Run {
       for (const { type } of [...entry, ...results]) this.seen.add(type);
     }
     expect(completeState(receiver)).toEqual(completeState(this.#source));
+    for (const { storage } of [receiver, this.#source]) expectIntactStorage(storage);
     // The receiver sends the next snapshots.
     if (this.#transfers.size === 1 && this.#chance(2)) this.#source = receiver;
   }

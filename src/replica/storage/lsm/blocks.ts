@@ -10,7 +10,16 @@
 
 import { assert } from "../../../assert.ts";
 import type { SqlDatabase } from "../../ports.ts";
-import { Entries, EntriesWriter, type Name, toLatin1 } from "./entries.ts";
+import { checksumOfText } from "../checksum.ts";
+import { expectRow } from "../damage.ts";
+import {
+  type Entries,
+  EntriesWriter,
+  fromColumn,
+  type Name,
+  toColumn,
+  toLatin1,
+} from "./entries.ts";
 import { type BlockHandle, HandleCache } from "./handle-cache.ts";
 import { PartCache } from "./part-cache.ts";
 import { haveSameKey, keyOf, startOf } from "./versions.ts";
@@ -158,13 +167,14 @@ export class Blocks {
     const cache = this.#cacheOf(handle);
     const cached = cache.get(partId(handle, part));
     if (cached !== null) return cached;
-    const { data } = this.#sql
-      .exec<{ data: ArrayBuffer }>(
+    const { data } = expectRow(
+      this.#sql.exec<{ data: ArrayBuffer }>(
         `SELECT ${partColumns[part]} AS data FROM blocks WHERE id = ?`,
         handle.id,
-      )
-      .one();
-    const entries = new Entries(new Uint8Array(data));
+      ),
+      "a block is missing",
+    );
+    const entries = fromColumn(data, placeOf(this.#tree, handle) + part);
     cache.put(partId(handle, part), entries);
     return entries;
   }
@@ -175,13 +185,15 @@ export class Blocks {
     const cached = partColumns.map((_, part) => cache.get(partId(handle, part)));
     const parts = cached.slice(0, handle.starts.length + 1);
     if (parts.every((part) => part !== null)) return parts;
-    const row = this.#sql
-      .exec<Record<string, ArrayBuffer>>(
+    const row = expectRow(
+      this.#sql.exec<Record<string, ArrayBuffer>>(
         `SELECT ${partColumns.join(", ")} FROM blocks WHERE id = ?`,
         handle.id,
-      )
-      .one();
-    return parts.map((_, part) => new Entries(new Uint8Array(row[partColumns[part]!]!)));
+      ),
+      "a block is missing",
+    );
+    const place = placeOf(this.#tree, handle);
+    return parts.map((_, part) => fromColumn(row[partColumns[part]!]!, place + part));
   }
 
   /**
@@ -222,8 +234,7 @@ export class Blocks {
       this.#tree,
       level,
       toBlob(first),
-      startsOf(parts).data,
-      ...partColumns.map((_, i) => parts[i]?.data ?? null),
+      ...toColumns(placeOf(this.#tree, { level, first }), startsOf(parts), parts),
     );
     this.#addToCount(level, 1);
     this.#handles.forget(level, first);
@@ -233,8 +244,7 @@ export class Blocks {
     const starts = startsOf(parts);
     const { rowsWritten } = this.#sql.exec(
       `UPDATE blocks SET starts = ?, ${partColumns.map((column) => `${column} = ?`).join(", ")} WHERE id = ?`,
-      starts.data,
-      ...partColumns.map((_, i) => parts[i]?.data ?? null),
+      ...toColumns(placeOf(this.#tree, handle), starts, parts),
       handle.id,
     );
     // An outdated handle would silently lose the merged entries.
@@ -279,8 +289,41 @@ export class Blocks {
       .toArray();
     if (row === undefined) return null;
     const end = row.next === null ? null : fromBlob(row.next);
-    const starts = new Entries(new Uint8Array(row.starts));
-    return { id: row.id, level, first: fromBlob(row.first), end, starts };
+    const first = fromBlob(row.first);
+    const starts = fromColumn(row.starts, placeOf(this.#tree, { level, first }) + maxParts);
+    return { id: row.id, level, first, end, starts };
+  }
+}
+
+/** The place of a block for its checksums. A part adds its number to it, and the column `starts` adds `maxParts`. */
+const placeOf = (tree: number, { level, first }: Pick<BlockHandle, "level" | "first">): number =>
+  checksumOfText(first, 256 * tree + level);
+
+const toColumns = (
+  place: number,
+  starts: Entries,
+  parts: readonly Entries[],
+): (Uint8Array | null)[] => [
+  toColumn(starts, place + maxParts),
+  ...partColumns.map((_, i) => (i < parts.length ? toColumn(parts[i]!, place + i) : null)),
+];
+
+type BlockRow = Record<"id" | "map" | "level", number> &
+  Record<"first" | "starts" | `part_${number}`, ArrayBuffer>;
+
+/** Verifies the blocks of all trees without any cache, and yields the size of each. */
+export function* verifyBlocks(sql: SqlDatabase): Generator<number, void, undefined> {
+  const { last } = sql.exec<{ last: number | null }>("SELECT max(id) AS last FROM blocks").one();
+  for (let after = 0; ;) {
+    const query = "SELECT * FROM blocks WHERE id > ? AND id <= ? ORDER BY id LIMIT 1";
+    const [row] = sql.exec<BlockRow>(query, after, last).toArray();
+    if (row === undefined) return;
+    after = row.id;
+    const place = placeOf(row.map, { level: row.level, first: fromBlob(row.first) });
+    let bytes = 0;
+    for (let part = fromColumn(row.starts, place + maxParts).length; part >= 0; part--)
+      bytes += fromColumn(row[`part_${part}`]!, place + part).data.byteLength;
+    yield bytes;
   }
 }
 

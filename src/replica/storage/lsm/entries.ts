@@ -6,9 +6,13 @@
  * tombstone, and the value. The highest bit of the number marks _plain_ entries, which a merge can
  * copy without looking at each. The offsets let a lookup search and copy entries without decoding
  * the others.
+ *
+ * In a block, a checksum (4 bytes) follows the last entry. No offset leads there, so release 0.7 neither reads nor copies it.
  */
 
 import { assert } from "../../../assert.ts";
+import { checksumOf } from "../checksum.ts";
+import { expectIntact } from "../damage.ts";
 
 /**
  * The name of an entry: text of the characters U+0000 to U+00FF, one for each byte, so that
@@ -23,6 +27,8 @@ export type Entry = readonly [name: Name, value: Uint8Array | null];
  * The bit in the number of entries that says: no entry is a tombstone, and no key has two versions.
  */
 const plainFlag = 2 ** 31;
+
+const checksumBytes = 4;
 
 /** Reads sorted entries from their packed bytes. */
 export class Entries {
@@ -210,7 +216,8 @@ export class EntriesWriter {
     assert(EntriesWriter.#newest === this, "a later writer has taken the buffer");
     const first = 4 + 4 * (to - from);
     const start = this.#ends[from - 1] ?? 0;
-    const data = new Uint8Array(4 + this.#bytesOf(from, to));
+    const size = 4 + this.#bytesOf(from, to);
+    const data = new Uint8Array(new ArrayBuffer(size + checksumBytes), 0, size);
     data.set(this.#data.subarray(start, this.#ends[to - 1] ?? 0), first);
     const view = new DataView(data.buffer);
     view.setUint32(0, to - from + (this.isPlain ? plainFlag : 0));
@@ -218,6 +225,24 @@ export class EntriesWriter {
       view.setUint32(4 * (i - from + 1), this.#ends[i]! - start + first);
     return new Entries(data);
   }
+}
+
+/** Returns entries with their checksum. They must come from a writer, which has left room for it. */
+export function toColumn({ data }: Entries, place: number): Uint8Array {
+  new DataView(data.buffer).setUint32(data.byteLength, checksumOf(data, place));
+  return new Uint8Array(data.buffer);
+}
+
+/** Verifies stored entries. Entries that an earlier release has stored end without a checksum. */
+export function fromColumn(column: ArrayBuffer | null, place: number): Entries {
+  const stored = new Entries(new Uint8Array(column ?? new ArrayBuffer(0)));
+  const size = stored.data.byteLength;
+  expectIntact(size >= 4 && stored.startOf(0) <= size, "a block is incomplete");
+  if (stored.startOf(stored.length) === size) return stored;
+  const data = stored.data.subarray(0, size - checksumBytes);
+  const checksum = new DataView(data.buffer).getUint32(data.byteLength);
+  expectIntact(checksum === checksumOf(data, place), "a block has a wrong checksum");
+  return stored;
 }
 
 /** Returns the entries of consecutive parts as one. */

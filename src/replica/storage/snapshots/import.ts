@@ -79,11 +79,11 @@ export class SnapshotImport {
     if (place === 0) this.#begin(state!, restore);
     const { records, present, staged } = this.#incoming!;
     for (const batch of turns) importApplyBatch(this.#sql, incoming("machine"), batch);
-    for (const part of parts) writePart(this.#sql, incoming("parts"), part);
     for (const record of outcomes) addIdempotencyRecord(records, record);
     const incomingLeases = new StoredLeases({ records });
     for (const [id, lease] of leases) incomingLeases.put(id, lease);
     for (const [id, upload] of uploads) putUpload(records, id, upload);
+    for (const part of parts) writePart(this.#sql, incoming("parts"), records, part);
     for (const replaced of history) {
       present.addReplaced(replaced);
       markReplaced(records, replaced);

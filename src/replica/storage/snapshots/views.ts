@@ -35,6 +35,7 @@ const overheadBytes = 64;
 
 /** The state that views read. */
 export interface ViewedState {
+  readonly machine: { readonly state: MachineState };
   readonly generations: Generations;
   readonly restores: RestoreTable;
   readonly leases: StoredLeases;
@@ -60,10 +61,20 @@ export class Views {
 
   /** Opens a view of the rows at a revision, which is the present one or in the history. */
   openRowsView(generation: Generation, revision: number): RowsView {
-    const { generations } = this.#state;
+    const { generations, machine } = this.#state;
+    const isPresent = generation === generations.present && revision === machine.state.revision;
+    // No sum is kept for an earlier revision.
+    const check =
+      isPresent || generation === generations.staged
+        ? generation.keySum.beginCheck(revision)
+        : null;
     const view = generations.openView(generation, revision);
     return {
-      rows: (range, maxBytes) => pageOf(generation, revision, range, maxBytes),
+      rows: (range, maxBytes) => {
+        const page = pageOf(generation, revision, range, maxBytes);
+        check?.(range, page);
+        return page;
+      },
       close: () => generations.closeView(view),
     };
   }

@@ -4,7 +4,7 @@
  * keys by expiry and by lease. A restore fills another generation, which then takes the place of
  * this one (generations.ts).
  *
- * Invariants: each put and delete updates the index and the row cache together with the row, or a
+ * Invariants: each put and delete updates the index, the key sum and the row cache together with the row, or a
  * key could expire at an outdated time. A long value is in a row of `long_values` that belongs to
  * one entry, and is released when that entry is dropped.
  */
@@ -12,9 +12,12 @@
 import type { ReplacedRow, TableAtRevision } from "../../../kv/history.ts";
 import { type KeyRange, prefixRange } from "../../../kv/key-range.ts";
 import type { KvTable, Row, RowMetadata, SortOrder } from "../../../kv/table.ts";
-import { fromBytes, toBorrowedBytes } from "../../../protocol/codec.ts";
+import { toBorrowedBytes } from "../../../protocol/codec.ts";
 import type { KeyedRow, SqlDatabase } from "../../ports.ts";
+import { checksumOf } from "../checksum.ts";
+import { expectIntact, fromStored } from "../damage.ts";
 import { type LegacyLevel, LsmTree, deployedLimits, newest } from "../lsm/tree.ts";
+import { KeySum } from "./key-sum.ts";
 import type { LongValues } from "./long-values.ts";
 import { RowCache } from "./row-cache.ts";
 
@@ -24,6 +27,8 @@ export interface StoredRow extends RowMetadata {
    * The value, the id of its row, or a function that reads it from the table of an earlier release.
    */
   readonly content: Uint8Array | number | (() => Uint8Array);
+  /** The checksum of a value in a row of its own, unless an earlier release has stored it. */
+  readonly checksum?: number;
 }
 
 const contentOf = ({ content }: StoredRow): Uint8Array | number =>
@@ -44,6 +49,8 @@ interface GenerationOptions {
   readonly isInHistory: (untilRevision: number) => boolean;
   /** The rows that an earlier release has stored. */
   readonly legacy?: LegacyGeneration | null;
+  /** The sum of the stored keys; null if it is unknown. */
+  readonly sum: number | null;
 }
 
 export interface LegacyGeneration {
@@ -58,6 +65,7 @@ export class Generation implements KvTable {
   readonly rows: LsmTree<StoredRow>;
   /** Names the keys by expiry and by lease. It has no versions. */
   readonly index: LsmTree<true>;
+  readonly keySum: KeySum;
   readonly #longValues: LongValues;
   readonly #cache = new RowCache();
   /** The key that was looked up last, if it had no row: a put looks it up twice. */
@@ -66,9 +74,10 @@ export class Generation implements KvTable {
   constructor(
     sql: SqlDatabase,
     number: number,
-    { longValues, isNeeded, isInHistory, legacy }: GenerationOptions,
+    { longValues, isNeeded, isInHistory, legacy, sum }: GenerationOptions,
   ) {
     this.number = number;
+    this.keySum = new KeySum(sum);
     this.#longValues = longValues;
     this.rows = new LsmTree(sql, 2 * number, {
       encode: (row) => this.#encode(row),
@@ -114,17 +123,17 @@ export class Generation implements KvTable {
 
   put(key: string, row: Row): void {
     const stored = toStoredRow(row);
-    this.#replace(key, row);
+    this.#replace(key, row, row.modRevision);
     // One command can write a hundred long values, such as a transaction that sets their expiry.
     const spills = isLong(row.value) && this.rows.memtableBytes > deployedLimits.memtableBytes;
-    const spilled = spills ? { ...stored, content: this.#writeLongValue(row.value) } : stored;
+    const spilled = spills ? { ...stored, ...this.#writeLongValue(row.value) } : stored;
     this.rows.put(key, row.modRevision, spilled);
     this.#missing = null;
     this.#cache.put(key, { ...row, value: stored.content as Uint8Array });
   }
 
   delete(key: string, revision: number): void {
-    this.#replace(key, null);
+    this.#replace(key, null, revision);
     this.rows.put(key, revision, null);
     this.#cache.delete(key);
   }
@@ -204,13 +213,14 @@ export class Generation implements KvTable {
     return keys;
   }
 
-  /** Counts the present row of a key as garbage, and updates the index. Loads no long value. */
-  #replace(key: string, after: Row | null): void {
+  /** Counts the present row of a key as garbage, and updates the key sum and the index. Loads no long value. */
+  #replace(key: string, after: Row | null, revision: number): void {
     const before = this.#cache.get(key) ?? (this.#missing === key ? null : this.rows.get(key));
     if (before !== null) {
       const valueBytes = "value" in before ? before.value.byteLength : before.size;
       this.rows.garbage.add(key, storedBytesOf(before, valueBytes));
     }
+    this.keySum.replace(key, before, after, revision);
     this.#updateIndex(key, before, after);
   }
 
@@ -230,18 +240,20 @@ export class Generation implements KvTable {
 
   #read(stored: StoredRow | null): Row | null {
     if (stored === null) return null;
-    const { content: _, size: __, ...metadata } = stored;
+    const { content: _, size: __, checksum, ...metadata } = stored;
     const content = contentOf(stored);
-    return {
-      ...metadata,
-      value: typeof content === "number" ? this.#longValues.read(content) : content.slice(),
-    };
+    const value = typeof content === "number" ? this.#longValues.read(content) : content.slice();
+    if (checksum !== undefined)
+      expectIntact(checksum === checksumOf(value), "a long value has a wrong checksum");
+    return { ...metadata, value };
   }
 
   #encode(row: StoredRow): Uint8Array {
     const content = contentOf(row);
+    const long =
+      typeof content !== "number" && isLong(content) ? this.#writeLongValue(content) : null;
     const packed: PackedRow = [
-      typeof content !== "number" && isLong(content) ? this.#writeLongValue(content) : content,
+      long?.content ?? content,
       row.size,
       row.createRevision,
       row.version,
@@ -250,14 +262,15 @@ export class Generation implements KvTable {
       row.expiresMs,
       row.lease,
       row.large?.upload ?? null,
+      (long ?? row).checksum ?? null,
     ];
     return toBorrowedBytes(packed.slice(0, 1 + packed.findLastIndex((each) => each !== null)));
   }
 
-  #writeLongValue(value: Uint8Array): number {
+  #writeLongValue(value: Uint8Array): { readonly content: number; readonly checksum: number } {
     // The value overwrites garbage, which probably has a similar size.
     if (this.#longValues.hasFreeRows) this.rows.garbage.remove(value.byteLength);
-    return this.#longValues.write(this.number, value);
+    return { content: this.#longValues.write(this.number, value), checksum: checksumOf(value) };
   }
 }
 
@@ -288,15 +301,18 @@ type PackedRow = readonly [
   expiresMs?: number | null,
   lease?: string | null,
   largeUpload?: string | null,
+  checksum?: number | null,
 ];
 
 function decode(data: Uint8Array, revision: number): StoredRow {
-  const [content, size, createRevision, version, ...attributes] = fromBytes<PackedRow>(data);
+  const [content, size, createRevision, version, ...attributes] = fromStored<PackedRow>(data);
   const [contentType = null, metadata = null, expiresMs = null, lease = null, upload = null] =
     attributes;
   const large = upload === null ? null : { upload, size };
   const revisions = { createRevision, modRevision: revision, version };
-  return { content, size, contentType, metadata, expiresMs, lease, large, ...revisions };
+  const row = { content, size, contentType, metadata, expiresMs, lease, large, ...revisions };
+  const checksum = attributes[5] ?? null;
+  return checksum === null ? row : Object.assign(row, { checksum });
 }
 
 function scan(
@@ -308,7 +324,8 @@ function scan(
 ): (readonly [key: string, row: RowMetadata])[] {
   const found: (readonly [string, RowMetadata])[] = [];
   if (limit === 0) return found;
-  for (const [key, { content: _, ...metadata }] of rows.range(range, order, revision)) {
+  for (const [key, row] of rows.range(range, order, revision)) {
+    const { content: _, checksum: __, ...metadata } = row;
     found.push([key, metadata]);
     if (found.length === limit) break;
   }

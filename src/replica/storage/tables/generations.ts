@@ -27,12 +27,15 @@
 
 import { assert } from "../../../assert.ts";
 import type { SqlDatabase } from "../../ports.ts";
+import { expectIntact } from "../damage.ts";
 import type { LegacyLevel } from "../lsm/tree.ts";
 import { Generation, type LegacyGeneration } from "./generation.ts";
+import type { KeySum } from "./key-sum.ts";
 import type { LongValues } from "./long-values.ts";
 import { readMeta, writeMeta } from "../../object/meta.ts";
 import { Records } from "./records.ts";
 import { legacyNumbers } from "./schema.ts";
+import type { KeySums } from "./seal.ts";
 
 /** Where the parts of a state are stored, by number. */
 interface Manifest {
@@ -70,6 +73,8 @@ interface OtherState {
 
 /** The present, staged and earlier generations of keys, and the records. */
 export class Generations {
+  /** True if the present generation had stored rows when this instance began. */
+  readonly hadRows: boolean;
   readonly #sql: SqlDatabase;
   readonly #longValues: LongValues;
   readonly #generations = new Map<number, Generation>();
@@ -89,8 +94,11 @@ export class Generations {
   #isChanged: boolean;
   /** The numbers that nothing refers to, whose rows are still stored. */
   readonly #obsolete: number[];
+  /** The sums of the generations that were present and staged at the last checkpoint. */
+  #storedSums: readonly [present: KeySum, staged: KeySum | undefined];
 
-  constructor(sql: SqlDatabase, longValues: LongValues, legacy: LegacyLevels) {
+  /** @param sums the key sums of the last checkpoint. */
+  constructor(sql: SqlDatabase, longValues: LongValues, legacy: LegacyLevels, sums: KeySums) {
     this.#sql = sql;
     this.#longValues = longValues;
     const manifest = readMeta<Manifest>(sql, "places");
@@ -107,7 +115,28 @@ export class Generations {
     const stored = generationsIn(sql, longValues);
     const used = this.#used;
     this.#obsolete = stored.filter((generation) => !used.includes(generation));
-    for (const number of this.#usedGenerations) this.#open(number, legacy.ofGeneration(number));
+    for (const number of this.#usedGenerations) {
+      const legacyRows = legacy.ofGeneration(number);
+      const isEmpty = legacyRows === null && !stored.includes(number);
+      const sum = sums[[this.#manifest.present, this.#manifest.staged].indexOf(number)] ?? null;
+      expectIntact(!isEmpty || (sum ?? 0) === 0, "all keys are missing");
+      this.#open(number, legacyRows, isEmpty ? 0 : sum);
+    }
+    this.hadRows = stored.includes(this.#manifest.present);
+    this.#storedSums = [this.present.keySum, this.staged?.keySum];
+  }
+
+  /** The key sums at the last checkpoint. */
+  get storedSums(): KeySums {
+    const [present, staged] = this.#storedSums;
+    return [present.stored, staged?.stored ?? null];
+  }
+
+  /** Returns the key sums that a checkpoint must store. To be called when all trees are flushed. */
+  checkpointSums(): KeySums {
+    this.#storedSums = [this.present.keySum, this.staged?.keySum];
+    for (const sum of this.#storedSums) sum?.checkpoint();
+    return this.storedSums;
   }
 
   get records(): Records {
@@ -337,13 +366,17 @@ export class Generations {
     this.#isChanged = true;
   }
 
-  #open(number: number, legacy: LegacyGeneration | null): Generation {
-    const generation = this.#newGeneration(number, legacy);
+  #open(number: number, legacy: LegacyGeneration | null, sum: number | null = 0): Generation {
+    const generation = this.#newGeneration(number, legacy, sum);
     this.#generations.set(number, generation);
     return generation;
   }
 
-  #newGeneration(number: number, legacy: LegacyGeneration | null): Generation {
+  #newGeneration(
+    number: number,
+    legacy: LegacyGeneration | null,
+    sum: number | null = 0,
+  ): Generation {
     const generation: Generation = new Generation(this.#sql, number, {
       longValues: this.#longValues,
       isInHistory: (until) => until > this.#historyAfter,
@@ -355,6 +388,7 @@ export class Generations {
             view.generation === generation && revision <= view.revision && view.revision < until,
         ),
       legacy,
+      sum,
     });
     return generation;
   }

@@ -10,6 +10,7 @@
 
 import type { SqlDatabase } from "../../ports.ts";
 import { readMeta, writeMeta } from "../../object/meta.ts";
+import { expectRow } from "../damage.ts";
 
 /** The free rows that wait for later values: enough for the values that a checkpoint writes. */
 const maxReusableRows = 256;
@@ -55,9 +56,10 @@ export class LongValues {
   }
 
   read(id: number): Uint8Array {
-    const { data } = this.#sql
-      .exec<{ data: ArrayBuffer }>("SELECT data FROM long_values WHERE id = ?", id)
-      .one();
+    const { data } = expectRow(
+      this.#sql.exec<{ data: ArrayBuffer }>("SELECT data FROM long_values WHERE id = ?", id),
+      "a long value is missing",
+    );
     return new Uint8Array(data);
   }
 

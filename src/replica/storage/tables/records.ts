@@ -10,8 +10,9 @@
 
 import { type KeyRange, prefixRange } from "../../../kv/key-range.ts";
 import type { SortOrder } from "../../../kv/table.ts";
-import { fromBytes, toBytes } from "../../../protocol/codec.ts";
+import { toBytes } from "../../../protocol/codec.ts";
 import type { SqlDatabase } from "../../ports.ts";
+import { fromStored } from "../damage.ts";
 import { type LegacyLevel, LsmTree } from "../lsm/tree.ts";
 import { takeFirst } from "./paging.ts";
 
@@ -49,7 +50,7 @@ export class Records {
 
   get<Content>(name: string): Content | null {
     const data = this.tree.get(name);
-    return data === null ? null : fromBytes<Content>(data);
+    return data === null ? null : fromStored<Content>(data);
   }
 
   put(name: string, content: unknown): void {
@@ -71,7 +72,7 @@ export class Records {
     order: SortOrder = "ascending",
   ): Generator<readonly [name: string, content: Content], void, undefined> {
     for (const [name, data] of this.tree.range(range, order))
-      yield [name, fromBytes<Content>(data)];
+      yield [name, fromStored<Content>(data)];
   }
 
   /** Yields the records with a prefix, without it. */

@@ -8,6 +8,7 @@
  */
 
 import type { SqlDatabase } from "../../ports.ts";
+import { expectIntact } from "../damage.ts";
 import { Blocks } from "../lsm/blocks.ts";
 import { LongValues } from "./long-values.ts";
 import { readMeta, writeMeta } from "../../object/meta.ts";
@@ -39,7 +40,8 @@ const definitions: Readonly<Record<StateTable, string>> = {
   ) WITHOUT ROWID`,
   // A row is a checkpoint: the state machine's counters after it, the results of the requests since
   // the last one and their changes. The newest row is the stored state; older ones serve the dedup
-  // window and watches. `changes` is null where they were too large to store; `retention` is JSON.
+  // window and watches. `changes` is null where they were too large to store; `retention` is JSON,
+  // followed by the seal of the row (seal.ts).
   machine: `(
     applied_index INTEGER PRIMARY KEY,
     revision INTEGER NOT NULL,
@@ -139,7 +141,8 @@ export function prepareTables(sql: SqlDatabase): void {
     create(sql);
     return;
   }
-  const version = readMeta<number>(sql, "schema_version")!;
+  const version = readMeta<number>(sql, "schema_version");
+  expectIntact(version !== null, "the schema version is missing");
   if (version === schemaVersion) return;
   if (!legacyVersions.includes(version)) {
     const known = [...legacyVersions, schemaVersion].join(", ");
