@@ -114,7 +114,16 @@ export const routes: readonly Route[] = [
     async () => (await import("./api/backups.ts")).backupOperations,
   ),
   operationRoutes(
-    below(`${ns}/cluster`, "", "/leader", "/members", "/members/:id", "/optimize", "/rebuild"),
+    below(
+      `${ns}/cluster`,
+      "",
+      "/check",
+      "/leader",
+      "/members",
+      "/members/:id",
+      "/optimize",
+      "/rebuild",
+    ),
     async () => (await import("./api/cluster.ts")).clusterOperations,
   ),
   operationRoutes(

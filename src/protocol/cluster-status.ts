@@ -51,6 +51,7 @@ export interface ClusterReplica {
 export interface ClusterWarning {
   readonly code:
     | "damaged_replica"
+    | "different_states"
     | "missing_copy"
     | "removal_pending"
     | "degraded_replica"

@@ -3,6 +3,7 @@ import { type ReplicaPath, replicaPaths } from "./replica-call.ts";
 
 /** The calls that an edge can send to a member through another replica. */
 export const relayablePaths = [
+  replicaPaths.check,
   replicaPaths.client,
   replicaPaths.erase,
   replicaPaths.members,

@@ -129,6 +129,22 @@ export class Instance {
     this.#ports.runtime()?.alarm.adopt(alarmMs);
   }
 
+  /** Applies the stored entries, and asks the leader if they do not reach a committed index. Returns null unless the replica is a member. */
+  async catchUp(index: number): Promise<ReplicaRuntime | null> {
+    if (this.isPassive && (await this.hasActiveGroup())) this.boot();
+    await this.adoptAlarm();
+    const runtime = this.#ports.runtime();
+    if (runtime === null) return null;
+    const { driver } = runtime;
+    driver.replay();
+    if (driver.raft.appliedIndex < index) {
+      // Only the leader can send the entries, or tell that they are committed.
+      this.boot();
+      driver.checkLeader();
+    }
+    return runtime;
+  }
+
   /** To be called after a batch that has left the instance passive. Sets the alarm for work that has none. */
   async addMissingAlarm(): Promise<void> {
     if (!(await this.#mayLackAlarm())) return;

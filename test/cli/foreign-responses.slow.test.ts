@@ -60,6 +60,7 @@ const readingJson = [
   "cluster add --region weur",
   "cluster remove 1",
   "cluster transfer 1",
+  "cluster check",
   "cluster optimize",
   "cluster rebuild --survivor 1 --lost 2,3 --confirm yes",
 ];

@@ -219,6 +219,10 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   "endpoints: …/cluster/members": () =>
     api.answers("/cluster/members", "GET 200", "HEAD 200", "POST 400"),
   "endpoints: …/cluster/members/{id}": () => api.answers("/cluster/members/99", "DELETE 404"),
+  "endpoints: …/cluster/check": async () => {
+    expect((await api.send("POST", "/cluster/check")).json).toHaveProperty("intact");
+  },
+  "parameters of /cluster/check: cursor": () => api.answers("/cluster/check?cursor=x", "POST 400"),
   "endpoints: …/cluster/optimize": () => api.answers("/cluster/optimize", "POST 200"),
   "parameters of /cluster/optimize: dry_run": async () => {
     const { json } = await api.send("POST", "/cluster/optimize?dry_run=true");

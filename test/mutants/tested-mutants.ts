@@ -2,6 +2,7 @@ import { batcherMutants } from "./batcher-mutants.ts";
 import { cacheMutants } from "./cache-mutants.ts";
 import { clientFloorMutants } from "./client-floor-mutants.ts";
 import { compactionMutants } from "./compaction-mutants.ts";
+import { checkMutants } from "./check-mutants.ts";
 import { newTenantMutants } from "./new-tenant-mutants.ts";
 import { quarantineMutants } from "./quarantine-mutants.ts";
 import { creationMutants } from "./creation-mutants.ts";
@@ -40,6 +41,7 @@ export const testedMutants: readonly PlatformMutant[] = [
   ...failoverMutants,
   ...degradedMutants,
   ...creationMutants,
+  ...checkMutants,
   ...newTenantMutants,
   ...quarantineMutants,
   ...placementMutants,

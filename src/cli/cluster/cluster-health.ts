@@ -7,8 +7,14 @@ import type {
 import { countSpareReplicas } from "../../protocol/tolerance.ts";
 
 export interface Health {
-  /** Writes fail in all states but `healthy` and `no_spare`. */
-  readonly state: "healthy" | "no_spare" | "no_majority" | "no_leader" | "full";
+  /** Writes fail in all states but `healthy`, `no_spare` and `different_states`. */
+  readonly state:
+    | "healthy"
+    | "no_spare"
+    | "different_states"
+    | "no_majority"
+    | "no_leader"
+    | "full";
   readonly summary: string;
 }
 
@@ -50,6 +56,12 @@ export function healthOf({ leader, asleep, replicas, warnings = [] }: ClusterSta
   const { storageBytes, maxStorageBytes } = replicas.find(({ id }) => id === leader) ?? {};
   if ((storageBytes ?? 0) >= (maxStorageBytes ?? Infinity)) {
     return { state: "full", summary: "Writes that add data fail: the storage is full." };
+  }
+  if (replicasWith("different_states", warnings).size > 0) {
+    return {
+      state: "different_states",
+      summary: "Writes work, but the replicas have different states.",
+    };
   }
   const spare = countSpareReplicas(voters.length, current.length);
   const working = current.length < present.length ? count(current, "are up to date") : respond;

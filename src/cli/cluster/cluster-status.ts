@@ -14,6 +14,7 @@ import { escapeControls } from "../io.ts";
 const checkedExitCodes: Readonly<Record<Health["state"], number>> = {
   healthy: 0,
   no_spare: exitCodes.degraded,
+  different_states: exitCodes.degraded,
   no_majority: exitCodes.failed,
   no_leader: exitCodes.failed,
   full: exitCodes.failed,

@@ -1,15 +1,18 @@
 import type { Command } from "commander";
 import type { JsonPlacementStep } from "../../client/placement.ts";
 import type { StoreRequest } from "../../client/request.ts";
+import { parseDuration } from "../../client/time.ts";
 import { countSpareReplicas } from "../../protocol/tolerance.ts";
+import { checkOneNamespace } from "../cluster/check.ts";
 import { formatRegion, readStatus, showStatus } from "../cluster/cluster-status.ts";
 import type { Context } from "../context.ts";
 import { describeError, usageError } from "../failure.ts";
 import { formatTable } from "../terminal/format.ts";
+import { checkAllNamespaces } from "../overview/check-all.ts";
 import { addLeftRegionCommands } from "../overview/left-regions.ts";
 import { addReplaceRegionCommand } from "../overview/replace-region.ts";
 import { showStoreStatus } from "../overview/status.ts";
-import { parseList } from "../arguments/parse.ts";
+import { parseDuration as checkDuration, parseList } from "../arguments/parse.ts";
 import { formatStep } from "../cluster/placement.ts";
 
 interface JsonMembers {
@@ -33,6 +36,10 @@ interface StatusOptions {
   readonly deleted?: true;
 }
 
+interface CheckOptions extends Pick<StatusOptions, "all" | "prefix"> {
+  readonly wait: string;
+}
+
 interface Target {
   readonly region?: string;
   readonly replaces?: string;
@@ -53,7 +60,7 @@ function addStatusCommand(parent: Command, context: Context): Command {
     )
     .option(
       "--check",
-      "exit with 1 if writes fail, and with 6 if another failure would stop them or, with --all, a namespace needs attention",
+      "exit with 1 if writes fail, and with 6 if another failure would stop them, replicas disagree or, with --all, a namespace needs attention",
     )
     .option("--all", "check all namespaces, and print totals and those that need attention")
     .option("--prefix <text>", "with --all: only namespaces with this prefix")
@@ -74,6 +81,25 @@ export function addClusterCommands(program: Command, context: Context): void {
 
   addStatusCommand(cluster, context);
   addStatusCommand(program, context).summary("show the health of a namespace, like cluster status");
+
+  cluster
+    .command("check")
+    .description(
+      "Reads the whole storage of each replica to find damage, and compares the states of the replicas. Exits with 1 if a replica is wrong, or could not be checked.",
+    )
+    .option("--all", "check all namespaces, and print those that are not intact")
+    .option("--prefix <text>", "with --all: only namespaces with this prefix")
+    .option(
+      "--wait <time>",
+      "how long to wait for a replica that is unreachable or behind",
+      checkDuration,
+      "30s",
+    )
+    .action(({ all = false, prefix, wait }: CheckOptions) => {
+      if (all) return checkAllNamespaces(context, prefix, parseDuration(wait));
+      if (prefix !== undefined) throw usageError("--prefix needs --all");
+      return checkOneNamespace(context, parseDuration(wait));
+    });
 
   cluster
     .command("members")

@@ -31,6 +31,11 @@ export class WorkList<Item> {
     return this.#isStopped ? undefined : this.#waiting.next().value;
   }
 
+  /** Shows the progress within an item that takes long. */
+  show(text: string): Promise<void> {
+    return this.#progress.show(`${this.left} left; ${text}`);
+  }
+
   /**
    * Records the result of an item.
    *

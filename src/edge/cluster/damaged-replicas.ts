@@ -1,7 +1,7 @@
 /** Finds the replicas that have reported damaged storage. */
 import type { ClusterWarning } from "../../protocol/cluster-status.ts";
 import type { StatusResult } from "../../protocol/management.ts";
-import type { ReplicaState } from "../metrics/state.ts";
+import type { DescribedMember } from "./describe-members.ts";
 
 /** Returns the cause of a replica's damage; undefined if the replica reports none. */
 export const damageIn = (status: StatusResult | null): string | undefined =>
@@ -15,7 +15,7 @@ export const warnAboutDamage = (id: string, cause: string): ClusterWarning => ({
 
 /** Returns the causes by id: of the damaged members, and of the damaged peers that any member remembers. */
 export const findRecentDamage = (
-  replicas: readonly Pick<ReplicaState, "member" | "metrics" | "damage">[],
+  replicas: readonly (Omit<DescribedMember, "status"> & { readonly damage?: string | undefined })[],
 ): ReadonlyMap<string, string> =>
   new Map([
     ...replicas

@@ -1,47 +1,11 @@
-import type { ReplicaMetrics } from "../../protocol/metrics.ts";
 import type { Deadline } from "../deadline.ts";
 import { damageIn } from "../cluster/damaged-replicas.ts";
 import { isGroupMissing } from "../cluster/deleted-group.ts";
+import { describeMembers } from "../cluster/describe-members.ts";
 import { findUnfinishedCopies } from "../cluster/missing-copies.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { describeReplica } from "../group/calls/status.ts";
-import {
-  fetchMemberStatuses,
-  type MemberWithStatus,
-  type Needed,
-  newestLeader,
-  statusTimeoutMs,
-} from "../group/discovery/members.ts";
+import { newestLeader } from "../group/discovery/members.ts";
 import type { NamespaceState } from "./state.ts";
-
-/** A member with its metrics; null if it did not respond in time. */
-export interface DescribedMember extends MemberWithStatus {
-  readonly metrics: ReplicaMetrics | null;
-}
-
-/** Fetches the status and the metrics of all members, without waking them. */
-export async function describeMembers(
-  group: ReplicaGroupClient,
-  deadline: Deadline,
-  needed?: Needed,
-): Promise<readonly DescribedMember[]> {
-  const metrics = new Map<string, ReplicaMetrics>();
-  const members = await fetchMemberStatuses(
-    group,
-    statusTimeoutMs,
-    async (_, id, call) => {
-      const described = await describeReplica(group, id, call.within(deadline.leftMs));
-      metrics.set(id, described.metrics);
-      return described.status;
-    },
-    needed,
-  );
-  return members.map(({ member, status }) => ({
-    member,
-    status,
-    metrics: metrics.get(member.id) ?? null,
-  }));
-}
 
 /**
  * Asks all replicas of a namespace for their metrics, without waking them.

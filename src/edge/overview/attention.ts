@@ -2,8 +2,10 @@
 import type { ReplicaStatus } from "../../protocol/management.ts";
 import type { Attention, AttentionReason } from "../../protocol/store-status.ts";
 import { countSpareReplicas } from "../../protocol/tolerance.ts";
+import { findRecentDamage } from "../cluster/damaged-replicas.ts";
 import { warnAboutDegraded } from "../cluster/degraded-replicas.ts";
 import { warnAboutLoad } from "../cluster/load.ts";
+import { warnAboutStates } from "../cluster/state-hashes.ts";
 import type { NamespaceState } from "../metrics/state.ts";
 
 export type ReplicasState = Omit<NamespaceState, "lastBackup">;
@@ -36,6 +38,7 @@ export function findAttention(state: ReplicasState): readonly Attention[] {
   return [
     ...checkMajority(state, newest),
     ...damage,
+    ...checkRecentDamage(state),
     ...checkCopies(state),
     ...warnAboutDegraded(state.leader, statuses)
       .slice(0, 1)
@@ -44,6 +47,7 @@ export function findAttention(state: ReplicasState): readonly Attention[] {
       .filter(({ diverged }) => diverged)
       .slice(0, 1)
       .flatMap(({ id }) => because("diverged", `the state of replica ${id} differs`)),
+    ...warnAboutStates(statuses).flatMap(({ detail }) => because("different_states", detail)),
     ...checkStorage(statuses),
     ...warnAboutLoad(statuses)
       .slice(0, 1)
@@ -94,6 +98,13 @@ function checkDamage({ replicas }: ReplicasState): readonly Attention[] {
     damage === undefined ? [] : `replica ${id} in ${region}: ${damage}`,
   );
   return causes.length === 0 ? [] : because("damaged_replica", causes.join("; "));
+}
+
+function checkRecentDamage({ replicas }: ReplicasState): readonly Attention[] {
+  const causes = [...findRecentDamage(replicas)]
+    .filter(([id]) => !replicas.some(({ member }) => member.id === id))
+    .map(([id, cause]) => `replica ${id}: ${cause}`);
+  return causes.length === 0 ? [] : because("recent_damage", causes.join("; "));
 }
 
 function checkCopies({ replicas, unfinishedCopies }: ReplicasState): readonly Attention[] {

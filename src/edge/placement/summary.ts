@@ -15,7 +15,7 @@ import {
 } from "../group/discovery/members.ts";
 import { execute } from "../group/execute.ts";
 import type { Region } from "../group/regions.ts";
-import { type DescribedMember, describeMembers } from "../metrics/fetch-state.ts";
+import { type DescribedMember, describeMembers } from "../cluster/describe-members.ts";
 import { readLeftRegions } from "../namespaces/registry.ts";
 import {
   choosePlacement,

@@ -71,7 +71,10 @@ export const parameters = {
     ...flagParameter("return the number of keys instead of the keys"),
     exceptions: { getStoreStatus: "count the keys of each namespace" },
   },
-  cursor: textParameter("cursor of the previous page; all other parameters must stay the same"),
+  cursor: {
+    ...textParameter("cursor of the previous page; all other parameters must stay the same"),
+    exceptions: { checkCluster: "cursor of the previous response; without it, a new check starts" },
+  },
   deleted: {
     ...flagParameter("accept a deleted namespace, which keeps its replicas"),
     exceptions: {

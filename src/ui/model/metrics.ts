@@ -55,11 +55,13 @@ export function stateOf(samples: readonly Sample[]): NamespaceState {
     const { text } = summarize({ leader: null, asleep: false, replicas }, null);
     return state("bad", "No majority", text);
   }
-  const damaged = replicas.find(({ id }) => valueOf("replica_damaged", id) === 1);
-  if (damaged) return state("bad", "Damaged", `The storage of replica ${damaged.id} is damaged.`);
+  const damaged = replicas.filter(({ id }) => valueOf("replica_damaged", id) === 1).length;
+  const damage = `The storage of ${damaged} of ${replicas.length} replicas is damaged.`;
+  if (up - damaged <= replicas.length / 2) return state("bad", "No majority", damage);
   if (valueOf("has_leader") === 0) {
     return state("warning", "No leader", `${responding}. Writes wait until they elect a leader.`);
   }
+  if (damaged > 0) return state("warning", "Damaged", damage);
   if (up < replicas.length) return state("warning", "Degraded", `${responding}.`);
   const slow = replicas.find(({ id }) => valueOf("replica_degraded", id) === 1);
   if (slow) return state("warning", "Degraded", `Calls to replica ${slow.id} are late or fail.`);

@@ -72,10 +72,10 @@ export function healthOf(
   if (role === "candidate" || role === "preCandidate") {
     return { level: "warning", text: "Asks for votes" };
   }
-  if (
-    status.warnings?.some((each) => each.code === "degraded_replica" && each.replicas.includes(id))
-  )
-    return { level: "warning", text: "Degraded" };
+  const hasWarning = (code: string): boolean =>
+    status.warnings?.some((each) => each.code === code && each.replicas.includes(id)) === true;
+  if (hasWarning("different_states")) return { level: "warning", text: "Replicas disagree" };
+  if (hasWarning("degraded_replica")) return { level: "warning", text: "Degraded" };
   if (faults?.slow?.[id] !== undefined) return { level: "warning", text: "Slowed down" };
   const lag = lagOf(replica, status) ?? 0;
   if (lag >= notableLag) return { level: "warning", text: `${formatNumber(lag)} entries behind` };

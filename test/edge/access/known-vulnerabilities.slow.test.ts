@@ -148,6 +148,7 @@ describe("etcd GHSA-q8m4-xhhv-38mg: members, leases and maintenance need no righ
     ["POST", "/cluster/members", '{"replaces":"1"}'],
     ["DELETE", "/cluster/members/1"],
     ["POST", "/cluster/leader", '{"replica":"1"}'],
+    ["POST", "/cluster/check"],
     ["POST", "/cluster/optimize"],
     ["POST", "/compact"],
     ["PUT", "/history?keep=1h"],

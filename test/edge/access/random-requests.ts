@@ -375,6 +375,7 @@ export class RandomRequests {
       { method: "POST", path: "/cluster/members", body: '{"replaces":"9"}', needs: admin },
       { method: "POST", path: "/cluster/leader", body: '{"replica":"9"}', needs: admin },
       // There is no better region than that of the only replica.
+      { method: "POST", path: "/cluster/check", needs: admin },
       { method: "POST", path: "/cluster/optimize", needs: admin },
       { method: "POST", path: "/cluster/rebuild", body: rebuildBody, needs: admin },
       { method: "POST", path: "/compact", needs: admin },

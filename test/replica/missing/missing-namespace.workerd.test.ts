@@ -111,6 +111,7 @@ const samples: Readonly<Record<string, readonly Sample[]>> = {
   getMembers: [{ expected: "404 namespace_not_found" }],
   addMember: [{ body: { region: "weur" }, expected: "404 namespace_not_found" }],
   removeMember: [{ expected: "404 namespace_not_found" }],
+  checkCluster: [{ expected: "404 namespace_not_found" }],
   optimizeCluster: [{ expected: "404 namespace_not_found" }],
   rebuild: [
     {

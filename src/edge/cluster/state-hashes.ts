@@ -1,0 +1,64 @@
+/**
+ * Compares the state hashes that replicas report (docs/internals/raft-rules.md, I2). The comparison blames no replica,
+ * because a majority can consist of one wrong replica and its copies.
+ */
+import type { CheckedReplica, CheckProgress } from "../../protocol/check.ts";
+import type { ClusterWarning } from "../../protocol/cluster-status.ts";
+import type { ReplicaStatus } from "../../protocol/management.ts";
+
+/** Hashes are comparable at the same log index, if they have the same formula. */
+const placeOf = (index: number, hash: string): string => `${index} ${/^\d+\./.exec(hash)?.[0]}`;
+
+/** Warns of replicas that serve different states at the same log index. */
+export function warnAboutStates(statuses: readonly ReplicaStatus[]): readonly ClusterWarning[] {
+  const comparable = Map.groupBy(
+    statuses.filter(({ diverged }) => !diverged),
+    ({ epoch, lastApplied, stateHash }) => `${epoch} ${placeOf(lastApplied, stateHash)}`,
+  );
+  const group = [...comparable.values()].find((all) =>
+    all.some(({ stateHash }) => stateHash !== all[0]!.stateHash),
+  );
+  if (group === undefined) return [];
+  const hashes = group.map(({ id, stateHash }) => `${stateHash} at replica ${id}`).join(", ");
+  const detail = `the state hashes at log entry ${group[0]!.lastApplied} differ: ${hashes}`;
+  return [{ code: "different_states", replicas: group.map(({ id }) => id), detail }];
+}
+
+/** The hashes that replicas report to a check, each at its own time. */
+export class ReportedHashes {
+  readonly #fromIndex: number;
+  readonly #places = new Map<
+    string,
+    { readonly index: number; readonly byId: Map<string, string> }
+  >();
+
+  /** @param fromIndex the start of the check. Earlier hashes say nothing about the present states. */
+  constructor(fromIndex: number) {
+    this.#fromIndex = fromIndex;
+  }
+
+  add(id: string, hashes: CheckProgress["hashes"]): void {
+    for (const [index, hash] of hashes) {
+      if (index < this.#fromIndex) continue;
+      const place = placeOf(index, hash);
+      const byId = this.#places.get(place)?.byId ?? new Map<string, string>();
+      this.#places.set(place, { index, byId: byId.set(id, hash) });
+    }
+  }
+
+  /** Returns the replicas with their results; null if they have no log index in common yet. */
+  compare(replicas: readonly CheckedReplica[]): readonly CheckedReplica[] | null {
+    const newest = [...this.#places.values()]
+      .toSorted((a, b) => b.index - a.index)
+      .find(({ byId }) => replicas.every(({ id }) => byId.has(id)));
+    if (newest === undefined) return null;
+    const { index, byId } = newest;
+    if (new Set(byId.values()).size === 1)
+      return replicas.map((each) => ({ ...each, result: "intact" }));
+    return replicas.map((each) => ({
+      ...each,
+      result: "different",
+      cause: `its state hash at log entry ${index} is ${byId.get(each.id)}`,
+    }));
+  }
+}

@@ -1,0 +1,50 @@
+import type { PlatformMutant } from "./platform-mutants.ts";
+
+/** Errors in the check of all replicas (I1 to I3). */
+export const checkMutants: readonly PlatformMutant[] = [
+  {
+    name: "check-passes-unchecked",
+    what: "a check passes although a replica was not checked",
+    in: "continueCheck",
+    find: 'replicas.every(({ result }) => result === "intact")',
+    replace: "!replicas.some(isWrong)",
+    caughtBy: "test/edge/api/check.slow.test.ts",
+    named: "older release does not pass",
+  },
+  {
+    name: "check-forgets-finding",
+    what: "a check forgets a finding when its replica is repaired",
+    in: "applyStatuses",
+    find: "isWrong(replica)",
+    replace: "false",
+    caughtBy: "test/edge/api/check.slow.test.ts",
+    named: "finding outlasts",
+  },
+  {
+    name: "check-compares-old-hashes",
+    what: "a check compares hashes from before its start",
+    in: "ReportedHashes.add",
+    find: "index < this.#fromIndex",
+    replace: "false",
+    caughtBy: "test/edge/api/check.slow.test.ts",
+    named: "from before the check",
+  },
+  {
+    name: "check-scans-at-once",
+    what: "one call scans without a limit in bytes",
+    in: "Checks.#scan",
+    find: "scan.bytes < endBytes",
+    replace: "true",
+    caughtBy: "test/service/status/check.slow.test.ts",
+    named: "bounded calls",
+  },
+  {
+    name: "check-keeps-abandoned-scan",
+    what: "an abandoned scan stays open",
+    in: "Checks.closeIdle",
+    find: "> viewIdleTimeoutMs",
+    replace: "> Infinity",
+    caughtBy: "test/service/status/check.slow.test.ts",
+    named: "bounded calls",
+  },
+];
