@@ -18,6 +18,21 @@ import { healingMs, startMs } from "./time.ts";
 
 const linkFaults: readonly LinkFault[] = ["request", "response", "error", "limit"];
 
+/** Returns an SQL expression for a blob with another byte in its middle. */
+const changed = (blob: string): string =>
+  `CAST(substr(${blob}, 1, length(${blob}) / 2) || x'a5' || substr(${blob}, length(${blob}) / 2 + 2) AS BLOB)`;
+
+/** No client may see any of this damage. Lost keys are left out, because reads miss them until the next scan. */
+const damages: readonly string[] = [
+  "DROP TABLE machine",
+  "DROP TABLE blocks",
+  "DELETE FROM meta WHERE name = 'schema_version'",
+  "UPDATE machine SET revision = revision + 1",
+  "UPDATE log SET entries = substr(entries, 2)",
+  `UPDATE log SET entries = ${changed("entries")}`,
+  `UPDATE blocks SET part_0 = ${changed("part_0")}`,
+];
+
 type Kind = Degradation["options"]["kind"];
 
 /** The degrees range from harmless to worse than any timeout. */
@@ -193,15 +208,18 @@ export class Faults {
       );
   }
 
-  /** Wipes the disk of a replica, if this walk may do so now. */
+  /** Wipes or damages the disk of a replica, if this walk may do so now. */
   wipe(): void {
-    const { dice, group, history } = this.#scene;
+    const { dice, group, history, plan } = this.#scene;
     const { joined } = group;
     if (!this.#mayWipe || joined.length === 0) return;
     const object = dice.pick(joined);
-    this.#note(`${object.name} loses its disk`);
-    history.count("lost disks");
-    object.wipe();
+    if (plan.damagesDisk) this.#damage(object);
+    else {
+      this.#note(`${object.name} loses its disk`);
+      history.count("lost disks");
+      object.wipe();
+    }
     this.#loss = { object, rows: object.counts.rows };
   }
 
@@ -245,6 +263,17 @@ export class Faults {
         history.isCalm(sinceMs, nowMs) &&
         history.clusterChanges.every(({ endedMs }) => endedMs < sinceMs))
     );
+  }
+
+  #damage(object: SimulatedObject): void {
+    const { dice, history } = this.#scene;
+    const statement = dice.pick(damages);
+    this.#note(`${object.name} is damaged: ${statement}`);
+    // The crash may lose the tables of a replica that has just joined.
+    object.restart();
+    if (!object.hasMeta("group")) return;
+    history.count("damaged disks");
+    object.damage(statement);
   }
 
   #crash(object: SimulatedObject): void {

@@ -63,8 +63,12 @@ export class GroupView {
     const { links } = this.#world;
     const groups = quorumGroupsOf(this.configuration);
     const healthy = this.joined.filter(
-      ({ fate, disk, region }) =>
-        fate === null && !this.degraded.has(region) && disk.slowMs === 0 && !disk.isFailing,
+      ({ fate, disk, region, isDamaged }) =>
+        !isDamaged &&
+        fate === null &&
+        !this.degraded.has(region) &&
+        disk.slowMs === 0 &&
+        !disk.isFailing,
     );
     const isQuorum = (chosen: readonly SimulatedObject[]): boolean =>
       groups.every((voters) => {
@@ -108,7 +112,9 @@ export class GroupView {
   /** True if the voters outside a region are a majority that has its data, and no change of the members is under way. */
   survivesLossOf(region: Region): boolean {
     const { voters, learners, outgoing } = this.configuration;
-    const others = new Set(this.joined.filter((object) => object.region !== region).map(idOf));
+    const others = new Set(
+      this.joined.filter((object) => object.region !== region && !object.isDamaged).map(idOf),
+    );
     return (
       learners.length + outgoing.length === 0 &&
       voters.filter(({ id }) => others.has(id)).length > voters.length / 2

@@ -54,6 +54,8 @@ export interface Plan {
   readonly rebuildPercent: number;
   /** True if a replica may lose its disk. A group tolerates that once. */
   readonly mayLoseDisk: boolean;
+  /** True if that disk is damaged instead of wiped. */
+  readonly damagesDisk: boolean;
   /** The share of actions that come from a new client and a new isolate, in a far region or without a location. */
   readonly newcomerPercent: number;
   /** True if the walk begins with more writes than the dedup window holds, so that the floor 0 has expired. */
@@ -113,6 +115,7 @@ export function drawPlan(dice: Dice, seed: number, batchers: BatcherMode): Plan 
     outagePercent: (isSparse ? 8 : 15) * (hasLinksAndNoise ? 1.5 : 1),
     rebuildPercent: isSparse ? 0 : dice.pick([0, 0, 25]),
     mayLoseDisk: dice.chance(45),
+    damagesDisk: seed > lastNamedSeed && seed % 7 < 4,
     newcomerPercent: seed > lastNamedSeed ? dice.pick([10, 30, 30, 70]) : 0,
     isBeyondWindow: seed > lastNamedSeed && !isSparse && dice.chance(50),
   };

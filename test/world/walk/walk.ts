@@ -100,7 +100,9 @@ export class Walk {
       history.find("exception", String((error as Error).stack));
     }
     for (const line of world.errors)
-      if (!line.includes("HAS LOST ITS STORAGE")) history.find("error", line.slice(0, 900));
+      // The world itself fails if an undamaged replica reports damage.
+      if (!/HAS LOST ITS STORAGE|HAS DAMAGED STORAGE|IS DAMAGED/.test(line))
+        history.find("error", line.slice(0, 900));
     return { seed: this.#seed, findings: history.findings, counts: history.counts };
   }
 
