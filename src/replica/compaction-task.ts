@@ -129,6 +129,7 @@ export class CompactionTask implements SlowTask {
   #runSlice(): boolean {
     const { state } = this.#ports.storage;
     if (this.erasure.runningSinceMs !== null && this.erasure.runSlice()) return true;
+    if (this.erasure.checkSome()) return true;
     return state.needsCompaction && state.compactSome();
   }
 
@@ -145,6 +146,7 @@ export class CompactionTask implements SlowTask {
   }
 
   get #hasWork(): boolean {
+    if (this.erasure.isChecking) return true;
     return this.erasure.runningSinceMs !== null || this.#ports.storage.state.needsCompaction;
   }
 }

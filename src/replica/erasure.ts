@@ -6,6 +6,9 @@
  * covers all entries that were applied when it reached the stage "tables", or the stage "downloads" if later entries have
  * left uploads to wait for. Each replica erases on its own: nothing here is replicated, and the group need not be awake.
  * A replica that receives old data late erases it sooner.
+ *
+ * A check of the key sum follows each erasure, whose merges have rewritten the keys (docs/internals/raft-rules.md, V7). It
+ * never delays an erasure: a restart or the next run ends it.
  */
 
 import { assert } from "../assert.ts";
@@ -19,6 +22,7 @@ import type { Driver } from "./driver.ts";
 import { readMeta, writeMeta } from "./object/meta.ts";
 import type { Clock, SqlDatabase } from "./ports.ts";
 import type { DurableStorage } from "./storage/storage.ts";
+import { StorageScan, verifyKeySum } from "./storage/verification.ts";
 
 const hourMs = 3_600_000;
 
@@ -77,6 +81,7 @@ export class Erasure {
   /** Null until it is needed. */
   #loaded: ErasureState | null = null;
   #knownSnapshots = 0;
+  #check: StorageScan | null = null;
 
   constructor(ports: ErasurePorts) {
     this.#ports = ports;
@@ -186,7 +191,20 @@ export class Erasure {
     }
   }
 
+  get isChecking(): boolean {
+    return this.#check !== null;
+  }
+
+  /** Does one slice of the check that follows a run. Returns false if there is none. */
+  checkSome(): boolean {
+    if (this.#check === null) return false;
+    if (this.#check.runSlice()) this.#check = null;
+    return true;
+  }
+
   #begin(waitMs: number): void {
+    this.#check?.close();
+    this.#check = null;
     const sinceMs = this.#ports.clock.wallMs();
     const { index } = this.#ports.storage.log.last;
     const run = { sinceMs, forcedMs: sinceMs + waitMs, index, changesIndex: 0 };
@@ -267,6 +285,7 @@ export class Erasure {
       "an erasure must not end with its entries in the log",
     );
     this.#save({ ...(run.isIncomplete !== true && { erasedIndex: run.index }), run: null });
+    this.#check = new StorageScan(verifyKeySum(storage.state));
     return true;
   }
 
