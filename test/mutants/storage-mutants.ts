@@ -6,9 +6,9 @@ export const storageMutants: readonly Mutant[] = [
     name: "checkpoint-in-two-transactions",
     what: "a checkpoint writes the keys and their applied index in two transactions",
     in: "StoredState.checkpoint",
-    find: "this.machine.checkpoint();",
+    find: "this.machine.checkpoint(this.generations.checkpointSums());",
     replace: `void Promise.resolve()
-      .then(() => this.machine.checkpoint())
+      .then(() => this.machine.checkpoint(this.generations.checkpointSums()))
       .catch(() => {});`,
   },
   {

@@ -1,6 +1,7 @@
 import { batcherMutants } from "./batcher-mutants.ts";
 import { cacheMutants } from "./cache-mutants.ts";
 import { clientFloorMutants } from "./client-floor-mutants.ts";
+import { checksumMutants } from "./checksum-mutants.ts";
 import { compactionMutants } from "./compaction-mutants.ts";
 import { checkMutants } from "./check-mutants.ts";
 import { newTenantMutants } from "./new-tenant-mutants.ts";
@@ -26,6 +27,7 @@ import { snapshotMutants } from "./snapshot-mutants.ts";
 export const testedMutants: readonly PlatformMutant[] = [
   ...platformMutants,
   ...recoveryMutants,
+  ...checksumMutants,
   ...compactionMutants,
   ...snapshotMutants,
   ...lazyExpiryPlatformMutants,

@@ -9,6 +9,7 @@ import { asIndex } from "../../raft/types.ts";
 import type { SqlDatabase } from "../ports.ts";
 import { fromStoredJson } from "./damage.ts";
 import { verifyBlocks } from "./lsm/blocks.ts";
+import { deployedLimits } from "./lsm/tree.ts";
 import type { StoredState } from "./state.ts";
 import { type Generation, storedBytesOf } from "./tables/generation.ts";
 import type { GenerationView } from "./tables/generations.ts";
@@ -20,7 +21,7 @@ import { applyBatchesAfter } from "./tables/machine.ts";
 type Steps = Generator<number, void, undefined>;
 
 /** A slice ends once it has read so many bytes, and a step reads about as many at most. */
-export const scanLimits = { sliceBytes: 256 * 1024 };
+const sliceBytes = (): number => 4 * deployedLimits.blockBytes;
 
 /** The lookup of a single row counts as so many bytes. */
 const lookupBytes = 512;
@@ -40,7 +41,7 @@ export class StorageScan {
    * @throws DamagedStorage
    */
   runSlice(): boolean {
-    for (const end = this.bytes + scanLimits.sliceBytes; this.bytes < end;) {
+    for (const end = this.bytes + sliceBytes(); this.bytes < end;) {
       const step = this.#steps.next();
       if (step.done === true) return true;
       this.bytes += step.value;
@@ -110,7 +111,7 @@ function readKeys(
     if (isLong && readsValues) generation.at(revision).get(key);
     rows.push([key, row]);
     bytes += key.length + storedBytesOf(row, isLong && !readsValues ? 0 : row.size);
-    if (bytes >= scanLimits.sliceBytes) return { rows, end: key, bytes };
+    if (bytes >= sliceBytes()) return { rows, end: key, bytes };
   }
   return { rows, end: null, bytes };
 }
@@ -131,7 +132,7 @@ function* verifyLog(log: SqlLog): Steps {
   for (let after = 0; ;) {
     const [from, to] = [Math.max(after, log.base.index) + 1, Math.min(end, log.last.index)];
     if (from > to) return;
-    const entries = log.slice(asIndex(from), asIndex(to), scanLimits.sliceBytes);
+    const entries = log.slice(asIndex(from), asIndex(to), sliceBytes());
     after = entries.at(-1)!.index;
     yield entries.reduce((sum, { data }) => sum + data.byteLength, 0);
   }

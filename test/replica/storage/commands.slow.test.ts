@@ -136,7 +136,7 @@ class Replica {
 
   /** Continues a scan, which stays open through all other steps and must find no damage. */
   scanSome(): void {
-    for (let slices = 0; slices < 8; slices++)
+    for (let slices = 0; slices < 4; slices++)
       if ((this.#scan ??= this.storage.openScan()).runSlice()) this.#scan = null;
   }
 

@@ -1,9 +1,8 @@
 import type { Random } from "../../../src/raft/random.ts";
 import { deployedLimits } from "../../../src/replica/storage/lsm/tree.ts";
 import { checkpointLimits } from "../../../src/replica/storage/state.ts";
-import { scanLimits } from "../../../src/replica/storage/verification.ts";
 
-const usual = [{ ...deployedLimits }, { ...checkpointLimits }, { ...scanLimits }] as const;
+const usual = [{ ...deployedLimits }, { ...checkpointLimits }] as const;
 
 /** Sets the limits of all replicas, so that small states have frequent checkpoints and several levels. */
 export function drawStorageLimits(random: Random): void {
@@ -24,11 +23,9 @@ export function drawStorageLimits(random: Random): void {
     memtableBytes: pick([0, 3000, 2_000_000]),
     minGarbageBytes: pick([0, 10_000, 500_000]),
   });
-  scanLimits.sliceBytes = deployedLimits.blockBytes;
 }
 
 export function resetStorageLimits(): void {
   Object.assign(deployedLimits, usual[0]);
   Object.assign(checkpointLimits, usual[1]);
-  Object.assign(scanLimits, usual[2]);
 }

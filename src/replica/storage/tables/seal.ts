@@ -107,7 +107,7 @@ const withLongestHeader = (array: Uint8Array): Uint8Array =>
 type Column = "records" | "changes";
 
 /** Verifies the checksum of a column. Returns false if the column has none. */
-function verify(row: Counters, column: Column, bytes: Uint8Array): boolean {
+function verifyColumn(row: Counters, column: Column, bytes: Uint8Array): boolean {
   const seal = readSeal(row);
   if (seal === null || (column === "changes" && bytes[0] !== longestHeader)) return false;
   expectIntact(seal[column] === checksumOf(bytes), `a checkpoint has wrong ${column}`);
@@ -115,13 +115,13 @@ function verify(row: Counters, column: Column, bytes: Uint8Array): boolean {
 }
 
 export function decodeColumn<Item>(row: Counters, column: Column, data: ArrayBuffer): Item[] {
-  verify(row, column, new Uint8Array(data));
+  verifyColumn(row, column, new Uint8Array(data));
   return fromStored(data);
 }
 
 /** Returns the bytes of a column for another row or replica. Without a checksum they must at least be decodable. */
 export function copyColumn(row: Counters, column: Column, data: ArrayBuffer): Uint8Array {
   const bytes = new Uint8Array(data);
-  if (!verify(row, column, bytes)) fromStored(bytes);
+  if (!verifyColumn(row, column, bytes)) fromStored(bytes);
   return bytes;
 }
