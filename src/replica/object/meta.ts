@@ -4,7 +4,7 @@
  * `stateMeta` are deleted together by `deleteStateMeta`; the others describe the replica itself, and stay.
  */
 import type { SqlDatabase } from "../ports.ts";
-import { fromStoredJson } from "../storage/damage.ts";
+import { fromStoredJson } from "./damage.ts";
 
 /** The meta rows about the log and the state. */
 const stateMeta = [

@@ -7,7 +7,7 @@
 import { logError } from "../../protocol/error-log.ts";
 import type { DamageFinding } from "../../protocol/peer.ts";
 import type { Clock, SqlDatabase } from "../ports.ts";
-import { isDamage } from "../storage/damage.ts";
+import { isDamage } from "./damage.ts";
 import { deleteMeta, readMeta, writeMeta } from "./meta.ts";
 
 /** Without version metadata a replica cannot see a deployment, so a finding expires after this time, in ms. */

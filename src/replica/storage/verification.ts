@@ -7,7 +7,7 @@
 import { type KeyRange, nextKey } from "../../kv/key-range.ts";
 import { asIndex } from "../../raft/types.ts";
 import type { SqlDatabase } from "../ports.ts";
-import { fromStoredJson } from "./damage.ts";
+import { fromStoredJson } from "../object/damage.ts";
 import { verifyBlocks } from "./lsm/blocks.ts";
 import { deployedLimits } from "./lsm/tree.ts";
 import type { StoredState } from "./state.ts";

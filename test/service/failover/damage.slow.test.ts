@@ -3,7 +3,7 @@ import { afterEach, expect, test, vi } from "vitest";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import type { RetireRequest } from "../../../src/protocol/management.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
-import { DamagedStorage } from "../../../src/replica/storage/damage.ts";
+import { DamagedStorage } from "../../../src/replica/object/damage.ts";
 import { Disk } from "../../world/disk.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import type { SimulatedObject } from "../../world/object.ts";

@@ -11,7 +11,7 @@
 import { assert } from "../../../assert.ts";
 import type { SqlDatabase } from "../../ports.ts";
 import { checksumOfText } from "../checksum.ts";
-import { expectRow } from "../damage.ts";
+import { expectRow } from "../../object/damage.ts";
 import {
   type Entries,
   EntriesWriter,

@@ -12,7 +12,7 @@
 
 import { assert } from "../../../assert.ts";
 import { checksumOf } from "../checksum.ts";
-import { expectIntact } from "../damage.ts";
+import { expectIntact } from "../../object/damage.ts";
 
 /**
  * The name of an entry: text of the characters U+0000 to U+00FF, one for each byte, so that

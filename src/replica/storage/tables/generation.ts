@@ -15,7 +15,7 @@ import type { KvTable, Row, RowMetadata, SortOrder } from "../../../kv/table.ts"
 import { toBorrowedBytes } from "../../../protocol/codec.ts";
 import type { KeyedRow, SqlDatabase } from "../../ports.ts";
 import { checksumOf } from "../checksum.ts";
-import { expectIntact, fromStored } from "../damage.ts";
+import { expectIntact, fromStored } from "../../object/damage.ts";
 import { type LegacyLevel, LsmTree, deployedLimits, newest } from "../lsm/tree.ts";
 import { KeySum } from "./key-sum.ts";
 import type { LongValues } from "./long-values.ts";

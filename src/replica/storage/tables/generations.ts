@@ -27,7 +27,7 @@
 
 import { assert } from "../../../assert.ts";
 import type { SqlDatabase } from "../../ports.ts";
-import { expectIntact } from "../damage.ts";
+import { expectIntact } from "../../object/damage.ts";
 import type { LegacyLevel } from "../lsm/tree.ts";
 import { Generation, type LegacyGeneration } from "./generation.ts";
 import type { KeySum } from "./key-sum.ts";

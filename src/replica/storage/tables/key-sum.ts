@@ -8,7 +8,7 @@
  */
 import { compareKeys, type KeyRange, nextKey } from "../../../kv/key-range.ts";
 import { checksumOfText } from "../checksum.ts";
-import { expectIntact } from "../damage.ts";
+import { expectIntact } from "../../object/damage.ts";
 
 interface Revised {
   readonly modRevision: number;

@@ -10,7 +10,7 @@
 
 import type { SqlDatabase } from "../../ports.ts";
 import { readMeta, writeMeta } from "../../object/meta.ts";
-import { expectRow } from "../damage.ts";
+import { expectRow } from "../../object/damage.ts";
 
 /** The free rows that wait for later values: enough for the values that a checkpoint writes. */
 const maxReusableRows = 256;

@@ -12,7 +12,7 @@ import { type KeyRange, prefixRange } from "../../../kv/key-range.ts";
 import type { SortOrder } from "../../../kv/table.ts";
 import { toBytes } from "../../../protocol/codec.ts";
 import type { SqlDatabase } from "../../ports.ts";
-import { fromStored } from "../damage.ts";
+import { fromStored } from "../../object/damage.ts";
 import { type LegacyLevel, LsmTree } from "../lsm/tree.ts";
 import { takeFirst } from "./paging.ts";
 

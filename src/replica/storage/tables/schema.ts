@@ -8,7 +8,7 @@
  */
 
 import type { SqlDatabase } from "../../ports.ts";
-import { expectIntact } from "../damage.ts";
+import { expectIntact } from "../../object/damage.ts";
 import { Blocks } from "../lsm/blocks.ts";
 import { LongValues } from "./long-values.ts";
 import { readMeta, writeMeta } from "../../object/meta.ts";

@@ -11,7 +11,7 @@
 import type { MachineState } from "../../../kv/state-machine.ts";
 import { joinArrays, toBytes } from "../../../protocol/codec.ts";
 import { checksumOf, checksumOfText } from "../checksum.ts";
-import { expectIntact, fromStored } from "../damage.ts";
+import { expectIntact, fromStored } from "../../object/damage.ts";
 import type { ApplyBatch } from "../snapshots/chunk.ts";
 
 /** The key sums of the present and of the staged keys; null for an unknown one. */
