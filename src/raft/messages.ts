@@ -33,6 +33,12 @@ interface Header {
   readonly term: Term;
 }
 
+/** The header of the messages that pass on a state or its digest. */
+export interface StateHeader extends Header {
+  /** The sources of the sender's state, while it is a copy (A14). Release 0.7 ignores them. */
+  readonly copiedFrom?: readonly NodeId[];
+}
+
 /** Asks whether the sender could win an election, without changing any term (thesis, 9.6). */
 export interface PreVoteRequest extends Header {
   readonly type: "preVoteRequest";
@@ -73,7 +79,7 @@ export interface RequestVoteResponse extends Header {
 }
 
 /** Replicates entries. Without entries it is a heartbeat, a probe or a ReadIndex round. */
-export interface AppendEntriesRequest extends Header {
+export interface AppendEntriesRequest extends StateHeader {
   readonly type: "appendEntriesRequest";
   /**
    * The entry before `entries`. The follower rejects the request if its log does not contain it.
@@ -97,7 +103,7 @@ export interface AppendEntriesRequest extends Header {
   readonly sleep?: true;
 }
 
-export interface AppendEntriesResponse extends Header {
+export interface AppendEntriesResponse extends StateHeader {
   readonly type: "appendEntriesResponse";
   readonly round: number;
   /** The sender is quiescent. Replicas that do not know the quiesce flag never set this. */
@@ -132,7 +138,7 @@ export type AppendEntriesResult =
  * One chunk of a snapshot, for a follower that needs entries which the leader's log has dropped
  * (paper, 7), or whose state has diverged. At most one chunk is in flight to each follower.
  */
-export interface InstallSnapshotRequest extends Header {
+export interface InstallSnapshotRequest extends StateHeader {
   readonly type: "installSnapshotRequest";
   /** The last entry that the snapshot includes. */
   readonly snapshot: EntryId;

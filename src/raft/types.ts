@@ -150,6 +150,16 @@ export interface AuditRecord {
    * lower number are outdated.
    */
   readonly changes: number;
+  /** Set while the state is a copy that no verdict has confirmed. Release 0.7 ignores it. */
+  readonly copy?: CopyRecord;
+}
+
+/** The origin of a state that a replica has not computed by itself from the beginning. */
+export interface CopyRecord {
+  /** The leaders that sent the snapshot or the entries, and the sources of their own states. */
+  readonly sources: readonly NodeId[];
+  /** The last entry that was copied. A verdict at an earlier index does not confirm the copy. */
+  readonly index: LogIndex;
 }
 
 export type Role = "follower" | "preCandidate" | "candidate" | "leader";

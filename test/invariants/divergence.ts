@@ -16,11 +16,24 @@ const forbidden: ReadonlySet<Message["type"]> = new Set([
   "installSnapshotRequest",
 ]);
 
+/**
+ * True if a leader may leave a wrong state to an operator (A17): it reports that it cannot decide,
+ * and the correct voters are a quorum only with copies.
+ */
+export function needsOperator(leader: Raft, correct: readonly Raft[]): boolean {
+  const originals = correct.filter(({ audit }) => audit.provenance.copiedFrom === undefined);
+  const isOriginal = (voter: NodeId): boolean =>
+    originals.some(({ config }) => config.id === voter);
+  return leader.isUndecided && !isQuorum(leader.log.configuration, isOriginal);
+}
+
 /** The digests that others have reported during a term. */
 interface Told {
   readonly term: number;
   readonly at: Map<LogIndex, Map<NodeId, Digest>>;
   readonly changes: Map<NodeId, number>;
+  /** Whether each replica has reported that its state is a copy. */
+  readonly isCopy: Map<NodeId, boolean>;
 }
 
 /**
@@ -72,7 +85,9 @@ export class DivergenceInvariants {
     if (diverged !== undefined || changes > known)
       for (const said of told.at.values()) said.delete(from);
     if (diverged !== undefined) return;
-    if (digest !== undefined) this.#hears(step, from, digest);
+    if (digest === undefined) return;
+    told.isCopy.set(from, message.copiedFrom !== undefined);
+    this.#hears(step, from, digest);
   }
 
   /** It is not the leader, does not campaign, and sends no snapshot. */
@@ -85,9 +100,9 @@ export class DivergenceInvariants {
     check(output.reads.length === 0, "divergence", () => `${id} has diverged and serves reads`);
   }
 
-  /** A leader steps down once a majority has reported another digest than its own. */
+  /** A leader steps down once a majority without copies has reported another digest than its own. */
   #hears({ replica: { id, raft }, before }: Step, from: NodeId, digest: Digest): void {
-    const told = this.#toldAt(raft).at;
+    const { at: told, isCopy } = this.#toldAt(raft);
     const at = told.get(digest.index) ?? new Map<NodeId, Digest>();
     told.set(digest.index, at.set(from, digest));
     if (raft.role !== "leader") return;
@@ -97,7 +112,10 @@ export class DivergenceInvariants {
       const said = told.get(own.index) ?? new Map<NodeId, Digest>();
       for (const { hash, formula } of said.values()) {
         if (hash === own.hash || formula !== own.formula) continue;
-        const isWrong = isQuorum(configuration, (voter) => said.get(voter)?.hash === hash);
+        const isWrong = isQuorum(
+          configuration,
+          (voter) => said.get(voter)?.hash === hash && isCopy.get(voter) !== true,
+        );
         check(!isWrong, "divergence", () => {
           return `${id} leads on, with ${own.hash} at ${own.index} where a majority has another`;
         });
@@ -108,7 +126,7 @@ export class DivergenceInvariants {
   #toldAt(raft: Raft): Told {
     let told = this.#told.get(raft);
     if (told?.term !== raft.term) {
-      told = { term: raft.term, at: new Map(), changes: new Map() };
+      told = { term: raft.term, at: new Map(), changes: new Map(), isCopy: new Map() };
       this.#told.set(raft, told);
     }
     return told;

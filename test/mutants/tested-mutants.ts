@@ -15,6 +15,7 @@ import { idempotencyMutants } from "./idempotency-mutants.ts";
 import { loadMutants } from "./load-mutants.ts";
 import { lazyExpiryPlatformMutants } from "./lazy-expiry-mutants.ts";
 import { lockQueueMutants } from "./lock-queue-mutants.ts";
+import { opinionMutants } from "./opinion-mutants.ts";
 import { outcomeMutants } from "./outcome-mutants.ts";
 import { placementMutants } from "./placement-mutants.ts";
 import { type PlatformMutant, platformMutants } from "./platform-mutants.ts";
@@ -35,6 +36,7 @@ export const testedMutants: readonly PlatformMutant[] = [
   ...revocationMutants,
   ...restoreMutants,
   ...rareMutants,
+  ...opinionMutants,
   ...outcomeMutants,
   ...clientFloorMutants,
   ...lockQueueMutants,

@@ -222,7 +222,7 @@ describe("a follower in term 2 with the log 1/1..2/5 of which 2 are committed", 
     expect(n1.receive(chunk(1))).toEqual(["persist #2 chunk 1", answered(1, "stored")]);
     expect(n1.raft.log).toMatchObject({ base: { index: 0 }, last: { index: 5 } });
     expect(n1.receive(chunk(2, last))).toEqual([
-      "persist #3 chunk 2, install 2/9",
+      "persist #3 chunk 2, install 2/9, audit nothing copy of n2",
       answered(2, "match 9"),
     ]);
     const id = { term: 2, index: 9 };
@@ -335,7 +335,7 @@ describe("a follower in term 2 with the log 1/1..2/5 of which 2 are committed", 
     expect(n1.receive(chunk(2, last))).toEqual([]);
     n1.finishApplying();
     expect(n1.receive(chunk(2, last))).toEqual([
-      "persist #3 chunk 2, install 2/9",
+      "persist #3 chunk 2, install 2/9, audit nothing copy of n2",
       answered(2, "match 9"),
     ]);
   });

@@ -99,6 +99,20 @@ describe("A driver", () => {
     ]);
   });
 
+  test("[A17] reports a difference without a verdict once, and continues to lead", async () => {
+    const bench = new DriverHarness({ entriesPerConsistencyCheck: 1 });
+    await bench.lead();
+    const { term, audit } = bench.driver.raft;
+    const digest = audit.digests.at(-1)!;
+    const result = { type: "accepted", matchIndex: digest.index } as const;
+    const response = { type: "appendEntriesResponse", to: "1", term, round: 0, result } as const;
+    const copy = { ...response, from: "2", digest, copiedFrom: ["1"] };
+    const other = { ...response, from: "3", digest: { ...digest, hash: "2.other" } };
+    for (const each of [copy, other, copy, other]) bench.driver.receiveResponse([each]);
+    expect(bench.counters.divergences).toBe(1);
+    expect(bench.driver.raft.role).toBe("leader");
+  });
+
   test("[A10] continues from the snapshot that repairs its state, and applies the entries after it", async () => {
     const bench = follower();
     const right = bench.driver.machine.state;

@@ -543,6 +543,7 @@ export class World {
 
 /**
  * A corrupted state has spread before it was found, or removed voters have left no correct
- * majority. A group cannot detect that, so it is no violation, and nothing more can be checked.
+ * majority, or that majority consists of copies (A17). A group cannot repair that,
+ * so it is no violation, and nothing more can be checked.
  */
 export class UnrecoverableRun extends Error {}

@@ -10,6 +10,7 @@ import { Random } from "../../src/raft/random.ts";
 import { type NodeId, asIndex } from "../../src/raft/types.ts";
 import { TestCluster } from "./cluster.ts";
 import { check } from "../invariants/check.ts";
+import { needsOperator } from "../invariants/divergence.ts";
 import { Invariants } from "../invariants/invariants.ts";
 import { foundedBy } from "./members.ts";
 import { Requests, dataOf } from "./requests.ts";
@@ -116,7 +117,10 @@ export class RandomWalk {
     // The digests of a quiescent write are compared at the next one (A1).
     if (mayBeQuiet && this.#isAnyWrong) write();
     const isSteady = mayFall || cluster.leaders[0]?.raft.term === term;
-    check(this.#isCalm() && isSteady && !this.#isAnyWrong, "calm", () => this.#state());
+    check(this.#isCalm() && isSteady, "calm", () => this.#state());
+    const correct = this.#replicas.flatMap((each) => (each.stateHash === "good" ? each.raft : []));
+    const isSettled = !this.#isAnyWrong || needsOperator(cluster.leaders[0]!.raft, correct);
+    check(isSettled, "calm", () => this.#state());
     this.#requests.checkCommitted();
     this.#invariants.commits.quorumHoldsCommitted();
   }

@@ -64,6 +64,8 @@ export class TestReplica implements Incarnation {
    */
   digestEvery = Number.POSITIVE_INFINITY;
   stateHash = "good";
+  /** The hash after a snapshot, which has the correct state unless a test says otherwise. */
+  snapshotHash = (): string => "good";
   /** The hashes before each snapshot, which a crash may restore. */
   #replaced: { readonly batch: number; readonly hash: string }[] = [];
   /** Skips describing the outputs, for speed. */
@@ -248,9 +250,8 @@ export class TestReplica implements Incarnation {
     for (const each of output.sendNow) this.#surroundings.send(each);
     if (output.persist !== null) this.storage.persist(output.persist);
     if ((output.persist?.install ?? output.persist?.repair ?? null) !== null) {
-      // A snapshot always has the correct state.
       this.#replaced.push({ batch: output.persist!.batch, hash: this.stateHash });
-      this.stateHash = "good";
+      this.stateHash = this.snapshotHash();
     }
     const batch = this.storage.writtenBatch;
     this.#held.push(...output.sendAfterPersist.map((each) => ({ batch, message: each })));

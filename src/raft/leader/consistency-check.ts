@@ -8,12 +8,14 @@
  * state is correct if all voters have reported and no majority agrees.
  *
  * The digests of a voter that has reported its divergence do not count, because two diverged voters
- * could otherwise form a majority. Only hashes of the same formula are compared (A3).
+ * could otherwise form a majority. Only hashes of the same formula are compared (A3). While a
+ * voter's state is a copy, checks/opinions.ts decides in place of the quorum (A15, A17).
  */
 
+import { type Ballot, isSame, prevails } from "../checks/opinions.ts";
 import type { Context } from "../context.ts";
 import type { RaftLog } from "../log.ts";
-import { isJoint, votersOf } from "../membership.ts";
+import { isJoint, quorumGroupsOf, votersOf } from "../membership.ts";
 import type { AppendEntriesResponse } from "../messages.ts";
 import { isQuorum } from "../quorum.ts";
 import type { AuditRecord, Configuration, Digest, LogIndex, NodeId, Verdict } from "../types.ts";
@@ -26,6 +28,7 @@ export class ConsistencyCheck {
   readonly #broadcastHeartbeat: () => void;
   readonly #digests = new DigestTally();
   #verdict: Verdict | null = null;
+  #isUndecided = false;
   /** The digests and the configuration of the last comparison. */
   #compared: (Pick<AuditRecord, "digests"> & Pick<RaftLog, "configuration">) | null = null;
 
@@ -39,6 +42,11 @@ export class ConsistencyCheck {
   /** The newest verdict, which every AppendEntries contains. */
   get verdict(): Verdict | null {
     return this.#verdict;
+  }
+
+  /** True if the states of the voters differ, and no verdict can say which is correct (A17). */
+  get isUndecided(): boolean {
+    return this.#isUndecided;
   }
 
   /**
@@ -61,6 +69,8 @@ export class ConsistencyCheck {
     const { audit, config, log } = this.#context;
     this.#compared = { digests: audit.digests, configuration: log.configuration };
     for (const digest of audit.digests) this.#digests.add(config.id, digest);
+    this.#digests.setSources(config.id, audit.provenance.copiedFrom);
+    this.#isUndecided = this.#digests.isUndecided(log.configuration);
     const verdicts = this.#digests.verdicts(log.configuration);
     this.#verdict = verdicts[0] ?? null;
     if (this.#verdict === null) return;
@@ -84,7 +94,7 @@ export class ConsistencyCheck {
 }
 
 /** The fields of a response that report the follower's state. */
-type DigestResponse = Pick<AppendEntriesResponse, "digest" | "diverged" | "changes">;
+type DigestResponse = Pick<AppendEntriesResponse, "digest" | "diverged" | "changes" | "copiedFrom">;
 
 /**
  * The number of indexes that are compared. Replicas apply entries at different times, so few of
@@ -99,11 +109,13 @@ export class DigestTally {
   readonly #diverged = new Set<NodeId>();
   /** The `changes` of each voter's last report. */
   readonly #changes = new Map<NodeId, number>();
+  /** The sources of each replica's state; empty unless the state is a copy. */
+  readonly #sources = new Map<NodeId, readonly NodeId[]>();
 
   /** Adds the report of a voter. */
   recordDigestResponse(
     node: NodeId,
-    { digest, diverged, changes = 0 }: DigestResponse,
+    { digest, diverged, changes = 0, copiedFrom }: DigestResponse,
   ): "late" | "news" | "known" {
     const known = this.#changes.get(node) ?? 0;
     // The report was delayed: the voter has replaced its state since, or has found that it has
@@ -113,7 +125,16 @@ export class DigestTally {
     const isExcluded = (changes > known || diverged !== undefined) && this.exclude(node);
     if (diverged === undefined) this.admit(node);
     const isAdded = diverged === undefined && digest !== undefined && this.add(node, digest);
-    return isExcluded || isAdded ? "news" : "known";
+    // A response without a digest may be older than the copy, or be a contact without any report.
+    const hasOtherSources = digest !== undefined && this.setSources(node, copiedFrom);
+    return isExcluded || isAdded || hasOtherSources ? "news" : "known";
+  }
+
+  /** Notes from which replicas a state was copied. Returns whether this is new. */
+  setSources(node: NodeId, sources: readonly NodeId[] = []): boolean {
+    const before = this.#sourcesOf(node);
+    this.#sources.set(node, sources);
+    return before.join() !== sources.join();
   }
 
   /** Adds a digest. Returns whether it is new. */
@@ -166,6 +187,16 @@ export class DigestTally {
     return digests.some(([, digest]) => digest.formula === formula && digest.hash !== hash);
   }
 
+  /** True if the voters differ at an index after the newest verdict, although all have reported. */
+  isUndecided(configuration: Configuration): boolean {
+    const index = this.#indexes.find((each) => this.#isSplit(each, configuration));
+    return index !== undefined && index > (this.verdict(configuration)?.index ?? 0);
+  }
+
+  #sourcesOf(node: NodeId): readonly NodeId[] {
+    return this.#sources.get(node) ?? [];
+  }
+
   /** The indexes with digests, newest first. */
   get #indexes(): LogIndex[] {
     return [...this.#byIndex.keys()].sort((a, b) => b - a);
@@ -176,22 +207,46 @@ export class DigestTally {
     const byVoter = this.#byIndex.get(index)!;
     const voters = votersOf(configuration).map(({ id }) => id);
     const digests = voters.flatMap((voter) => byVoter.get(voter) ?? []);
-    const isSame = (a: Digest, b: Digest | undefined): boolean =>
-      a.formula === b?.formula && a.hash === b.hash;
+    if (voters.some((voter) => this.#sourcesOf(voter).length > 0))
+      return digests.find((digest) => this.#prevails(digest, configuration)) ?? null;
     const shared = digests.find((digest) =>
       isQuorum(configuration, (voter) => isSame(digest, byVoter.get(voter))),
     );
     if (shared !== undefined) return shared;
+    // One half may consist of a wrong replica and of copies that are not known as such (A17).
+    const isHalf = (digest: Digest): boolean =>
+      2 * digests.filter((each) => isSame(digest, each)).length === voters.length;
+    if (!this.#isSplit(index, configuration) || digests.some(isHalf)) return null;
+    return { index, formula: digests[0]!.formula, hash: null };
+  }
+
+  /** True if the digest has the most opinions in each set of voters. */
+  #prevails(digest: Digest, configuration: Configuration): boolean {
+    const ballotOf = (voter: NodeId): Ballot => ({
+      digest: this.#byIndex.get(digest.index)!.get(voter),
+      origins: [voter, ...this.#sourcesOf(voter)],
+    });
+    return quorumGroupsOf(configuration).every((voters) => {
+      const counted = voters.map(({ id }) => id).filter((id) => !this.#diverged.has(id));
+      return prevails(digest, counted.map(ballotOf), voters.length);
+    });
+  }
+
+  /** True if all voters have reported the index or their divergence, and their hashes differ. */
+  #isSplit(index: LogIndex, configuration: Configuration): boolean {
+    const byVoter = this.#byIndex.get(index)!;
+    const voters = votersOf(configuration).map(({ id }) => id);
+    const digests = voters.flatMap((voter) => byVoter.get(voter) ?? []);
     // A joint configuration may lack a majority in one set although the states are correct, so it
     // never leads to a verdict without a majority.
     const haveAllReported = voters.every(
       (voter) => byVoter.has(voter) || this.#diverged.has(voter),
     );
     const [first] = digests;
-    if (first === undefined || isJoint(configuration) || !haveAllReported) return null;
+    if (first === undefined || isJoint(configuration) || !haveAllReported) return false;
     const isComparable = digests.every(({ formula }) => formula === first.formula);
     // Voters that agree with each other are not wrong only because others have diverged.
     const isDisputed = digests.some(({ hash }) => hash !== first.hash);
-    return isComparable && isDisputed ? { index, formula: first.formula, hash: null } : null;
+    return isComparable && isDisputed;
   }
 }

@@ -117,6 +117,7 @@ export class SnapshotSender {
       configuration,
       shipment: transfer.number,
       ...transfer.readChunk(nowMs),
+      ...this.#context.audit.provenance,
     });
   }
 }

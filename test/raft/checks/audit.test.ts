@@ -151,10 +151,10 @@ describe("a follower in term 2 with the log 1/1..1/6", () => {
       expect(n1.receive(chunk(1))).toEqual(["persist #5 chunk 1", stored(1)]);
       expect(n1.raft.appliedIndex).toBe(7);
       expect(n1.receive(chunk(2))).toEqual([
-        "persist #6 chunk 2, repair 1/5, audit nothing",
+        "persist #6 chunk 2, repair 1/5, audit nothing copy of n2",
         stored(2, "match 7"),
         "apply 1/6..2/7",
-        "persist #7 audit 6=1:good",
+        "persist #7 audit 6=1:good copy of n2",
       ]);
       expect(n1.raft.log).toMatchObject({ base: { index: 0 }, last: { index: 8 }, commitIndex: 7 });
       expect(n1.raft).toMatchObject({ appliedIndex: 7, audit: { divergedIndex: null } });
@@ -180,7 +180,7 @@ describe("a follower in term 2 with the log 1/1..1/6", () => {
       n1.receive("n2->n1 appendEntriesRequest t2 prev 1/6 entries 2/7..2/8 commit 6");
       for (const n of [0, 1]) n1.receive(chunk(n, "2/7"));
       expect(n1.receive(chunk(2, "2/7"))).toEqual([
-        "persist #6 chunk 2, repair 2/7, audit nothing",
+        "persist #6 chunk 2, repair 2/7, audit nothing copy of n2",
         stored(2, "match 7"),
       ]);
       expect(n1.raft.log).toMatchObject({ last: { index: 8 }, commitIndex: 7 });
@@ -190,7 +190,7 @@ describe("a follower in term 2 with the log 1/1..1/6", () => {
       const n1 = diverged();
       for (const n of [0, 1]) n1.receive(chunk(n, "2/9"));
       expect(n1.receive(chunk(2, "2/9"))).toEqual([
-        "persist #5 chunk 2, install 2/9, audit nothing",
+        "persist #5 chunk 2, install 2/9, audit nothing copy of n2",
         stored(2, "match 9"),
       ]);
       expect(n1.receive(ask(good))).toEqual(["then send n1->n2 appendEntriesResponse t2 match 9"]);
