@@ -23,6 +23,15 @@ export const quarantineMutants: readonly PlatformMutant[] = [
     named: "during a write",
   },
   {
+    name: "damage-not-stored",
+    what: "a finding ends with its isolate",
+    in: "Quarantine.load",
+    find: "[this.#stored,",
+    replace: "[",
+    caughtBy,
+    named: "brings back all 1",
+  },
+  {
     name: "damage-deleted-early",
     what: "a damaged replica deletes its data without a committed removal",
     in: "Membership.discardIfRemoved",
@@ -53,6 +62,7 @@ export const quarantineMutants: readonly PlatformMutant[] = [
     name: "damage-never-expires",
     what: "a busy replica without version metadata stays in quarantine",
     in: "Replica.fetch",
+    file: "src/replica/replica.ts",
     find: "expiryOf(state.finding)",
     replace: "Infinity",
     caughtBy,

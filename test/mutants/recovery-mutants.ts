@@ -129,7 +129,7 @@ export const recoveryMutants: readonly PlatformMutant[] = [
   {
     name: "retired-by-other-rebuild",
     what: "a replica leaves at the notice of a group that another rebuild has made",
-    in: "Membership.retire",
+    in: "Membership.#removalShownBy",
     find: "isDropped && isOwnGroup",
     replace: "isDropped",
     caughtBy: healing,

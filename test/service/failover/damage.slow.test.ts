@@ -208,6 +208,8 @@ test.each([1, 3])("[J3] A deployment brings back all %i replicas that a bug has 
       vi.restoreAllMocks();
       await world.pause(2 * day);
       expect(world.alarms).toEqual([]);
+      // With another id, an object finds nothing in the memory of its isolate.
+      for (const object of world.replicas()) Object.assign(object, { id: `moved:${object.id}` });
       world.forget();
       expect(await read(world, "consistency=any")).toBe(503);
       expect((await world.ask("enam", "PUT", "/keys/a", { body: "new" })).status).toBe(503);
