@@ -155,3 +155,11 @@ test("Writes are bars on a time axis, and slow ones stand out", () => {
   expect(describeAttempts(attempts)).toBe("4 writes, 1 failed. Usually 10 ms, longest 200 ms.");
   expect(describeAttempts([])).toBe("No write yet.");
 });
+
+test("A damaged replica is named with its cause, and does not count for the majority", () => {
+  const damage = { role: "none", damage: "a row is missing" };
+  const status = group(replica("1"), replica("2", damage), replica("3", damage));
+  expect(healthOf(replica("2", damage), status, null).text).toBe("Storage damaged");
+  expect(summarize(status, null).text).toMatch(/^1 of 3 replicas work: writes fail/);
+  expect(describeChanges(healthy, status)).toContain("Replica 2 is damaged: a row is missing");
+});

@@ -38,16 +38,11 @@ export function findAttention(state: ReplicasState): readonly Attention[] {
   return [
     ...checkMajority(state, newest),
     ...damage,
-    ...checkRecentDamage(state),
     ...checkCopies(state),
     ...warnAboutDegraded(state.leader, statuses)
       .slice(0, 1)
       .flatMap(({ detail }) => because("degraded_replica", detail)),
-    ...statuses
-      .filter(({ diverged }) => diverged)
-      .slice(0, 1)
-      .flatMap(({ id }) => because("diverged", `the state of replica ${id} differs`)),
-    ...warnAboutStates(statuses).flatMap(({ detail }) => because("different_states", detail)),
+    ...checkStates(statuses),
     ...checkStorage(statuses),
     ...warnAboutLoad(statuses)
       .slice(0, 1)
@@ -93,18 +88,23 @@ function checkMajority(
   ];
 }
 
+/** Includes replicas that were removed already, because a replacement can take less than the time between two scrapes. */
 function checkDamage({ replicas }: ReplicasState): readonly Attention[] {
-  const causes = replicas.flatMap(({ member: { id, region }, damage }) =>
-    damage === undefined ? [] : `replica ${id} in ${region}: ${damage}`,
-  );
+  const causes = [...findRecentDamage(replicas)].flatMap(([id, cause]) => {
+    const replica = replicas.find(({ member }) => member.id === id);
+    if (replica === undefined) return `replica ${id}, which was removed: ${cause}`;
+    return replica.damage === undefined
+      ? []
+      : `replica ${id} in ${replica.member.region}: ${cause}`;
+  });
   return causes.length === 0 ? [] : because("damaged_replica", causes.join("; "));
 }
 
-function checkRecentDamage({ replicas }: ReplicasState): readonly Attention[] {
-  const causes = [...findRecentDamage(replicas)]
-    .filter(([id]) => !replicas.some(({ member }) => member.id === id))
-    .map(([id, cause]) => `replica ${id}: ${cause}`);
-  return causes.length === 0 ? [] : because("recent_damage", causes.join("; "));
+function checkStates(statuses: readonly ReplicaStatus[]): readonly Attention[] {
+  const diverged = statuses.find((status) => status.diverged);
+  if (diverged !== undefined)
+    return because("diverged", `the state of replica ${diverged.id} differs`);
+  return warnAboutStates(statuses).flatMap(({ detail }) => because("diverged", detail));
 }
 
 function checkCopies({ replicas, unfinishedCopies }: ReplicasState): readonly Attention[] {

@@ -95,7 +95,7 @@ test.each(["1", "3"])("A check finds the damaged replica %s, which is then repla
     expect(await store.send("GET", "/metrics?ns=shop")).toContain(
       `quorumkv_recent_damage{namespace="shop",replica="${id}",cause="`,
     );
-    expect(await store.reasons()).toEqual({ other: "", shop: "recent_damage" });
+    expect(await store.reasons()).toEqual({ other: "", shop: "damaged_replica" });
     await store.world.pause(3_600_000);
     expect(await store.send("GET", "/metrics?ns=shop")).not.toContain("quorumkv_recent_damage{");
   }),
@@ -126,7 +126,7 @@ test("The status and the metrics name the cause if all replicas are damaged", ()
     });
     expect(await store.cli("cluster status --all --check")).toMatchObject({
       code: 1,
-      stdout: expect.stringMatching(/a replica is damaged +replica 1 in enam: .*part/),
+      stdout: expect.stringMatching(/damaged storage +replica 1 in enam: .*part/),
     });
     expect(
       (await store.send("GET", "/metrics?ns=shop")).match(
@@ -184,7 +184,7 @@ test("[I2] The check and the status find a replica that has computed another sta
     await store.send("PUT", "/keys/b", "1");
     await store.world.pause(1000);
     expect(await check(store)).toBe("1: different different different");
-    expect(await store.reasons()).toEqual({ shop: "different_states" });
+    expect(await store.reasons()).toEqual({ shop: "diverged" });
     expect(await statusCodes(store)).toEqual([6, 6]);
   }));
 
