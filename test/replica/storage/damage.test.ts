@@ -8,7 +8,7 @@ import { DurableStorage } from "../../../src/replica/storage/storage.ts";
 import { expectIntactStorage } from "../../support/intact-storage.ts";
 import { foundedBy } from "../../support/members.ts";
 import { nothing } from "../../support/persist.ts";
-import { MemoryDatabase } from "../../support/sqlite.ts";
+import type { MemoryDatabase } from "../../support/sqlite.ts";
 import { utf8 } from "../../support/state-machine-harness.ts";
 import { StoredMachine } from "../../support/stored-machine.ts";
 
