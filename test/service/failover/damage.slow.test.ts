@@ -3,7 +3,6 @@ import { afterEach, expect, test, vi } from "vitest";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import type { RetireRequest } from "../../../src/protocol/management.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
-import { DamagedStorage } from "../../../src/replica/object/damage.ts";
 import { Disk } from "../../world/disk.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import type { SimulatedObject } from "../../world/object.ts";
@@ -64,11 +63,13 @@ async function damageAndStart(world: GeographySimulation, id: string): Promise<v
   });
 }
 
+const malformed = new Error("database disk image is malformed");
+
 /** Lets statements of the namespace fail, as a bug would, until the mocks are restored. */
 function failStatements(
   world: GeographySimulation,
   statement: RegExp,
-  error: Error = new DamagedStorage("a bug"),
+  error = malformed,
   isHit = (_id: number): boolean => true,
 ): void {
   const { value: exec } = Object.getOwnPropertyDescriptor(Disk.prototype, "exec")!;
@@ -77,7 +78,7 @@ function failStatements(
     const [namespace, id] = object.name.split("/");
     if (namespace !== "shop" || !isHit(Number(id)) || !statement.test(query))
       return exec.call(this, query, ...values);
-    object.isDamaged = error instanceof DamagedStorage;
+    object.isDamaged = error === malformed;
     throw error;
   });
 }
@@ -153,7 +154,7 @@ test("[J1] A leader that meets damage during a write is replaced, and the write 
     await world.succeed("enam", "PUT", "/keys/b", { body: "1" });
     await world.pause(minute);
     expect(await members(world)).toBe("2,3,4");
-    expect((await world.succeed("enam", "GET", "/metrics?ns=shop")).text).toContain("a bug");
+    expect((await world.succeed("enam", "GET", "/metrics?ns=shop")).text).toContain("is malformed");
   }));
 
 test("[J1] A replica whose erasure meets damage is replaced without a request", () =>
@@ -280,12 +281,12 @@ test.each([
 test.each([
   [1, 6],
   [8, 7],
-])("[J5] Four leaders that are damaged %i days apart leave %i objects", (days, count) =>
+])("[J5] Four leaders that find damage %i days apart leave %i objects", (days, count) =>
   withValue(async (world) => {
-    for (const replica of ["1", "4", "5", "6"]) {
+    for (const [replica, victim] of Object.entries({ 1: "2", 4: "3", 5: "1", 6: "4" })) {
       await world.succeed("enam", "POST", "/cluster/leader", { body: JSON.stringify({ replica }) });
       await world.pause(days * day);
-      await damageAndStart(world, replica);
+      await damageAndStart(world, victim);
       await world.pause(2 * minute);
     }
     expect(world.replicas()).toHaveLength(count);
