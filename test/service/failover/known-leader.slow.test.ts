@@ -23,7 +23,8 @@ test("A write has a recent floor although only a status has named the leader", (
   inWorld({}, async (world) => {
     world.forget();
     await world.succeed("weur", "GET", "/cluster");
-    const put = () => world.succeed("weur", "PUT", "/keys/a", { body: "2" });
+    const headers = { "KV-Request-Id": "without-time-floor" };
+    const put = () => world.succeed("weur", "PUT", "/keys/a", { body: "2", headers });
     expect(await writesDuring(world, put)).toEqual([{ to: "shop/1", floor: 3 }]);
   }));
 

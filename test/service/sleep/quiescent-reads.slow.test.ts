@@ -133,7 +133,9 @@ test("[R28] Reads that reach a follower in the middle of a write leave the group
     await world.pause(60_000);
     const { alarmsSet } = await world.count(async () => {
       for (let isolate = 1; isolate <= 5; isolate++) {
-        const write = world.succeed("weur", "PUT", "/keys/b", { body: "1" });
+        // Without a time floor, the first write starts the replicas before it is sent.
+        const headers = { "KV-Request-Id": String(isolate) };
+        const write = world.succeed("weur", "PUT", "/keys/b", { body: "1", headers });
         // New isolates know no leader, and send their reads to all replicas.
         for (let ms = 0; ms < 150; ms += 3, await world.pause(3))
           void world.succeed("weur", "GET", "/keys/a", { isolate: 1000 * isolate + ms });

@@ -14,9 +14,10 @@ async function timingOf(world: World, method: string, init: object) {
   return Object.fromEntries([...entries].map(([, name, n]) => [name!, Number(n)]));
 }
 
-test("The first put of an isolate names its search, and the second only its commit", () =>
+test("A first put that must ask for the leader names its search, and the second only its commit", () =>
   withAccessControl(async (world) => {
-    const parts = await timingOf(world, "PUT", root);
+    const headers = { ...root.headers, "KV-Request-Id": "without-time-floor" };
+    const parts = await timingOf(world, "PUT", { headers });
     expect(Object.keys(parts)).toEqual(["edge", "search", "commit", "attempts"]);
     expect(parts["search"]! + parts["commit"]!).toBe(parts["edge"]);
     const second = await timingOf(world, "PUT", root);

@@ -117,7 +117,8 @@ export class LeaderRoute {
     const { leader, load } = group.known;
     const { replica } = target;
     const relay = group.health.relayTo(replica);
-    this.#asked = { replica, term: leader.term, voters: this.#voterIds, relay };
+    const { term } = leader;
+    this.#asked = { replica, term, voters: this.#voterIds, relay };
     // A replica without a group executes a write without recording its result, so it must get no copy.
     const mayCopy =
       this.#mayCopy &&
@@ -132,6 +133,9 @@ export class LeaderRoute {
       const { deadline, hasResult } = this.#progress;
       if (attempt.result.type === "lost" && deadline.isOver && !hasResult)
         group.known.noteLostCall(replica);
+      // The leader checks of a late attempt can find the successor before the search does.
+      const successor = leader.successorOf(replica, term);
+      if (successor !== null) this.#search.acceptHint(successor);
       return this.#complete(attempt);
     };
     // Without copies, only a further attempt can pass a cut link.
