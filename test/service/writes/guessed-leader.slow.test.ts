@@ -5,6 +5,7 @@ import type { ClientBatchResult } from "../../../src/protocol/client.ts";
 import { replicas } from "../../world/in-world.ts";
 import type { ObservedCall } from "../../world/network.ts";
 import type { GeographySimulation as World } from "../../world/world.ts";
+import { fillWindow, sendBatch } from "../../world/fill-window.ts";
 import { Deployment } from "../deployments/releases.ts";
 import {
   deleteNamespace,
@@ -130,6 +131,17 @@ describe("[O6] if replica 3 leads", () => {
       expect(counts).toMatchObject({ rows: 0, alarmsSet: 0 });
     }));
 });
+
+test("The questions of many near isolates make a follower send them to batchers", () =>
+  withOldNamespace({}, async (world) => {
+    const signals: boolean[] = [];
+    for (let calls = 0; calls < 400; calls++, await world.pause(5)) {
+      const asking = sendBatch(world, "shop/2", { version: 2, requests: [], findLeader: true });
+      void asking.then(({ demand }) => signals.push(demand !== undefined));
+    }
+    await world.pause(1000);
+    expect(signals.at(-1)).toBe(true);
+  }));
 
 test("[O1] A slow cold start does not make the leader ask for the time", async () => {
   const timeWith = async (coldStartMs: number): Promise<number> => {

@@ -78,7 +78,7 @@ async function askVoters(
   const reporter =
     guess && group.voters.length > 2 && findFastestFollower(group.voters, guess, options.from);
   const isSkipped = (id: string): boolean => id === guess || id === reporter;
-  const [nearest] = nearestVoters(group, options.from).filter((id) => !isSkipped(id));
+  const nearest = nearestVoters(group, options.from).find((id) => !isSkipped(id));
   if (nearest === undefined) return guess;
   // The write would start the other voters anyway, but only after the nearest one has responded or is late.
   if (group.known.leader.id !== null) preloadVoters(group, [nearest], preloads);
