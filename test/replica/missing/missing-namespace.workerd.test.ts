@@ -107,11 +107,11 @@ const samples: Readonly<Record<string, readonly Sample[]>> = {
   deleteBackup: [{ expected: "404 backup_not_found" }],
   getBackupFile: [{ expected: "404 backup_not_found" }],
   getCluster: [{ expected: "404 namespace_not_found" }, { method: "HEAD", expected: "404" }],
+  checkCluster: [{ expected: "404 namespace_not_found" }],
   handOver: [{ body: { replica: "2" }, expected: "404 namespace_not_found" }],
   getMembers: [{ expected: "404 namespace_not_found" }],
   addMember: [{ body: { region: "weur" }, expected: "404 namespace_not_found" }],
   removeMember: [{ expected: "404 namespace_not_found" }],
-  checkCluster: [{ expected: "404 namespace_not_found" }],
   optimizeCluster: [{ expected: "404 namespace_not_found" }],
   rebuild: [
     {
