@@ -145,17 +145,32 @@ export function copyDelayMs(group: ReplicaGroupClient, leader: string, searchMs:
     !health.hasRespondedSince(id, Date.now() - searchMs) &&
     health.waitingMs(id) < searchMs / 2;
   if (clientRegion !== null && !voters.some(isCalledLate)) return 0;
+  return coldWriteMs(group, leader, searchMs);
+}
+
+function coldWriteMs(
+  { voters, clientRegion }: ReplicaGroupClient,
+  leader: string,
+  searchMs: number,
+): number {
   const origins = clientRegion === null ? regions : [clientRegion];
   const writeMs = Math.max(...origins.map((from) => writeMsViaLeader(voters, leader, from)));
   return distanceFactor * Math.min(searchMs, maxColdStartMs) + writeMs + 2 * startingMs;
 }
 
-/** True while an edge without a location delays the copies of an attempt that has itself started the voters. Their start stands for its search. */
-export function isWithinStart(group: ReplicaGroupClient, leader: string, sentMs: number): boolean {
-  const { health, voters, clientRegion } = group;
+/** Does the same for a write without a search: returns true while its copies must wait. The first start of a voter stands for the search. */
+export function isWithinStart(
+  group: ReplicaGroupClient,
+  leader: string,
+  sentMs: number,
+  isGuess: boolean,
+): boolean {
+  const { health, voters, members, clientRegion } = group;
+  const hasNewVoter = isGuess && voters.some(({ id }) => !members.some((each) => each.id === id));
   const starts = voters.map(({ id }) => health.startedMs(id) - sentMs).filter((ms) => ms > 0);
-  if (clientRegion !== null || starts.length === 0) return false;
-  return Date.now() < sentMs + copyDelayMs(group, leader, Math.min(...starts));
+  if ((clientRegion !== null && !hasNewVoter) || starts.length === 0) return false;
+  const searchMs = Math.min(...starts);
+  return Date.now() < sentMs + (hasNewVoter ? searchMs : 0) + coldWriteMs(group, leader, searchMs);
 }
 
 /** False if election timeouts are so short, as in a local cluster, that they replace a leader before a leader check could. */

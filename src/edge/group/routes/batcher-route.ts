@@ -38,6 +38,9 @@ const maxBackoffMs = 250;
 /** A cold start does not explain a longer call to a batcher, in ms. */
 const silentMs = maxDelayMs + maxColdStartMs;
 
+/** After this time without a response, an isolate expects that its batcher has been evicted, in ms. */
+const idleMs = 60_000;
+
 /** The longest time by which `askForLoad` delays a request, in ms. */
 const maxAskMs = 800;
 
@@ -98,12 +101,14 @@ export async function sendThroughBatchers(
   creation?: NamespaceCreation,
 ): Promise<Completed | null> {
   const { progress } = execution;
-  const { batchers, load, throttle } = group.known;
+  const { batchers, load, throttle, sequenceAgeMs } = group.known;
   const kind = kindOf(draft, accepts);
   const isTooExpensive = throttle.holdsBack(`expensive ${kind}`) && isExpensive(draft);
   if (throttle.holdsBack(kind) || isTooExpensive) throw progress.problem("overloaded");
   const regions = regionsOf(group).filter((region) => !batchers.avoids(region));
-  let lacksFloor = execution.needsSequence;
+  // Without load, the batcher may be evicted. A write would wait for its cold start, and then for those of the replicas.
+  const mayBeCold = kind === "write" && load.mayBypassBatchers && sequenceAgeMs > idleMs;
+  let asksFirst = execution.needsSequence || mayBeCold;
   let retries = 0;
   // A shed call in the last region ends the request, since the replicas may be overloaded too.
   // A region that is cut off gives no evidence of that.
@@ -127,7 +132,7 @@ export async function sendThroughBatchers(
     const [region] = regions;
     if (region === undefined) return null;
     const batcher = batchers.chooseIn(region);
-    if (lacksFloor) {
+    if (asksFirst) {
       const lateAtMs = Date.now() + roundTripMs(group.clientRegion ?? region, region) + maxDelayMs;
       // Even a late response is worth the wait, since it can report load.
       const limitMs = Math.min(load.mayBypassBatchers ? silentMs : Infinity, progress.attemptMs);
@@ -138,7 +143,7 @@ export async function sendThroughBatchers(
       // No write was sent, so an overload leaves its outcome certain.
       progress.throwIfFatal(asked);
     }
-    lacksFloor = false;
+    asksFirst = false;
     const complete = (attempt: Attempt): Completed | null => completeAt(level, attempt);
     return { batcher, accepts, complete, waitMs: waitMsIn(region) };
   };
