@@ -26,7 +26,7 @@ export const failoverMutants: readonly PlatformMutant[] = [
     name: "old-floor-at-batcher",
     what: "an idle isolate sends an old floor to a batcher that has failed",
     in: "sendThroughBatchers",
-    find: "execution.needsSequence",
+    find: "execution.needsSequence || mayBeCold",
     replace: "false",
     caughtBy,
     named: "with batchers on",

@@ -56,11 +56,14 @@ describe.each(["dead", "silent"] as const)("After the failover from a %s leader"
     const world = new GeographySimulation({ regions, vars: { ...vars, BATCHERS } });
     return world.run(async () => {
       await increment(world, "enam");
-      await increment(world, from);
+      for (const isolate of [0, 1]) await increment(world, from, isolate);
       await failOver(world);
       await world.pause(idleMs);
       await increment(world, from);
-      expect(await counterOf(world)).toBe("3");
+      const headers = { "KV-Request-Id": "without-time-floor" };
+      await world.pause(idleMs);
+      await world.succeed(from, "POST", "/txn", { body, headers, isolate: 1 });
+      expect(await counterOf(world)).toBe("4");
     });
   });
 });
