@@ -1,6 +1,6 @@
 import type { Message } from "../../src/raft/messages.ts";
 import { isQuorum } from "../../src/raft/quorum.ts";
-import type { Digest, LogIndex, NodeId } from "../../src/raft/types.ts";
+import type { Configuration, Digest, LogIndex, NodeId } from "../../src/raft/types.ts";
 import { check } from "./check.ts";
 import type { Step } from "./incarnation.ts";
 import type { Raft } from "../../src/raft/raft.ts";
@@ -16,15 +16,32 @@ const forbidden: ReadonlySet<Message["type"]> = new Set([
   "installSnapshotRequest",
 ]);
 
+/** A replica, followed by the sources of its state. */
+type Origins = readonly NodeId[];
+
+/** True if some of the replicas are a quorum in which no two have an origin in common. */
+function hasIndependentQuorum(
+  configuration: Configuration,
+  [first, ...rest]: readonly Origins[],
+  chosen: readonly NodeId[] = [],
+): boolean {
+  if (first === undefined) return isQuorum(configuration, (voter) => chosen.includes(voter));
+  const unrelated = rest.filter((origins) => !origins.some((id) => first.includes(id)));
+  return (
+    hasIndependentQuorum(configuration, unrelated, [...chosen, first[0]!]) ||
+    hasIndependentQuorum(configuration, rest, chosen)
+  );
+}
+
 /**
  * True if a leader may leave a wrong state to an operator (A17): it reports that it cannot decide,
- * and the correct voters are a quorum only with copies.
+ * and each quorum of correct voters has overlapping origins.
  */
 export function needsOperator(leader: Raft, correct: readonly Raft[]): boolean {
-  const originals = correct.filter(({ audit }) => audit.provenance.copiedFrom === undefined);
-  const isOriginal = (voter: NodeId): boolean =>
-    originals.some(({ config }) => config.id === voter);
-  return leader.isUndecided && !isQuorum(leader.log.configuration, isOriginal);
+  const origins = correct.map(({ config, audit }) =>
+    [config.id].concat(audit.provenance.copiedFrom ?? []),
+  );
+  return leader.isUndecided && !hasIndependentQuorum(leader.log.configuration, origins);
 }
 
 /** The digests that others have reported during a term. */
@@ -32,8 +49,8 @@ interface Told {
   readonly term: number;
   readonly at: Map<LogIndex, Map<NodeId, Digest>>;
   readonly changes: Map<NodeId, number>;
-  /** Whether each replica has reported that its state is a copy. */
-  readonly isCopy: Map<NodeId, boolean>;
+  /** The origins that each replica has reported. */
+  readonly origins: Map<NodeId, Origins>;
 }
 
 /**
@@ -86,7 +103,7 @@ export class DivergenceInvariants {
       for (const said of told.at.values()) said.delete(from);
     if (diverged !== undefined) return;
     if (digest === undefined) return;
-    told.isCopy.set(from, message.copiedFrom !== undefined);
+    told.origins.set(from, [from, ...(message.copiedFrom ?? [])]);
     this.#hears(step, from, digest);
   }
 
@@ -100,9 +117,9 @@ export class DivergenceInvariants {
     check(output.reads.length === 0, "divergence", () => `${id} has diverged and serves reads`);
   }
 
-  /** A leader steps down once a majority without copies has reported another digest than its own. */
+  /** A leader steps down once a majority without common origins has reported another digest than its own. */
   #hears({ replica: { id, raft }, before }: Step, from: NodeId, digest: Digest): void {
-    const { at: told, isCopy } = this.#toldAt(raft);
+    const { at: told, origins } = this.#toldAt(raft);
     const at = told.get(digest.index) ?? new Map<NodeId, Digest>();
     told.set(digest.index, at.set(from, digest));
     if (raft.role !== "leader") return;
@@ -112,10 +129,8 @@ export class DivergenceInvariants {
       const said = told.get(own.index) ?? new Map<NodeId, Digest>();
       for (const { hash, formula } of said.values()) {
         if (hash === own.hash || formula !== own.formula) continue;
-        const isWrong = isQuorum(
-          configuration,
-          (voter) => said.get(voter)?.hash === hash && isCopy.get(voter) !== true,
-        );
+        const agreeing = [...origins.values()].filter(([voter]) => said.get(voter!)?.hash === hash);
+        const isWrong = hasIndependentQuorum(configuration, agreeing);
         check(!isWrong, "divergence", () => {
           return `${id} leads on, with ${own.hash} at ${own.index} where a majority has another`;
         });
@@ -126,7 +141,7 @@ export class DivergenceInvariants {
   #toldAt(raft: Raft): Told {
     let told = this.#told.get(raft);
     if (told?.term !== raft.term) {
-      told = { term: raft.term, at: new Map(), changes: new Map(), isCopy: new Map() };
+      told = { term: raft.term, at: new Map(), changes: new Map(), origins: new Map() };
       this.#told.set(raft, told);
     }
     return told;

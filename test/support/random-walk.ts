@@ -116,11 +116,18 @@ export class RandomWalk {
     write();
     // The digests of a quiescent write are compared at the next one (A1).
     if (mayBeQuiet && this.#isAnyWrong) write();
+    const isTied = (): boolean => {
+      const correct = this.#replicas.flatMap((each) =>
+        each.stateHash === "good" ? each.raft : [],
+      );
+      return cluster.leaders.some(({ raft }) => needsOperator(raft, correct));
+    };
+    // The next comparison may end a tie. It needs two writes if the first is quiescent.
+    const wasTied = isTied();
+    if (wasTied) for (let i = 0; i < 2; i++) write();
     const isSteady = mayFall || cluster.leaders[0]?.raft.term === term;
     check(this.#isCalm() && isSteady, "calm", () => this.#state());
-    const correct = this.#replicas.flatMap((each) => (each.stateHash === "good" ? each.raft : []));
-    const isSettled = !this.#isAnyWrong || needsOperator(cluster.leaders[0]!.raft, correct);
-    check(isSettled, "calm", () => this.#state());
+    check(!this.#isAnyWrong || (wasTied && isTied()), "calm", () => this.#state());
     this.#requests.checkCommitted();
     this.#invariants.commits.quorumHoldsCommitted();
   }

@@ -1,6 +1,8 @@
 import { describe, expect, test } from "vitest";
 import { prevails } from "../../../src/raft/checks/opinions.ts";
 import type { Message } from "../../../src/raft/messages.ts";
+import { asIndex } from "../../../src/raft/types.ts";
+import { needsOperator } from "../../invariants/divergence.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { digest } from "../../support/notation.ts";
 import type { TestReplica } from "../../support/test-replica.ts";
@@ -264,6 +266,36 @@ test("[A16] an earlier verdict does not confirm the entries that were copied aft
   group.compare();
   expect(audit.provenance).toEqual({});
 });
+
+test("[A16] later entries of the same source need a later verdict", () => {
+  const group = new Group();
+  group.add("log");
+  const { audit } = group.replica("4").raft;
+  audit.recordCopy(
+    { from: "1", to: "4", term: group.leader.raft.term },
+    asIndex(2 * digestEvery + 1),
+  );
+  group.compare();
+  expect(audit.provenance).toEqual({ copiedFrom: ["1"] });
+  group.compare();
+  expect(audit.provenance).toEqual({});
+});
+
+test.each([
+  ["3", true],
+  ["2", false],
+])(
+  "[A17] the invariants excuse a tie with the correct voters 3 and a copy of %s: %s",
+  (from, isExcused) => {
+    const group = new Group();
+    group.corrupt("1");
+    group.add("log", "2");
+    group.compare();
+    const [original, copy] = [group.replica("3").raft, group.replica("4").raft];
+    copy.audit.recordCopy({ from, to: "4", term: copy.term }, copy.appliedIndex);
+    expect(needsOperator(group.leader.raft, [original, copy])).toBe(isExcused);
+  },
+);
 
 test("[A15] one voter is no verdict although all others have diverged", () => {
   const own = digest("8=1:a");
