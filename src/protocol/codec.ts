@@ -46,13 +46,18 @@ class FieldNameCache implements KeyDecoder {
   }
 }
 
+const keyDecoder = new FieldNameCache();
+
 const decoder = new Decoder({
   maxStrLength: 64 * 1024,
   maxBinLength: 4 * 1024 * 1024,
   maxArrayLength: 1024 * 1024,
   maxMapLength: 1024,
-  keyDecoder: new FieldNameCache(),
+  keyDecoder,
 });
+
+/** Accepts all that fits into a row. The library allocates an array before it reads the elements, so that limit remains. */
+export const storedDecoder = new Decoder({ maxArrayLength: 4 * 1024 * 1024, keyDecoder });
 
 /**
  * The encoder is reused, because creating an encoder takes longer than encoding a typical small

@@ -3,7 +3,7 @@
  * that cannot be decoded, a missing row or table, or a page that SQLite cannot read. Limits, resets and overload
  * never do, because they hit healthy replicas too.
  */
-import { fromBytes } from "../../protocol/codec.ts";
+import { storedDecoder } from "../../protocol/codec.ts";
 import { isCorruptDatabase, missingTableIn } from "../../protocol/platform-errors.ts";
 
 /** The tables that a replica creates together, and never lacks afterwards. */
@@ -36,7 +36,7 @@ export function expectRow<Row extends Record<string, SqlStorageValue>>(
 
 export function fromStored<Value>(bytes: Uint8Array | ArrayBuffer): Value {
   try {
-    return fromBytes<Value>(bytes);
+    return storedDecoder.decode(bytes) as Value;
   } catch (cause) {
     throw new DamagedStorage("a stored row is not valid MessagePack", { cause });
   }

@@ -178,6 +178,14 @@ test.each<[string, Read]>([
   expect(() => start(open(sql))).toThrow(damage);
 });
 
+test("[V4] A long string or a large map is no damage", () => {
+  const { records } = filled().storage.state.generations;
+  for (const value of ["x".repeat(70_000), Object.fromEntries(new Uint8Array(2000).entries())]) {
+    records.put("large", value);
+    expect(records.get("large")).toEqual(value);
+  }
+});
+
 /** Removes the key "a" as a faulty merge would, which leaves valid checksums. */
 function loseKey(sql: MemoryDatabase, generation: "present" | "staged" = "present"): void {
   const { rows } = open(sql).state.generations[generation]!;
@@ -238,7 +246,7 @@ describe("[V2] The key sum", () => {
 
   test("is right for unusual keys", () => {
     const replica = filled();
-    for (const key of ["\0", "a\0", "\ufeff", "\uffff", "😀", "\ud800", "\ufffd"])
+    for (const key of ["", "\0", "a\0", "\ufeff", "\uffff", "😀", "\ud800", "\ufffd"])
       apply(replica, put(key, ""));
     replica.settle();
     expectIntactStorage(open(replica.sql));
@@ -256,6 +264,14 @@ describe("[V3] After release 0.7", () => {
     exportKeys(open(sql));
     loseKey(sql);
     expect(() => exportKeys(open(sql))).toThrow(wrongKeys);
+  });
+
+  test("has sent a later part of a staging upload, its checksum does not apply", () => {
+    const replica = filled();
+    apply(replica, { type: "stage", upload: "v", part: 0, data: utf8("first") });
+    replica.settle();
+    replica.sql.exec(change("parts", "data", "first"));
+    expectIntactStorage(copy(open(replica.sql)).storage);
   });
 
   test("has erased the changes of a sealed row, their checksum does not apply", () => {

@@ -23,9 +23,14 @@ export interface KeyPage {
 /** Takes each page of a scan. Throws at the last page if the keys are wrong. */
 export type PageCheck = (range: KeyRange, page: KeyPage) => void;
 
-/** Blocks store a lone surrogate as U+FFFD, so that several keys would become one. Such keys do not count. */
+/**
+ * Blocks store a lone surrogate as U+FFFD, so that several keys would become one. Such keys do not count. Neither does the
+ * empty key, since a scan may begin after it.
+ */
 const termOf = (key: string, row: Revised | null): number =>
-  row === null || key.toWellFormed().includes("\ufffd") ? 0 : checksumOfText(key, row.modRevision);
+  row === null || key === "" || key.toWellFormed().includes("\ufffd")
+    ? 0
+    : checksumOfText(key, row.modRevision);
 
 export class KeySum {
   /** The sum when the generation was opened; null while it is unknown. */
@@ -44,6 +49,11 @@ export class KeySum {
   /** The sum at the last checkpoint; null while it is unknown. */
   get stored(): number | null {
     return this.#initial === null ? null : (this.#initial + this.#flushed) >>> 0;
+  }
+
+  /** The sum with all changes; null while it is unknown. */
+  get current(): number | null {
+    return this.#initial === null ? null : (this.#initial + this.#added) >>> 0;
   }
 
   checkpoint(): void {
