@@ -87,7 +87,8 @@ test("A checkpoint is not written if its keys went into a cached block that is n
   applier.apply([entry(2)]);
   sql.exec("DELETE FROM blocks");
   expect(() => storage.state.checkpoint()).toThrow(InvariantViolation);
-  expect(open(sql).state.machine.storedIndex).toBe(1);
+  expect(sql.exec("SELECT applied_index FROM machine").toArray()).toEqual([{ applied_index: 1 }]);
+  expect(() => open(sql)).toThrow("all keys are missing");
 });
 
 test("The present keys are not deleted as leftovers", () => {

@@ -10,9 +10,9 @@ export class MemoryDatabase {
   readonly #database: DatabaseSync;
   readonly #statements = new Map<string, Statement>();
 
-  /** @param file the path of the database; left out, it is in memory. */
-  constructor(file = ":memory:") {
-    this.#database = new DatabaseSync(file);
+  /** @param file an open database or its path; left out, it is in memory. */
+  constructor(file: string | DatabaseSync = ":memory:") {
+    this.#database = typeof file === "string" ? new DatabaseSync(file) : file;
   }
 
   /** Runs a statement, and returns what the storage code uses of a Durable Object's cursor. */
