@@ -9,11 +9,13 @@ export interface CheckRequest {
   readonly index: number;
 }
 
+export type StateHashes = readonly [index: number, hash: string, keySum: number];
+
 export interface CheckProgress {
   /** Left out if the replica has not scanned, because it is behind, runs too many scans, or is no member. */
   readonly scan?: ScanProgress;
-  /** The present state hash and the hashes of the stored digests, each with its log index. */
-  readonly hashes: readonly (readonly [index: number, hash: string])[];
+  /** The present state, and the states at the last digests. A state whose key sum is unknown is left out. */
+  readonly hashes: readonly StateHashes[];
 }
 
 export interface ScanProgress {

@@ -10,9 +10,6 @@ import type { ReplicaRuntime } from "./runtime.ts";
 import type { DurableStorage } from "./storage/storage.ts";
 import type { StorageScan } from "./storage/verification.ts";
 
-/** A call ends once it has read so many bytes, because the requests of clients wait for it. */
-const bytesPerCall = 4_000_000;
-
 /** Each scan keeps the rows that are replaced while it is open. */
 const maxScans = 4;
 
@@ -38,13 +35,12 @@ export class Checks {
   async continue({ scan: id, index }: CheckRequest): Promise<CheckProgress> {
     const runtime = await this.#instance.catchUp(index);
     if (runtime === null) return { hashes: [] };
-    const { raft, machine } = runtime.driver;
+    const { raft } = runtime.driver;
     // A new member would pass with its empty storage.
     const mayScan = id !== undefined && (this.#scans.has(id) || raft.appliedIndex >= index);
     const scan = mayScan ? this.#scan(id, runtime.storage) : null;
     this.#instance.scheduleAlarm();
-    const digests = raft.audit.digests.map((each) => [each.index, each.hash] as const);
-    return { ...(scan && { scan }), hashes: [...digests, [raft.appliedIndex, machine.state.hash]] };
+    return { ...(scan && { scan }), hashes: runtime.driver.hashes };
   }
 
   /** Closes abandoned scans. To be called for each request: an object without requests is evicted anyway. */
@@ -58,9 +54,7 @@ export class Checks {
     const scan = this.#scans.get(id)?.scan ?? storage.openScan();
     this.#scans.set(id, { scan, lastUsedMs: this.#clock.nowMs() });
     try {
-      let isComplete = false;
-      const endBytes = scan.bytes + bytesPerCall;
-      while (!isComplete && scan.bytes < endBytes) isComplete = scan.runSlice();
+      const isComplete = scan.runForCall();
       if (isComplete) this.#close(id);
       return { bytes: scan.bytes, isComplete };
     } catch (error) {

@@ -32,8 +32,8 @@ export const checkMutants: readonly PlatformMutant[] = [
   {
     name: "check-scans-at-once",
     what: "one call scans without a limit in bytes",
-    in: "Checks.#scan",
-    find: "scan.bytes < endBytes",
+    in: "StorageScan.runForCall",
+    find: "this.bytes < end",
     replace: "true",
     caughtBy: "test/service/status/check.slow.test.ts",
     named: "bounded calls",
@@ -46,5 +46,14 @@ export const checkMutants: readonly PlatformMutant[] = [
     replace: "> Infinity",
     caughtBy: "test/service/status/check.slow.test.ts",
     named: "bounded calls",
+  },
+  {
+    name: "check-ignores-key-sum",
+    what: "a check compares only the state hashes",
+    in: "ReportedHashes.add",
+    find: "[index, hash, keySum]",
+    replace: "[index, hash, , keySum]",
+    caughtBy: "test/service/data/lost-keys.slow.test.ts",
+    named: "before a rollback",
   },
 ];

@@ -38,11 +38,11 @@ export class ReportedHashes {
   }
 
   add(id: string, hashes: CheckProgress["hashes"]): void {
-    for (const [index, hash] of hashes) {
+    for (const [index, hash, keySum] of hashes) {
       if (index < this.#fromIndex) continue;
       const place = placeOf(index, hash);
       const byId = this.#places.get(place)?.byId ?? new Map<string, string>();
-      this.#places.set(place, { index, byId: byId.set(id, hash) });
+      this.#places.set(place, { index, byId: byId.set(id, `${hash}, with the key sum ${keySum}`) });
     }
   }
 

@@ -1,3 +1,4 @@
+import type { Referral } from "../../protocol/management.ts";
 import type { StorageId } from "../../protocol/peer.ts";
 import { isReplicaId } from "../../protocol/replica-call.ts";
 import { initialConfiguration, membersOf } from "../../raft/membership.ts";
@@ -65,6 +66,15 @@ export function salvageConfiguration(sql: SqlDatabase): Configuration | null {
     // The row is missing, or is no configuration.
     return null;
   }
+}
+
+/** Returns a configuration of the newest epoch that the meta rows show. After a rebuild by release 0.7, only a referral shows it. */
+export function configurationInMeta(sql: SqlDatabase): Configuration | null {
+  const identity = loadIdentity(sql);
+  if (identity === null) return null;
+  const known = readMeta<Configuration>(sql, "rebuilt") ?? initialConfiguration(identity.members);
+  const sent = readMeta<{ referral: Referral }>(sql, "referred")?.referral;
+  return sent && sent.epoch > known.epoch ? { ...sent, outgoing: [], learners: [] } : known;
 }
 
 /** Stores the identity, and the initial members as the first configuration of the log. */

@@ -60,6 +60,8 @@ export type MetaName =
   | "last_used_id"
   /** The first storage id that the replica has learnt of each peer. */
   | "storages"
+  /** A second copy of the last configuration, if the group was ever rebuilt. */
+  | "rebuilt"
   /** The last series of replacements of damaged members. */
   | "replacements"
   /** The version that each peer has shown: see compat/peer-versions.ts. */

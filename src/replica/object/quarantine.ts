@@ -59,6 +59,11 @@ export class Quarantine {
     return [this.#stored, isolateFindings.get(objectId)].find(counts) ?? null;
   }
 
+  /** True if there is a finding, even an expired one. To be read after `load`. */
+  get hasFinding(): boolean {
+    return this.#stored !== null || isolateFindings.has(this.#ports.objectId);
+  }
+
   /** Logs a new finding, and keeps it for the next instance. Uses no storage. */
   report(replica: string, { message: cause, stack }: Error): Damage {
     const { objectId, clock, deployment } = this.#ports;
@@ -68,17 +73,18 @@ export class Quarantine {
     return damage;
   }
 
-  /** Returns false if an earlier instance has stored this finding. */
+  /** Returns false if an earlier instance has stored this finding, or one that it only renews. */
   store(damage: Damage): boolean {
     if (damage === this.#stored) return false;
     this.#tryToWrite((sql) => writeMeta(sql, "damaged", damage));
-    return true;
+    return damage.deployment !== this.#stored?.deployment;
   }
 
   /** Forgets the finding, so that a rollback to its deployment does not revive it. */
   end(): void {
     isolateFindings.delete(this.#ports.objectId);
     if (this.#stored !== null) this.#tryToWrite((sql) => deleteMeta(sql, "damaged"));
+    this.#stored = null;
   }
 
   #tryToWrite(write: (sql: SqlDatabase) => void): void {

@@ -176,6 +176,10 @@ export class StoredState implements StateStorage {
     this.#logBytes = log.bytesAfter(storedIndex);
   }
 
+  get keySum(): number | undefined {
+    return this.generations.present.keySum.current ?? undefined;
+  }
+
   get hasChanges(): boolean {
     return this.machine.hasChanges;
   }

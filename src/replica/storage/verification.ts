@@ -23,6 +23,9 @@ type Steps = Generator<number, void, undefined>;
 /** A slice ends once it has read so many bytes, and a step reads about as many at most. */
 const sliceBytes = (): number => 4 * deployedLimits.blockBytes;
 
+/** A call ends once it has read so many bytes, because the requests of clients wait for it. */
+const bytesPerCall = 4_000_000;
+
 /** The lookup of a single row counts as so many bytes. */
 const lookupBytes = 512;
 
@@ -46,6 +49,12 @@ export class StorageScan {
       if (step.done === true) return true;
       this.bytes += step.value;
     }
+    return false;
+  }
+
+  /** Like `runSlice`, with as many slices as one call may take. */
+  runForCall(): boolean {
+    for (const end = this.bytes + bytesPerCall; this.bytes < end;) if (this.runSlice()) return true;
     return false;
   }
 

@@ -13,8 +13,8 @@ const scan = { bytes: 1000, isComplete: true };
 const intact: CheckProgress = {
   scan,
   hashes: [
-    [4, "2.old"],
-    [7, "2.a"],
+    [4, "2.old", 0],
+    [7, "2.a", 0],
   ],
 };
 
@@ -67,7 +67,7 @@ test.each<[string, CheckProgress | null, string]>([
   ],
   [
     "[I2] Different hashes blame no minority",
-    { scan, hashes: [[7, "2.b"]] },
+    { scan, hashes: [[7, "2.b", 0]] },
     "200 false: different different different",
   ],
   [
@@ -75,15 +75,15 @@ test.each<[string, CheckProgress | null, string]>([
     {
       scan,
       hashes: [
-        [4, "2.old"],
-        [8, "2.b"],
+        [4, "2.old", 0],
+        [8, "2.b", 0],
       ],
     },
     "202 false: scanned scanned scanned",
   ],
   [
     "[I2] Hashes of another formula do not count",
-    { scan, hashes: [[7, "3.b"]] },
+    { scan, hashes: [[7, "3.b", 0]] },
     "202 false: scanned scanned scanned",
   ],
 ])("%s", async (_, third, expected) => {

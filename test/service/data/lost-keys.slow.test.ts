@@ -6,11 +6,14 @@ import { BackupRunner } from "../../../src/edge/backups/run.ts";
 import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
 import store, { Replica } from "../../../src/worker.ts";
 import { MemoryBucket } from "../../support/memory-bucket.ts";
-import { inWorld } from "../../world/in-world.ts";
+import { inWorld, replicas } from "../../world/in-world.ts";
+import { importRelease } from "../../world/releases.ts";
 import type { GeographySimulation, OtherWorker } from "../../world/world.ts";
 
+const previous = await importRelease("0.7");
 const dayMs = 86_400_000;
 const keys = Array.from({ length: 100 }, (_, i) => `k${i + 100}`);
+const lostBlock = "DELETE FROM blocks WHERE first = (SELECT max(first) FROM blocks WHERE map = 2)";
 
 /** Writes backups in small files, so that the wrong replica has filled some before its last page. */
 const fetch: OtherWorker["fetch"] = async (request, env, context) => {
@@ -23,7 +26,7 @@ const fetch: OtherWorker["fetch"] = async (request, env, context) => {
 
 /** Runs a test on a sleeping namespace whose leader is replica 1. */
 function withLostKeys(
-  id: string,
+  ids: string,
   work: (world: GeographySimulation, bucket: MemoryBucket) => Promise<void>,
 ): Promise<void> {
   const bucket = new MemoryBucket();
@@ -33,9 +36,7 @@ function withLostKeys(
     const then = keys.map((key) => ({ op: "put", key, value: "v".repeat(1500) }));
     await world.succeed("enam", "POST", "/txn", { body: JSON.stringify({ then }) });
     await world.pause(2 * dayMs);
-    world
-      .replica(id)
-      .damage("DELETE FROM blocks WHERE first = (SELECT max(first) FROM blocks WHERE map = 2)");
+    for (const id of ids.split(",")) world.replica(id).damage(lostBlock);
     await work(world, bucket);
   });
 }
@@ -82,3 +83,64 @@ test("[V7] The next erasure finds the loss", () =>
     expect(world.errors.join()).toContain("the stored keys differ from the written ones");
     expect(await members(world)).toBe("1,2,4");
   }));
+
+test("[I2] A check finds keys that were lost before a rollback", () =>
+  withLostKeys("1,2", async (world) => {
+    await world.ask("enam", "POST", "/cluster/check");
+    const present = world.replica("1").replicaClass;
+    for (const replicaClass of [previous.objectClass, present]) {
+      for (const object of world.replicas()) object.replicaClass = replicaClass;
+      world.deploy();
+      await world.succeed("enam", "PUT", "/keys/b", { body: "1" });
+      await world.pause(2 * dayMs);
+    }
+    const { text } = await world.succeed("enam", "POST", "/cluster/check");
+    const different = { result: "different", cause: expect.stringContaining("key sum") };
+    expect(JSON.parse(text).replicas).toMatchObject([different, different, different]);
+  }));
+
+test.each(["a deployment", "ten minutes"])("[J3] Lost keys stay in quarantine after %s", (end) =>
+  withLostKeys("1,2,3", async (world) => {
+    await world.ask("enam", "POST", "/cluster/check");
+    if (end === "a deployment") world.deploy();
+    else await world.pause(11 * 60_000);
+    expect((await world.ask("enam", "GET", "/keys/k199?consistency=any")).status).toBe(503);
+  }),
+);
+
+test("[J3] Replicas whose findings expire in turn do not keep each other awake", () =>
+  withLostKeys("1,2,3", async (world) => {
+    await world.ask("enam", "POST", "/cluster/check");
+    await world.pause(60_000);
+    world
+      .replica("1")
+      .damage(
+        "UPDATE meta SET value = json_set(value, '$.foundMs', value ->> 'foundMs' + 300000) WHERE name = 'damaged'",
+      );
+    await world.pause(11 * 60_000);
+    await world.describe(world.replica("2"));
+    await world.pause(60 * 60_000);
+    expect(world.alarms).toEqual([]);
+  }));
+
+test.each([
+  ["true", 503],
+  ["false", 200],
+])("[J3] A large replica verifies a %s finding in several calls", (kind, status) =>
+  inWorld({ regions: replicas.slice(0, 1), vars: { SLEEP_AFTER_MS: "2000" } }, async (world) => {
+    for (let i = 10; i < 80; i++) {
+      const then = keys.map((key) => ({ op: "put", key: key + i, value: "v".repeat(1500) }));
+      await world.succeed("enam", "POST", "/txn", { body: JSON.stringify({ then }) });
+    }
+    await world.pause(2 * dayMs);
+    const object = world.replica("1");
+    if (kind === "true") object.damage(lostBlock);
+    object.damage(
+      `INSERT INTO meta VALUES ('damaged', '{"cause":"","foundMs":0,"deployment":"old"}')`,
+    );
+    expect((await world.callObject("shop/1", "/status", { method: "GET" })).status).toBe(503);
+    object.restart();
+    expect((await world.ask("enam", "GET", "/keys/k19979")).status).toBe(status);
+    expect(object.hasMeta("damaged")).toBe(kind === "true");
+  }),
+);

@@ -200,6 +200,30 @@ test("[J2] A rebuild deletes the damaged replicas, but the earlier epoch cannot 
     expect(["1", "2", "3"].filter((id) => hasValue(world.replica(id)))).toEqual(["3"]);
   }));
 
+test.each([
+  ["UPDATE membership SET configuration = '{'", "referred"],
+  // Release 0.7 does not write this meta row.
+  ["DROP TABLE membership", "rebuilt"],
+])("[J2] Replicas know their epoch after %s, without the row %s", (statement, row) =>
+  withValue(async (world) => {
+    for (const id of ["1", "2"]) world.replica(id).damage(statement);
+    const confirm = "I accept that acknowledged writes may be lost";
+    const body = JSON.stringify({ survivor: "3", lost: ["1", "2"], confirm });
+    await world.succeed("enam", "POST", "/cluster/rebuild", { body });
+    expect(hasValue(world.replica("1"))).toBe(false);
+    await world.pause(minute);
+    world.replica("3").damage(`DELETE FROM meta WHERE name = '${row}'`);
+    for (const each of [statement, "UPDATE meta SET value = '!' || value"]) {
+      world.replica("3").damage(each);
+      await retire(world, "3", { epoch: 1, members: [{ id: "1", region: "enam" }], nextId: 5 });
+      expect(["1", "2", "3"].filter((id) => hasValue(world.replica(id)))).toEqual(["3"]);
+    }
+    world.replica("3").damage("UPDATE meta SET value = ltrim(value, '!')");
+    await retire(world, "3", { epoch: 3, members: [{ id: "104", region: "enam" }] });
+    expect(hasValue(world.replica("3"))).toBe(false);
+  }),
+);
+
 test.each([1, 3])("[J3] A deployment brings back all %i replicas that a bug has hit", (count) =>
   withValue(
     async (world) => {
