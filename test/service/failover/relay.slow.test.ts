@@ -3,6 +3,7 @@ import { describe, expect, test, vi } from "vitest";
 import { relayBusyStatus } from "../../../src/protocol/relay.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
+import { inWorld } from "../../world/in-world.ts";
 import { type LinkFault, Network } from "../../world/network.ts";
 import { GeographySimulation } from "../../world/world.ts";
 
@@ -280,4 +281,10 @@ test("[F1] Writes pass a relay that slow commits have filled", () =>
     }
     await Promise.all(writes);
     expect((await read(world)).text).toBe("6");
+  }));
+
+test("[F2] A distant isolate gets the members although it finds its relay late", () =>
+  inWorld({}, async (world) => {
+    world.links.set("oc shop/1", "response");
+    expect((await world.ask("oc", "GET", "/cluster/members")).status).toBe(200);
   }));

@@ -60,13 +60,14 @@ export async function fetchMemberStatuses(
   await group.checkClient();
   const complete = new AbortController();
   const shared = timeoutMs < statusTimeoutMs ? new Deadline(timeoutMs, complete.signal) : null;
+  const nextDeadline = (): Deadline => shared ?? new Deadline(timeoutMs, complete.signal);
   const statuses = new Map<string, StatusResult | null>();
   const calls = new Map<string, Promise<unknown>>();
   const deadlines = new Map<string, Deadline>();
   const visit = async ({ id }: Member): Promise<void> => {
     if (statuses.has(id) || complete.signal.aborted) return;
     statuses.set(id, null);
-    const deadline = shared ?? new Deadline(timeoutMs, complete.signal);
+    const deadline = nextDeadline();
     // Any error means that the replica is unreachable.
     const call = fetchOne(group, id, deadline).catch(() => null);
     calls.set(id, call);
@@ -98,8 +99,9 @@ export async function fetchMemberStatuses(
     await Promise.all(absent.map(({ member }) => relayTo(member.id, deadlines.get(member.id)!)));
   };
   const relayTo = async (id: string, deadline: Deadline): Promise<void> => {
+    // The search for the relay may have used up the time of the direct call.
     if (await findRelay(group, id, deadline))
-      await record(id, await fetchOne(group, id, deadline).catch(() => null));
+      await record(id, await fetchOne(group, id, nextDeadline()).catch(() => null));
   };
   const skipLate = async (): Promise<void> => {
     if (complete.signal.aborted || !showNewestState(statuses)) return;
@@ -115,7 +117,7 @@ export async function fetchMemberStatuses(
   const isMissing = (): boolean => existenceOf(group, shown()) === "missing";
   const referred: Promise<void>[] = [];
   const consult = (asked: "all" | "main"): Promise<boolean> =>
-    askSignposts(group, asked, shared ?? new Deadline(timeoutMs, complete.signal), (id, status) => {
+    askSignposts(group, asked, nextDeadline(), (id, status) => {
       if (!isReplicaId(id)) statuses.set(id, status);
       referred.push(...membersIn(status).map(visit));
     });
