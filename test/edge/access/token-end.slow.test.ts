@@ -167,7 +167,7 @@ test("A write whose token has expired does not add its namespace to the list", a
   const headers = await store.authorize([name], ["write", "admin"]);
   // It is valid for a minute.
   vi.setSystemTime(Date.now() + 59_000);
-  store.before.set(`${name} /poke`, () => vi.setSystemTime(Date.now() + 1000));
+  store.before.set(`${name} /client`, () => vi.setSystemTime(Date.now() + 1000));
   const response = await store.send("PUT", `/${name}/keys/a`, "1", headers);
   expect(await problemIn(response)).toMatchObject({ code: "unauthorized", outcome: "not_applied" });
   const list = await store.send("GET", `?prefix=${name}`, null, rootHeaders);
