@@ -6,6 +6,7 @@ import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
+import { minifySync } from "rolldown/utils";
 
 const root = join(import.meta.dirname, "../..");
 
@@ -19,6 +20,14 @@ function noticeOf(name: string): string {
 }
 
 const head = `// Written by \`npm run build:ui\` from src/ui.\n${["diff", "preact"].map(noticeOf).join("")}`;
+
+/** Oxc, the minifier of Rolldown, makes the output of esbuild about 3 % smaller after gzip. */
+function minifyAgain(script: string): string {
+  const options = { module: true, compress: { target: "es2024" } };
+  const { code, errors } = minifySync("app.js", script, options);
+  if (errors.length > 0) throw new Error(`cannot minify the dashboard: ${errors[0]!.message}`);
+  return code;
+}
 
 export interface UiAssets {
   /** The text of the module. The same source always gives the same text. */
@@ -53,7 +62,7 @@ export async function buildAssets(): Promise<UiAssets> {
   const textOf = (extension: string): string =>
     outputFiles.find(({ path }) => path.endsWith(extension))!.text;
   const page = readFileSync(join(import.meta.dirname, "index.html"), "utf8");
-  const assets = { page, script: textOf(".js"), style: textOf(".css") };
+  const assets = { page, script: minifyAgain(textOf(".js")), style: textOf(".css") };
   const lines = Object.entries(assets).map(([name, text]) => {
     const etag = `"${createHash("sha256").update(text).digest("base64url").slice(0, 16)}"`;
     return `// oxfmt-ignore\nexport const ${name} = ${JSON.stringify({ etag, text })};\n`;
