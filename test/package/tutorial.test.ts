@@ -19,6 +19,27 @@ import { install, root, run, runWithStderr, userEnv } from "./user-project.ts";
 const page = readFileSync(join(root, "docs/guides/tutorial.md"), "utf8");
 const versions: Readonly<Record<string, string>> = packageJson.devDependencies;
 
+/** The arguments of `npm install` for the packages that the page names. */
+type Packages = (names: readonly string[]) => readonly string[];
+
+const pinned: Packages = (names) => names.map((name) => `${name}@${versions[name]}`);
+const newest: Packages = (names) => [
+  "--prefer-offline=false",
+  "--prefer-online",
+  ...names.map((name) => `${name}@latest`),
+];
+
+/** `quorumkv init` pins these tools, and a reader updates them later. Vitest stays, because its plugin supports a new version late. */
+const tools = ["@cloudflare/vitest-plugin", "typescript", "wrangler"];
+
+/** The stage `newest` of .ci/soak sets this environment variable. */
+const cases: readonly (readonly [string, Packages])[] = process.env["NEWEST"]
+  ? [
+      ["the newest packages", newest],
+      ["the newest packages and tools", (names) => newest([...names, ...tools])],
+    ]
+  : [["pinned packages", pinned]];
+
 /** Each code block, with the line that introduces it. */
 const blocks = Array.from(page.matchAll(/^(.*)\n\n```(\w+)\n([^]*?)^```$/gm), (match) => ({
   introduction: match[1]!,
@@ -36,12 +57,14 @@ function outputPattern(comment: string): RegExp {
 class Terminal {
   #folder: string;
   readonly #port: number;
+  readonly #packages: Packages;
   /** What `npm run dev` has printed. */
   serverLog = "";
 
-  constructor(folder: string, port: number) {
+  constructor(folder: string, port: number, packages: Packages) {
     this.#folder = folder;
     this.#port = port;
+    this.#packages = packages;
   }
 
   /** Writes the file that the introduction names. */
@@ -65,8 +88,9 @@ class Terminal {
     else await this.#run(command, output);
   }
 
-  #install(names: readonly string[]): Promise<void> {
-    return install(this.#folder, ...names.map((name) => `${name}@${versions[name]}`));
+  async #install(names: readonly string[]): Promise<void> {
+    await install(this.#folder, ...this.#packages(names));
+    console.log(await run(this.#folder, "npm", "ls", "--depth=0"));
   }
 
   /** The machine may have no curl. */
@@ -105,7 +129,7 @@ class Terminal {
   }
 }
 
-test("the application of docs/guides/tutorial.md works as the page says", async () => {
+test.each(cases)("docs/guides/tutorial.md works as it says, with %s", async (_, packages) => {
   expect(blocks, "no block is left out").toHaveLength(page.match(/^```/gm)!.length / 2);
   const parent = mkdtempSync(join(tmpdir(), "quorumkv-tutorial-"));
   onTestFinished(() => rmSync(parent, { recursive: true, force: true, maxRetries: 5 }));
@@ -116,7 +140,7 @@ test("the application of docs/guides/tutorial.md works as the page says", async 
   await install(clone, inject("tarball"));
 
   const [port] = await freePorts(1);
-  const terminal = new Terminal(clone, port!);
+  const terminal = new Terminal(clone, port!, packages);
   for (const { introduction, language, code } of blocks) {
     if (language !== "sh") terminal.write(introduction, code);
     else for (const line of code.trimEnd().split("\n")) await terminal.type(line);
