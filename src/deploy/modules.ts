@@ -13,6 +13,9 @@ const configNames = ["wrangler.json", "wrangler.jsonc", "wrangler.toml"];
 const baseDirPattern =
   /^(?!\s*(?:#|\/\/)).*?\bbase_dir"?\s*[=:]\s*["']([^"'\n]*\/dist\/worker)\/?["']/gm;
 
+/** Matches a folder that pnpm or a similar installer names after the versions of the package and its peers. */
+const versionedPattern = /\/quorumkv[@/].+\/node_modules\/quorumkv\//;
+
 /**
  * Returns a message if a configuration names the modules of the store by a wrong path; otherwise null.
  *
@@ -32,8 +35,12 @@ export function describeWrongModules(folder: string, named: string | undefined):
       ? "passes a symbolic link, so wrangler would upload the store twice"
       : "is not the folder of the installed package quorumkv";
     const right = JSON.stringify(relative(project, modules).replaceAll(sep, "/"));
+    const remedy = versionedPattern.test(right)
+      ? "The package's real folder changes with updates. Install packages without links " +
+        '(for pnpm, add "nodeLinker: hoisted" to pnpm-workspace.yaml, delete node_modules and install again)'
+      : `Set it to ${right}`;
     return (
-      `base_dir in ${config} ${effect}. Set it to ${right}, or remove ` +
+      `base_dir in ${config} ${effect}. ${remedy}, or remove ` +
       "find_additional_modules, base_dir and rules, which lengthens cold starts"
     );
   }

@@ -5,6 +5,8 @@ import { expect, onTestFinished, test } from "vitest";
 import { describeWrongModules } from "../../src/deploy/modules.ts";
 
 const usual = "node_modules/quorumkv/dist/worker";
+const ofPnpm =
+  "node_modules/.pnpm/quorumkv@file+quorumkv.tgz_miniflare@5.1.0/node_modules/quorumkv";
 
 /** Creates the project `app`, and installs the package at a path. Returns the folder of the project. */
 function createProject(installed: string, config: string, name = "wrangler.toml"): string {
@@ -15,7 +17,8 @@ function createProject(installed: string, config: string, name = "wrangler.toml"
   mkdirSync(join(app, "node_modules"), { recursive: true });
   writeFileSync(join(folder, "dist/worker/index.js"), "");
   writeFileSync(join(folder, "package.json"), '{"exports":{"./worker":"./dist/worker/index.js"}}');
-  if (!installed.includes("node_modules")) symlinkSync(folder, join(app, "node_modules/quorumkv"));
+  if (!/^(?:app\/)?node_modules\/quorumkv$/.test(installed))
+    symlinkSync(folder, join(app, "node_modules/quorumkv"));
   writeFileSync(join(app, name), config);
   return app;
 }
@@ -28,8 +31,26 @@ test.each([
   ["clone", `# base_dir = "${usual}"`],
   ["clone", 'base_dir = "own/dist/worker"'],
   ["clone", ""],
+  [`app/${ofPnpm}`, ""],
+  // Release 0.7 advised this path.
+  [`app/${ofPnpm}`, `base_dir = "${ofPnpm}/dist/worker"`],
 ])("A package in %s passes with %j", (installed, config) => {
   expect(describeWrongModules(createProject(installed, config), undefined)).toBeNull();
+});
+
+test.each([
+  [`app/${ofPnpm}`, usual],
+  [`app/${ofPnpm}`, `${ofPnpm.replace("5.1.0", "5.0.0")}/dist/worker`],
+  [ofPnpm, usual],
+  ["store/links/@/quorumkv/0.7.0/5f3a/node_modules/quorumkv", usual],
+  ["app/node_modules/.bun/quorumkv@0.7.0+5f3a/node_modules/quorumkv", usual],
+])("The folder %s is not advised for %s, because an update renames it", (installed, given) => {
+  const message = describeWrongModules(
+    createProject(installed, `base_dir = "${given}"`),
+    undefined,
+  );
+  expect(message).toMatch(/nodeLinker: hoisted.*remove find_additional_modules/);
+  expect(message).not.toContain("@");
 });
 
 test.each([

@@ -70,8 +70,8 @@ main = "src/index.ts"
 # From this date on, the runtime compiles a module only when it is used, and tells the store when a client has gone.
 compatibility_date = "2026-11-17"
 
-# Uploads the store as separate modules, which halves its cold start. With pnpm or in a workspace, base_dir must be
-# the real folder of the package: \`npm run deploy -- --dry-run\` prints it.
+# Uploads the store as separate modules, which halves its cold start. base_dir must be the real folder of the package,
+# which \`npm run deploy -- --dry-run\` checks. With pnpm, set \`nodeLinker: hoisted\`, or remove these three lines.
 find_additional_modules = true
 base_dir = "node_modules/quorumkv/dist/worker"
 rules = [{ type = "ESModule", globs = ["**/quorumkv/*.js"], fallthrough = true }]
