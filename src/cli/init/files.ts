@@ -79,7 +79,8 @@ rules = [{ type = "ESModule", globs = ["**/quorumkv/*.js"], fallthrough = true }
 # Shortens each cold start. Remove \`keep_names\` if your code needs the names of its functions or classes.
 minify = true
 keep_names = false
-# Lets Cloudflare show uncaught exceptions with their source lines.
+# Lets Cloudflare show uncaught exceptions of your own code with their source lines. Wrangler uploads no maps for the
+# store's modules: see ${guides}/troubleshooting.md.
 upload_source_maps = true
 
 # Each replica of the store is one Durable Object.
