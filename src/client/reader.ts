@@ -305,8 +305,8 @@ export class Reader {
     { consistency, maxStaleness, revision, at, signal, timeout }: LevelOptions,
     send: (read: StoreRequest) => Promise<Result>,
   ): Promise<Result> {
-    // An invalid date has no JSON, and must not stand for the present.
-    const time = at instanceof Date ? (at.toJSON() ?? String(at)) : at;
+    // A date can be of another realm. An invalid one has no JSON, and must not stand for the present.
+    const time = (at as Partial<Date> | undefined)?.toJSON?.() ?? (at as string | undefined);
     const query = { ...request.query, revision, at: time };
     const onHeaders = (headers: Headers): void => {
       this.#cacheHit &&= headers.get("KV-Cache") === "hit";

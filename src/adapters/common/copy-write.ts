@@ -3,6 +3,8 @@
  * passed on as it is, so that the client reports it.
  */
 import type { PutOptions, ValueBody } from "../../client/index.ts";
+import { toWebStream } from "../../client/stream.ts";
+import { dataToJson, isBytes, isStream, toBytes } from "../../client/value.ts";
 
 /** Returns arguments for `put` that store what these would store now. A stream cannot be copied. */
 export function copyWrite<Value>(
@@ -10,37 +12,25 @@ export function copyWrite<Value>(
   given: PutOptions,
 ): { readonly body: Value | ValueBody; readonly options: PutOptions } {
   const options = copyOptions(given);
-  if (ArrayBuffer.isView(value)) {
-    const bytes = new Uint8Array(value.buffer, value.byteOffset, value.byteLength);
-    return { body: bytes.slice(), options };
-  }
-  if (typeOf(value) === "ArrayBuffer") return { body: (value as ArrayBuffer).slice(0), options };
-  const json = toJson(value, checkData);
+  if (isBytes(value)) return { body: toBytes(value).slice(), options };
+  // A stream of Node crashes the process if it fails before it has a reader.
+  if (isStream(value)) return { body: toWebStream(value), options };
+  const json = toJson(value, dataToJson);
   if (json === undefined) return { body: value, options };
   return { body: json, options: { contentType: "application/json", ...options } };
 }
 
 export function copyOptions<Options extends PutOptions>(options: Options): Options {
-  const metadataJson = toJson(options.metadata, (part) => part);
+  const metadataJson = toJson(options.metadata, JSON.stringify);
   return { ...options, ...(metadataJson && { metadata: undefined, metadataJson }) };
 }
 
 /** Returns undefined for a primitive value, which needs no copy, and for an object that is refused. */
-function toJson(value: unknown, check: (part: unknown) => unknown): string | undefined {
+function toJson(value: unknown, format: (data: object) => string | null): string | undefined {
   if (typeof value !== "object" || value === null) return undefined;
   try {
-    return JSON.stringify(check(value), (_key, part: unknown) => check(part));
+    return format(value) ?? undefined;
   } catch {
     return undefined;
   }
 }
-
-/** @throws TypeError for an object that `put` does not store as JSON, such as a stream, a Map or a promise. */
-function checkData(part: unknown): unknown {
-  if (typeof part !== "object" || part === null) return part;
-  const isPromise = typeof (part as Partial<PromiseLike<unknown>>).then === "function";
-  if (!isPromise && /^(Object|Array|Number|Boolean|String)$/.test(typeOf(part))) return part;
-  throw new TypeError("not data");
-}
-
-const typeOf = (value: unknown): string => Object.prototype.toString.call(value).slice(8, -1);

@@ -5,6 +5,7 @@
 import type { QuorumKV, ValueBody } from "../../client/index.ts";
 import { escapeKey, mark, unescapeKey } from "./escaped-keys.ts";
 import { sha256 } from "../../client/sha256.ts";
+import { dataToJson } from "../../client/value.ts";
 
 const maxNameBytes = 2048;
 
@@ -38,12 +39,10 @@ export async function readKey(kv: QuorumKV, name: string): Promise<string | null
 export const packText = (name: string, key: string, value: string): string =>
   isShortened(name) ? `${JSON.stringify(key)}\n${value}` : value;
 
-/** Does the same for any value that `put` accepts. */
+/** Does the same for a body from `copyWrite`. */
 export async function packValue(name: string, key: string, value: ValueBody): Promise<ValueBody> {
   if (!isShortened(name)) return value;
-  const isBody = [ArrayBuffer, ReadableStream].some((type) => value instanceof type);
-  const body = isBody || ArrayBuffer.isView(value) || typeof value === "string";
-  const bytes = await new Response(body ? (value as string) : JSON.stringify(value)).arrayBuffer();
+  const bytes = await new Response(dataToJson(value) ?? (value as string)).arrayBuffer();
   return new Blob([packText(name, key, ""), bytes]).arrayBuffer();
 }
 

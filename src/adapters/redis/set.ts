@@ -1,5 +1,6 @@
 /** The command SET of Redis, with its options. */
 import type { QuorumKV } from "../../client/index.ts";
+import { isBytes, isStream, refuseStream, toBytes } from "../../client/value.ts";
 import { copyWrite } from "../common/copy-write.ts";
 import { type Expiry, expiryAfter, expiryAt } from "../common/expiry.ts";
 import { locateUserKey } from "../common/user-key.ts";
@@ -79,12 +80,12 @@ export async function setValue(
 }
 
 function copyBytes(value: RedisValue): Uint8Array {
-  // The `slice` of a Buffer would share its memory.
-  if (value instanceof Uint8Array) return new Uint8Array(value);
+  if (isBytes(value)) return toBytes(value).slice();
   if (typeof value === "string" || typeof value === "number") {
     return new TextEncoder().encode(String(value));
   }
-  throw new TypeError(`the value must be text, a number or bytes, not ${JSON.stringify(value)}`);
+  const found = isStream(value) ? "a stream" : JSON.stringify(value, refuseStream);
+  throw new TypeError(`the value must be text, a number or bytes, not ${found}`);
 }
 
 function toExpiry(options: RedisSetOptions): Expiry | "keep" | "past" {

@@ -1,4 +1,5 @@
 /** Converts between the values and options of `@upstash/redis` and those of `redis`. */
+import { refuseStream } from "../../client/value.ts";
 import { type RedisSetOptions, refuseUnknown } from "./set.ts";
 
 const optionNames = ["ex", "px", "exat", "pxat", "keepTtl", "nx", "xx", "get"];
@@ -15,7 +16,7 @@ export function toRedisOptions(options: object): RedisSetOptions {
 }
 
 export const toUpstashText = (value: unknown): string =>
-  typeof value === "string" ? value : JSON.stringify(value);
+  typeof value === "string" ? value : JSON.stringify(value, refuseStream);
 
 /** Returns JSON as data, and any other text as it is. */
 export function fromUpstashText(text: string): unknown {

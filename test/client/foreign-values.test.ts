@@ -1,0 +1,102 @@
+/** Streams of Node, async iterables, and values of another realm, in the client and the adapters. */
+import { createReadStream } from "node:fs";
+import { Readable, Stream } from "node:stream";
+import { runInNewContext } from "node:vm";
+import { describe, expect, test } from "vitest";
+import { asRedis, asUpstash } from "../../src/adapters/redis.ts";
+import quorumkvDriver from "../../src/adapters/unstorage.ts";
+import { asKVNamespace } from "../../src/adapters/workers-kv.ts";
+import type { QuorumKV } from "../../src/client/index.ts";
+import { onRealStores } from "../edge/store-under-test.ts";
+import { ClientUnderTest } from "./client-under-test.ts";
+
+onRealStores();
+
+type Write = (kv: QuorumKV, value: any) => Promise<unknown>;
+
+async function* generate(...parts: unknown[]): AsyncGenerator<string> {
+  for (const part of parts) {
+    if (part instanceof Error) throw part;
+    yield part as string;
+  }
+}
+
+const foreignBytes = (): Uint8Array => runInNewContext("new Uint8Array([104, 105])");
+
+describe.each<[string, Write]>([
+  ["put", (kv, value) => kv.put("a", value)],
+  ["update", (kv, value) => kv.update("a", () => value, { type: "arrayBuffer" })],
+  ["Redis", (kv, value) => asRedis(kv).set("a", value)],
+  ["unstorage", (client, value) => quorumkvDriver({ client }).setItemRaw("a", value)],
+  ["Workers KV", (kv, value) => asKVNamespace(kv).put("a", value)],
+  ["guarded Workers KV", (kv, value) => asKVNamespace(kv, { conflicts: "refuse" }).put("a", value)],
+])("%s", (_, write) => {
+  test("stores the content of streams, and bytes of another realm", async () => {
+    const { kv } = new ClientUnderTest();
+    for (const [given, value] of [
+      [Readable.from([Buffer.from("a"), "é"]), "aé"],
+      [generate("\ud83d", "", "\ude00", foreignBytes()), "😀hi"],
+      [generate(), ""],
+      [foreignBytes().buffer, "hi"],
+    ]) {
+      await write(kv, given);
+      expect(await kv.entry("a")).toMatchObject({ value, contentType: null });
+    }
+  });
+
+  test("keeps the old value if a stream fails, or was read before", async () => {
+    const { kv } = new ClientUnderTest();
+    const used = [Readable.from(["old"]), generate("old")];
+    for (const stream of used) await write(kv, stream);
+    for (const stream of used) await expect(write(kv, stream)).rejects.toThrow("already been read");
+    await expect(write(kv, generate("a", new Error("broken")))).rejects.toThrow("broken");
+    await expect(write(kv, generate("a", { row: 1 }))).rejects.toThrow("text or bytes");
+    const missing = createReadStream(`${import.meta.dirname}/missing`);
+    await expect(write(kv, missing)).rejects.toThrow("ENOENT");
+    expect(await kv.get("a")).toBe("old");
+  });
+});
+
+test.each<[string, Write]>([
+  ["a field of put", (kv, file) => kv.put("a", { file })],
+  ["a field of Redis", (kv, file) => asRedis(kv).set("a", { file } as never)],
+  // @ts-expect-error A transaction takes no stream.
+  ["a transaction", async (kv, value: Readable) => kv.txn().put("a", value).commit()],
+  // @ts-expect-error A condition takes no stream.
+  ["a check", async (kv, value: Readable) => kv.txn().check({ key: "a", value }).commit()],
+  ["update of JSON", (kv, value) => kv.update("a", () => value, { type: "json" })],
+  ["a conditional set", (kv, value) => asRedis(kv).set("a", value, { NX: true })],
+  ["Upstash", (kv, value) => asUpstash(kv).set("a", value)],
+])("A stream is refused in %s", async (_, write) => {
+  const { kv } = new ClientUnderTest();
+  for (const stream of [Readable.from(["a"]), generate(), new Blob([]).stream(), new Stream()])
+    await expect(write(kv, stream)).rejects.toThrow(/not a stream|cannot be a stream/);
+  expect(await kv.count()).toBe(0);
+});
+
+test("update refuses data whose content JSON would lose", async () => {
+  const { kv } = new ClientUnderTest();
+  const update = (value: unknown) => kv.update("a", () => value, { type: "json" });
+  await update(new Date(0));
+  for (const value of [new Map([[1, 2]]), { tags: new Set([1]) }, { user: Promise.resolve(1) }])
+    await expect(update(value)).rejects.toMatchObject({ code: "bad_value" });
+  expect(await kv.get("a", "json")).toBe("1970-01-01T00:00:00.000Z");
+});
+
+test("unstorage treats the value of a long key like any other", async () => {
+  const driver = quorumkvDriver({ client: new ClientUnderTest().kv });
+  const key = "k".repeat(3000);
+  for (const value of [Readable.from(["hi"]), foreignBytes().buffer]) {
+    await driver.setItemRaw(key, value as never);
+    expect(await driver.getItem(key)).toBe("hi");
+  }
+  await expect(driver.setItemRaw(key, new Map() as never)).rejects.toThrow("not a Map");
+});
+
+test("A conditional set takes bytes of another realm, and a read takes its dates", async () => {
+  const { kv, requests } = new ClientUnderTest();
+  await asRedis(kv).set("a", foreignBytes(), { NX: true });
+  expect(await kv.get("a")).toBe("hi");
+  await kv.get("a", { at: runInNewContext("new Date(5)") }).catch(() => {});
+  expect(new URL(requests.at(-1)!.url).searchParams.get("at")).toBe("1970-01-01T00:00:00.005Z");
+});
