@@ -20,6 +20,12 @@ const folders = ["test/client/", "test/cli/"];
 const intendedDifferences = [
   // Server-Timing is a list, and has further entries now. The client and the CLI look for theirs by name.
   "test/cli/verify.slow.test.ts: The Worker names its isolate only in a temporary namespace",
+  // These tests expect that a write ignores a condition that it does not know. The changelog names the change.
+  ...["nx", "NX", "onlyIfNew", "ifNotExists", "xx", "revision"].map(
+    (name) =>
+      `test/client/unknown-options.slow.test.ts: put stores its value despite ${name}, and warns once`,
+  ),
+  "test/client/unknown-options.slow.test.ts: The advice names only options that the method has",
   // These tests expect that the client does not retry its first write. The changelog names the change.
   "test/client/documentation.test.ts: docs/guides/handle-outages.md the client retries a write whose response is lost, unless it is the first request",
   "test/client/outcomes.test.ts: A write may be applied if the store's Worker reaches its limit, or the retry is refused",

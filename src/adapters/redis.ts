@@ -1,5 +1,6 @@
 /** The methods of Redis clients that stores of sessions and users need: for connect-redis and Auth.js. */
 import type { QuorumKV } from "../client/index.ts";
+import { refuseRestrictions } from "../client/options.ts";
 import { deleteAll } from "./common/batches.ts";
 import { expireValue, type RedisExpireMode } from "./redis/expire.ts";
 import { parsePattern } from "./redis/pattern.ts";
@@ -63,10 +64,12 @@ export function asRedis(kv: QuorumKV, ...given: [prefix?: string]): RedisClient 
     del: async (keys) => (await deleteAll(kv, await toKeys([keys].flat()))).filter(Boolean).length,
     getDel: async (key) => takeValue(kv, await userKey(prefix, key)),
     scanIterator: async function* (options = {}) {
-      refuseUnknown("scanIterator", options, ["MATCH", "COUNT", "TYPE"]);
-      const { MATCH = "", TYPE = "" } = options;
+      const names = ["MATCH", "COUNT", "TYPE"];
+      refuseRestrictions("scanIterator", options, names);
+      refuseUnknown("scanIterator", options, names);
+      const { MATCH = "*", TYPE = "" } = options;
       if (!["", "string"].includes(TYPE.toLowerCase())) return;
-      const pattern = parsePattern(MATCH === "" ? "*" : MATCH);
+      const pattern = parsePattern(MATCH);
       for await (const key of listUserKeys(kv.uncached(), prefix, pattern.prefix)) {
         if (pattern.matches(key)) yield [key];
       }

@@ -147,10 +147,9 @@ export class Namespaces {
   }
 
   /** Deletes a namespace with all its data, but not its backups. A missing namespace is no error. */
-  async delete(
-    name: string,
-    { timeout, signal }: CallOptions = {},
-  ): Promise<DeleteNamespaceResult> {
+  async delete(name: string, options: CallOptions = {}): Promise<DeleteNamespaceResult> {
+    checkOptions(this.#connection, "Namespaces.delete", options);
+    const { timeout, signal } = options;
     try {
       await this.#connection.send({
         method: "DELETE",

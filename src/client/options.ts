@@ -1,5 +1,9 @@
-/** The names of the options of each method, and the warnings about others. */
+/**
+ * The names of the options of each method. Another option causes a warning, because applications of earlier releases
+ * pass some. It is an error only if it is meant to restrict the call, which would then change or return too much.
+ */
 import { invalidCall } from "./error.ts";
+import { typeOf } from "./value.ts";
 
 /** Limits the memory for the warnings so far, if options are made from data. */
 const maxReported = 1000;
@@ -37,11 +41,15 @@ const optionNames = {
   "txn().put": attributes,
   "txn().increment": counter,
   "txn().touch": expiry,
+  "txn().delete": "",
+  "txn().deletePrefix": "",
+  "txn().commit": "",
   watch: "key prefix from type signal",
   lock: `ttl wait holder ${call}`,
   release: call,
   lease: `ttl ${call}`,
   revoke: call,
+  "Namespaces.delete": call,
 } as const;
 
 export type Method = keyof typeof optionNames;
@@ -58,11 +66,95 @@ const foreignNames: readonly (readonly [RegExp, string, string])[] = [
   [/^([ep]x$|expir|maxage|ttl.)/, "ttl", ', in seconds or with a unit like "500ms"'],
   [/^nx|new$|notexist/, "ifRevision", ": 0"],
   [/^xx/, "ifUnchanged", ""],
+  [/^since|rev(ision)?$/, "from", ""],
 ];
 
-/** The methods that can delete more if they ignore an option, and the names of such options. */
-const deletingMethod = /^(delete|txn\(\)\.check)/;
-const restriction = /^(if|start$|end$|limit$|exists|value|version|revision|createRevision)/;
+/** The names of conditions and ranges in this and other stores, as `normalize` returns them. */
+const conditionName =
+  /^(if(?!rame|ace)|only|unless|expected|prev(value|index|exist))|^([nx]x|[gl]t|cas|conditions?|createonly|dryrun|versionstamp|revision)$|exists?$|overwrite$/;
+const rangeName =
+  /^(keys?|(key)?prefix(es)?|start(at|after|key|swith)?|end(at|before|key)?|range(end)?|[gl]te?|after|before|limit|match|pattern|glob|filter|where|exclude|except)$/;
+
+/** Groups of methods, each with the unknown options that it refuses. The store refuses those of a list. */
+const restrictions: readonly (readonly [RegExp, RegExp])[] = [
+  [/put|delete|update|increment|touch|txn|lock|setItem|removeItem|clear/, conditionName],
+  [/deletePrefix|Namespaces|watch|^list of|clear/, rangeName],
+  [
+    /^(delete$|deletePrefix|txn\(\)\.check)/,
+    /^(start$|end$|limit$|value|version|revision|createrevision)/,
+  ],
+  [/^(put|delete|increment|touch|txn|txn\(\)\.commit)$/, /^idempotencykey$/],
+  [/increment/, /^((min|max)(imum|value)?|limit)$/],
+  [/^(get|entry|has)/, /^(rev|revision|asof)$/],
+  [/watch/, /^from$/],
+  [/count/, /^cursor$/],
+  [/^asKVNamespace/, /^conflicts$/],
+];
+
+/** The methods that apply to many keys unless their options narrow them. */
+const selectingMethod = /^(list|keys|entries|count|watch|deletePrefix|Namespaces|scanIterator)/;
+
+/**
+ * Also for the methods of adapters.
+ *
+ * @param names the options that the method has.
+ * @throws QuorumKVError for an argument that is meant to restrict the call, and would have no effect.
+ */
+export function refuseRestrictions(
+  method: string,
+  options: unknown,
+  names: readonly string[],
+): void {
+  // `map` and `forEach` pass an index after the key.
+  const isIndex = typeof options === "number" && method.includes("delete");
+  if (selectingMethod.test(method) && options && !isIndex && typeOf(options) !== "Object") {
+    throw invalidCall(
+      "bad_parameter",
+      `${method} takes an object with the options { ${names.join(", ")} }, not the type ${typeOf(options)}`,
+    );
+  }
+  const given = toObject(options);
+  // In a listed key or an event that serves as the attributes of a copy, the revision is no condition.
+  const isCopy = !/^delete(Prefix)?$|watch/.test(method) && ("size" in given || "version" in given);
+  for (const [name, value] of Object.entries(given)) {
+    if (names.includes(name) || !isSet(name, value) || (isCopy && name === "revision")) continue;
+    // `commit` sends these, and the store refuses them.
+    if (method === "txn" && /^if(Revision|Unchanged)$/.test(name)) continue;
+    const advice = advise(name, names);
+    const meanings = [name, advice.split(/\W/)[0]!].map(normalize);
+    if (
+      restrictions.some(
+        ([methods, form]) => methods.test(method) && meanings.some((each) => form.test(each)),
+      )
+    )
+      throw invalidCall(
+        "bad_parameter",
+        describeUnknown(method, name, advice) + elsewhere(name, advice),
+      );
+  }
+}
+
+/** Says where a restriction belongs if the method has no option for it. */
+function elsewhere(name: string, advice: string): string {
+  if (!/^(one of|no options)/.test(advice)) return "";
+  if (name === "idempotencyKey") return "; pass it to txn()";
+  return conditionName.test(normalize(name)) ? "; for a condition on a key, use txn().check" : "";
+}
+
+/** False for a value that turns a restriction off, as in `nx: false` and `overwrite: true`. */
+function isSet(name: string, value: unknown): boolean {
+  if (value === null) return /^(ifUnchanged|versionstamp)$/.test(name);
+  if (/^(allow_?)?overwrite$/i.test(name)) return value === false;
+  return value !== undefined && (value !== false || /^(prev)?exists?$/i.test(name));
+}
+
+const toObject = (options: unknown): object =>
+  typeof options === "object" ? { ...options } : { [options as string]: options };
+
+const normalize = (name: string): string => name.toLowerCase().replaceAll(/[-_]/g, "");
+
+const describeUnknown = (method: string, name: string, advice: string): string =>
+  `${method} has no option "${name}": use ${advice}`;
 
 /** The warnings so far. Shared, because a Worker often creates a client for each request. */
 const reported = new Set<string>();
@@ -71,7 +163,7 @@ const reported = new Set<string>();
  * Warns about each option that a method does not have.
  *
  * @param otherNames the options that the method has in this case only, each after a space.
- * @throws QuorumKVError for an option that is meant to restrict a deletion, or to be part of a check.
+ * @throws QuorumKVError for an option that is meant to restrict the call.
  */
 export function checkOptions(
   warned: Warned,
@@ -80,17 +172,14 @@ export function checkOptions(
   otherNames = "",
 ): void {
   if (!warned) return;
-  const given: object =
-    typeof options === "object" ? { ...options } : { [options as string]: options };
+  const given = toObject(options);
   const isEntry = "createRevision" in given && "contentType" in given;
   const names = (optionNames[method] + otherNames + (isEntry ? entryNames : "")).split(" ");
+  refuseRestrictions(method, options, names);
   for (const [name, value] of Object.entries(given) as [string, unknown][]) {
     let message = "";
     if (!names.includes(name) && (value ?? null) !== null) {
-      const advice = advise(name, names);
-      message = `${method} has no option "${name}": use ${advice}`;
-      if (deletingMethod.test(method) && (restriction.test(name) || restriction.test(advice)))
-        throw invalidCall("bad_parameter", message);
+      message = describeUnknown(method, name, advise(name, names));
     } else if (
       /^(timeout|maxStaleness|wait)$/.test(name) &&
       Number.isFinite(value) &&
@@ -106,14 +195,14 @@ export function checkOptions(
 }
 
 function advise(unknown: string, names: readonly string[]): string {
-  const name = unknown.toLowerCase().replaceAll(/[-_]/g, "");
+  const name = normalize(unknown);
   const within = (edits: number) => names.find((each) => isNear(name, each.toLowerCase(), edits));
   const foreign = foreignNames.find(([form, right]) => form.test(name) && names.includes(right));
   return (
     within(0) ??
     foreign?.slice(1).join("") ??
     within(name.length > 4 ? 2 : 1) ??
-    `one of ${names.join(", ")}`
+    (names[0] ? `one of ${names.join(", ")}` : "no options")
   );
 }
 

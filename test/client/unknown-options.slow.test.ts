@@ -23,9 +23,6 @@ test.each([
     name,
     "expires, as Unix time in seconds",
   ]),
-  ...["nx", "NX", "onlyIfNew", "ifNotExists"].map((name) => [name, "ifRevision: 0"]),
-  ["xx", "ifUnchanged"],
-  ["revision", "ifRevision"],
   ["expiration_ttl", "expirationTtl"],
   ["metdata", "metadata"],
   ["content-type", "contentType"],
@@ -40,6 +37,18 @@ test.each([
     expect(await kv.entry("a")).toMatchObject({ value: "1", expires: null });
     expect(warnings).toEqual(expected);
   }
+});
+
+test.each([
+  ...["nx", "NX", "onlyIfNew", "ifNotExists"].map((name) => [name, "ifRevision: 0"]),
+  ["xx", "ifUnchanged"],
+  ["revision", "ifRevision"],
+])("put refuses %s, and names %s", async (name, right) => {
+  const { kv } = open();
+  await expect(kv.put("a", "1", { [name]: 60 })).rejects.toThrow(
+    `put has no option "${name}": use ${right}`,
+  );
+  expect(await kv.get("a")).toBeNull();
 });
 
 const calls: Record<string, (kv: QuorumKV, options: object) => unknown> = {
@@ -109,13 +118,16 @@ test.each([
 
 test("The advice names only options that the method has", async () => {
   const { kv, warnings } = open();
-  await kv.increment("a", 1, { expires: 5, nx: true } as object);
-  kv.txn().put("a", "1", { ifRevision: 0 } as object);
+  await kv.increment("a", 1, { expires: 5 } as object);
+  await expect(kv.increment("a", 1, { nx: true } as object)).rejects.toThrow(
+    /^increment has no option "nx": use one of min, max, ttl/,
+  );
+  expect(() => kv.txn().put("a", "1", { ifRevision: 0 } as object)).toThrow(
+    /^txn\(\).put has no option "ifRevision": use one of ttl.*use txn\(\).check$/,
+  );
   kv.watch({ from: 0, timeout: 1 } as object);
   expect(warnings).toEqual([
     `increment has no option "expires": use ${ttl}`,
-    expect.stringMatching(/^increment has no option "nx": use one of min, max, ttl/),
-    expect.stringMatching(/^txn\(\).put has no option "ifRevision": use one of ttl/),
     'watch has no option "timeout": use one of key, prefix, from, type, signal',
   ]);
 });

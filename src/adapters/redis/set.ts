@@ -109,6 +109,8 @@ function toExpiry(options: RedisSetOptions): Expiry | "keep" | "past" {
 
 function toCondition({ condition, matchValue, NX, XX }: RedisSetOptions): Condition | null {
   const type: string | null = condition ?? (NX ? "NX" : XX ? "XX" : null);
+  if (type === null && (matchValue ?? null) !== null)
+    throw new TypeError("matchValue needs the condition IFEQ or IFNE");
   if (type === null) return null;
   if (type === "NX" || type === "XX") return (old) => (old === null) === (type === "NX");
   if (type !== "IFEQ" && type !== "IFNE") {

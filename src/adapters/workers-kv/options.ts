@@ -1,5 +1,6 @@
 /** Picks the options of Workers KV. Packages pass on others, which must not get the meaning that they have for the client. */
 import type { ListOptions, PutOptions } from "../../client/index.ts";
+import { refuseRestrictions } from "../../client/options.ts";
 import type { GetOptions } from "./conflicts.ts";
 import { isEndless, isEndlessAt, toSeconds } from "../common/expiry.ts";
 import { warnOfIgnored } from "../common/ignored-options.ts";
@@ -25,9 +26,15 @@ const readNames = [
 /** Workers KV takes times as integers of 32 bits, so it refuses a Unix time in ms. */
 const maxInteger = 2 ** 31 - 1;
 
+/** Refuses an unknown option that would restrict the call, and warns about the others. */
+export function checkOptions(method: string, options: object, names: readonly string[]): void {
+  refuseRestrictions(method, options, names);
+  warnOfIgnored(method, options, names);
+}
+
 export function toGetOptions(options?: GetOptions | null): GetOptions {
   if (typeof options === "string") return options;
-  warnOfIgnored("get of asKVNamespace", options ?? {}, readNames);
+  checkOptions("get of asKVNamespace", options ?? {}, readNames);
   const given = Object.entries(options ?? {});
   return Object.fromEntries(given.filter(([name]) => readNames.includes(name)));
 }
@@ -35,7 +42,7 @@ export function toGetOptions(options?: GetOptions | null): GetOptions {
 export function toPutOptions(options: PutOptions): PutOptions {
   // The driver of unstorage converts its `ttl` to `expirationTtl`, and passes both.
   const given = "expirationTtl" in options ? { ...options, ttl: undefined } : options;
-  warnOfIgnored("put of asKVNamespace", given, ["expirationTtl", "expiration", "metadata"]);
+  checkOptions("put of asKVNamespace", given, ["expirationTtl", "expiration", "metadata"]);
   const { metadata } = options;
   const ttl = toTime(options.expirationTtl);
   const expires = toTime(options.expiration);
@@ -55,7 +62,7 @@ function toTime(given: unknown): number | undefined {
 }
 
 export function toListOptions(options: KVListOptions): ListOptions & { readonly prefix: string } {
-  warnOfIgnored("list of asKVNamespace", options, ["prefix", "limit", "cursor"]);
+  checkOptions("list of asKVNamespace", options, ["prefix", "limit", "cursor"]);
   const { prefix, cursor } = options;
   const limit = Math.trunc(options.limit ?? 0);
   return {
