@@ -113,7 +113,7 @@ export class RequestProgress {
     } catch (error) {
       this.#hasTokenEnded = true;
       if (!this.isAmbiguous || !(error instanceof Problem)) throw error;
-      const detail = `the write was sent, but no response came before it had to end: ${error.message}; read the key to find out whether it was applied`;
+      const detail = `the write was sent, but no response came before it had to end: ${error.message}; it may still take effect, so a read cannot prove that it has failed`;
       throw new Problem("outcome_unknown", detail, { outcome: "unknown" });
     }
   }
