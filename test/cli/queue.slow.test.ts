@@ -91,6 +91,17 @@ test("More than 100 queues make the search incomplete", async () => {
   expect((await run("")).stderr).toContain("the search was incomplete");
 });
 
+test("Keys like user-7:details neither count as queues nor hide one", async () => {
+  await putLetters(["u#:details", "v#:data/x", "w#:due"].flatMap((each) => numbered(each, 110)));
+  expect(await search()).toEqual({ code: 0, complete: true, names: [] });
+  // A page ends among the data of each queue.
+  await putLetters([...numbered("x/a:data/#", 60), ...numbered("z:data/#", 60), "z:dead/x"]);
+  await queue("x/a", z.number())(kv).enqueue(1);
+  const fetch: typeof cli.fetch = (url, init) =>
+    cli.fetch(url.replace("limit=1000", "limit=50"), init);
+  expect(await search({ fetch })).toEqual({ code: 6, complete: true, names: ["x/a", "z"] });
+});
+
 test("The search covers only the prefixes of the token", async () => {
   await putLetters(["a:dead/x", "b:dead/x", "shop/c:dead/x"]);
   const env = {
