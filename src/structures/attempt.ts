@@ -20,7 +20,8 @@ import { maxSteps } from "./batches.ts";
 import { type GroupCommit, sendCommits } from "./commit.ts";
 import { describe } from "./describe.ts";
 import { checkPreserved, parseJson } from "./json.ts";
-import { badParameter, type Limits } from "./options.ts";
+import { tagOf } from "./kinds.ts";
+import { badParameter, checkObject, type Limits } from "./options.ts";
 import { warn, warnOnce } from "./warnings.ts";
 
 /** Collects writes. They take effect together, and only if no key that was read has changed. */
@@ -271,7 +272,7 @@ export class Attempt implements Tx {
   put(key: string, data: string | JsonData, options: TransactionPutOptions = {}): void {
     // The client's builder refuses invalid data now. The copies keep later changes by the caller out of the commit.
     this.kv.txn().put(key, data, options);
-    if (ArrayBuffer.isView(data) || data instanceof ArrayBuffer)
+    if (ArrayBuffer.isView(data) || tagOf(data) === "ArrayBuffer")
       throw new QuorumKVError("transact stores only text and JSON", { code: "bad_value" });
     const isText = typeof data === "string";
     const value = isText ? data : JSON.stringify(data);
@@ -289,11 +290,17 @@ export class Attempt implements Tx {
   }
 
   increment(key: string, by?: number, options?: IncrementOptions): void {
+    checkObject("the options of increment", options, "min, max, ttl");
     const copied = { ...options };
     this.#write(key, undefined, (txn) => txn.increment(key, by, copied));
   }
 
-  delete(key: string): void {
+  delete(key: string, unexpected?: unknown): void {
+    // The index that `forEach` passes has no values.
+    if (Object.values(unexpected ?? {}).length > 0)
+      throw badParameter(
+        "tx.delete takes one key and no options: for a condition, read the key with tx.get first",
+      );
     this.#write(key, null, (txn) => txn.delete(key));
   }
 

@@ -1,4 +1,5 @@
 /** Turns whatever a callback has thrown into text. */
+import { isError } from "./kinds.ts";
 
 const maxErrors = 6;
 const maxLength = 1000;
@@ -10,7 +11,7 @@ export function describe(thrown: unknown): string {
   for (const error of errors) {
     if (texts.length === maxErrors) break;
     try {
-      const { cause, errors: parts } = error instanceof Error ? (error as AggregateError) : {};
+      const { cause, errors: parts } = isError(error) ? (error as AggregateError) : {};
       for (const next of [cause, parts].flat()) if (next !== undefined) errors.add(next);
       texts.push(textOf(error));
     } catch {
@@ -23,6 +24,6 @@ export function describe(thrown: unknown): string {
 
 function textOf(error: unknown): string {
   if (error instanceof Response) return `a response with status ${error.status}`;
-  const isData = typeof error === "object" && !(error instanceof Error);
+  const isData = typeof error === "object" && !isError(error);
   return (isData ? JSON.stringify(error) : undefined) ?? String(error);
 }

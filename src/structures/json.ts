@@ -1,6 +1,7 @@
 /** Converts values to JSON, and finds what that conversion loses. */
 import { QuorumKVError } from "../client/error.ts";
 import { describe } from "./describe.ts";
+import { isDate, isStream, tagOf } from "./kinds.ts";
 
 /** Returns undefined for text that is not JSON. Editors on Windows begin a file with a byte order mark. */
 export function parseJson(text: string): unknown {
@@ -30,6 +31,14 @@ export const refuse: OnConversion = (error) => {
   throw error;
 };
 
+const placeOf = (subject: string, path: readonly string[]): string =>
+  path.length > 0 ? `the field ${path.join(".")} of ${subject}` : subject;
+
+export function unreadStream(subject: string, path: readonly string[] = []): QuorumKVError {
+  const message = `${placeOf(subject, path)} cannot be a stream, a request or a response: read it first, and store its text or JSON`;
+  return new QuorumKVError(message, { code: "bad_value" }, { path });
+}
+
 /**
  * Compares a value with what a read returns for it.
  *
@@ -44,16 +53,16 @@ export function checkPreserved(
 ): void {
   if (written === read) return;
   const error = (): QuorumKVError => {
-    const place = path.length > 0 ? `the field ${path.join(".")} of ${subject}` : subject;
-    const message = `${place} (${kindOf(written)}) would be read back as another value (${kindOf(read)}): store only what JSON can express, or what the schema restores from JSON`;
+    const message = `${placeOf(subject, path)} (${kindOf(written)}) would be read back as another value (${kindOf(read)}): store only what JSON can express, or what the schema restores from JSON`;
     return new QuorumKVError(message, { code: "bad_value" }, { path });
   };
   const isSameKind = kindOf(written) === kindOf(read);
   if (typeof (written as Partial<Date> | null)?.toJSON === "function") {
-    if (written instanceof Date && Number.isNaN(written.getTime())) throw error();
+    if (isDate(written) && Number.isNaN(written.getTime())) throw error();
     return isSameKind ? undefined : onConversion(error());
   }
   if (!isObject(written) || !isObject(read) || tagOf(written) !== tagOf(read)) throw error();
+  if (isStream(written)) throw unreadStream(subject, path);
   // A Map, or a class with only private fields, has content that JSON does not see.
   const names = Object.keys(Array.isArray(written) ? Array.from(written) : written);
   if (names.length === 0 && !Array.isArray(written) && kindOf(written) !== "Object") throw error();
@@ -66,8 +75,6 @@ export function checkPreserved(
 
 const isObject = (value: unknown): value is Record<string, unknown> =>
   typeof value === "object" && value !== null;
-
-const tagOf = (value: object): string => Object.prototype.toString.call(value);
 
 function kindOf(value: unknown): string {
   if (isObject(value))

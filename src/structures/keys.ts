@@ -1,5 +1,6 @@
 /** The parts of keys. They are a stored format: docs/reference/collections.md describes it. */
 import { QuorumKVError } from "../client/error.ts";
+import { isDate } from "./kinds.ts";
 
 export type Part = string | number | boolean | Date;
 export type Parts = Part | readonly Part[];
@@ -42,7 +43,7 @@ export const encodeParts = (parts: Parts): string =>
     .join("");
 
 function encodePart(part: Part): string {
-  if (part instanceof Date) return encodePart(part.getTime());
+  if (isDate(part)) return encodePart(part.getTime());
   if (typeof part === "boolean") return `b${Number(part)}`;
   if (typeof part === "string" && part.isWellFormed()) {
     const escape = (char: string): string => `!${char.charCodeAt(0).toString(16).padStart(2, "0")}`;

@@ -1,6 +1,8 @@
 /** Checks the options of collections, queues and transactions, and applies `timeout` and `signal` to a call. */
-import { type CallOptions, QuorumKVError } from "../client/index.ts";
+import { type CallOptions, type QuorumKV, QuorumKVError } from "../client/index.ts";
 import { toMs } from "../client/time.ts";
+import { tagOf } from "./kinds.ts";
+import { warnOnce } from "./warnings.ts";
 
 /** Seconds, or a text with a unit, like `500ms`. */
 export type Duration = number | string;
@@ -11,8 +13,17 @@ export type Limits = () => CallOptions;
 export const badParameter = (message: string): QuorumKVError =>
   new QuorumKVError(message, { code: "bad_parameter" });
 
+/** A number or a function has no fields, and so would count as no options. Accepts the result of `condition && options`. */
+export function checkObject(what: string, given: unknown, fields: string): void {
+  if (!given || tagOf(given) === "Object") return;
+  throw badParameter(
+    `${what} must be an object like { ${fields} }, not of the type ${tagOf(given)}`,
+  );
+}
+
 /** @throws QuorumKVError for an unknown option: a misspelled `ttl` must not store a record for ever. */
 export function checkNames(method: string, options: object, names: readonly string[]): void {
+  checkObject(`the options of ${method}`, options, names.join(", "));
   const unknown = Object.keys(options).find((name) => !names.includes(name));
   if (unknown === undefined) return;
   throw badParameter(`${method} has no option "${unknown}": use one of ${names.join(", ")}`);
@@ -43,16 +54,28 @@ export function checkDuration(name: string, given: Duration, min: string, max: s
   );
 }
 
+/** Warns like the client about a number that is probably meant as ms. The default of `min` suits jobs, which can take minutes. */
+export function warnOfUnit(kv: QuorumKV, name: string, given?: Duration, min = 1000): void {
+  if (typeof given === "number" && given >= min)
+    warnOnce(kv, `${name}: ${given} is in seconds: write "${given}ms" or "${given}s"`);
+}
+
 /**
  * Shares the `timeout` of a call among its requests. Without it, each request has the timeout of the client.
  *
  * @param names the other options of the method.
  */
-export function limitsOf(method: string, options: CallOptions, ...names: string[]): Limits {
+export function limitsOf(
+  kv: QuorumKV,
+  method: string,
+  options: CallOptions,
+  ...names: string[]
+): Limits {
   checkNames(method, options, [...names, "timeout", "signal"]);
   const { timeout, signal } = options;
   if (timeout === undefined || timeout === Infinity) return () => ({ timeout, signal });
   const ms = checkDuration("timeout", timeout, "1ms", "1d");
+  warnOfUnit(kv, "timeout", timeout, 100);
   const endMs = Date.now() + ms;
   return () => {
     const leftMs = endMs - Date.now();

@@ -2,10 +2,11 @@
 import type { QuorumKV } from "../client/index.ts";
 import type { Tx } from "./attempt.ts";
 import { checkName } from "./keys.ts";
-import { badParameter, checkDuration, checkNames, type Duration } from "./options.ts";
+import { badParameter, checkDuration, checkNames, type Duration, warnOfUnit } from "./options.ts";
 import { checkTimeout, Queue } from "./queue/jobs.ts";
 import type { Settings } from "./queue/transitions.ts";
 import { checkSchema, type Schema } from "./schema.ts";
+import { clientOf } from "./transact.ts";
 
 export type { Tx } from "./attempt.ts";
 export type { QueuePeek, QueueStats } from "./queue/admin.ts";
@@ -55,5 +56,8 @@ export function queue<Input, Data>(
     ),
     onceForMs: checkDuration("onceFor", onceFor, "1s", "3660d"),
   };
-  return (store: QuorumKV | Tx) => new Queue(store, settings);
+  return (store: QuorumKV | Tx) => {
+    warnOfUnit(clientOf(store), "timeout", timeout);
+    return new Queue(store, settings);
+  };
 }

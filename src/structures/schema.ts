@@ -2,7 +2,15 @@
 import { QuorumKVError } from "../client/index.ts";
 import { copyData } from "./copy.ts";
 import { describe } from "./describe.ts";
-import { checkPreserved, type OnConversion, parseJson, refuse, toJson } from "./json.ts";
+import {
+  checkPreserved,
+  type OnConversion,
+  parseJson,
+  refuse,
+  toJson,
+  unreadStream,
+} from "./json.ts";
+import { isStream, tagOf } from "./kinds.ts";
 import { badParameter } from "./options.ts";
 
 interface Issue {
@@ -108,12 +116,13 @@ export async function encode<Output>(
   given: unknown,
   onConversion: OnConversion,
 ): Promise<Encoded<Output>> {
-  // A schema whose fields are all optional would accept a promise as an empty object.
-  if (given instanceof Promise)
+  // A schema whose fields are all optional would accept a promise or a stream as an empty object.
+  if (isPending(Object(given)))
     throw badParameter(
       `the value for "${key}" is a promise: await it, and use no async function in update or rewrite`,
     );
   const subject = `"${key}"`;
+  if (isStream(given)) throw unreadStream(subject);
   const checking = check(schema, given, copyData);
   const written = validOutput(
     isPending(checking) ? await checking : checking,
@@ -121,6 +130,10 @@ export async function encode<Output>(
     key,
   );
   const text = toJson(subject, written);
+  // Such a schema also finds no field in a Map, a Blob or bytes.
+  const { size, byteLength } = Object(given) as Partial<Blob & ArrayBuffer>;
+  if (text === "{}" && tagOf(given) !== "Object" && (size ?? byteLength))
+    checkPreserved(subject, given, {}, refuse);
   const reading = check(schema, JSON.parse(text));
   const read = isPending(reading) ? await reading : reading;
   if (read.issues) {

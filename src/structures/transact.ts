@@ -26,7 +26,7 @@ export async function transact<Result>(
   if (kv instanceof Attempt)
     throw badParameter("transactions cannot be nested: pass tx to the inner function");
   checkFunction("the second argument of transact", run);
-  const limits = limitsOf("transact", options, "idempotencyKey");
+  const limits = limitsOf(clientOf(kv), "transact", options, "idempotencyKey");
   const { idempotencyKey } = options;
   if (idempotencyKey === undefined) return runAttempts(kv, limits, run);
   if (typeof idempotencyKey !== "string" || idempotencyKey === "")
@@ -54,6 +54,11 @@ async function runOnce<Result>(
 export function clientOf(store: QuorumKV | Tx): QuorumKV {
   const kv = store instanceof Attempt ? store.kv : (store as QuorumKV);
   if (typeof kv?.txn === "function") return kv;
+  // The internals of a transaction differ between releases, so copies cannot share one.
+  if (typeof (store as Partial<Attempt>)?.kv?.txn === "function")
+    throw badParameter(
+      'this tx belongs to another copy of quorumkv: import transact, collection and queue from one copy; "npm ls quorumkv" lists the copies',
+    );
   throw badParameter("the store must be a client, like new QuorumKV(url), or the tx of transact");
 }
 

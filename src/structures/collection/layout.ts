@@ -3,7 +3,14 @@ import { sha256 } from "../../client/sha256.ts";
 import { hasCode, type ListResult, type QuorumKV, QuorumKVError } from "../../client/index.ts";
 import { describe } from "../describe.ts";
 import { checkName, decodeId, encodeId, encodeParts, type Parts } from "../keys.ts";
-import { badParameter, checkFlag, checkFunction, checkNames, type Limits } from "../options.ts";
+import {
+  badParameter,
+  checkFlag,
+  checkFunction,
+  checkNames,
+  checkObject,
+  type Limits,
+} from "../options.ts";
 import { checkSchema, decode, encode, type Encoded, type Schema } from "../schema.ts";
 import { Mistakes } from "./mistakes.ts";
 
@@ -81,6 +88,8 @@ export class Layout<Value> {
     this.prefix = `${name}/`;
     this.statesKey = `${name}:indexes`;
     for (const kind of ["unique", "index"] as const) {
+      if (!Array.isArray(options[kind]))
+        checkObject(kind, options[kind], "email: (user) => user.email");
       for (const [index, partsOf] of Object.entries(options[kind] ?? {})) {
         checkName(index, /^[\w-]+$/);
         checkFunction(`${kind}.${index}`, partsOf);

@@ -1,12 +1,13 @@
 /** Detects index functions and queries that give wrong results. A strict collection throws, and another one warns. */
 import type { QuorumKV, QuorumKVError } from "../../client/index.ts";
 import { type Parts, toList } from "../keys.ts";
+import { isDate } from "../kinds.ts";
 import { badParameter } from "../options.ts";
 import { warnOnce } from "../warnings.ts";
 
 const typesOf = (parts: Parts): string =>
   toList(parts)
-    .map((part) => (part instanceof Date ? "number" : typeof part))
+    .map((part) => (isDate(part) ? "number" : typeof part))
     .join(", ");
 
 /** Limits the memory for an index whose parts vary. */

@@ -48,7 +48,16 @@ export async function listRecords<Value>(
   layout: Layout<Value>,
   query: Query<string>,
 ): Promise<Page<Value>> {
-  const limits = limitsOf("list", query, ...rangeNames, "reverse", "limit", "cursor", "onInvalid");
+  const limits = limitsOf(
+    kv,
+    "list",
+    query,
+    ...rangeNames,
+    "reverse",
+    "limit",
+    "cursor",
+    "onInvalid",
+  );
   const { onInvalid } = query;
   // As for the client's list, null stands for the largest page.
   const limit = query.limit === null ? maxLimit : checkCount("limit", query.limit ?? 100, maxLimit);
@@ -97,7 +106,7 @@ export async function countRecords<Value>(
   layout: Layout<Value>,
   query: Range<string> & CallOptions,
 ): Promise<number> {
-  const limits = limitsOf("count", query, ...rangeNames);
+  const limits = limitsOf(kv, "count", query, ...rangeNames);
   const scan = new Scan(kv, layout, query, limits);
   let count = 0;
   if (query.index === undefined) {

@@ -9,6 +9,7 @@ import {
   checkDuration,
   checkFunction,
   checkNames,
+  checkObject,
   type Duration,
   type Limits,
   limitsOf,
@@ -47,7 +48,7 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
 
   /** @throws QuorumKVError `invalid_record` if the stored value does not match the schema. */
   async get(id: string, options: CallOptions = {}): Promise<Value | null> {
-    return (await this.#track(this.#get([id], limitsOf("get", options))))[0]!;
+    return (await this.#track(this.#get([id], this.#limits("get", options))))[0]!;
   }
 
   /** Returns the records by id, with null for a missing one. */
@@ -57,7 +58,7 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
   ): Promise<Map<string, Value | null>> {
     if (!Array.isArray(ids)) throw badParameter("getMany needs an array of ids");
     const copied: readonly string[] = [...ids];
-    const values = await this.#track(this.#get(copied, limitsOf("getMany", options)));
+    const values = await this.#track(this.#get(copied, this.#limits("getMany", options)));
     return new Map(copied.map((id, i) => [id, values[i]!]));
   }
 
@@ -73,7 +74,7 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
   /** Returns the record that has a value of a unique index. */
   async find(name: Unique, parts: Parts, options: CallOptions = {}): Promise<Item<Value> | null> {
     const index = this.#layout.checkIndex(`unique/${name}`);
-    return this.#track(this.#find(index, parts, limitsOf("find", options)));
+    return this.#track(this.#find(index, parts, this.#limits("find", options)));
   }
 
   async #find(index: string, parts: Parts, limits: Limits): Promise<Item<Value> | null> {
@@ -98,11 +99,13 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
 
   /** Returns a page of records, in the order of their ids or of an index. */
   async list(query: Query<Index> = {}): Promise<Page<Value>> {
+    checkObject("the query of list", query, "index, where, limit");
     return listRecords(this.#clientFor("list"), this.#layout, { ...query });
   }
 
   /** Returns the number of all records, or of those in a range of an index. */
   async count(query: Range<Index> & CallOptions = {}): Promise<number> {
+    checkObject("the query of count", query, "index, where");
     return countRecords(this.#clientFor("count"), this.#layout, { ...query });
   }
 
@@ -133,7 +136,7 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
     const [layout, key] = [this.#layout, this.#layout.keyOf(id)];
     const { ttl } = options;
     if ((ttl ?? null) !== null) checkDuration("ttl", ttl!, "1s", "3660d");
-    const limits = limitsOf(method, options, "ttl");
+    const limits = this.#limits(method, options, "ttl");
     const kv = clientOf(this.#store);
     const encode = async () => {
       const encoded = await layout.encode(kv, key, given);
@@ -204,7 +207,9 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
       await writeRecord(tx, layout, { id, text, entries, expiry: record?.expiry ?? {} });
       return value;
     };
-    return runAttempts(this.#store, limitsOf("update", options), (tx) => tx.inTurn(() => step(tx)));
+    return runAttempts(this.#store, this.#limits("update", options), (tx) =>
+      tx.inTurn(() => step(tx)),
+    );
   }
 
   /** Changes only the expiry of a record and its index entries. Returns false if there is no such record. */
@@ -217,7 +222,7 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
     // An undefined TTL, as from an unset variable, must not let the record live for ever.
     if (ttl === undefined) throw badParameter("touch needs a ttl, or null for no expiry");
     if (ttl !== null) checkDuration("ttl", ttl, "1s", "3660d");
-    return runAttempts(this.#store, limitsOf("touch", options, "ttl"), (tx) =>
+    return runAttempts(this.#store, this.#limits("touch", options, "ttl"), (tx) =>
       tx.inTurn(() => touchRecord(tx, this.#layout, id, { ttl })),
     );
   }
@@ -228,7 +233,7 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
   }
 
   async #delete(id: string, options: CallOptions): Promise<boolean> {
-    return runAttempts(this.#store, limitsOf("delete", options), (tx) =>
+    return runAttempts(this.#store, this.#limits("delete", options), (tx) =>
       tx.inTurn(() => deleteRecord(tx, this.#layout, id)),
     );
   }
@@ -256,6 +261,10 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
     if (keys.length === 1) return [await kv.entry(keys[0]!, limits())];
     const found = await kv.entry(keys, limits());
     return keys.map((key) => found.get(key));
+  }
+
+  #limits(method: string, options: CallOptions, ...names: string[]): Limits {
+    return limitsOf(clientOf(this.#store), method, options, ...names);
   }
 
   #track<Result>(read: Promise<Result>): Promise<Result> {

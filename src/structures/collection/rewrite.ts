@@ -51,7 +51,7 @@ export async function rewritePage<Input, Value>(
   layout: Layout<Value>,
   options: RewriteOptions<Input>,
 ): Promise<RewriteResult> {
-  const limits = limitsOf("rewrite", options, "change", "limit", "cursor", "dryRun");
+  const limits = limitsOf(kv, "rewrite", options, "change", "limit", "cursor", "dryRun");
   const { change = (old: unknown): unknown => old, cursor: given = null } = options;
   checkFunction("change", change);
   const dryRun = checkFlag("dryRun", options.dryRun);

@@ -3,7 +3,7 @@ import { connectionOf } from "../../client/quorumkv.ts";
 import { abortWith, ignore, pause, stop, until } from "../../client/time.ts";
 import { GroupCommit } from "../commit.ts";
 import { isTransient, needsList, pauseAfter } from "../errors.ts";
-import { checkCount, checkDuration, checkFunction, type Duration } from "../options.ts";
+import { checkCount, checkDuration, checkFunction, type Duration, warnOfUnit } from "../options.ts";
 import { warn } from "../warnings.ts";
 import { DueJobs, maxTimerMs } from "./due-jobs.ts";
 import { firstReceiptOf, isSuspect } from "./layout.ts";
@@ -174,6 +174,7 @@ export class Consumer<Data> {
       maxTime === undefined
         ? null
         : setTimeout(() => end.abort(), checkDuration("maxTime", maxTime, "1ms", "1d"));
+    warnOfUnit(this.#jobs.kv, "maxTime", maxTime);
     const detach = abortWith(this.#options.signal, end);
     try {
       await loop(end.signal);

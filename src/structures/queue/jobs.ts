@@ -12,6 +12,7 @@ import {
   checkNames,
   type Duration,
   limitsOf,
+  warnOfUnit,
 } from "../options.ts";
 import { anyJson, encode, type Schema } from "../schema.ts";
 import { asWrite, clientOf, runAttempts } from "../transact.ts";
@@ -82,7 +83,7 @@ export class Queue<Input, Data> {
 
   async #enqueue(data: Input, options: EnqueueOptions): Promise<string | null> {
     const { name, schema, onceForMs } = this.#jobs.settings;
-    const limits = limitsOf("enqueue", options, "delay", "once");
+    const limits = limitsOf(this.#jobs.kv, "enqueue", options, "delay", "once");
     const delayMs = checkDuration("delay", options.delay ?? 0, "0s", "3660d");
     const marker = options.once === undefined ? null : `${name}:once/${encodeId(options.once)}`;
     const id = nextId();
@@ -119,6 +120,7 @@ export class Queue<Input, Data> {
     checkNames("claim", options, ["timeout", "signal"]);
     const { timeout, signal } = options;
     const timeoutMs = timeout === undefined ? this.#jobs.settings.timeoutMs : checkTimeout(timeout);
+    warnOfUnit(this.#jobs.kv, "timeout", timeout);
     const pickOptions = { wanted: () => 1, timeoutMs, signal, commitSignal: signal };
     for (;;) {
       const picked = await this.#picker.pick(pickOptions);
@@ -136,13 +138,13 @@ export class Queue<Input, Data> {
   /** Ends a job. Returns false, and writes nothing, if the receipt is no longer valid. */
   async ack(receipt: string, effects?: Effects, options: CallOptions = {}): Promise<boolean> {
     if (effects !== undefined) checkFunction("the second argument of ack", effects);
-    const limits = limitsOf("ack", options);
+    const limits = limitsOf(this.#jobs.kv, "ack", options);
     return end(receipt, "done", (current) => this.#jobs.ack(current, limits, effects));
   }
 
   /** Schedules the next attempt, or turns the job into a dead letter. Returns false if the receipt is no longer valid. */
   async fail(receipt: string, error: unknown, options: CallOptions = {}): Promise<boolean> {
-    const limits = limitsOf("fail", options);
+    const limits = limitsOf(this.#jobs.kv, "fail", options);
     return end(receipt, "failed", (current) => this.#jobs.fail(current, limits, error));
   }
 
@@ -154,6 +156,7 @@ export class Queue<Input, Data> {
   ): Promise<string | null> {
     checkNames("extend", options, ["signal"]);
     const [given, timeoutMs] = [checkReceipt(receipt), checkTimeout(timeout)];
+    warnOfUnit(this.#jobs.kv, "timeout", timeout);
     const step = (current: Receipt, patience?: Patience): Promise<Hold | undefined> =>
       this.#jobs.extend(current, timeoutMs, options.signal, patience);
     return (await (findRunning(given)?.extend(step) ?? step(given)))?.receipt.text ?? null;
@@ -162,7 +165,7 @@ export class Queue<Input, Data> {
   /** Deletes a waiting or running job, whose writes then never commit. Returns false if there is no such job. */
   async cancel(id: string, options: CallOptions = {}): Promise<boolean> {
     this.#checkClient("cancel");
-    const receipt = await this.#jobs.cancel(id, limitsOf("cancel", options));
+    const receipt = await this.#jobs.cancel(id, limitsOf(this.#jobs.kv, "cancel", options));
     if (receipt) findRunning(receipt)?.noteCancelled();
     return receipt !== null;
   }
@@ -212,7 +215,7 @@ export class Queue<Input, Data> {
   #admin(method: string, options: CallOptions): QueueAdmin {
     this.#checkClient(method);
     const { kv, settings, clock } = this.#jobs;
-    return new QueueAdmin(kv, settings.name, limitsOf(method, options), clock.nowMs);
+    return new QueueAdmin(kv, settings.name, limitsOf(kv, method, options), clock.nowMs);
   }
 
   #checkClient(method: string): void {
