@@ -144,6 +144,12 @@ export class Attempt implements Tx {
     });
   }
 
+  /** Returns the revision at which the attempt has read a key; 0 for a missing key. */
+  revisionOf(key: string): number | undefined {
+    const condition = this.#conditions.find((each) => each.key === key);
+    return (condition as { readonly revision?: number } | undefined)?.revision;
+  }
+
   /** Lets the commit notice if the function has not awaited a read. */
   track<Result>(read: Promise<Result>): Promise<Result> {
     this.#unfinishedReads.add(read);

@@ -4,6 +4,7 @@ import type { Tx } from "./attempt.ts";
 import { checkName } from "./keys.ts";
 import { badParameter, checkDuration, checkNames, type Duration, warnOfUnit } from "./options.ts";
 import { checkTimeout, Queue } from "./queue/jobs.ts";
+import { type SchedulerOptions, TenantScheduler } from "./queue/scheduler.ts";
 import type { Settings } from "./queue/transitions.ts";
 import { checkSchema, type Schema } from "./schema.ts";
 import { clientOf } from "./transact.ts";
@@ -14,6 +15,12 @@ export type { ConsumerOptions, DrainOptions, DrainResult, RunOptions } from "./q
 export type { EnqueueOptions, Queue } from "./queue/jobs.ts";
 export type { DeadLetter } from "./queue/layout.ts";
 export type { Handler } from "./queue/running-job.ts";
+export type {
+  SchedulerDrainOptions,
+  SchedulerOptions,
+  TenantHandler,
+  TenantScheduler,
+} from "./queue/scheduler.ts";
 export { type Effects, type Job, NonRetryableError } from "./queue/transitions.ts";
 export type { Schema } from "./schema.ts";
 export { transact } from "./transact.ts";
@@ -34,6 +41,8 @@ export interface QueueDefinition<Input, Data> {
     readonly dead: Pick<Queue<Input, Data>["dead"], "get" | "delete">;
   };
 }
+
+const settingsByDefinition = new WeakMap<object, Settings<unknown>>();
 
 /** Defines a queue, whose keys begin with its name. */
 export function queue<Input, Data>(
@@ -56,8 +65,22 @@ export function queue<Input, Data>(
     ),
     onceForMs: checkDuration("onceFor", onceFor, "1s", "3660d"),
   };
-  return (store: QuorumKV | Tx) => {
+  const definition = (store: QuorumKV | Tx): Queue<Input, Data> => {
     warnOfUnit(clientOf(store), "timeout", timeout);
     return new Queue(store, settings);
   };
+  settingsByDefinition.set(definition, settings);
+  return definition;
+}
+
+/** Runs a queue that each tenant has in its own namespace, and visits only the tenants that have work. */
+export function tenantScheduler<Input, Data>(
+  definition: QueueDefinition<Input, Data>,
+  options: SchedulerOptions,
+): TenantScheduler<Input, Data> {
+  const settings = settingsByDefinition.get(definition) as Settings<Data> | undefined;
+  if (settings) return new TenantScheduler(settings, options);
+  throw badParameter(
+    "the first argument of tenantScheduler must be the result of queue(name, schema), from the same copy of quorumkv",
+  );
 }

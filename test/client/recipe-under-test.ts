@@ -27,7 +27,7 @@ export function sectionsOf(guide: string): Map<string, string> {
 }
 
 /** Returns a program that runs the example of a section, with only its own imports, and returns its functions. */
-function compile(section: string): Promise<string> {
+export function compile(section: string): Promise<string> {
   const [, example] = /^```ts\n(.*?)^```$/ms.exec(section)!;
   const code = example!
     .replaceAll(

@@ -1,6 +1,7 @@
 import type { Mutant } from "./mutant.ts";
 import type { PlatformMutant } from "./platform-mutants.ts";
 import { queueMutants } from "./queue-mutants.ts";
+import { schedulerMutants } from "./scheduler-mutants.ts";
 
 const mutants: readonly Mutant[] = [
   {
@@ -322,6 +323,7 @@ export const structureMutants: readonly PlatformMutant[] = [
   ...mutants.map((mutant) => Object.assign(mutant, seeded)),
   ...ofOperations.map((mutant) => Object.assign(mutant, operated)),
   ...queueMutants,
+  ...schedulerMutants,
   ...ofEdits.map((mutant) => Object.assign(mutant, edited)),
   ...ofChanges,
   ...ofTransactions,

@@ -1,11 +1,26 @@
-/** The recipe of docs/guides/queues-for-tenants.md, from the text of its page. */
+/** The scheduler for tenants, as docs/guides/queues-for-tenants.md uses it, and beside the recipe of release 0.7. */
+import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { z } from "zod";
+import { hasCode } from "../../src/client/index.ts";
 import { Random } from "../../src/raft/random.ts";
-import { queue, transact, type Tx } from "../../src/structures/queue.ts";
-import { type RecipeUnderTest, sectionsOf, withRecipe } from "../client/recipe-under-test.ts";
+import {
+  queue,
+  type TenantScheduler,
+  tenantScheduler,
+  transact,
+  type Tx,
+} from "../../src/structures/queue.ts";
+import { compile, RecipeUnderTest, sectionsOf, withRecipe } from "../client/recipe-under-test.ts";
+import * as released from "../fixtures/release-0.7/structures.js";
 
 const section = sectionsOf("queues-for-tenants").get("Visit only the tenants that have work")!;
+const oldRecipe = await compile(
+  readFileSync(`${import.meta.dirname}/../fixtures/release-0.7/tenant-recipe.txt`, "utf8").replace(
+    'timeout: "5s"',
+    'timeout: "1m"',
+  ),
+);
 const webhooks = queue("webhooks", z.unknown());
 const range = (length: number) => Array.from({ length }, (_, i) => i);
 const never = () => new Promise<never>(() => {});
@@ -13,6 +28,7 @@ const never = () => new Promise<never>(() => {});
 interface Functions {
   enqueue: (env: object, tenant: string, tx: Tx, url: string, delay: number) => Promise<string>;
   open: (env: object, namespace: string) => Parameters<typeof transact>[0];
+  scheduler: (env: object) => TenantScheduler<{ url: string }, { url: string }>;
   worker: { scheduled(controller: null, env: object): Promise<void> };
 }
 
@@ -31,7 +47,12 @@ class Application {
   /** The paths of the webhooks that have arrived. */
   readonly received = new Set<string>();
   refuses = (_path: string): boolean => false;
+  /** Runs before the receiver responds. */
+  onReceive = (_path: string): unknown => undefined;
+  /** Decides whether the next process runs the recipe and the library of release 0.7. */
+  isOld = (_process: "producer" | "cron"): boolean => false;
   #functions!: Functions;
+  #old!: Functions;
 
   constructor(recipe: RecipeUnderTest<Functions>) {
     this.recipe = recipe;
@@ -44,9 +65,19 @@ class Application {
         const path = new URL(url).pathname.slice(1);
         if (app.refuses(path)) return new Response(null, { status: 500 });
         app.received.add(path);
+        await app.onReceive(path);
         return new Response();
       };
       app.#functions = await recipe.start({}, { fetch });
+      const modules = {
+        quorumkv: { ...released, hasCode },
+        "quorumkv/queue": released,
+        zod: { z },
+      };
+      app.#old = await new RecipeUnderTest<Functions>(recipe.store, oldRecipe).start(
+        {},
+        { fetch, modules },
+      );
       await work(app);
       const { errors } = recipe.store.world;
       errors.push(...errors.splice(0).filter((line) => !/^quorumkv: .* of webhook/.test(line)));
@@ -68,18 +99,27 @@ class Application {
     return { KV: { fetch } };
   }
 
+  scheduler(hook?: Hook) {
+    return this.#functions.scheduler(this.env(hook));
+  }
+
   kv(namespace: string) {
     return this.#functions.open(this.env(), namespace);
   }
 
   enqueue(tenant: string, path: string, delay = 0, hook?: Hook): Promise<string> {
-    const [{ enqueue, open }, env] = [this.#functions, this.env(hook)];
+    const isOld = this.isOld("producer");
+    const run = isOld ? released.transact : transact;
+    const [{ enqueue, open }, env] = [isOld ? this.#old : this.#functions, this.env(hook)];
     const url = `https://receiver.example/${path}`;
-    return transact(open(env, tenant), (tx) => enqueue(env, tenant, tx, url, delay));
+    return run(open(env, tenant), (tx) => enqueue(env, tenant, tx, url, delay));
   }
 
   cron(hook?: Hook): Promise<void> {
-    return this.#functions.worker.scheduled(null, this.env(hook));
+    return (this.isOld("cron") ? this.#old : this.#functions).worker.scheduled(
+      null,
+      this.env(hook),
+    );
   }
 
   /** Returns the namespace of each request that is sent while `work` runs. */
@@ -215,24 +255,6 @@ test("No job is stranded by a producer at any point of a cron run", () =>
 test("A visit tells a new tenant from a deleted one", () =>
   Application.run(createAndDelete, patient));
 
-test.each([
-  [
-    "skips an unchanged list",
-    /tx\.put\(visitsKey, visits\.filter/,
-    "if (visits.some((each) => each.id === id)) $&",
-    interruptProducer,
-  ],
-  [
-    "looks before it writes",
-    /( {2}\/\/ Write even.*?)( {2}const \{ dueInSeconds.*?\n)/s,
-    "$2$1",
-    interruptCron,
-  ],
-  ["does not create the namespace", /visits === null/, "false", createAndDelete],
-])("A job is stranded if the recipe %s", (_, find, replace, scenario) =>
-  expect(Application.run(scenario, patient.replace(find, replace))).rejects.toThrow("stranded"),
-);
-
 test("No job is stranded by a crash at any point of a producer or a cron run", () =>
   Application.run(async (app) => {
     const expectNoJob = async () => {
@@ -249,36 +271,40 @@ test("No job is stranded by a crash at any point of a producer or a cron run", (
     }
   }));
 
-test.each([1, 2, 3])("No job is stranded by random delays and crashes, with seed %d", (seed) =>
-  Application.run(async (app) => {
-    const random = new Random(seed);
-    const names = ["tenant-a", "tenant-b"];
-    const [accepted, refused] = [[] as string[], new Set<string>()];
-    app.refuses = (path) => Number(path) % 4 === 0 && refused.size < refused.add(path).size;
-    let crashes = 0;
-    const start = async (points: number, run: (hook: Hook) => Promise<unknown>) => {
-      await app.recipe.pause(random.between(0, 200));
-      const slow = (hook: Hook) =>
-        run(async (...all) => {
-          if (random.between(0, 3) === 0) await app.recipe.pause(random.between(0, 2000) / 1000);
-          return hook(...all);
-        }).catch(() => {});
-      if (await crashAt(random.between(0, points), slow)) crashes++;
-    };
-    const produce = (n: number) => (hook: Hook) =>
-      app
-        .enqueue(names[n % 2]!, `${n}`, random.between(0, 1) * random.between(0, 90), hook)
-        .then(() => accepted.push(`${n}`));
-    await Promise.all([
-      ...range(24).map((n) => start(16, produce(n))),
-      ...range(12).map(() => start(80, (hook) => app.cron(hook))),
-    ]);
-    await app.cronAfter(130, 130, 330, 760, 60);
-    expect([crashes > 5, accepted.length > 5]).toEqual([true, true]);
-    expect(accepted.filter((path) => !app.received.has(path))).toEqual([]);
-    for (const name of names) expect(await app.kv(name).count({ prefix: "webhooks:d" })).toBe(0);
-    expect(await app.kv("shared").count()).toBe(0);
-  }),
+// From seed 4 on, half of the processes run the old recipe.
+test.each([1, 2, 3, 4, 5])(
+  "No job is stranded by random delays and crashes, with seed %d",
+  (seed) =>
+    Application.run(async (app) => {
+      const random = new Random(seed);
+      app.isOld = () => seed > 3 && random.between(0, 1) === 0;
+      const names = ["tenant-a", "tenant-b"];
+      const [accepted, refused] = [[] as string[], new Set<string>()];
+      app.refuses = (path) => Number(path) % 4 === 0 && refused.size < refused.add(path).size;
+      let crashes = 0;
+      const start = async (points: number, run: (hook: Hook) => Promise<unknown>) => {
+        await app.recipe.pause(random.between(0, 200));
+        const slow = (hook: Hook) =>
+          run(async (...all) => {
+            if (random.between(0, 3) === 0) await app.recipe.pause(random.between(0, 2000) / 1000);
+            return hook(...all);
+          }).catch(() => {});
+        if (await crashAt(random.between(0, points), slow)) crashes++;
+      };
+      const produce = (n: number) => (hook: Hook) =>
+        app
+          .enqueue(names[n % 2]!, `${n}`, random.between(0, 1) * random.between(0, 90), hook)
+          .then(() => accepted.push(`${n}`));
+      await Promise.all([
+        ...range(24).map((n) => start(16, produce(n))),
+        ...range(12).map(() => start(80, (hook) => app.cron(hook))),
+      ]);
+      await app.cronAfter(130, 130, 330, 760, 60);
+      expect([crashes > 5, accepted.length > 5]).toEqual([true, true]);
+      expect(accepted.filter((path) => !app.received.has(path))).toEqual([]);
+      for (const name of names) expect(await app.kv(name).count({ prefix: "webhooks:d" })).toBe(0);
+      expect(await app.kv("shared").count()).toBe(0);
+    }),
 );
 
 test("A pointer outlasts a long outage of its tenant, and a retried dead letter runs", () =>
@@ -307,4 +333,163 @@ test("A lost pointer does not strand the later jobs of its tenant", () =>
     await app.enqueue("tenant-a", "b");
     await app.cron();
     expect([[...app.received], await visits()]).toEqual([["a", "b"], []]);
+  }));
+
+test.each(["producer", "cron"])("No job is stranded beside a %s of the old recipe", (old) =>
+  Application.run(async (app) => {
+    app.isOld = (process) => process === old;
+    await interruptProducer(app);
+    app.received.clear();
+    await interruptCron(app);
+  }, patient),
+);
+
+const countPointers = (app: Application) =>
+  app.kv("shared").count({ prefix: "webhook-pointers:due/" });
+
+const burst = (app: Application, count: number) =>
+  Promise.all(range(count).map((n) => app.enqueue("tenant-a", `noisy/${n}`)));
+
+test("The producers of a burst share their pointers", () =>
+  Application.run(async (app) => {
+    await burst(app, 40);
+    expect(await countPointers(app)).toBeLessThanOrEqual(2);
+  }));
+
+const noises: Record<string, (app: Application) => Promise<unknown>> = {
+  "a burst": (app) => burst(app, 14),
+  async "a burst of the old recipe, long ago"(app) {
+    app.isOld = (process) => process === "producer";
+    await burst(app, 14);
+    expect(await countPointers(app)).toBeGreaterThan(10);
+    await app.recipe.pause(700);
+  },
+  async "ever shorter delays"(app) {
+    for (const n of range(14)) await app.enqueue("tenant-a", `noisy/${n}`, 100 - 5 * n);
+    expect(await countPointers(app)).toBe(14);
+    await app.recipe.pause(100);
+  },
+};
+
+test.each(Object.entries(noises))("A slow tenant takes one visit after %s", (_, makeNoise) =>
+  Application.run(async (app) => {
+    const slow = Promise.withResolvers<void>();
+    app.onReceive = (path) => path !== "calm" && slow.promise;
+    await makeNoise(app);
+    await app.enqueue("tenant-b", "calm");
+    const cron = app.cron();
+    await app.recipe.pause(20);
+    expect([app.received.has("calm"), app.received.size]).toEqual([true, 2]);
+    slow.resolve();
+    await cron;
+    await app.cronAfter(60);
+    expect([app.received.size, await app.kv("shared").count()]).toEqual([15, 0]);
+  }),
+);
+
+test("A crash during two visits of one tenant strands no job", () =>
+  Application.run(async (app) => {
+    for (let nth = 0, hasCrashed = true; hasCrashed; nth += 2) {
+      await app.enqueue("tenant-a", "later", 5);
+      await app.enqueue("tenant-a", "now");
+      await app.recipe.pause(6);
+      hasCrashed = await crashAt(nth, (hook) => app.cron(hook));
+      await app.cronAfter(125, 5);
+      expect(await app.kv("tenant-a").count({ prefix: "webhooks:d" })).toBe(0);
+    }
+  }));
+
+test("A visit that leaves the jobs to another one restarts its producer", () =>
+  Application.run(async (app) => {
+    await app.enqueue("tenant-a", "earlier", 10);
+    let attempts = 0;
+    await transact(app.kv("tenant-a"), async (tx) => {
+      await app.scheduler().enqueue("tenant-a", tx, { url: "https://receiver.example/a" });
+      if (attempts++ > 0) return;
+      // The visit of the new pointer finds that the earlier one is due by now.
+      await app.recipe.pause(11);
+      expect(await app.scheduler().drain(never, { maxVisits: 1 })).toMatchObject({ done: 0 });
+    });
+    await app.cron();
+    await app.enqueue("tenant-a", "b");
+    await app.cron();
+    expect(app.received).toEqual(new Set(["earlier", "a", "b"]));
+  }, patient));
+
+test("A visit leaves no jobs to a lost pointer, and planVisit replaces that pointer", () =>
+  Application.run(async (app) => {
+    await app.enqueue("tenant-a", "a", 5);
+    await app.kv("shared").deletePrefix("webhook-pointers:");
+    await app.enqueue("tenant-a", "b");
+    await app.cronAfter(6);
+    expect(app.received.size).toBe(2);
+    await app.enqueue("tenant-a", "c", 30);
+    await app.scheduler().planVisit("tenant-a");
+    await app.cronAfter(0, 35);
+    expect(app.received.size).toBe(3);
+  }));
+
+test("A drain keeps its limits, and names the tenant of each job", () =>
+  Application.run(async (app) => {
+    for (const name of "aaabbcc") await app.enqueue(`tenant-${name}`, name);
+    const failed: string[] = [];
+    const counts = await app
+      .scheduler()
+      .drain(
+        (_job, _signal, tenant) =>
+          tenant === "tenant-b" ? Promise.reject(new Error("down")) : undefined,
+        {
+          maxVisits: 2,
+          perVisit: { maxJobs: 1 },
+          onError: (_error, _job, tenant) => failed.push(tenant),
+        },
+      );
+    expect([counts, failed]).toEqual([{ done: 1, failed: 1, lost: 0 }, ["tenant-b"]]);
+    const stop = new AbortController();
+    const options = { concurrency: 1, signal: stop.signal };
+    expect((await app.scheduler().drain(() => stop.abort(), options)).done).toBe(1);
+    await app.recipe.pause(80);
+    expect((await app.scheduler().drain(() => {})).done).toBe(5);
+  }));
+
+test("A job whose pointer has failed does not commit, even if the producer catches the error", () =>
+  Application.run(async (app) => {
+    const outage: Hook = () => Promise.reject(new TypeError("fetch failed"));
+    const enqueue = (hook?: Hook) =>
+      transact(app.kv("tenant-a"), (tx) =>
+        app
+          .scheduler(hook)
+          .enqueue("tenant-a", tx, { url: "https://receiver.example/a" }, { once: "a" })
+          .catch(() => "failed"),
+      );
+    expect([await enqueue(outage), await enqueue(), await enqueue()]).toEqual([
+      "failed",
+      expect.stringContaining("-"),
+      null,
+    ]);
+    expect((await app.scheduler().drain(() => {})).done).toBe(1);
+  }));
+
+test("A mistake with a scheduler fails before any request", () =>
+  Application.run(async (app) => {
+    const [scheduler, kv, job] = [
+      app.scheduler(),
+      app.kv("tenant-a"),
+      { url: "https://receiver.example/" },
+    ];
+    const options = { shared: kv, pointers: "p", open: () => kv };
+    const mistakes = {
+      "the result of queue": () => tenantScheduler(webhooks(kv) as never, options),
+      "shared must be": () => tenantScheduler(webhooks, undefined as never),
+      "pointers must name": () => tenantScheduler(webhooks, { ...options, pointers: "webhooks" }),
+      "not in tenant-a": () => scheduler.enqueue("tenant-b", kv, job),
+      "the tenant must be": () => scheduler.enqueue(undefined as never, kv, job),
+      "does not match its schema": () => scheduler.enqueue("tenant-a", kv, { url: "" }),
+      'no option "maxJobs"': () => scheduler.drain(never, { maxJobs: 1 } as never),
+      "perVisit.maxJobs must be": () => scheduler.drain(never, { perVisit: { maxJobs: 0 } }),
+      "the handler must be": () => scheduler.drain(undefined as never),
+    };
+    for (const [message, call] of Object.entries(mistakes))
+      await expect(async () => call()).rejects.toThrow(message);
+    expect(app.calls).toEqual([]);
   }));

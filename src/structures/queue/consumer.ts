@@ -40,7 +40,7 @@ export interface DrainResult {
   lost: number;
 }
 
-const maxConcurrency = 1000;
+export const maxConcurrency = 1000;
 
 /** A listener that has lost a job to another one leaves the next jobs to it, for at most this long. */
 const maxYieldMs = 2000;

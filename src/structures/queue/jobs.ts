@@ -55,14 +55,19 @@ function nextId(): string {
   return random.replace(/^[^-]*/, idCounter.toString(16).padStart(8, "0"));
 }
 
+/** Runs in the transaction of a valid, new job. If it fails, the job is not added. */
+type BeforeAdd = (tx: Attempt, delayMs: number) => Promise<void>;
+
 export class Queue<Input, Data> {
   /** The jobs that have no attempt left, by id. */
   readonly dead: Collection<DeadLetter, DeadLetter>;
   readonly #store: QuorumKV | Tx;
   readonly #jobs: Transitions<Data>;
   readonly #picker: Picker<Data>;
+  readonly #beforeAdd: BeforeAdd | undefined;
 
-  constructor(store: QuorumKV | Tx, settings: Settings<Data>) {
+  constructor(store: QuorumKV | Tx, settings: Settings<Data>, beforeAdd?: BeforeAdd) {
+    this.#beforeAdd = beforeAdd;
     this.#store = store;
     this.#jobs = new Transitions(clientOf(store), settings);
     this.#picker = new Picker(this.#jobs);
@@ -101,10 +106,9 @@ export class Queue<Input, Data> {
           "a job can have at most 128 KiB of JSON: store its data in a key, and enqueue that key";
         throw new QuorumKVError(message, { code: "value_too_large" });
       }
-      if (marker !== null) {
-        if ((await tx.read([marker]))[0]) return null;
-        tx.put(marker, id, { ttl: `${onceForMs}ms` });
-      }
+      if (marker !== null && (await tx.read([marker]))[0]) return null;
+      if (this.#beforeAdd) await this.#beforeAdd(tx, delayMs);
+      if (marker !== null) tx.put(marker, id, { ttl: `${onceForMs}ms` });
       this.#jobs.keys.add(tx, receipt, text);
       return id;
     };

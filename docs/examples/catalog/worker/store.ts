@@ -8,7 +8,7 @@ export interface Tenant {
   readonly id: string;
   /** The tenant's own namespace: its products and webhooks. */
   readonly kv: QuorumKV;
-  /** The namespace for all tenants: their accounts, and the pointers of visits.ts. */
+  /** The namespace for all tenants: their accounts, and the pointers of the webhooks' scheduler. */
   readonly shared: QuorumKV;
 }
 

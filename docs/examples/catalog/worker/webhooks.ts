@@ -1,9 +1,15 @@
 /** Each tenant has a queue of webhooks in its own namespace, so that a webhook commits together with its change. */
-import { type Handler, queue, type Tx } from "quorumkv/queue";
+import type { QuorumKV } from "quorumkv";
+import {
+  type Handler,
+  queue,
+  type TenantScheduler,
+  tenantScheduler,
+  type Tx,
+} from "quorumkv/queue";
 import { z } from "zod";
 import { readSettings, type Settings } from "./accounts.ts";
-import type { Tenant } from "./store.ts";
-import { planVisit, visitTenants } from "./visits.ts";
+import { openShared, openTenant, type Tenant } from "./store.ts";
 
 /** A retry can arrive after a later webhook. So a webhook names the product, and the receiver reads its current state. */
 const Webhook = z.object({
@@ -18,6 +24,15 @@ export const webhooks = queue("webhooks", Webhook, {
   retries: ["1m", "10m", "1h"],
 });
 
+/** Notes in `shared` which tenants have webhooks, so that the cron trigger visits no others. */
+function scheduler(shared: QuorumKV): TenantScheduler<Webhook, Webhook> {
+  return tenantScheduler(webhooks, {
+    shared,
+    pointers: "webhook-pointers",
+    open: (id) => openTenant(id).kv,
+  });
+}
+
 /** Returns the id of the job, or null if the tenant wants no webhooks. */
 export async function enqueueWebhook(
   tenant: Tenant,
@@ -26,8 +41,7 @@ export async function enqueueWebhook(
   webhook: Webhook,
 ): Promise<string | null> {
   if (webhookUrl === null) return null;
-  await planVisit(tenant, tx, 0);
-  return webhooks(tx).enqueue(webhook);
+  return scheduler(tenant.shared).enqueue(tenant.id, tx, webhook);
 }
 
 /** Makes the first attempt at once. If it fails or is interrupted, `retryWebhooks` takes over. */
@@ -36,12 +50,12 @@ export async function sendWebhook(tenant: Tenant, jobId: string | null): Promise
 }
 
 /** Sends the webhooks of all tenants that are due. */
-export function retryWebhooks(): Promise<void> {
-  return visitTenants({
-    drain: (tenant, signal) =>
-      webhooks(tenant.kv).drain(deliver(tenant), { maxJobs: 20, maxTime: "20s", signal }),
-    peek: (tenant) => webhooks(tenant.kv).peek(),
-  });
+export async function retryWebhooks(): Promise<void> {
+  await scheduler(openShared()).drain(
+    (job, signal, id) => deliver(openTenant(id))(job, signal),
+    // These limits keep an event below its 10,000 subrequests.
+    { maxVisits: 50, perVisit: { maxJobs: 20 } },
+  );
 }
 
 function deliver(tenant: Tenant): Handler<Webhook> {

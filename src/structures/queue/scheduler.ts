@@ -1,0 +1,260 @@
+/**
+ * Runs a queue that each tenant has in its own namespace. A shared queue holds pointers: jobs that name a tenant with
+ * work. A key of each tenant lists its pointers. The keys are a stored format, which the recipe of release 0.7 shares.
+ *
+ * Invariant: a listed pointer will still write the list, and look at the tenant's queue after that. A job commits only
+ * while a pointer is listed. docs/internals/architecture.md explains the order of the writes.
+ */
+import { type CallOptions, hasCode, type QuorumKV } from "../../client/index.ts";
+import { connectionOf } from "../../client/quorumkv.ts";
+import { sha256 } from "../../client/sha256.ts";
+import { abortWith } from "../../client/time.ts";
+import type { Attempt, Tx } from "../attempt.ts";
+import { checkName } from "../keys.ts";
+import {
+  badParameter,
+  checkCount,
+  checkDuration,
+  checkFunction,
+  checkNames,
+  limitsOf,
+} from "../options.ts";
+import { anyJson, type Schema } from "../schema.ts";
+import { clientOf, runAttempts } from "../transact.ts";
+import { clockOf } from "./clock.ts";
+import { type DrainOptions, type DrainResult, maxConcurrency } from "./consumer.ts";
+import { type EnqueueOptions, Queue } from "./jobs.ts";
+import { QueueKeys } from "./layout.ts";
+import { toReceipt } from "./receipt.ts";
+import type { ErrorHandler, Handler } from "./running-job.ts";
+import type { Job, Settings } from "./transitions.ts";
+
+export interface SchedulerOptions {
+  /** The client of the namespace that holds the pointers. */
+  readonly shared: QuorumKV;
+  /** The name of the queue of pointers. Each queue of the tenants needs its own. */
+  readonly pointers: string;
+  /** Returns the client of a tenant's namespace. */
+  readonly open: (tenant: string) => QuorumKV;
+}
+
+export interface SchedulerDrainOptions extends Pick<DrainOptions, "signal"> {
+  /** The most visits at once. Default 10. */
+  readonly concurrency?: number | undefined;
+  /** The most visits to begin. */
+  readonly maxVisits?: number | undefined;
+  /** No visit begins after this time. Default 30 s. */
+  readonly maxTime?: DrainOptions["maxTime"];
+  /** The limits of each visit. The default of its `maxTime` is 20 s. */
+  readonly perVisit?: Pick<DrainOptions, "concurrency" | "maxJobs" | "maxTime"> | undefined;
+  /** Receives each failed attempt of a job. A failed visit always goes to the default log. */
+  readonly onError?:
+    | ((error: unknown, job: Parameters<ErrorHandler>[1], tenant: string) => unknown)
+    | undefined;
+}
+
+export type TenantHandler<Data> = (
+  job: Job<Data>,
+  signal: AbortSignal,
+  tenant: string,
+) => ReturnType<Handler<Data>>;
+
+/** An element of a tenant's list. */
+interface Visit {
+  /** The id of the pointer. */
+  readonly id: string;
+  readonly dueMs: number;
+}
+
+const maxListed = 10;
+
+/** A producer does not rely on a pointer that is overdue by this much, because the pointer may be lost. */
+const maxOverdueMs = 600_000;
+
+/** An operator may retry a dead letter, so its tenant gets a visit in this interval. */
+const deadIntervalMs = 3_600_000;
+
+/** A pointer's timeout leaves this long for the requests before and after the jobs. */
+const visitMarginMs = 60_000;
+
+export class TenantScheduler<Input, Data> {
+  readonly #settings: Settings<Data>;
+  readonly #options: SchedulerOptions;
+  readonly #pointerKeys: QueueKeys;
+  readonly #listKey: string;
+
+  constructor(settings: Settings<Data>, options: SchedulerOptions) {
+    checkNames("tenantScheduler", options ?? {}, ["shared", "pointers", "open"]);
+    const { shared, pointers, open } = (this.#options = { ...options });
+    if (typeof shared?.txn !== "function")
+      throw badParameter("shared must be a client, like new QuorumKV(url)");
+    if (!pointers || pointers === settings.name)
+      throw badParameter(`pointers must name another queue than ${settings.name}`);
+    checkName(pointers);
+    checkFunction("open", open);
+    this.#settings = settings;
+    this.#pointerKeys = new QueueKeys(pointers);
+    this.#listKey = `${settings.name}:visits`;
+  }
+
+  /**
+   * Like the queue's `enqueue`, and makes sure that a visit follows.
+   *
+   * @param store a transaction or a client of the tenant's namespace.
+   */
+  enqueue(
+    tenant: string,
+    store: Tx | QuorumKV,
+    data: Input,
+    options?: EnqueueOptions,
+  ): Promise<string | null> {
+    const plan = (tx: Attempt, delayMs: number): Promise<void> => {
+      // A binding can keep its namespace from the client, which then calls it "_".
+      const [own, given] = [this.#open(tenant), tx.kv].map(
+        (kv) => connectionOf(kv)?.namespace ?? "_",
+      );
+      if (own === given || own === "_" || given === "_") return this.#plan(tenant, tx, delayMs);
+      throw badParameter(
+        `a job of the tenant "${tenant}" belongs in the namespace ${own}, not in ${given}`,
+      );
+    };
+    return new Queue<Input, Data>(store, this.#settings, plan).enqueue(data, options);
+  }
+
+  /** Lets the next `drain` visit a tenant whose jobs may lack a pointer, as after a restore. */
+  async planVisit(tenant: string, options: CallOptions = {}): Promise<void> {
+    const kv = this.#open(tenant);
+    const limits = limitsOf(kv, "planVisit", options);
+    await kv.put(this.#listKey, [], limits());
+    await this.#pointers().enqueue(tenant, limits());
+  }
+
+  /** Visits the tenants that have due jobs, and counts the results of their jobs. For a cron trigger. */
+  async drain(
+    handler: TenantHandler<Data>,
+    options: SchedulerDrainOptions = {},
+  ): Promise<DrainResult> {
+    const visitMs = checkDrain(handler, options);
+    const { concurrency = 10, maxVisits, maxTime = "30s", perVisit, signal, onError } = options;
+    const total: DrainResult = { done: 0, failed: 0, lost: 0 };
+    const visit: Handler<string> = async ({ id, data: tenant }, timeout) => {
+      const end = new AbortController();
+      const detachments = [signal, timeout].map((each) => abortWith(each, end));
+      try {
+        const kv = this.#open(tenant);
+        if (await this.#leavesToAnother(kv, id)) return;
+        const jobs = new Queue<Input, Data>(kv, this.#settings);
+        const counts = await jobs.drain((job, jobSignal) => handler(job, jobSignal, tenant), {
+          ...perVisit,
+          maxTime: perVisit?.maxTime ?? `${visitMs}ms`,
+          signal: end.signal,
+          onError: onError && ((error, job) => onError(error, job, tenant)),
+        });
+        for (const result of ["done", "failed", "lost"] as const) total[result] += counts[result];
+        await this.#endVisit(tenant, kv, id);
+      } catch (error) {
+        // The pointer of a deleted tenant is done.
+        if (!hasCode(error, "namespace_not_found")) throw error;
+      } finally {
+        for (const detach of detachments) detach();
+      }
+    };
+    const pointers = this.#pointers(visitMs);
+    // A pointer must outlast any outage of its tenant.
+    await pointers.retryAll();
+    await pointers.drain(visit, { concurrency, maxJobs: maxVisits, maxTime, signal });
+    return total;
+  }
+
+  /** Makes sure that a visit follows the commit of `tx`, after at most the delay. */
+  async #plan(tenant: string, tx: Attempt, delayMs: number): Promise<void> {
+    const visits = await tx.get<Visit[]>(this.#listKey, "json");
+    const dueMs = Date.now() + delayMs;
+    const planned = (visits ?? []).filter((each) => each.dueMs > Date.now() - maxOverdueMs);
+    if (planned.some((each) => each.dueMs <= dueMs)) return;
+    // This write creates the namespace of a new tenant, which a visit would otherwise take for deleted.
+    if (visits === null) await tx.kv.put(`${this.#settings.name}:used`, "", tx.limits());
+    // The producers of a burst have read the same revision, and so share one pointer.
+    const origin = [tenant, tx.revisionOf(this.#listKey), Math.floor(dueMs / 1000)];
+    const id = (await sha256(JSON.stringify(origin))).slice(0, 32);
+    const [{ shared }, keys] = [this.#options, this.#pointerKeys];
+    const receipt = toReceipt(clockOf(shared).tick(delayMs), delayMs > 0 ? 0 : "new", id);
+    const txn = shared.txn(tx.limits()).check({ key: keys.data(id), exists: false });
+    keys.add(txn, receipt, JSON.stringify(tenant));
+    await txn.commit();
+    tx.put(this.#listKey, [{ id, dueMs }, ...planned].slice(0, maxListed));
+  }
+
+  /** Returns true if another pointer of the tenant runs its jobs, so that the tenant takes only one of the visits. */
+  #leavesToAnother(kv: QuorumKV, id: string): Promise<boolean> {
+    return runAttempts(kv, noLimits, async (tx) => {
+      const visits = (await tx.get<Visit[]>(this.#listKey, "json")) ?? [];
+      const others = visits.filter((each) => each.id !== id);
+      const due = others.find((each) => each.dueMs <= Date.now());
+      if (!due || !(await this.#hasPointer(due.id))) return false;
+      // A producer that is about to list this pointer must start again. A conflict shows that another write has caused that.
+      if (!tx.isRetry || others.length < visits.length) tx.put(this.#listKey, others);
+      return true;
+    });
+  }
+
+  async #endVisit(tenant: string, kv: QuorumKV, id: string): Promise<void> {
+    // Write even if the list stays the same: a producer that has read it must start again.
+    await runAttempts(kv, noLimits, async (tx) => {
+      const visits = (await tx.get<Visit[]>(this.#listKey, "json")) ?? [];
+      const others = visits.filter((each) => each.id !== id);
+      tx.put(this.#listKey, others);
+    });
+    // Only a look after that write sees each job that relies on this pointer.
+    const { dueInSeconds, hasDead } = await new Queue(kv, this.#settings).peek();
+    const delayMs = Math.min(
+      Math.ceil((dueInSeconds ?? Infinity) * 1000),
+      hasDead ? deadIntervalMs : Infinity,
+    );
+    if (delayMs < Infinity)
+      await runAttempts(kv, noLimits, (tx) => this.#plan(tenant, tx, delayMs));
+  }
+
+  #hasPointer(id: string): Promise<boolean> {
+    return this.#options.shared.has(this.#pointerKeys.data(id), { consistency: "linearizable" });
+  }
+
+  #pointers(visitMs = 0): Queue<string, string> {
+    return new Queue(this.#options.shared, {
+      ...this.#settings,
+      name: this.#options.pointers,
+      schema: anyJson as Schema<string>,
+      timeoutMs: visitMs + this.#settings.timeoutMs + visitMarginMs,
+      retriesMs: [10_000, 60_000, 300_000],
+    });
+  }
+
+  #open(tenant: string): QuorumKV {
+    if (typeof tenant === "string" && tenant !== "") return clientOf(this.#options.open(tenant));
+    throw badParameter("the tenant must be text of at least one character");
+  }
+}
+
+/** Each request has the timeout of its client. */
+const noLimits = (): CallOptions => ({});
+
+/** Returns the `maxTime` of a visit in ms. Without these checks, each visit would fail instead of the call. */
+function checkDrain(handler: unknown, options: SchedulerDrainOptions): number {
+  checkFunction("the handler", handler);
+  checkNames("drain", options, [
+    "concurrency",
+    "maxVisits",
+    "maxTime",
+    "perVisit",
+    "signal",
+    "onError",
+  ]);
+  const { maxVisits = Infinity, perVisit = {}, onError } = options;
+  checkNames("perVisit", perVisit, ["concurrency", "maxJobs", "maxTime"]);
+  const { concurrency = 1, maxJobs = Infinity, maxTime = "20s" } = perVisit;
+  if (onError !== undefined) checkFunction("onError", onError);
+  if (maxVisits !== Infinity) checkCount("maxVisits", maxVisits, 1e9);
+  if (maxJobs !== Infinity) checkCount("perVisit.maxJobs", maxJobs, 1e9);
+  checkCount("perVisit.concurrency", concurrency, maxConcurrency);
+  return checkDuration("perVisit.maxTime", maxTime, "1ms", "1d");
+}
