@@ -17,3 +17,6 @@ export type FileFormat = StatedFormat | "powershell";
 /** Says how to state a format, in the CLI and in HTTP. */
 export const offerFormat = (format: StatedFormat): string =>
   `--format ${format} (in HTTP, ?format=${format})`;
+
+export const partialExportRefused =
+  "the export has only the keys with a prefix, so it cannot replace a whole namespace: import it without replacing";

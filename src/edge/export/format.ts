@@ -76,6 +76,8 @@ const headerSchema = z.strictObject({
   revision: z.int(),
   /** A backup has all settings, and another export only `created`. */
   settings: z.optional(savedSettingsSchema),
+  /** Marks an export of a prefix. Release 0.7 refuses the unknown field, and so replaces no namespace either. */
+  partial: z.optional(z.literal(true)),
 });
 
 const itemSchema = z.strictObject({
@@ -102,6 +104,7 @@ export interface ExportHeader {
   readonly namespace: string;
   readonly revision: number;
   readonly settings?: SavedSettings | undefined;
+  readonly partial?: true;
 }
 
 /** A parsed line of an export. */
@@ -140,8 +143,8 @@ export function parseExportLine(
 ): ExportLine {
   const json = parseLineJson(text);
   if ("format" in json) {
-    const { namespace, revision, settings } = checkFields(headerSchema, json);
-    return { type: "header", namespace, revision, ...omitUndefined({ settings }) };
+    const { namespace, revision, settings, partial } = checkFields(headerSchema, json);
+    return { type: "header", namespace, revision, ...omitUndefined({ settings, partial }) };
   }
   if ("done" in json) {
     if (json["done"] === false) throw new Problem("bad_body", interruptedExport);

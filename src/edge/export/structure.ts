@@ -1,4 +1,4 @@
-import type { FileFormat } from "../../files/formats.ts";
+import { type FileFormat, partialExportRefused } from "../../files/formats.ts";
 import type { KeyCounts } from "../../kv/command.ts";
 import { Problem } from "../problem.ts";
 import type { ExportLine } from "./format.ts";
@@ -6,13 +6,15 @@ import type { ExportLine } from "./format.ts";
 /** Checks the order of the lines of an export, and counts its keys. */
 export class ExportStructure {
   readonly #mustBeginWithHeader: boolean;
+  readonly #replaces: boolean;
   #hasBegun = false;
   #counts: KeyCounts = { imported: 0, leased: 0, expired: 0 };
   /** The number of keys in the last line; null before that. */
   total: number | null = null;
 
   /** @param mustBeginWithHeader since the keys replace others, and the file may not be an export. */
-  constructor(mustBeginWithHeader: boolean) {
+  constructor(mustBeginWithHeader: boolean, replaces = mustBeginWithHeader) {
+    this.#replaces = replaces;
     this.#mustBeginWithHeader = mustBeginWithHeader;
   }
 
@@ -33,6 +35,9 @@ export class ExportStructure {
     }
     if (this.#hasBegun && line.type === "header") {
       throw new Problem("bad_body", "is the first line of another export");
+    }
+    if (this.#replaces && line.type === "header" && line.partial) {
+      throw new Problem("bad_body", partialExportRefused);
     }
     this.#hasBegun = true;
     if (line.type === "trailer") this.total = line.count;
