@@ -131,6 +131,37 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     expect(await button("Delete by prefix …").count()).toBe(0);
   });
 
+  test("undoes a deletion by prefix, and keeps later and concurrent writes", async () => {
+    const { page } = dashboard;
+    const kv = await dashboard.createNamespace("undo");
+    await fetch(`${dashboard.cluster.url}/v1/ns/undo/history?keep=1h`, {
+      method: "PUT",
+      headers: { Authorization: `Bearer ${rootToken}` },
+    });
+    const txn = kv.txn();
+    for (let i = 0; i < 102; i++)
+      txn.put(`o/${i}`, "old", { metadata: { by: "Jürgen" }, ttl: "1h" });
+    await txn.commit();
+    const { value, contentType, metadata, expires } = (await kv.entry("o/99"))!;
+    await dashboard.open("#/undo/keys?prefix=o/");
+    await editMode();
+    await button("Delete by prefix …").click();
+    await page.getByLabel("to confirm").fill("o/");
+    await button("Delete").click();
+    await page.getByText("The deletion began at revision").waitFor();
+    await kv.txn().put("o/1", "new").put("o/later", "new").commit();
+    await page.route(/keys\/o(?:%2F|\/)2\?/, async (route) => {
+      if (route.request().method() === "PUT") await kv.put("o/2", "new");
+      await route.continue();
+    });
+    await button("Restore missing keys …").click();
+    await button("Restore").click();
+    await page.getByText("Restored 100 keys").waitFor();
+    await page.unrouteAll();
+    for (const key of ["o/1", "o/2", "o/later"]) expect(await kv.get(key)).toBe("new");
+    expect(await kv.entry("o/99")).toMatchObject({ value, contentType, metadata, expires });
+  });
+
   test("makes, restores and deletes a backup, only in edit mode", async () => {
     const { page, kv } = dashboard;
     await dashboard.open("#/default/backups");

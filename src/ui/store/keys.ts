@@ -183,10 +183,23 @@ export async function countKeys(
   }
 }
 
-/** Deletes all keys with a prefix, up to 1000 at a time. */
-export async function deleteKeys(connection: Connection, prefix: string): Promise<void> {
+/**
+ * Deletes all keys with a prefix, up to 1000 at a time.
+ *
+ * @param onBegin gets the revision that has deleted the first keys.
+ */
+export async function deleteKeys(
+  connection: Connection,
+  prefix: string,
+  onBegin: (revision: number) => void,
+): Promise<void> {
   const request = { method: "DELETE", path: "/keys", query: { prefix }, isWrite: true } as const;
-  while (!(await sendForJson<{ complete: boolean }>(connection, request)).complete);
+  let part = await sendForJson<{ deleted: number; complete: boolean; revision: number }>(
+    connection,
+    request,
+  );
+  if (part.deleted > 0) onBegin(part.revision);
+  while (!part.complete) part = await sendForJson(connection, request);
 }
 
 export interface LeaseTimes {

@@ -14,6 +14,7 @@ import { isMissing } from "../../store/namespaces.ts";
 import { hasCode } from "../../store/read.ts";
 import { DeleteKeys } from "./delete-keys.tsx";
 import { IncompleteIndexes } from "./index-notices.tsx";
+import { RestoreKeys } from "./restore-keys.tsx";
 import { Tree } from "./tree.tsx";
 import { useKeyTree } from "./use-key-tree.ts";
 
@@ -38,6 +39,7 @@ export function Browser({ onSelect, isSearch, ...props }: BrowserProps): VNode {
   const total = state.totals.get(root);
   const indexKeys = useMemo(() => findIndexKeys(state.tree, root), [state.tree, root]);
   const [isUnfolded, setUnfolded] = useState(false);
+  const [deletion, setDeletion] = useState<number | null>(null);
   // The selected key is always in the list, and the list is never empty.
   const needsIndexKeys =
     [...indexKeys].some(
@@ -69,6 +71,14 @@ export function Browser({ onSelect, isSearch, ...props }: BrowserProps): VNode {
           </button>
         </div>
       ) : null}
+      {isEditing && isSearch ? (
+        <RestoreKeys
+          connection={props.connection}
+          prefix={root}
+          deletion={deletion}
+          onDone={() => setDeletion(null)}
+        />
+      ) : null}
       {folder === undefined ? (
         state.error === null ? (
           <Waiting />
@@ -94,7 +104,7 @@ export function Browser({ onSelect, isSearch, ...props }: BrowserProps): VNode {
               </label>
             )}
             {isEditing && isSearch ? (
-              <DeleteKeys connection={props.connection} prefix={root} />
+              <DeleteKeys connection={props.connection} prefix={root} onBegin={setDeletion} />
             ) : null}
           </div>
           <Tree

@@ -14,19 +14,18 @@ import { IndexWarning } from "./index-notices.tsx";
 interface DeleteKeysProps {
   readonly connection: Connection;
   readonly prefix: string;
+  readonly onBegin: (revision: number) => void;
 }
 
 /** Deletes all keys with a prefix. */
-export function DeleteKeys({ connection, prefix }: DeleteKeysProps): VNode {
+export function DeleteKeys(props: DeleteKeysProps): VNode {
   const [isOpen, setOpen] = useState(false);
   return (
     <>
       <button type="button" class="quiet" onClick={() => setOpen(true)}>
         Delete by prefix …
       </button>
-      {isOpen ? (
-        <DeleteDialog connection={connection} prefix={prefix} onClose={() => setOpen(false)} />
-      ) : null}
+      {isOpen ? <DeleteDialog {...props} onClose={() => setOpen(false)} /> : null}
     </>
   );
 }
@@ -35,7 +34,7 @@ interface DeleteDialogProps extends DeleteKeysProps {
   readonly onClose: () => void;
 }
 
-function DeleteDialog({ connection, prefix, onClose }: DeleteDialogProps): VNode {
+function DeleteDialog({ connection, prefix, onBegin, onClose }: DeleteDialogProps): VNode {
   const { notify } = useApp();
   const { data, error } = useLoad(
     (signal) => countKeys(connection, prefix, signal),
@@ -49,7 +48,7 @@ function DeleteDialog({ connection, prefix, onClose }: DeleteDialogProps): VNode
       isDangerous
       phrase={prefix}
       onConfirm={async () => {
-        await deleteKeys(connection, prefix);
+        await deleteKeys(connection, prefix, onBegin);
         notify("The keys were deleted");
       }}
       onClose={onClose}
