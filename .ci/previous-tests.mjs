@@ -18,6 +18,31 @@ const folders = ["test/client/", "test/cli/"];
 
 /** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
 const intendedDifferences = [
+  // These tests compare all messages of a destructive command, which now names its store. The changelog says so.
+  "test/cli/backup.slow.test.ts: On a terminal, restore and delete ask first",
+  "test/cli/backup.slow.test.ts: A backup is deleted by its id",
+  "test/cli/bad-news.slow.test.ts: A change of the members warns if no further failure is survived after the removal of one of three, but not of one of four",
+  "test/cli/bad-news.slow.test.ts: A change of the members warns if no further failure is survived if a lost replica remains a member",
+  "test/cli/bad-news.slow.test.ts: A namespace that does not exist is named, with the usual exit code: never created",
+  "test/cli/bad-news.slow.test.ts: A namespace that does not exist is named, with the usual exit code: deleted",
+  "test/cli/bad-news.slow.test.ts: errors of the store name commands and options",
+  'test/cli/confirm.test.ts: On a terminal del --prefix deletes after the answer "y"',
+  'test/cli/confirm.test.ts: On a terminal del --prefix deletes after the answer "yes"',
+  'test/cli/confirm.test.ts: On a terminal del --prefix deletes after the answer " YES "',
+  "test/cli/confirm.test.ts: On a terminal ns create asks before it deletes a history",
+  "test/cli/confirm.test.ts: Without a terminal an empty prefix needs --yes, since it can be a variable that is not set",
+  "test/cli/confirm.test.ts: Without a terminal the deletion of a namespace needs its name again, or --yes",
+  "test/cli/migrate.slow.test.ts: migrate keeps what others have written in the store",
+  "test/cli/restore.slow.test.ts: restore shows the changes, asks, applies them, and prints the command that undoes them",
+  "test/cli/restore.slow.test.ts: keys are matched in the order of their bytes, and no terminal interprets them",
+  "test/cli/safety-backup.slow.test.ts: backup restore says what is lost, and prints a command that brings the keys back",
+  "test/cli/safety-backup.slow.test.ts: backup restore backs up the namespace of --to, unless that is missing or empty",
+  "test/cli/safety-backup.slow.test.ts: ns delete says what is lost and what stays, and a backup brings the namespace back",
+  "test/cli/transfer.slow.test.ts: import shows its progress on a terminal",
+  "test/cli/transfer.slow.test.ts: import --replace replaces all keys in one step, in pieces",
+  "test/cli/values.test.ts: del deletes several keys, and a prefix",
+  // The JSON result has the further field `undo`.
+  "test/cli/queue.slow.test.ts: Malformed letters are listed, skipped by a retry, and deleted",
   // Server-Timing is a list, and has further entries now. The client and the CLI look for theirs by name.
   "test/cli/verify.slow.test.ts: The Worker names its isolate only in a temporary namespace",
   // These tests expect that a write ignores a condition that it does not know. The changelog names the change.

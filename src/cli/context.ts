@@ -43,6 +43,10 @@ export class Context {
     this.#options = options;
   }
 
+  get options(): StoreOptions {
+    return this.#options();
+  }
+
   get json(): boolean {
     return this.#options().json === true;
   }
@@ -130,6 +134,19 @@ export class Context {
   async tell(message: string): Promise<void> {
     if (this.#held !== null) this.#held.push(message);
     else await this.io.stderr.write(`quorumkv: ${escapeLines(message)}\n`);
+  }
+
+  /** Says which store a destructive command is about to change, since two stores can have the same namespaces. */
+  async nameStore(): Promise<void> {
+    // A held message would come too late, and would only add text to JSON output.
+    if (this.#held !== null) return;
+    const host = URL.parse(this.url)?.host;
+    // The first request reports an invalid URL.
+    if (!host) return;
+    const fallback = this.io.env["QUORUMKV_URL"] ? "from QUORUMKV_URL" : "the local default";
+    await this.tell(
+      `the store is ${host}, ${this.options.url === undefined ? fallback : "from --url"}`,
+    );
   }
 
   /** Makes `tell` keep its messages until `takeMessages`. */

@@ -28,6 +28,8 @@ import { formatJson, type Io } from "./io.ts";
 import { refuseKeptOptions } from "./arguments/kept-options.ts";
 import { blameMissingNamespace } from "./namespace/missing-namespace.ts";
 import { withProxy } from "./connection/proxy.ts";
+import { explainForeignCommand } from "./arguments/foreign-commands.ts";
+import { checkNamespaceOption, refuseRepeatedOptions } from "./arguments/ignored.ts";
 
 /** The commands whose messages cannot wait for their end. */
 const longRunning: ReadonlySet<string> = new Set([
@@ -67,6 +69,7 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
       const isLongRunning = command.parent === program && longRunning.has(command.name());
       if (context.json && !io.stderr.isTerminal && !isLongRunning) context.holdMessages();
       refuseKeptOptions(command, context);
+      return checkNamespaceOption(command, context);
     })
     .exitOverride();
   for (const add of [
@@ -100,12 +103,13 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
     .description("Prints a script that completes commands and options in a shell.")
     .addArgument(new Argument("<shell>").choices(shells))
     .action((shell: Shell) => io.stdout.write(completionScript(program, shell)));
+  refuseRepeatedOptions(program);
   try {
     await program.parseAsync(args, { from: "user" });
     await tellHeld(context);
     return context.exitCode;
   } catch (error) {
-    if (help === "") return report(error, context, options);
+    if (help === "") return report(explainForeignCommand(error, program.args), context, options);
     await tellHeld(context);
     // Without a command, the help is an error.
     const { exitCode } = error as CommanderError;

@@ -4,7 +4,7 @@ import { compareExports } from "../../src/cli/backup/compare.ts";
 import { MemoryBucket } from "../support/memory-bucket.ts";
 import { storeHeaders } from "../client/store-response.ts";
 import { app, lifetime } from "../edge/edge-under-test.ts";
-import { CliUnderTest } from "./cli-under-test.ts";
+import { CliUnderTest, storeLine } from "./cli-under-test.ts";
 
 /** The command with a bucket. */
 class BackupCli extends CliUnderTest {
@@ -73,7 +73,7 @@ test("On a terminal, restore and delete ask first", async () => {
 
   expect(await answer("n", "delete", id)).toMatchObject({
     code: 1,
-    stderr: `quorumkv: delete the backup ${id} of ${namespace}? [y/N] quorumkv: nothing was changed\n`,
+    stderr: `${storeLine}quorumkv: delete the backup ${id} of ${namespace}? [y/N] quorumkv: nothing was changed\n`,
   });
   expect(await cli.output(["backup", "list"])).toContain(`${id} `);
   expect((await answer("y", "delete", id)).code).toBe(0);
@@ -226,7 +226,7 @@ test("A backup is deleted by its id", async () => {
   expect(deleted).toMatchObject({
     code: 0,
     stdout: "",
-    stderr: `quorumkv: deleted the backup ${id}\n`,
+    stderr: `${storeLine}quorumkv: deleted the backup ${id}\n`,
   });
   expect(cli.bucket.keys).toEqual([]);
   expect((await cli.run(["backup", "delete", id])).code).toBe(3);

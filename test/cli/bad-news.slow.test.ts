@@ -4,6 +4,7 @@ import { describe, expect, test } from "vitest";
 import { bearer, createToken, rootToken, withAccessControl } from "../world/access-control.ts";
 import type { GeographySimulation as World } from "../world/world.ts";
 import { fetchInWorld, runInWorld as run } from "./cli-in-world.ts";
+import { storeLine } from "./cli-under-test.ts";
 
 const kill = (world: World, ...ids: readonly string[]): void =>
   ids.forEach((id) => world.replica(id).strike("dead"));
@@ -77,7 +78,7 @@ describe("A change of the members warns if no further failure is survived", () =
   test("after the removal of one of three, but not of one of four", () =>
     withAccessControl(async (world) => {
       expect(await run(world, "cluster add --region weur")).toMatchObject({ code: 0, stderr: "" });
-      expect(await run(world, "cluster remove 4")).toMatchObject({ code: 0, stderr: "" });
+      expect(await run(world, "cluster remove 4")).toMatchObject({ code: 0, stderr: storeLine });
       expect(await run(world, "cluster remove 3 --json")).toMatchObject({
         code: 0,
         stderr: `${warning}it has only 2 replicas, and needs 3 to survive one. Add a replica with \`quorumkv cluster add -n shop --region REGION\`\n`,
@@ -93,7 +94,7 @@ describe("A change of the members warns if no further failure is survived", () =
       );
       expect(await run(world, "cluster remove 2")).toMatchObject({
         code: 0,
-        stderr: `${warning}only 2 of its 3 replicas respond. If replica 3 is lost, replace it with \`quorumkv cluster add -n shop --replaces 3\`\n`,
+        stderr: `${storeLine}${warning}only 2 of its 3 replicas respond. If replica 3 is lost, replace it with \`quorumkv cluster add -n shop --replaces 3\`\n`,
       });
     }));
 
@@ -283,13 +284,13 @@ describe("A namespace that does not exist", () => {
       for (const [command, code] of failing)
         expect(await run(world, `${command} -n shpo`), command).toMatchObject({
           code,
-          stderr: `quorumkv: ${missing}`,
+          stderr: `${command.startsWith("lease revoke") ? storeLine : ""}quorumkv: ${missing}`,
         });
       const stderr = `quorumkv: warning: ${missing}`;
       for (const command of succeeding)
         expect(await run(world, `${command} -n shpo`), command).toMatchObject({ code: 0, stderr });
       expect((await run(world, "del --prefix a -n shpo")).stderr).toBe(
-        `${stderr}quorumkv: deleted 0 keys\n`,
+        `${storeLine}${stderr}quorumkv: deleted 0 keys\n`,
       );
       expect(JSON.parse((await run(world, "get a --json -n shpo")).stderr)).toEqual({
         code: "key_not_found",
@@ -455,7 +456,11 @@ test("errors of the store name commands and options", () =>
       [`put a 1 --metadata "${"x".repeat(2000)}"`, 1, /^--metadata has 2002 bytes/],
       ["ls --at yesterday", 2, /^--at must be /],
       ["cluster add --region mars", 1, /^--region must be .*"mars"\n/],
-      ["cluster rebuild --survivor 1 --lost 2 --confirm y", 1, /^--confirm must be .*"y"\n/],
+      [
+        "cluster rebuild --survivor 1 --lost 2 --confirm y",
+        1,
+        /^the store is .*\nquorumkv: --confirm must be .*"y"\n/,
+      ],
       ["cluster status -n shpo", 3, /does not exist; .*`quorumkv ns create shpo` creates it/],
       ["ns create x --replicas 2", 1, /^--replicas must be 1 or 3 or 5 or 7, not 2\n/],
       ["ns create shop --replicas 5", 1, /use `quorumkv cluster add -n shop` and /],

@@ -5,6 +5,9 @@ import { RealStore } from "../support/real-store.ts";
 
 let count = 0;
 
+/** The line with which a destructive command names the store of these tests. */
+export const storeLine = "quorumkv: the store is store.test, from QUORUMKV_URL\n";
+
 /** The surroundings of a run of the command. */
 export interface Surroundings {
   /** Standard input: its chunks. */

@@ -1,7 +1,7 @@
 /** The questions before data is deleted or replaced. */
 import { describe, expect, test } from "vitest";
 import { onRealStores } from "../edge/store-under-test.ts";
-import { CliUnderTest } from "./cli-under-test.ts";
+import { CliUnderTest, storeLine } from "./cli-under-test.ts";
 
 onRealStores();
 
@@ -29,7 +29,7 @@ describe("On a terminal", () => {
     const result = await cli.run(["del", "--prefix", "tmp/"], { terminals, stdin });
     expect(result).toMatchObject({
       code: 0,
-      stderr: `quorumkv: delete 2 keys of the namespace ${namespace} with the prefix "tmp/"? [y/N] quorumkv: deleted 2 keys\n`,
+      stderr: `${storeLine}quorumkv: delete 2 keys of the namespace ${namespace} with the prefix "tmp/"? [y/N] quorumkv: deleted 2 keys at revision 4\nquorumkv: the namespace ${namespace} keeps no history, so only a backup can undo this\n`,
     });
     expect(await left()).toEqual(["a"]);
   });
@@ -92,7 +92,7 @@ describe("On a terminal", () => {
     expect((await create("1h")).code).toBe(0);
     expect(await create("none", "n")).toMatchObject({
       code: 1,
-      stderr: `quorumkv: delete all earlier values in the history of the namespace ${namespace}? [y/N] quorumkv: nothing was changed\n`,
+      stderr: `${storeLine}quorumkv: delete all earlier values in the history of the namespace ${namespace}? [y/N] quorumkv: nothing was changed\n`,
     });
     expect((await create("2h")).code).toBe(0);
     expect(await create("1h", "n")).toMatchObject({
@@ -148,7 +148,7 @@ describe("Without a terminal", () => {
     const { cli, namespace, left } = await open();
     expect(await cli.run(["del", "--prefix", ""])).toMatchObject({
       code: 2,
-      stderr: `quorumkv: --prefix is empty, which means all keys of the namespace ${namespace}: add --yes to delete them\n`,
+      stderr: `${storeLine}quorumkv: --prefix is empty, which means all keys of the namespace ${namespace}: add --yes to delete them\n`,
     });
     expect(await left()).toEqual(keys);
     await cli.output(["del", "--prefix", "", "--yes"]);
@@ -159,7 +159,7 @@ describe("Without a terminal", () => {
     const { cli, namespace, left } = await open();
     expect(await cli.run(["ns", "delete", namespace])).toMatchObject({
       code: 2,
-      stderr: `quorumkv: warning: deleting the namespace ${namespace} deletes:
+      stderr: `${storeLine}quorumkv: warning: deleting the namespace ${namespace} deletes:
   - its 3 keys
   - its leases and locks
   Backups are not set up, so this cannot be undone.

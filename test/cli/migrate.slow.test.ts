@@ -158,7 +158,9 @@ describe("migrate", () => {
     const values = async () =>
       (await migration.content()).map(({ key, value }) => `${key} ${value}`);
     expect(await values()).toEqual(["a mine", "b mine", "c 2", "equal 1", "own 1"]);
-    expect(await migration.copy("--overwrite")).toMatch(/^copied 1 key, deleted 0, compared 3/);
+    expect(await migration.copy("--overwrite")).toMatch(
+      /^the store is .*\nquorumkv: copied 1 key, deleted 0, compared 3/,
+    );
     expect(await values()).toEqual(["a 2", "b mine", "c 2", "equal 1", "own 1"]);
   });
 

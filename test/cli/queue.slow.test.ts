@@ -134,7 +134,9 @@ test("Malformed letters are listed, skipped by a retry, and deleted", async () =
     code: 4,
     stdout: '{"retried":1,"skipped":4}\n',
   });
-  expect((await run("delete a --all --json")).stdout).toBe('{"deleted":4}\n');
+  expect((await run("delete a --all --json")).stdout).toMatch(
+    /^{"deleted":4,"undo":"quorumkv restore [^"]+"}\n$/,
+  );
 });
 
 test("A deletion of all letters asks, and leaves other keys", async () => {

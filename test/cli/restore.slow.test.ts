@@ -2,7 +2,7 @@ import { describe, expect, test, vi } from "vitest";
 import { GuardedStore } from "../edge/access/guarded-store.ts";
 import { app, lifetime } from "../edge/edge-under-test.ts";
 import { onRealStores, startMs } from "../edge/store-under-test.ts";
-import { CliUnderTest } from "./cli-under-test.ts";
+import { CliUnderTest, storeLine } from "./cli-under-test.ts";
 import { commandAfter, RestoreUnderTest } from "./restore-under-test.ts";
 
 onRealStores();
@@ -29,7 +29,7 @@ test("restore shows the changes, asks, applies them, and prints the command that
   expect(result.code).toBe(0);
   expect(result.stdout).toBe("change\tchanged\ndelete\tcreated\ncreate\tdeleted\n");
   expect(result.stderr).toContain(
-    `from revision ${bad} back to ${good}: 1 to create, 1 to change, 1 to delete\nquorumkv: warning: for up to 24 hours, a retry of an undone write with the same idempotency key reports success and changes nothing; to apply such a write again, use a new idempotency key\nquorumkv: restore 3 keys of the namespace ${cli.namespace}? [y/N] `,
+    `from revision ${bad} back to ${good}: 1 to create, 1 to change, 1 to delete\nquorumkv: warning: for up to 24 hours, a retry of an undone write with the same idempotency key reports success and changes nothing; to apply such a write again, use a new idempotency key\n${storeLine}quorumkv: restore 3 keys of the namespace ${cli.namespace}? [y/N] `,
   );
   expect(result.stderr).toContain("restored 3 keys (1 created, 1 changed, 1 deleted)");
   expect(await cli.values()).toEqual(before);
@@ -126,7 +126,7 @@ test("keys are matched in the order of their bytes, and no terminal interprets t
   const { stdout, stderr } = await cli.restore(good, ["--prefix", prefix]);
   expect(stdout).toBe("create\t\\u001b[2J\\n\uffff\n");
   expect(stderr).not.toContain("\u001b");
-  expect(stderr.split("\n")).toHaveLength(5);
+  expect(stderr.split("\n")).toHaveLength(6);
 });
 
 describe("Expiration", () => {

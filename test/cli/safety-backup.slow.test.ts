@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { EdgeBindings } from "../../src/edge/env.ts";
 import { GuardedStore } from "../edge/access/guarded-store.ts";
 import { app, lifetime } from "../edge/edge-under-test.ts";
-import { CliUnderTest, type Completed, type Surroundings } from "./cli-under-test.ts";
+import { CliUnderTest, storeLine, type Completed, type Surroundings } from "./cli-under-test.ts";
 import { commandAfter } from "./restore-under-test.ts";
 
 beforeEach(() => {
@@ -91,7 +91,7 @@ describe("backup restore", () => {
     expect(restored).toMatchObject({
       code: 0,
       stdout: "",
-      stderr: `quorumkv: warning: replacing the keys of the namespace ${namespace} with the backup ${id} deletes:
+      stderr: `${storeLine}quorumkv: warning: replacing the keys of the namespace ${namespace} with the backup ${id} deletes:
   - its 2 keys, with every write that the backup lacks
   - its leases and locks, except those in the backup
   - its history, if the namespace has more than 1500 keys or 32 MiB of values
@@ -164,7 +164,10 @@ quorumkv: to undo this, run: quorumkv backup restore --url http://store.test -n 
     const { cli, namespace, id } = await open();
     const copy = `${namespace}-copy`;
     const restore = () => cli.run(["backup", "restore", "--to", copy, "--yes"]);
-    const quiet = { code: 0, stderr: `quorumkv: imported 1 key from the backup ${id}\n` };
+    const quiet = {
+      code: 0,
+      stderr: `${storeLine}quorumkv: imported 1 key from the backup ${id}\n`,
+    };
     expect(await restore()).toMatchObject(quiet);
     await cli.output(["del", "-n", copy, "early"]);
     expect(await restore()).toMatchObject(quiet);
@@ -332,7 +335,7 @@ describe("ns delete", () => {
     const { cli, namespace, id } = await open();
     expect(await cli.run(["ns", "delete", namespace, "--yes"])).toMatchObject({
       code: 0,
-      stderr: `quorumkv: warning: deleting the namespace ${namespace} deletes:
+      stderr: `${storeLine}quorumkv: warning: deleting the namespace ${namespace} deletes:
   - its 2 keys
   - its leases and locks
   - its history

@@ -13,7 +13,7 @@ import { gzipSync } from "node:zlib";
 import { afterAll, describe, expect, test } from "vitest";
 import { storeHeaders } from "../client/store-response.ts";
 import { onRealStores } from "../edge/store-under-test.ts";
-import { CliUnderTest } from "./cli-under-test.ts";
+import { CliUnderTest, storeLine } from "./cli-under-test.ts";
 
 onRealStores();
 
@@ -322,7 +322,7 @@ describe("import", () => {
   test("shows its progress on a terminal", async () => {
     const stdin = ["key,value\n", "a,1\n"];
     const { stderr } = await new CliUnderTest().run(["import"], { stdin, terminals: ["stderr"] });
-    expect(stderr).toBe("\r\u001b[K0.0 MB\r\u001b[Kquorumkv: imported 1 key\n");
+    expect(stderr).toBe(`${storeLine}\r\u001b[K0.0 MB\r\u001b[Kquorumkv: imported 1 key\n`);
   });
 });
 
@@ -337,7 +337,9 @@ describe("import --replace", () => {
     expect((await cli.run(["import", "--replace"], { stdin: [text.slice(0, -2)] })).code).toBe(1);
     expect(await cli.output(["ls"])).toBe("old\n");
     const { stderr } = await cli.run(["import", "--replace"], { stdin: [text] });
-    expect(stderr).toMatch(/^quorumkv: warning: replacing [^]*\nquorumkv: imported 13 keys\n$/);
+    expect(stderr).toMatch(
+      /^quorumkv: the store is .*\nquorumkv: warning: replacing [^]*\nquorumkv: imported 13 keys\n$/,
+    );
     expect(await cli.output(["ls"])).toBe(`${keys.toSorted().join("\n")}\n`);
     const pieces = cli.requests
       .slice(-3, -1)

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { onRealStores } from "../edge/store-under-test.ts";
-import { CliUnderTest } from "./cli-under-test.ts";
+import { CliUnderTest, storeLine } from "./cli-under-test.ts";
 
 onRealStores();
 
@@ -119,7 +119,9 @@ describe("del", () => {
         .split("\n")
         .map((line) => JSON.parse(line).deleted),
     ).toEqual([true, false]);
-    expect((await cli.run(["del", "--prefix", "tmp/"])).stderr).toBe("quorumkv: deleted 2 keys\n");
+    expect((await cli.run(["del", "--prefix", "tmp/"])).stderr).toBe(
+      `${storeLine}quorumkv: deleted 2 keys at revision 6\nquorumkv: the namespace ${cli.store.namespace} keeps no history, so only a backup can undo this\n`,
+    );
     expect(await cli.output(["ls"])).toBe("b\n");
   });
 

@@ -128,6 +128,7 @@ export function addClusterCommands(program: Command, context: Context): void {
     .command("remove <id>")
     .description("Removes a member. Warns if the namespace then survives no further failure.")
     .action(async (id: string) => {
+      await context.nameStore();
       const path = `/members/${encodeURIComponent(id)}`;
       const result = await request<JsonMembers>(context, "DELETE", path, "members");
       await showMembers(context, result);
@@ -179,6 +180,7 @@ export function addClusterCommands(program: Command, context: Context): void {
     .requiredOption("--confirm <text>", '"I accept that acknowledged writes may be lost"')
     .option("--deleted", "accept a deleted namespace, which stays deleted")
     .action(async ({ deleted = false, ...options }: RebuildOptions) => {
+      await context.nameStore();
       const path = deleted ? "/rebuild?deleted=true" : "/rebuild";
       const result = await request<JsonMembers>(context, "POST", path, "members", options);
       await showMembers(context, result);

@@ -116,6 +116,7 @@ async function revokeLease(
   id: string,
   { yes = false }: ConfirmOptions,
 ): Promise<void> {
+  await context.nameStore();
   if (!yes && canAsk(context.io)) {
     const keys = await describeKeysOfLease(context, id);
     if (keys !== null) await confirm(context, `revoke the lease ${id}, and delete ${keys}?`);

@@ -3,7 +3,7 @@ import { toMs } from "../../client/time.ts";
 import { checkName } from "../../structures/keys.ts";
 import { type ListedLetter, QueueAdmin } from "../../structures/queue/admin.ts";
 import { isEmpty, type NamedStats } from "../../structures/queue/discover.ts";
-import { addYes, confirm, type ConfirmOptions } from "../terminal/confirm.ts";
+import { addYes, confirm, type ConfirmOptions, countKeys } from "../terminal/confirm.ts";
 import { isNamed } from "../arguments/names.ts";
 import type { Context } from "../context.ts";
 import { exitCodes, Failure, usageError } from "../failure.ts";
@@ -13,6 +13,8 @@ import { failIfNamespaceMissing } from "../namespace/missing-namespace.ts";
 import { readAllNamespaces, readNamespace } from "../overview/read-queues.ts";
 import { formatNamespaces } from "../overview/read-status.ts";
 import { parseDuration } from "../arguments/parse.ts";
+import { tryToRead } from "../namespace/loss.ts";
+import { findUndo } from "../restore/undo.ts";
 
 interface ListOptions {
   readonly check?: boolean;
@@ -62,8 +64,6 @@ export function addQueueCommands(program: Command, context: Context): void {
       const { all = false, check = false, maxAge, prefix } = options;
       if (maxAge !== undefined && !check) throw usageError("--max-age needs --check");
       if (prefix !== undefined && !all) throw usageError("--prefix needs --all");
-      if (all && "namespace" in command.optsWithGlobals())
-        throw usageError("--all reads all namespaces: use --prefix, not --namespace");
       for (const name of names) checkName(name);
       return (all ? listAllQueues : listQueues)(context, names, options);
     });
@@ -225,11 +225,20 @@ async function deleteLetters(
   { yes = false }: ConfirmOptions,
 ): Promise<void> {
   const admin = open(context, name);
+  if (id === null) await context.nameStore();
   const count = id === null && !yes ? await admin.countDead() : 0;
   if (count > 0) await confirm(context, `delete ${formatLetters(count)} of the queue ${name}?`);
+  const prefix = `${name}:dead/`;
+  const before =
+    id === null
+      ? await tryToRead(context, context.namespace, (connection) => countKeys(connection, prefix))
+      : "unknown";
   const deleted = Number(await (id === null ? admin.deleteAllDead() : admin.deleteDead(id)));
   failIfNamespaceMissing(context);
   if (id !== null && deleted === 0) throw noLetter();
-  if (context.json) await context.printJson({ deleted });
-  else await context.tell(`deleted ${formatLetters(deleted)}`);
+  const undo =
+    before === "unknown" || deleted === 0 ? null : await findUndo(context, prefix, before.revision);
+  if (context.json) return context.printJson({ deleted, undo: undo?.command });
+  await context.tell(`deleted ${formatLetters(deleted)}`);
+  if (undo !== null) await context.tell(undo.message);
 }

@@ -1,4 +1,4 @@
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import type { Connection } from "../../client/connection.ts";
 import { QuorumKVError } from "../../client/error.ts";
 import { warnIfIndexed } from "../namespace/collections.ts";
@@ -16,9 +16,11 @@ import { printStep, reasons, showPlan } from "../restore/preview.ts";
 import { Report } from "../restore/report.ts";
 import { withInterruption } from "../temporary/interruption.ts";
 import { urlOptions } from "../arguments/url-option.ts";
+import { warnOfWildcard } from "../arguments/ignored.ts";
 
 interface RestoreOptions extends HistoryOptions, ConfirmOptions, StoreOptions {
   readonly prefix?: string;
+  readonly onlyMissing?: boolean;
   readonly includeLeased?: boolean;
   readonly includeExtended?: boolean;
   readonly dryRun?: boolean;
@@ -36,6 +38,12 @@ export function addRestoreCommand(program: Command, context: Context): void {
     );
   addHistoryOptions(command, "restore the state")
     .option("--prefix <text>", "only keys with this prefix; default: all keys")
+    .addOption(
+      new Option(
+        "--only-missing",
+        "only bring back deleted keys, and keep all existing ones; prints no undo command",
+      ).conflicts("includeExtended"),
+    )
     .option("--include-leased", "also restore keys with a lease; holders of locks can lose them")
     .option(
       "--include-extended",
@@ -61,7 +69,9 @@ async function restore(context: Context, options: RestoreOptions): Promise<void>
   // Index entries outside the prefix stay as they are, so that a restore of the same prefix is an exact undo.
   if (prefix !== undefined && countWrites(planned) > 0)
     await warnIfIndexed(context, "a restore of this prefix", [prefix]);
+  if (countWrites(planned) === 0) await warnOfWildcard(context, prefix);
   if (dryRun || countWrites(planned) === 0) return report.previewed(planned, dryRun);
+  await context.nameStore();
   if (!yes) {
     const keys = `${formatKeys(countWrites(planned))} of the namespace ${context.namespace}`;
     if (!canAsk(context.io)) throw usageError(`nothing was changed: add --yes to restore ${keys}`);
@@ -93,6 +103,7 @@ function preview(
       namespace: context.namespace,
       revision: revision!,
       prefix,
+      onlyMissing: options.onlyMissing === true,
       includeLeased,
       includeExtended,
     };

@@ -1,5 +1,6 @@
 import type { ImportFile } from "../../files/file.ts";
 import { InvalidFile } from "../../files/invalid-file.ts";
+import { partialExportRefused } from "../../files/formats.ts";
 
 /** A line of an export. */
 export interface ImportLine {
@@ -12,25 +13,28 @@ export interface ImportLine {
 /**
  * Returns the lines to send.
  *
+ * @param replaces true if the keys replace all existing ones.
  * @throws InvalidFile if the file is an export that is incomplete, or has lines after its last one.
  */
-export async function* linesOf({
-  format,
-  lines,
-}: Pick<ImportFile, "format" | "lines">): AsyncGenerator<ImportLine> {
+export async function* linesOf(
+  { format, lines }: Pick<ImportFile, "format" | "lines">,
+  replaces = false,
+): AsyncGenerator<ImportLine> {
   let keys = 0;
   let hasBegun = false;
   let total: number | null = null;
   for await (const { text: content, place } of lines) {
     const text = typeof content === "string" ? content : await join(content);
-    const { format: first, done, count } = parseShortLine(text);
+    const { format: first, partial, done, count } = parseShortLine(text);
     if (total !== null) throw new InvalidFile(`${place}: follows the last line of the export`);
     if (first !== undefined && hasBegun) {
       throw new InvalidFile(`${place}: is the first line of another export`);
     }
     hasBegun = true;
     if (first !== undefined) {
-      yield { type: "first", text, place };
+      if (partial === true && replaces) throw new InvalidFile(partialExportRefused);
+      // Release 0.7 refuses that field, and adding keys needs no first line.
+      if (partial !== true) yield { type: "first", text, place };
     } else if (done === undefined) {
       keys++;
       yield { type: "key", text, place };
@@ -56,6 +60,7 @@ async function join(pieces: AsyncIterable<string>): Promise<string> {
 
 interface ShortLine {
   readonly format?: unknown;
+  readonly partial?: unknown;
   readonly done?: unknown;
   readonly count?: unknown;
 }

@@ -79,6 +79,7 @@ async function replaceRegion(
   const tasks = examined.flatMap((each) => toTask(each, move) ?? []);
   await warnAboutWeakRegions(context, tasks);
   const changes = tasks.filter(({ obstacle }) => obstacle === null).length;
+  if (!dryRun && changes > 0) await context.nameStore();
   if (!dryRun && !yes && changes > 0)
     await confirm(context, `replace the replicas in ${from} of ${formatNamespaces(changes)}?`);
   // This comes first, so that no daily review undoes a change.

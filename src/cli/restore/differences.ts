@@ -29,6 +29,17 @@ export async function* findDifferences(
   }
 }
 
+/** Yields the keys that only the earlier snapshot has, in their order. */
+export async function* findMissing(
+  earlier: Snapshot,
+  current: Snapshot,
+  signal?: AbortSignal,
+): AsyncGenerator<Difference, undefined> {
+  for await (const pair of findWritten(earlier.keys(signal), current.keys(signal))) {
+    if (pair.current === null) yield { ...pair, isExtended: false };
+  }
+}
+
 /** Merges two sorted lists, and yields the keys that were written or deleted between them. */
 async function* findWritten(
   earlierKeys: AsyncIterator<ListedKey, undefined>,

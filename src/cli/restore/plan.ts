@@ -3,7 +3,7 @@ import { QuorumKVError } from "../../client/error.ts";
 import { describeMissingHistory } from "../namespace/history.ts";
 import { exitCodes, Failure } from "../failure.ts";
 import type { KeyPair } from "./batches.ts";
-import { type Difference, findDifferences, mayOnlyExtend } from "./differences.ts";
+import { type Difference, findDifferences, findMissing, mayOnlyExtend } from "./differences.ts";
 import { type ListedKey, Snapshot } from "./snapshot.ts";
 
 export type Action = "create" | "change" | "delete" | "skip";
@@ -24,6 +24,8 @@ export interface Scope {
   /** The revision to restore. */
   readonly revision: number;
   readonly prefix: string | undefined;
+  /** True to write only keys that have no value now. */
+  readonly onlyMissing: boolean;
   /** Whether keys with a lease are restored too. */
   readonly includeLeased: boolean;
   /** True to also restore a key whose only change is a later expiration, such as an active login session. */
@@ -79,7 +81,8 @@ export class Plan {
       return;
     }
     const first: Step[] = [];
-    for await (const pair of findDifferences(this.earlier, this.current, signal)) {
+    const find = this.scope.onlyMissing ? findMissing : findDifferences;
+    for await (const pair of find(this.earlier, this.current, signal)) {
       const step = await this.#decide(pair);
       this.extendsExpiration ||= mayOnlyExtend(step);
       if (first.length <= maxKeptSteps) first.push(step);

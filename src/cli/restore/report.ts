@@ -49,7 +49,7 @@ export class Report {
     await this.#context.tell(`nothing was changed. To apply this, run: ${this.#restoreCommand}`);
   }
 
-  /** @throws Failure if there were conflicts. */
+  /** @throws Failure if there were conflicts, unless the restore was to keep existing keys. */
   async finished({ counts }: Execution): Promise<void> {
     const undo = countWrites(counts) > 0 ? this.#undoCommand : undefined;
     if (this.#context.json) {
@@ -58,7 +58,7 @@ export class Report {
       await this.#context.tell(`restored ${describeWrites(counts)}`);
       if (undo !== undefined) await this.#context.tell(`to undo this, run: ${undo}`);
     }
-    if (counts.conflict === 0) return;
+    if (counts.conflict === 0 || this.#plan.scope.onlyMissing) return;
     const message = `did not restore ${formatKeys(counts.conflict)} that changed after the preview. To restore them too, run: ${this.#restoreCommand}`;
     throw new Failure("precondition_failed", exitCodes.conflict, message);
   }
@@ -90,7 +90,8 @@ export class Report {
     }
     if (resume !== undefined) lines.push(`To continue, run: ${resume}`);
     if (undo !== undefined) lines.push(`To undo it, run: ${undo}`);
-    else if (mayHaveWritten) lines.push("Without the history, only a backup can undo it.");
+    else if (mayHaveWritten && !canUndo)
+      lines.push("Without the history, only a backup can undo it.");
     if (this.#context.json) {
       const fields = { done: false, unknown: uncertain.length, continue: resume, undo };
       await this.#printSummary(counts, fields);
@@ -117,19 +118,22 @@ export class Report {
     return this.#commandFor(this.#plan.scope.revision);
   }
 
-  get #undoCommand(): string {
+  /** A restore of missing keys has none, because a full restore would delete the later writes. */
+  get #undoCommand(): string | undefined {
+    if (this.#plan.scope.onlyMissing) return undefined;
     return this.#commandFor(this.#plan.current.revision, this.#plan.extendsExpiration);
   }
 
   /** Leaves out the access token, which must not get into logs, and `--yes`, so that the command asks again. */
   #commandFor(revision: number, needsExtended = false): string {
-    const { namespace, prefix, includeLeased, includeExtended } = this.#plan.scope;
+    const { namespace, prefix, onlyMissing, includeLeased, includeExtended } = this.#plan.scope;
     return [
       "quorumkv restore",
       ...this.#urlOptions,
       quoteOption("-n", namespace),
       `--revision ${revision}`,
       ...(prefix === undefined ? [] : [quoteOption("--prefix", prefix)]),
+      ...(onlyMissing ? ["--only-missing"] : []),
       ...(includeLeased ? ["--include-leased"] : []),
       ...(includeExtended || needsExtended ? ["--include-extended"] : []),
     ].join(" ");
