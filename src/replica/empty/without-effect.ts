@@ -29,7 +29,7 @@ export const createsNamespace = (command: ClientCommand): boolean =>
   execute({ ...command, floor: 0 }).creates;
 
 /** Executes a write without storage. */
-function execute(command: ClientCommand): {
+function execute({ timeFloor: _, ...command }: ClientCommand): {
   readonly result: CommandResult;
   /** True if the namespace exists afterwards. */
   readonly creates: boolean;
