@@ -521,6 +521,12 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   "parameters of /export: at": async () => {
     expect((await readEarlier("GET", "/export")).text).toContain('"earlier"');
   },
+  "parameters of /export: prefix": async () => {
+    const partial = new HttpApi(cluster.url, "partial-export");
+    for (const key of ["inside", "outside"]) await partial.put(key, "1");
+    const { text } = await partial.send("GET", "/export?prefix=in");
+    expect([text.includes('"inside"'), text.includes('"outside"')]).toEqual([true, false]);
+  },
   "parameters of /get: revision": async () => {
     const old = new HttpApi(cluster.url, "kept-get");
     await old.send("PUT", "/history?keep=1h");
