@@ -25,7 +25,8 @@ const head = `// Written by \`npm run build:ui\` from src/ui.\n${["diff", "preac
 function minifyAgain(script: string): string {
   const options = { module: true, compress: { target: "es2024" } };
   const { code, errors } = minifySync("app.js", script, options);
-  if (errors.length > 0) throw new Error(`cannot minify the dashboard: ${errors[0]!.message}`);
+  if (errors.length > 0)
+    throw new Error(`cannot minify the dashboard: ${errors.map(({ message }) => message).join()}`);
   return code;
 }
 

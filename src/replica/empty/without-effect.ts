@@ -29,7 +29,7 @@ export const createsNamespace = (command: ClientCommand): boolean =>
   execute({ ...command, floor: 0 }).creates;
 
 /** Executes a write without storage. */
-function execute({ timeFloor: _, ...command }: ClientCommand): {
+function execute(command: ClientCommand): {
   readonly result: CommandResult;
   /** True if the namespace exists afterwards. */
   readonly creates: boolean;
@@ -47,6 +47,7 @@ function execute({ timeFloor: _, ...command }: ClientCommand): {
     },
     missingState,
   );
-  const [result] = machine.apply(1, [command]);
+  const { timeFloor: _, ...logged } = command;
+  const [result] = machine.apply(1, [logged]);
   return { result: result!, creates: !isDeleted(machine.state), hasWritten };
 }

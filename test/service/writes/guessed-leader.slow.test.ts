@@ -5,7 +5,7 @@ import type { ClientBatchResult } from "../../../src/protocol/client.ts";
 import { replicas } from "../../world/in-world.ts";
 import type { ObservedCall } from "../../world/network.ts";
 import type { GeographySimulation as World } from "../../world/world.ts";
-import { fillWindow, sendBatch } from "../../world/fill-window.ts";
+import { sendBatch } from "../../world/fill-window.ts";
 import { Deployment } from "../deployments/releases.ts";
 import {
   deleteNamespace,
