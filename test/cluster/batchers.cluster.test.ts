@@ -54,15 +54,19 @@ test("writes, reads, a multi-get and a rate limit have their usual results", asy
   expect((await client.get("hits")).body).toBe("15");
 });
 
-test("a get waits for paused batchers, and a list does not", async () => {
+test("a get waits for paused batchers, and a read of the history settings does not", async () => {
   // After a slow call to a batcher, the edge calls the replicas directly for a while.
   await eventually("a get goes to a batcher", async () => {
     await client.get("first");
     await cluster.pause("batchers");
-    const get = await client.once.get("first", "?timeout=300ms");
-    const list = await client.once.send("GET", "/keys");
+    const get = await client.once.get("first", "?timeout=3s");
+    const history = await client.once.send("GET", "/history");
     await cluster.resume("batchers");
-    expect([get.status, list.status]).toEqual([503, 200]);
+    // The edge calls the replicas itself beside a late batcher (N10).
+    const hasRetried = [get, history].map(
+      ({ headers }) => !headers.get("Server-Timing")!.endsWith("desc=1"),
+    );
+    expect([get.status, history.status, ...hasRetried]).toEqual([200, 200, true, false]);
     return true;
   });
 });
