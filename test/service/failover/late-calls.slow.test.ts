@@ -162,21 +162,24 @@ test("[W1] A write with an open attempt has an unknown outcome if its token expi
     expect(JSON.parse(text)).toMatchObject({ outcome: "unknown" });
   }));
 
-test("[W1] A retry creates a deleted namespace again once the late attempt has returned", () =>
-  warm({}, async (world) => {
-    await world.succeed("enam", "DELETE", "?confirm=shop");
-    await get(world, 5000);
-    // This write gets the floor from after the deletion, and stores nothing.
-    await world.ask("weur", "DELETE", "/keys/n");
-    const writes = countWrites(world);
-    const slow = world.degrade({ ...fromEdge, to: "enam", degree: 3200 });
-    const writing = increment(world, 5000);
-    await world.pause(100);
-    world.recover(slow);
-    expect((await writing).status).toBe(200);
-    expect(await finalCount(world)).toBe("1");
-    expect(writes()).toBeGreaterThan(2);
-  }));
+test.each(["before", "after"])(
+  "[W1] A retry creates a deleted namespace again once the late attempt has returned, with a floor from %s the deletion",
+  (floor) =>
+    warm({}, async (world) => {
+      await world.succeed("enam", "DELETE", "?confirm=shop");
+      // This write gets the floor from after the deletion, and stores nothing.
+      if (floor === "after")
+        await get(world, 5000).then(() => world.ask("weur", "DELETE", "/keys/n"));
+      const writes = countWrites(world);
+      const slow = world.degrade({ ...fromEdge, to: "enam", degree: 3200 });
+      const writing = increment(world, 5000);
+      await world.pause(100);
+      world.recover(slow);
+      expect((await writing).status).toBe(200);
+      expect(await finalCount(world)).toBe("1");
+      expect(writes()).toBeGreaterThan(2);
+    }),
+);
 
 test("[W2] A late write with an old floor gets no further copies, and so has time for a new floor", () =>
   warm({}, async (world) => {

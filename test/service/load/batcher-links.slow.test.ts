@@ -183,7 +183,11 @@ test("[N10] A distant put creates a store although each cold start takes 950 ms"
   const vars = { BATCHERS: "on", SLEEP_AFTER_MS: "1000" };
   const world = new GeographySimulation({ regions: replicas, coldStartMs: 950, vars });
   return world.run(async () => {
+    const senders = new Set<string>();
+    world.observeCalls(({ from }) => void senders.add(from));
     expect((await world.ask("apac", "PUT", "/keys/a", { body: "1" })).status).toBe(201);
+    // A batcher starts no registry beside the replicas, so the edge must call them itself.
+    expect([...senders].filter((from) => from.includes("batcher"))).toEqual([]);
   });
 });
 

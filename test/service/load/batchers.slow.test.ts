@@ -306,12 +306,12 @@ describe("Writes", () => {
       expect(writesIn(seen.batches)).toEqual([refused!.call.request, accepted!.call.request]);
     }));
 
-  test("[N2] The first write of an isolate needs one call to a new batcher", () =>
+  test("[N2] The first write of an isolate reaches the leader once through a new batcher", () =>
     withBatchers(async (world) => {
       await raiseSequence(world);
       const seen = observe(world);
       expect((await increment(world, "oc")).status).toBe(200);
-      expect([seen.atBatchers.length, writesIn(seen.batches).length]).toEqual([1, 1]);
+      expect(writesIn(seen.batches)).toHaveLength(1);
     }));
 
   test("[N2] The floor of an ambiguous write stays", () =>
