@@ -1,5 +1,4 @@
-import { invalidCall } from "./error.ts";
-import { toAscii, toAsciiJson } from "./json.ts";
+import { toAsciiJson } from "./json.ts";
 
 /** Metadata as the client returns it. */
 export interface ShownMetadata<Metadata> {
@@ -28,22 +27,3 @@ export function showMetadata<Metadata>(json: string | null): ShownMetadata<Metad
 /** Does the same for metadata in a JSON response that `parseExactJson` has parsed. */
 export const showParsedMetadata = <Metadata>(metadata: unknown): ShownMetadata<Metadata> =>
   showMetadata(metadata === null ? null : toAsciiJson(metadata));
-
-/**
- * Returns the JSON to store; undefined for none. The attributes of an entry can be passed on as they are, or
- * with other metadata, so `metadataJson` counts only while it says the same as `metadata`.
- *
- * @throws QuorumKVError if the metadata is not JSON.
- */
-export function metadataToStore({ metadata, metadataJson }: MetadataOptions): string | undefined {
-  try {
-    const exact = metadataJson ?? null;
-    if (exact !== null) {
-      const shown = toAsciiJson(JSON.parse(exact));
-      if (metadata === undefined || toAsciiJson(metadata) === shown) return toAscii(exact);
-    }
-    return metadata === undefined || metadata === null ? undefined : toAsciiJson(metadata);
-  } catch (error) {
-    throw invalidCall("bad_metadata", `metadata must be JSON: ${(error as Error).message}`);
-  }
-}

@@ -2,19 +2,20 @@
 import { invalidCall, type QuorumKVError } from "./error.ts";
 import { encode, isBytes, toBytes, typeOf } from "./value.ts";
 
-/** A generator that has ended looks empty, so a second `put` of it would erase the value. */
-const usedIterators = new WeakSet<object>();
+/** A source or an iterator that has been read looks empty, so a second `put` of it would erase the value. */
+const used = new WeakSet<object>();
 
 /** The errors of the converted streams. `fetch` reports them as a lost connection. */
 export const streamErrors = new WeakMap<object, QuorumKVError>();
 
-/** @throws QuorumKVError for a stream that has been read. */
+/** @throws QuorumKVError for a stream that has been read, even in part. */
 export function toWebStream(source: AsyncIterable<unknown>): ReadableStream {
   if (source instanceof ReadableStream) return source;
   const iterator = source[Symbol.asyncIterator]();
-  if (usedIterators.has(iterator) || (source as { readonly readableEnded?: boolean }).readableEnded)
+  const node = source as { readonly readableEnded?: boolean; readonly readableDidRead?: boolean };
+  if (used.has(source) || used.has(iterator) || node.readableEnded || node.readableDidRead)
     throw invalidCall("bad_value", "the stream has already been read: open a new one");
-  usedIterators.add(iterator);
+  used.add(source).add(iterator);
   const parts = bytesOf({ [Symbol.asyncIterator]: () => iterator });
   const stream: ReadableStream = new ReadableStream({
     async pull(controller): Promise<void> {

@@ -59,6 +59,7 @@ describe.each<[string, Write]>([
 
 test.each<[string, Write]>([
   ["a field of put", (kv, file) => kv.put("a", { file })],
+  ["metadata", (kv, file) => kv.put("a", "1", { metadata: { file } })],
   ["a field of Redis", (kv, file) => asRedis(kv).set("a", { file } as never)],
   // @ts-expect-error A transaction takes no stream.
   ["a transaction", async (kv, value: Readable) => kv.txn().put("a", value).commit()],
@@ -99,4 +100,24 @@ test("A conditional set takes bytes of another realm, and a read takes its dates
   expect(await kv.get("a")).toBe("hi");
   await kv.get("a", { at: runInNewContext("new Date(5)") }).catch(() => {});
   expect(new URL(requests.at(-1)!.url).searchParams.get("at")).toBe("1970-01-01T00:00:00.005Z");
+});
+
+test("put refuses a stream that another reader has begun", async () => {
+  const { kv } = new ClientUnderTest();
+  const [shared, begun] = [Readable.from(["a", "b"]), Readable.from(["a", "b"])];
+  const first = kv.put("a", shared);
+  await expect(kv.put("b", shared)).rejects.toThrow("already been read");
+  await first;
+  begun.read();
+  await expect(kv.put("b", begun)).rejects.toThrow("already been read");
+  expect([await kv.get("a"), await kv.get("b")]).toEqual(["ab", null]);
+});
+
+test("update stores an object with its own tag, unless JSON would lose its content", async () => {
+  const { kv } = new ClientUnderTest();
+  const update = (price: unknown) => kv.update("a", () => ({ price }), { type: "json" });
+  await update({ cents: 1, [Symbol.toStringTag]: "Money" });
+  for (const value of [new Map(), new Error("lost")])
+    await expect(update(Object.assign(value, { cents: 2 }))).rejects.toThrow("convert it");
+  expect(await kv.get("a", "json")).toEqual({ price: { cents: 1 } });
 });
