@@ -155,6 +155,7 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
       await route.continue();
     });
     await button("Restore missing keys …").click();
+    await page.getByRole("dialog").getByText("rewrite()").waitFor();
     await button("Restore").click();
     await page.getByText("Restored 100 keys").waitFor();
     await page.unrouteAll();

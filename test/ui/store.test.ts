@@ -1,7 +1,7 @@
 /** The requests of the dashboard whose responses are read in parts. */
 import { describe, expect, test } from "vitest";
 import { Connection } from "../../src/client/connection.ts";
-import { loadValue, saveValue } from "../../src/ui/store/keys.ts";
+import { addBatch, loadValue, saveValue } from "../../src/ui/store/keys.ts";
 import { findDeletion, loadEarlier } from "../../src/ui/store/versions.ts";
 import { type SearchProgress, searchKeys } from "../../src/ui/store/search.ts";
 import { jsonResult } from "../client/store-response.ts";
@@ -147,4 +147,11 @@ test("The deletion of a key is found among the newest changes", async () => {
   const connection = new Connection({ url: "http://kv", fetch }, "shop");
   expect(await findDeletion(connection, "a", 10)).toBe(107);
   expect(await findDeletion(connection, "a", 150)).toBeNull();
+});
+
+test("A retried deletion keeps its first revision, and a new one has its own", () => {
+  const failed = addBatch(null, { deleted: 1000, complete: false, revision: 5 });
+  const retried = addBatch(failed, { deleted: 1, complete: true, revision: 6 });
+  const next = addBatch(retried, { deleted: 1, complete: true, revision: 9 });
+  expect([retried?.revision, next?.revision]).toEqual([5, 9]);
 });

@@ -183,23 +183,34 @@ export async function countKeys(
   }
 }
 
+export interface Deletion {
+  readonly deleted: number;
+  readonly complete: boolean;
+  readonly revision: number;
+}
+
+/** Keeps the first revision of a deletion until it is complete, also if the user retries it. */
+export function addBatch(deletion: Deletion | null, batch: Deletion): Deletion | null {
+  if (deletion?.complete === false) return { ...deletion, complete: batch.complete };
+  return batch.deleted > 0 ? batch : deletion;
+}
+
 /**
  * Deletes all keys with a prefix, up to 1000 at a time.
  *
- * @param onBegin gets the revision that has deleted the first keys.
+ * @param onBatch gets the result of each request.
  */
 export async function deleteKeys(
   connection: Connection,
   prefix: string,
-  onBegin: (revision: number) => void,
+  onBatch: (batch: Deletion) => void,
 ): Promise<void> {
   const request = { method: "DELETE", path: "/keys", query: { prefix }, isWrite: true } as const;
-  let part = await sendForJson<{ deleted: number; complete: boolean; revision: number }>(
-    connection,
-    request,
-  );
-  if (part.deleted > 0) onBegin(part.revision);
-  while (!part.complete) part = await sendForJson(connection, request);
+  let batch: Deletion;
+  do {
+    batch = await sendForJson<Deletion>(connection, request);
+    onBatch(batch);
+  } while (!batch.complete);
 }
 
 export interface LeaseTimes {

@@ -10,6 +10,7 @@ import { Failure } from "../../parts/failure.tsx";
 import { useLoad } from "../../parts/hooks.ts";
 import { Waiting } from "../../parts/loading.tsx";
 import type { LiveChange } from "../../store/changes.ts";
+import { addBatch, type Deletion } from "../../store/keys.ts";
 import { isMissing } from "../../store/namespaces.ts";
 import { hasCode } from "../../store/read.ts";
 import { DeleteKeys } from "./delete-keys.tsx";
@@ -39,7 +40,7 @@ export function Browser({ onSelect, isSearch, ...props }: BrowserProps): VNode {
   const total = state.totals.get(root);
   const indexKeys = useMemo(() => findIndexKeys(state.tree, root), [state.tree, root]);
   const [isUnfolded, setUnfolded] = useState(false);
-  const [deletion, setDeletion] = useState<number | null>(null);
+  const [deletion, setDeletion] = useState<Deletion | null>(null);
   // The selected key is always in the list, and the list is never empty.
   const needsIndexKeys =
     [...indexKeys].some(
@@ -75,7 +76,7 @@ export function Browser({ onSelect, isSearch, ...props }: BrowserProps): VNode {
         <RestoreKeys
           connection={props.connection}
           prefix={root}
-          deletion={deletion}
+          deletion={deletion?.revision ?? null}
           onDone={() => setDeletion(null)}
         />
       ) : null}
@@ -104,7 +105,11 @@ export function Browser({ onSelect, isSearch, ...props }: BrowserProps): VNode {
               </label>
             )}
             {isEditing && isSearch ? (
-              <DeleteKeys connection={props.connection} prefix={root} onBegin={setDeletion} />
+              <DeleteKeys
+                connection={props.connection}
+                prefix={root}
+                onBatch={(batch) => setDeletion((old) => addBatch(old, batch))}
+              />
             ) : null}
           </div>
           <Tree

@@ -8,13 +8,13 @@ import { ConfirmDialog } from "../../parts/dialog.tsx";
 import { Failure } from "../../parts/failure.tsx";
 import { useLoad } from "../../parts/hooks.ts";
 import { KeyText } from "../../parts/text.tsx";
-import { countKeys, deleteKeys } from "../../store/keys.ts";
+import { countKeys, deleteKeys, type Deletion } from "../../store/keys.ts";
 import { IndexWarning } from "./index-notices.tsx";
 
 interface DeleteKeysProps {
   readonly connection: Connection;
   readonly prefix: string;
-  readonly onBegin: (revision: number) => void;
+  readonly onBatch: (batch: Deletion) => void;
 }
 
 /** Deletes all keys with a prefix. */
@@ -34,7 +34,7 @@ interface DeleteDialogProps extends DeleteKeysProps {
   readonly onClose: () => void;
 }
 
-function DeleteDialog({ connection, prefix, onBegin, onClose }: DeleteDialogProps): VNode {
+function DeleteDialog({ connection, prefix, onBatch, onClose }: DeleteDialogProps): VNode {
   const { notify } = useApp();
   const { data, error } = useLoad(
     (signal) => countKeys(connection, prefix, signal),
@@ -48,7 +48,7 @@ function DeleteDialog({ connection, prefix, onBegin, onClose }: DeleteDialogProp
       isDangerous
       phrase={prefix}
       onConfirm={async () => {
-        await deleteKeys(connection, prefix, onBegin);
+        await deleteKeys(connection, prefix, onBatch);
         notify("The keys were deleted");
       }}
       onClose={onClose}

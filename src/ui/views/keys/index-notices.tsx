@@ -53,7 +53,7 @@ export function IncompleteIndexes(props: NoticeProps): VNode | null {
   );
 }
 
-const Repair = (): VNode => (
+export const Repair = (): VNode => (
   <p class="hint">
     To repair the indexes, call the collection’s <code>rewrite()</code> in your application: see{" "}
     {repairManual}.

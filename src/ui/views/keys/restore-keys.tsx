@@ -1,7 +1,6 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
-import { collectionsOf } from "../../../structures/collection/inspect.ts";
 import { formatCount } from "../../model/format.ts";
 import { useApp } from "../../parts/context.ts";
 import { ConfirmDialog } from "../../parts/dialog.tsx";
@@ -9,7 +8,7 @@ import { useLoad } from "../../parts/hooks.ts";
 import { KeyText } from "../../parts/text.tsx";
 import { loadHistory } from "../../store/keys.ts";
 import { restoreMissing } from "../../store/restore.ts";
-import { IndexWarning } from "./index-notices.tsx";
+import { Repair } from "./index-notices.tsx";
 
 interface RestoreKeysProps {
   readonly connection: Connection;
@@ -72,7 +71,14 @@ function RestoreDialog(props: RestoreKeysProps & { readonly onClose: () => void 
         <span>Revision, or a time like 10m ago</span>
         <input value={state} required onInput={(event) => setState(event.currentTarget.value)} />
       </label>
-      <IndexWarning connection={connection} names={collectionsOf([prefix])} />
+      {/* The present keys do not show a collection that was deleted with its indexes. */}
+      <div class="notice warning" role="status">
+        <p>
+          If these keys belong to a collection with indexes, queries can miss records afterwards,
+          and unique values can be duplicated.
+        </p>
+        <Repair />
+      </div>
     </ConfirmDialog>
   );
 }
