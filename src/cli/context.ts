@@ -138,8 +138,6 @@ export class Context {
 
   /** Says which store a destructive command is about to change, since two stores can have the same namespaces. */
   async nameStore(): Promise<void> {
-    // A held message would come too late, and would only add text to JSON output.
-    if (this.#held !== null) return;
     const host = URL.parse(this.url)?.host;
     // The first request reports an invalid URL.
     if (!host) return;

@@ -29,7 +29,7 @@ import { refuseKeptOptions } from "./arguments/kept-options.ts";
 import { blameMissingNamespace } from "./namespace/missing-namespace.ts";
 import { withProxy } from "./connection/proxy.ts";
 import { explainForeignCommand } from "./arguments/foreign-commands.ts";
-import { checkNamespaceOption, refuseRepeatedOptions } from "./arguments/ignored.ts";
+import { checkNamespaceOption, checkRepeatedOptions } from "./arguments/ignored.ts";
 
 /** The commands whose messages cannot wait for their end. */
 const longRunning: ReadonlySet<string> = new Set([
@@ -103,7 +103,7 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
     .description("Prints a script that completes commands and options in a shell.")
     .addArgument(new Argument("<shell>").choices(shells))
     .action((shell: Shell) => io.stdout.write(completionScript(program, shell)));
-  refuseRepeatedOptions(program);
+  checkRepeatedOptions(program, context);
   try {
     await program.parseAsync(args, { from: "user" });
     await tellHeld(context);

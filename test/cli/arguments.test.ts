@@ -1,5 +1,5 @@
 /** Arguments that would be ignored, and habits from other tools. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { onRealStores } from "../edge/store-under-test.ts";
 import { CliUnderTest } from "./cli-under-test.ts";
 
@@ -8,13 +8,10 @@ onRealStores();
 test.each([
   ["rm --prefix a --prefix=b", '--prefix takes one value, but got "a" and "b"'],
   ["queue --all --check --prefix eu --prefix us", "--prefix takes one value"],
-  ["-n a status --check -n b", "--namespace takes one value"],
+  ["-n a rm k -n b", "--namespace takes one value"],
+  ["-n a backup restore -n b", "--namespace takes one value"],
   ["put a 1 --if-revision 1 --if-revision 2", "--if-revision takes one value"],
   ["token create --can read --can write", "separate the values with commas"],
-  ["status --all -n a", "use --prefix, not --namespace"],
-  ["cluster check --all -n a", "use --prefix, not --namespace"],
-  ["backup verify --all -n a", "use --prefix, not --namespace"],
-  ["cluster allow-region weur -n a", "leave out --namespace"],
   ["ns delete a --yes -n b", "leave out --namespace"],
   ["backup restore --yes --confirm other", "--confirm must repeat"],
   ["export --prefix=", "--prefix is empty"],
@@ -44,4 +41,25 @@ test.each(["ls", "del", "export"])("%s warns if a star finds nothing", async (co
   await cli.output(["put", "a*", "1"]);
   expect((await cli.run([command, "--prefix", "*"])).stderr).toContain("not a wildcard");
   expect((await cli.run([command, "--prefix", "a*"])).stderr).not.toContain("wildcard");
+});
+
+test("a later value replaces that of a wrapper script", async () => {
+  const cli = new CliUnderTest();
+  await cli.output(["put", "k", "1"]);
+  expect(await cli.output(["-n", "shop", "get", "-n", cli.store.namespace, "k"])).toBe("1");
+});
+
+test.each([
+  "status --check -n other",
+  "ls --limit 1 --limit 2",
+  "ns compact other",
+  "status --all",
+  "cluster check --all",
+  "backup verify --all",
+  "cluster allow-region weur",
+])("-n shop %s warns, and goes on to the store", async (line) => {
+  const fetch = vi.fn(async () => Response.json({ code: "forbidden" }, { status: 403 }));
+  const { stderr } = await new CliUnderTest().run(["-n", "shop", ...line.split(" ")], { fetch });
+  expect(stderr).toMatch(/^quorumkv: warning: --/);
+  expect(fetch).toHaveBeenCalled();
 });

@@ -81,7 +81,7 @@ describe("A change of the members warns if no further failure is survived", () =
       expect(await run(world, "cluster remove 4")).toMatchObject({ code: 0, stderr: storeLine });
       expect(await run(world, "cluster remove 3 --json")).toMatchObject({
         code: 0,
-        stderr: `${warning}it has only 2 replicas, and needs 3 to survive one. Add a replica with \`quorumkv cluster add -n shop --region REGION\`\n`,
+        stderr: `${storeLine}${warning}it has only 2 replicas, and needs 3 to survive one. Add a replica with \`quorumkv cluster add -n shop --region REGION\`\n`,
       });
       expect(await verdict(world)).toEqual([expect.stringContaining("has only 2 replicas"), 0, 6]);
     }));
@@ -288,7 +288,10 @@ describe("A namespace that does not exist", () => {
         });
       const stderr = `quorumkv: warning: ${missing}`;
       for (const command of succeeding)
-        expect(await run(world, `${command} -n shpo`), command).toMatchObject({ code: 0, stderr });
+        expect(await run(world, `${command} -n shpo`), command).toMatchObject({
+          code: 0,
+          stderr: command === "del a b" ? storeLine + stderr : stderr,
+        });
       expect((await run(world, "del --prefix a -n shpo")).stderr).toBe(
         `${storeLine}${stderr}quorumkv: deleted 0 keys\n`,
       );

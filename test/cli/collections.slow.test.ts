@@ -122,3 +122,12 @@ test("A restore of some records warns before it writes, and its undo is exact", 
   await cli.output([...commandAfter("to undo this", restored), "--yes"]);
   expect(await cli.contents()).toBe(before);
 });
+
+test.each(["", "shop/users", "shop/users/"])(
+  "The undo of del --prefix %j warns",
+  async (prefix) => {
+    const undo = commandAfter("to undo this", await cli.run(["del", "--prefix", prefix, "--yes"]));
+    const restored = await cli.run([...undo, "--yes"]);
+    expect([warnings(restored), restored.stderr.includes("notes")]).toEqual([1, false]);
+  },
+);

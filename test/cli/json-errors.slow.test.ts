@@ -14,6 +14,8 @@ test("The error is one JSON object with the earlier warnings, and a success prin
     }
     expect(await store.cli("ns delete shop --json --confirm shop")).toMatchObject({
       code: 0,
-      stderr: expect.stringMatching(/^quorumkv: warning: .* deletes:[^]*deleted the namespace/),
+      stderr: expect.stringMatching(
+        /^quorumkv: the store is .*\nquorumkv: warning: .* deletes:[^]*deleted the namespace/,
+      ),
     });
   }));

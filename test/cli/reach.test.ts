@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { onRealStores } from "../edge/store-under-test.ts";
-import { CliUnderTest } from "./cli-under-test.ts";
+import { CliUnderTest, storeLine } from "./cli-under-test.ts";
 
 onRealStores();
 
@@ -46,7 +46,8 @@ test("a store that has responded before is tried again", async () => {
     return cli.fetch(url, init);
   };
   await cli.output(["del", "a", "b"], { fetch });
-  expect(attempts).toBe(3);
+  // The last request asks for the history.
+  expect(attempts).toBe(4);
   expect(await cli.output(["ls"])).toBe("");
 });
 
@@ -65,6 +66,8 @@ test("a store that no longer responds is named while it is tried again", async (
   };
   expect(await cli.run(["del", "a", "b"], { fetch })).toMatchObject({
     code: 0,
-    stderr: "quorumkv: cannot connect to http://store.test: nothing listens there; trying again\n",
+    stderr: `${storeLine}quorumkv: cannot connect to http://store.test: nothing listens there; trying again
+quorumkv: deleted 2 keys, starting at revision 3
+quorumkv: the namespace ${cli.store.namespace} keeps no history, so only a backup can undo this\n`,
   });
 });

@@ -75,7 +75,7 @@ test("--prefix limits the restore, and the undo has the prefix and the URL but n
   const args = ["--prefix", "c", "--url", "http://store.test", "--token", "secret", "--json"];
   const { stdout, stderr } = await cli.restore(good, args);
   expect(await cli.values()).toEqual({ changed: "1", rewritten: "1", same: "1" });
-  expect(stderr).toBe("");
+  expect(stderr).toBe("quorumkv: the store is store.test, from --url\n");
   expect(
     stdout
       .trimEnd()

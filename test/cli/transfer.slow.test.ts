@@ -41,7 +41,10 @@ describe("An export", () => {
     expect(stderr).toBe("quorumkv: exported 2 keys at revision 2\n");
     const copy = new CliUnderTest();
     const imported = await copy.run(["import"], { stdin: [stdout] });
-    expect(imported).toMatchObject({ stdout: "", stderr: "quorumkv: imported 2 keys\n" });
+    expect(imported).toMatchObject({
+      stdout: "",
+      stderr: `${storeLine}quorumkv: imported 2 keys\n`,
+    });
     const lines = (text: string) => text.split("\n").slice(1, -2);
     expect(lines(await copy.output(["export"]))).toEqual(lines(stdout));
   });
@@ -132,7 +135,9 @@ describe("import", () => {
     const stdin = Array.from({ length: Math.ceil(bytes.length / 7) }, (_, i) =>
       bytes.subarray(i * 7, i * 7 + 7),
     );
-    expect((await cli.run(["import"], { stdin })).stderr).toBe("quorumkv: imported 3 keys\n");
+    expect((await cli.run(["import"], { stdin })).stderr).toBe(
+      `${storeLine}quorumkv: imported 3 keys\n`,
+    );
     expect(await contentOf(cli)).toEqual(content);
   });
 
@@ -143,7 +148,9 @@ describe("import", () => {
     for (const bytes of [file.subarray(0, -9), damaged]) {
       const { code, stderr } = await cli.run(["import"], { stdin: [bytes] });
       expect(code).toBe(1);
-      expect(stderr).toBe("quorumkv: standard input: the gzip file is damaged or incomplete\n");
+      expect(stderr).toBe(
+        `${storeLine}quorumkv: standard input: the gzip file is damaged or incomplete\n`,
+      );
     }
   });
 
@@ -161,7 +168,7 @@ describe("import", () => {
       skipped: { leased: 0, expired: 1 },
       revision: expect.any(Number),
     });
-    expect(result.stderr).toBe("quorumkv: imported 2 keys; skipped 1 expired\n");
+    expect(result.stderr).toBe(`${storeLine}quorumkv: imported 2 keys; skipped 1 expired\n`);
     const [, a, b] = (await cli.output(["export"])).split("\n");
     expect(a).toBe(
       String.raw`{"key":"a","value_b64":"/w==","content_type":"text/css","metadata_json":"{\"n\":12345678901234567890,\"by\":\"\\u00e4\"}","expires":1798765200}`,
@@ -245,7 +252,7 @@ describe("import", () => {
     expect(cli.requests).toEqual(["POST /import", "POST /import"]);
     writeFileSync(file, `key,value\n${rows.join("\n")}\n"`);
     expect((await cli.run(["import", file])).stderr).toBe(
-      `quorumkv: ${file}: row 10004: a quote is not closed; 10000 keys had been imported, and stay\n`,
+      `${storeLine}quorumkv: ${file}: row 10004: a quote is not closed; 10000 keys had been imported, and stay\n`,
     );
   });
 
@@ -277,7 +284,7 @@ describe("import", () => {
     const cli = new CliUnderTest();
     const stdin = ['{"key":"a","value":"1","ttl":0}\n{"key":"b","value":"2","ttl":-1}\n'];
     expect((await cli.run(["import"], { stdin })).stderr).toBe(
-      "quorumkv: imported 2 keys; keys with an expiry of 0, which never expire: 1\n",
+      `${storeLine}quorumkv: imported 2 keys; keys with an expiry of 0, which never expire: 1\n`,
     );
     expect(await contentOf(cli)).toEqual({ a: "1", b: "2" });
   });
@@ -286,20 +293,22 @@ describe("import", () => {
     const lines = ['{"key":"b?","value":"1"}', '{"key":"a?","value":"2"}'];
     const stdin = [[...lines, '{"done":true,"count":2,"revision":1}'].join("\r\n")];
     const { stderr } = await new CliUnderTest().run(["import"], { stdin });
-    expect(stderr).toBe("quorumkv: imported 2 keys\n");
+    expect(stderr).toBe(`${storeLine}quorumkv: imported 2 keys\n`);
   });
 
   test("reports a partial dump", async () => {
     const stdin = ['{"kvs":[{"key":"YQ==","value":"MQ=="}],"more":true,"count":500}'];
     const { stderr } = await new CliUnderTest().run(["import"], { stdin });
-    expect(stderr).toBe("quorumkv: imported 1 key; the dump is partial: it has 1 of 500 keys\n");
+    expect(stderr).toBe(
+      `${storeLine}quorumkv: imported 1 key; the dump is partial: it has 1 of 500 keys\n`,
+    );
   });
 
   test("reports what the file has besides its keys", async () => {
     const stdin = ["id,key,value\n1,a,x\n2,a,y\n3,b ,z\n"];
     const { stderr } = await new CliUnderTest().run(["import"], { stdin });
     expect(stderr).toBe(
-      'quorumkv: imported 3 keys; ignored the fields "id"; repeated keys, of which the last value counts: 1; keys that begin or end with a space: 1\n',
+      `${storeLine}quorumkv: imported 3 keys; ignored the fields "id"; repeated keys, of which the last value counts: 1; keys that begin or end with a space: 1\n`,
     );
   });
 

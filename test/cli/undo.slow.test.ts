@@ -1,5 +1,6 @@
 /** Undoing a deletion, and copying some keys to another store. */
 import { describe, expect, test, vi } from "vitest";
+import { urlOptions } from "../../src/cli/arguments/url-option.ts";
 import { onRealStores, startMs } from "../edge/store-under-test.ts";
 import { CliUnderTest } from "./cli-under-test.ts";
 import { commandAfter, numbered, RestoreUnderTest } from "./restore-under-test.ts";
@@ -78,6 +79,44 @@ test("queue delete --all prints its undo command", async () => {
   expect(await cli.values()).toEqual(letters);
 });
 
+test("queue delete --all prints its undo command if a later page fails", async () => {
+  const letters = Object.fromEntries(
+    Array.from({ length: 130 }, (_, i) => [`mails:dead/${i}`, "{}"]),
+  );
+  const cli = await open(letters);
+  const failing = cli.beforeWrite(2, async () =>
+    Response.json({ code: "forbidden" }, { status: 403 }),
+  );
+  const deletion = await cli.run(["queue", "delete", "mails", "--all"], failing);
+  await cli.output([...commandAfter("to undo this", deletion), "--yes"]);
+  expect([deletion.code, await cli.values()]).toEqual([1, letters]);
+});
+
+test("queue delete --all warns of a job that dies after the count", async () => {
+  const cli = await open({ "mails:dead/1": "{}" });
+  const fetch = async (url: string, init?: RequestInit): Promise<Response> => {
+    if (url.includes("limit=")) await cli.putAll({ "mails:dead/2": "{}" });
+    return cli.fetch(url, init);
+  };
+  const { stderr } = await cli.run(["queue", "delete", "mails", "--all", "--yes"], { fetch });
+  expect(stderr).toContain("the undo lacks any job");
+});
+
+test("del of several keys prints its revision and its undo command", async () => {
+  const cli = await open();
+  const first = Number(await cli.revision()) + 1;
+  const deletion = await cli.run(["del", "o/1", "o/2"]);
+  expect(deletion.stderr).toContain(`deleted 2 keys, starting at revision ${first}\n`);
+  await cli.output(["del", "other"]);
+  await cli.output([...commandAfter("to undo this", deletion), "--yes"]);
+  expect(await cli.values()).toEqual({ "o/1": "old", "o/2": "old" });
+});
+
+test("A printed command has no credentials", () => {
+  const url = "http://me:secret@store.test/kv?token=secret";
+  expect(urlOptions({} as never, { url })).toEqual(["--url http://store.test/kv"]);
+});
+
 test("An export with --prefix can be imported, but replaces no namespace", async () => {
   const file = await (await open()).output(["export", "--prefix", "o/"]);
   const cli = await open({ kept: "1" });
@@ -95,6 +134,7 @@ test("An export with --prefix can be imported, but replaces no namespace", async
 
 test.each([
   "del --prefix o/",
+  "del o/1 o/2",
   "import",
   "import --replace",
   "restore --revision 1 --yes",
@@ -106,14 +146,15 @@ test.each([
   "cluster rebuild --survivor 1 --lost 2 --confirm yes",
 ])("%s names its store before its first write", async (line) => {
   const cli = await open();
-  await cli.putAll({ later: "1" });
+  await cli.putAll({ "mails:dead/1": "{}" });
   const refusal = { code: "forbidden", outcome: "not_applied", detail: "refused" };
   const fetch = async (url: string, init?: RequestInit): Promise<Response> =>
     init?.method === "GET" ? cli.fetch(url, init) : Response.json(refusal, { status: 403 });
   const args = line.replace("NS", cli.namespace).split(" ");
-  const run = async (...more: string[]) =>
-    (await cli.run([...args, ...more], { fetch, terminals: line === "import" ? ["stderr"] : [] }))
-      .stderr;
+  const run = async (...more: string[]) => (await cli.run([...args, ...more], { fetch })).stderr;
   expect(await run()).toContain("the store is store.test, from QUORUMKV_URL\n");
+  expect(JSON.parse(await run("--json")).messages).toContain(
+    "the store is store.test, from QUORUMKV_URL",
+  );
   expect(await run("--url", "http://b.test:81")).toContain("is b.test:81, from --url\n");
 });

@@ -9,36 +9,50 @@ import { collect, parseList } from "./parse.ts";
 const selecting =
   /^(?:namespaces?|prefix|start|end|limit|(?:if-)?revision|at|from|to|min|max|file|lease|can|regions?|replaces|survivor|lost|confirm)$/;
 
-/** Makes a command and its subcommands refuse a second value, for which Commander would drop the first. */
-export function refuseRepeatedOptions(command: Command): void {
+/** The commands that must not guess which of two arguments is meant. */
+const destructive =
+  /^(?:del|import|migrate|lease revoke|cluster (?:remove|rebuild|replace-region))$|(?:delete|restore)$/;
+
+const nameOf = (command: Command): string =>
+  `${command.parent!.name()} ${command.name()}`.replace("quorumkv ", "");
+
+/**
+ * Reports a second value, for which Commander drops the first. A wrapper script overrides its defaults in that way,
+ * so it is an error only in a destructive command, or if the user can expect both values to apply.
+ */
+export function checkRepeatedOptions(command: Command, context: Context): void {
   for (const option of command.options) {
     const parser: unknown = option.parseArg;
     if (!selecting.test(option.name()) || parser === collect) continue;
-    let first: string | undefined;
-    command.on(`option:${option.name()}`, (value: string) => {
-      first ??= value;
-      if (value === first) return;
-      const advice = parser === parseList ? ": separate the values with commas" : "";
-      throw usageError(
-        `${option.long} takes one value, but got ${quoteValue(first)} and ${quoteValue(value)}${advice}`,
-      );
+    const values: string[] = [];
+    command.on(`option:${option.name()}`, (value: string) => void values.push(value));
+    command.hook("preAction", async (_, action) => {
+      if (new Set(values).size < 2) return;
+      const message = `${option.long} takes one value, but got ${values.map((each) => quoteValue(each)).join(" and ")}`;
+      if (parser === parseList) throw usageError(`${message}: separate the values with commas`);
+      if (/^(?:prefix|if-revision)$/.test(option.name()) || destructive.test(nameOf(action)))
+        throw usageError(message);
+      await context.tell(`warning: ${message}; the last one applies`);
     });
   }
-  for (const each of command.commands) refuseRepeatedOptions(each);
+  for (const each of command.commands) checkRepeatedOptions(each, context);
 }
 
-/** Refuses a `--namespace` that would not limit a check or a change. Only warns where it is harmless. */
+/** Warns of a `--namespace` without an effect. A destructive command refuses it. */
 export async function checkNamespaceOption(command: Command, context: Context): Promise<void> {
   const { namespace, all } = command.optsWithGlobals<StoreOptions & { readonly all?: true }>();
   if (namespace === undefined) return;
-  const name = `${command.parent!.name()} ${command.name()}`.replace("quorumkv ", "");
-  if (all && command.options.some(({ long }) => long === "--prefix"))
-    throw usageError("--all reads all namespaces: use --prefix, not --namespace");
+  const name = nameOf(command);
   if (name.startsWith("ns ") && command.args[0] === namespace) return;
-  if (/^(?:ns delete|ns compact|cluster allow-region)$/.test(name))
+  const isAll = all && command.options.some(({ long }) => long === "--prefix");
+  const storeWide =
+    /^(?:ns |verify|token (?:list|revoke)|backup namespaces|cluster (?:left|allow)-region)/;
+  if (!isAll && !storeWide.test(name)) return;
+  if (destructive.test(name))
     throw usageError(`${name} would not be limited to ${namespace}: leave out --namespace`);
-  if (/^(?:ns |verify|token (?:list|revoke)|backup namespaces|cluster left-regions)/.test(name))
-    await context.tell(`warning: --namespace has no effect on ${name}`);
+  await context.tell(
+    `warning: --namespace has no effect on ${name}${isAll ? " --all: use --prefix" : ""}`,
+  );
 }
 
 /** Call it unless the prefix is known to select a key. */

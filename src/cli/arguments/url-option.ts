@@ -1,3 +1,4 @@
+import { withoutCredentials } from "../../client/error.ts";
 import type { Context, StoreOptions } from "../context.ts";
 import { quoteOption } from "./shell-quote.ts";
 
@@ -7,5 +8,5 @@ import { quoteOption } from "./shell-quote.ts";
  */
 export function urlOptions({ io }: Context, options: StoreOptions): readonly string[] {
   const url = options.url ?? (io.env["QUORUMKV_URL"] || undefined);
-  return url === undefined ? [] : [quoteOption("--url", url)];
+  return url === undefined ? [] : [quoteOption("--url", withoutCredentials(url))];
 }

@@ -14,7 +14,7 @@ import { readAllNamespaces, readNamespace } from "../overview/read-queues.ts";
 import { formatNamespaces } from "../overview/read-status.ts";
 import { parseDuration } from "../arguments/parse.ts";
 import { tryToRead } from "../namespace/loss.ts";
-import { findUndo } from "../restore/undo.ts";
+import { findUndo, type Undo } from "../restore/undo.ts";
 
 interface ListOptions {
   readonly check?: boolean;
@@ -233,12 +233,24 @@ async function deleteLetters(
     id === null
       ? await tryToRead(context, context.namespace, (connection) => countKeys(connection, prefix))
       : "unknown";
-  const deleted = Number(await (id === null ? admin.deleteAllDead() : admin.deleteDead(id)));
+  const readUndo = async (): Promise<Undo | null> =>
+    before === "unknown" ? null : findUndo(context, prefix, before.revision);
+  const deletion = id === null ? admin.deleteAllDead() : admin.deleteDead(id).then(Number);
+  const deleted = await deletion.catch(async (error: unknown) => {
+    const partial = await readUndo();
+    if (partial !== null) await context.tell(`the deletion may have begun; ${partial.message}`);
+    if (partial?.command !== undefined) await context.tell(lateLettersWarning);
+    throw error;
+  });
   failIfNamespaceMissing(context);
   if (id !== null && deleted === 0) throw noLetter();
-  const undo =
-    before === "unknown" || deleted === 0 ? null : await findUndo(context, prefix, before.revision);
+  const undo = deleted === 0 ? null : await readUndo();
+  if (undo?.command !== undefined && before !== "unknown" && deleted !== before.count)
+    await context.tell(lateLettersWarning);
   if (context.json) return context.printJson({ deleted, undo: undo?.command });
   await context.tell(`deleted ${formatLetters(deleted)}`);
   if (undo !== null) await context.tell(undo.message);
 }
+
+const lateLettersWarning =
+  "warning: the undo lacks any job that became a dead letter during the deletion";

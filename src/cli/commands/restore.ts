@@ -67,7 +67,7 @@ async function restore(context: Context, options: RestoreOptions): Promise<void>
   const report = new Report(context, plan, urlOptions(context, options));
   await report.planned(planned);
   // Index entries outside the prefix stay as they are, so that a restore of the same prefix is an exact undo.
-  if (prefix !== undefined && countWrites(planned) > 0)
+  if (prefix !== undefined && !plan.scope.onlyMissing && countWrites(planned) > 0)
     await warnIfIndexed(context, "a restore of this prefix", [prefix]);
   if (countWrites(planned) === 0) await warnOfWildcard(context, prefix);
   if (dryRun || countWrites(planned) === 0) return report.previewed(planned, dryRun);

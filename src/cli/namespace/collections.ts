@@ -1,6 +1,8 @@
 /** Warns of writes that bypass the indexes of a collection. */
 import {
+  collectionOf,
   collectionsOf,
+  maxLookups,
   readCollections,
   repairManual,
   type StoredCollection,
@@ -32,4 +34,24 @@ export async function warnIfIndexed(
 ): Promise<void> {
   for (const { name } of await findIndexed(context, collectionsOf(keys), "any"))
     await warnOfIndexes(context, command, name);
+}
+
+/** Notes the collections whose keys `restore --only-missing` brings back. It mixes two states of their indexes. */
+export class RestoredCollections {
+  readonly #possible = new Set<string>();
+  /** Known from their index entries, since the key that lists the indexes can be deleted too. */
+  readonly #indexed = new Set<string>();
+
+  note(key: string): void {
+    const name = collectionOf(key);
+    if (name === undefined) return;
+    const names = key[name.length] === ":" ? this.#indexed : this.#possible;
+    if (names.size < maxLookups) names.add(name);
+  }
+
+  async warn(context: Context): Promise<void> {
+    for (const { name } of await findIndexed(context, [...this.#possible], "any"))
+      this.#indexed.add(name);
+    for (const name of this.#indexed) await warnOfIndexes(context, "restore --only-missing", name);
+  }
 }

@@ -1,6 +1,7 @@
 import type { Context } from "../context.ts";
 import { formatKeys } from "../terminal/format.ts";
 import { escapeControls } from "../io.ts";
+import { RestoredCollections } from "../namespace/collections.ts";
 import { type Counts, type Effect, noCounts } from "./counts.ts";
 import type { Plan, Reason, Step } from "./plan.ts";
 
@@ -18,16 +19,19 @@ export const reasons: Readonly<Record<Reason, string>> = {
 export async function showPlan(context: Context, plan: Plan, isDryRun: boolean): Promise<Counts> {
   const isShortened = context.io.stdout.isTerminal && !isDryRun && !context.json;
   const counts = noCounts();
+  const collections = plan.scope.onlyMissing ? new RestoredCollections() : null;
   let hidden = 0;
   let leased = 0;
   let extended = 0;
   for await (const step of plan.steps()) {
     counts[step.action]++;
+    if (step.action === "create") collections?.note(step.name);
     if (step.reason === "leased") leased++;
     if (step.reason === "extended") extended++;
     if (isShortened && counts[step.action] > maxShownKeys) hidden++;
     else await printStep(context, step.action, step);
   }
+  await collections?.warn(context);
   if (context.json) return counts;
   if (hidden > 0) await context.tell(`and ${hidden} more; --dry-run lists all keys`);
   if (leased > 0) {

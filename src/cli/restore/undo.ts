@@ -29,3 +29,23 @@ export async function findUndo(context: Context, prefix: string, revision: numbe
   const condition = history === "unknown" ? " if the namespace keeps history" : "";
   return { command, message: `to undo this${condition}, run: ${command}` };
 }
+
+/** A restore takes no list of keys, so this undo has their common prefix. */
+export async function tellUndoOfKeys(
+  context: Context,
+  keys: readonly string[],
+  revision: number,
+): Promise<void> {
+  let prefix = "";
+  for (const char of keys[0]!) {
+    const longer = prefix + char;
+    if (!keys.every((key) => key.startsWith(longer))) break;
+    prefix = longer;
+  }
+  const { command, message } = await findUndo(context, prefix, revision);
+  await context.tell(message);
+  if (command !== undefined)
+    await context.tell(
+      "that restore can also bring back other keys that were deleted since, so check its preview",
+    );
+}
