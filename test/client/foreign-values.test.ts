@@ -121,3 +121,11 @@ test("update stores an object with its own tag, unless JSON would lose its conte
     await expect(update(Object.assign(value, { cents: 2 }))).rejects.toThrow("convert it");
   expect(await kv.get("a", "json")).toEqual({ price: { cents: 1 } });
 });
+
+test("An adapter that copies its options refuses a stream in the metadata", async () => {
+  const { kv } = new ClientUnderTest();
+  const metadata = { body: Readable.from(["a"]) };
+  const guarded = asKVNamespace(kv, { conflicts: "refuse" });
+  await expect(guarded.put("a", "1", { metadata })).rejects.toThrow(/stream/);
+  expect(await kv.get("a")).toBeNull();
+});

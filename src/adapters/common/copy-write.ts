@@ -4,7 +4,7 @@
  */
 import type { PutOptions, ValueBody } from "../../client/index.ts";
 import { toWebStream } from "../../client/stream.ts";
-import { dataToJson, isBytes, isStream, toBytes } from "../../client/value.ts";
+import { dataToJson, isBytes, isStream, refuseStream, toBytes } from "../../client/value.ts";
 
 /** Returns arguments for `put` that store what these would store now. A stream cannot be copied. */
 export function copyWrite<Value>(
@@ -21,7 +21,7 @@ export function copyWrite<Value>(
 }
 
 export function copyOptions<Options extends PutOptions>(options: Options): Options {
-  const metadataJson = toJson(options.metadata, JSON.stringify);
+  const metadataJson = toJson(options.metadata, (data) => JSON.stringify(data, refuseStream));
   return { ...options, ...(metadataJson && { metadata: undefined, metadataJson }) };
 }
 
