@@ -18,6 +18,8 @@ const folders = ["test/client/", "test/cli/"];
 
 /** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
 const intendedDifferences = [
+  // This test lists all commands, and `cluster check` is new.
+  "test/cli/foreign-responses.slow.test.ts: the table has every command that uses a store",
   // These tests compare all messages of a destructive command, which now names its store. The changelog says so.
   "test/cli/backup.slow.test.ts: On a terminal, restore and delete ask first",
   "test/cli/backup.slow.test.ts: A backup is deleted by its id",
