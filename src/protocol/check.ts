@@ -44,7 +44,7 @@ export interface CheckedReplica {
   readonly region: string;
   readonly result: (typeof checkResults)[number];
   readonly scannedBytes: number;
-  /** What is wrong; null unless the result is `damaged` or `different`. */
+  /** The fault; null unless the result is `damaged` or `different`. */
   readonly cause: string | null;
 }
 

@@ -7,7 +7,7 @@
 import { majority } from "../quorum.ts";
 import type { Digest, NodeId } from "../types.ts";
 
-/** What the leader knows about one voter's state at one index. */
+/** The leader's knowledge of one voter's state at one index. */
 export interface Ballot {
   /** Undefined if the voter has not reported this index. */
   readonly digest: Digest | undefined;

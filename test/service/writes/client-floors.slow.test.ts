@@ -19,7 +19,7 @@ let isolates = 0;
 /** A new process in apac. Each of its requests reaches a new isolate. */
 class Application {
   readonly kv: QuorumKV;
-  /** What the network loses of the next requests, or the responses that it returns instead. */
+  /** The lost parts of the next requests, or the responses that they get instead. */
   readonly faults: ((typeof losses)[number] | Response | null)[] = [];
   readonly sent: { readonly url: URL; readonly headers: Headers }[] = [];
   #clockAheadMs = 0;

@@ -35,7 +35,7 @@ const termOf = (key: string, row: Revised | null): number =>
 export class KeySum {
   /** The sum when the generation was opened; null while it is unknown. */
   #initial: number | null;
-  /** What all changes have added since, and what the changes until the last checkpoint have. */
+  /** The sum of all changes since then, and of the changes until the last checkpoint. */
   #added = 0;
   #flushed = 0;
   /** The highest revision that a check has read, and the number of later changes that show at such a revision. */
