@@ -38,7 +38,7 @@ export function checkRepeatedOptions(command: Command, context: Context): void {
   for (const each of command.commands) checkRepeatedOptions(each, context);
 }
 
-/** Warns of a `--namespace` without an effect. A destructive command refuses it. */
+/** Warns of a `--namespace` without an effect. A destructive command and `queue list` refuse it. */
 export async function checkNamespaceOption(command: Command, context: Context): Promise<void> {
   const { namespace, all } = command.optsWithGlobals<StoreOptions & { readonly all?: true }>();
   if (namespace === undefined) return;
@@ -48,6 +48,8 @@ export async function checkNamespaceOption(command: Command, context: Context): 
   const storeWide =
     /^(?:ns |verify|token (?:list|revoke)|backup namespaces|cluster (?:left|allow)-region)/;
   if (!isAll && !storeWide.test(name)) return;
+  if (name === "queue list")
+    throw usageError("--all reads all namespaces: use --prefix, not --namespace");
   if (destructive.test(name))
     throw usageError(`${name} would not be limited to ${namespace}: leave out --namespace`);
   await context.tell(
