@@ -211,3 +211,23 @@ test("[N4] The edge creates a namespace at once that its batcher has found missi
     await world.succeed("oc", "POST", "/v1/ns/fresh/txn", { body });
     expect(results).toEqual(["transaction"]);
   }));
+
+test.each(["PUT", "GET"])(
+  "A new batcher takes the voters of a moved group from its edge (%s)",
+  (method) =>
+    inWorld({ vars: { BATCHERS: "on" } }, async (world) => {
+      for (const [i, region] of ["enam", "wnam", "weur"].entries()) {
+        const body = JSON.stringify({ region, replaces: String(i + 1) });
+        await world.succeed("enam", "POST", "/cluster/members", { body });
+        await world.pause(20_000);
+      }
+      await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
+      // This request bypasses the batchers, so the edge knows the voters.
+      await world.succeed("oc", "GET", "/cluster/members");
+      const called = new Set<string>();
+      world.observeCalls(({ from, to }) => void (from.includes("batcher-oc") && called.add(to)));
+      await world.succeed("oc", method, "/keys/a", method === "PUT" ? { body: "2" } : {});
+      expect(called.size).toBeGreaterThan(0);
+      expect([...called].filter((name) => /\/[123]$/.test(name))).toEqual([]);
+    }),
+);

@@ -40,6 +40,8 @@ export async function callBatcher(
   const { known, namespace } = group;
   const report = request && known.requests.nextReport();
   const holdMs = holdMsOf(deadline.leftMs);
+  const { voters, configuration } = known;
+  const hasMoved = voters.some((voter) => !group.members.some(({ id }) => id === voter.id));
   const body: BatcherRequest = {
     version: batcherVersion,
     namespace,
@@ -54,6 +56,7 @@ export async function callBatcher(
       !known.load.mayMakeExtraCalls && {
         leader: { id: known.leader.id, term: known.leader.term },
       }),
+    ...(hasMoved && { moved: { voters, configuration } }),
     ...(report === null ? {} : { report }),
   };
   let response: BatcherResponse | null = null;

@@ -137,7 +137,7 @@ export class KnownGroup {
     this.health.noteInMemory(replica);
     if (members === undefined) return;
     if (membersIndex === undefined) this.#noteSuccessors(replica, members);
-    else this.#noteVoters(members, epoch, membersIndex);
+    else this.noteVoters(members, epoch, membersIndex);
   }
 
   /** Records the leader and the members that a replica has named in its status. */
@@ -152,10 +152,11 @@ export class KnownGroup {
     if (status.type === "left") return this.#noteSuccessors(status.id, status.members);
     const { members, membersIndex, epoch } = status;
     const voters = members.filter(({ role }) => role !== "learner");
-    this.#noteVoters(voters, epoch, membersIndex);
+    this.noteVoters(voters, epoch, membersIndex);
   }
 
-  #noteVoters(voters: readonly Member[], epoch: number, index: number): void {
+  /** Records the voters of a configuration, unless a newer one is known. */
+  noteVoters(voters: readonly Member[], epoch: number, index: number): void {
     const [knownEpoch, knownIndex] = this.configuration;
     const isNewer = epoch > knownEpoch || (epoch === knownEpoch && index > knownIndex);
     if (!isNewer) return;
