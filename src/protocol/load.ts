@@ -11,6 +11,9 @@ export const calmDemand = 120;
 /** From this work on, expressed in small calls a second, the slowest objects have a queue. */
 export const loadedWork = 200;
 
+/** The same for the batches of batchers, whose work is underestimated: they saturate the slowest objects below `loadedWork`. */
+export const loadedBatchWork = 150;
+
 /** The time over which rates are averaged, in ms. */
 export const averageMs = 5000;
 

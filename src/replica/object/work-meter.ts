@@ -5,7 +5,7 @@
 import { isClientCommand } from "../../kv/command.ts";
 import type { ClientBatch, ClientRequest, ClientResult } from "../../protocol/client.ts";
 import { costOf, costs, isExpensive } from "../../protocol/cost.ts";
-import { loadedWork } from "../../protocol/load.ts";
+import { loadedBatchWork, loadedWork } from "../../protocol/load.ts";
 import type { UsageCounts } from "../../protocol/management.ts";
 import { RateMeter } from "../../protocol/rate-meter.ts";
 
@@ -51,5 +51,9 @@ export class WorkMeter {
 
   get isLoaded(): boolean {
     return this.perSecond >= loadedWork;
+  }
+
+  get isLoadedByBatches(): boolean {
+    return this.perSecond >= loadedBatchWork;
   }
 }
