@@ -15,7 +15,7 @@ Without cases, runs all of them. Only a run without arguments updates the manual
 
 Cases; the plain Durable Object always runs:
 ${Object.entries(cases)
-  .map(([name, { about }]) => `  ${name.padEnd(16)}${about}`)
+  .map(([name, { about, isLater }]) => `  ${name.padEnd(16)}${isLater ? "later " : ""}${about}`)
   .join("\n")}`;
 
 export interface Arguments extends Plan {

@@ -25,8 +25,10 @@ export interface Case {
   readonly isRead?: true;
   /** The request has a scoped token instead of the root token. */
   readonly isScoped?: true;
-  /** The default is a namespace in the default regions, without batchers. */
-  readonly store?: "plain" | "missing" | "chosen regions" | "batchers";
+  /** The isolate has sent the same request a second earlier, so it knows the namespace, and the objects are in memory. */
+  readonly isLater?: true;
+  /** The default is a namespace in the listed `REGIONS`, without batchers. */
+  readonly store?: "plain" | "missing" | "auto regions" | "chosen regions" | "batchers";
 }
 
 const get = { send: ({ kv }: Caller) => kv.get("n"), isRead: true } as const;
@@ -36,8 +38,14 @@ const insert = {
     users(kv).insert(`u${number}`, { email: `${number}@example.com`, visits: 0 }),
 };
 
-export const plainGet: Case = { about: "plain Durable Object: get", ...get, store: "plain" };
-export const plainPut: Case = { about: "plain Durable Object: put", ...put, store: "plain" };
+const later = (first: Case): Case => ({ ...first, isLater: true });
+
+const plainGet: Case = { about: "plain Durable Object: get", ...get, store: "plain" };
+const plainPut: Case = { about: "plain Durable Object: put", ...put, store: "plain" };
+const autoGet: Case = { about: "get with `REGIONS=auto`", ...get, store: "auto regions" };
+const autoPut: Case = { about: "put with `REGIONS=auto`", ...put, store: "auto regions" };
+
+export const plainCases: readonly Case[] = [plainGet, plainPut, later(plainGet), later(plainPut)];
 
 export const cases: Readonly<Record<string, Case>> = {
   get: { about: "get", ...get },
@@ -67,9 +75,13 @@ export const cases: Readonly<Record<string, Case>> = {
   "scoped-get": { about: "get with a scoped token", ...get, isScoped: true },
   "scoped-put": { about: "put with a scoped token", ...put, isScoped: true },
   "scoped-insert": { about: "insert with a scoped token", ...insert, isScoped: true },
+  "auto-get": autoGet,
+  "auto-put": autoPut,
   "chosen-get": { about: "get with chosen regions", ...get, store: "chosen regions" },
   "chosen-put": { about: "put with chosen regions", ...put, store: "chosen regions" },
   batchers: { about: "put with `BATCHERS=on`", ...put, store: "batchers" },
   "new-put": { about: "put that creates the namespace", ...put, store: "missing" },
   "new-insert": { about: "insert that creates the namespace", ...insert, store: "missing" },
+  "later-get": later(autoGet),
+  "later-put": later(autoPut),
 };

@@ -1,24 +1,34 @@
 import { table } from "../markdown.ts";
-import { type Case, plainGet, plainPut } from "./cases.ts";
+import { type Case, plainCases } from "./cases.ts";
 import type { Medians, Plan } from "./measure.ts";
 
 /** Describes one case for the terminal, with its prices. */
-export function detailsOf({ about }: Case, medians: Medians, hasCalls: boolean): string {
+export function detailsOf({ about, isLater }: Case, medians: Medians, hasCalls: boolean): string {
   const lines: string[] = [];
   for (const [from, { ms, sequentialCalls, dollars, calls }] of medians) {
     const price = `$${dollars.toFixed(2)} a million`;
-    lines.push(`${about}, from ${from}: ${ms} ms, sequential calls: ${sequentialCalls}, ${price}`);
+    lines.push(
+      `${about}${isLater ? ", later" : ""}, from ${from}: ${ms} ms, sequential calls: ${sequentialCalls}, ${price}`,
+    );
     if (!hasCalls) continue;
     for (const call of calls) lines.push(`  ${call.startMs}..${call.endMs} ms ${call.about}`);
   }
   return lines.join("\n");
 }
 
-/** @param results must include `plainGet` and `plainPut`. */
-export function tableOf(results: ReadonlyMap<Case, Medians>, { clients, samples }: Plan): string {
+/** @param results must include `plainCases`. */
+export function tablesOf(results: ReadonlyMap<Case, Medians>, plan: Plan): string {
+  const tables = `${tableOf(results, plan)}\n${tableOf(results, plan, true)}`;
+  return `Simulated. Each time is the median of ${plan.samples}.\n\n${tables}`;
+}
+
+function tableOf(results: ReadonlyMap<Case, Medians>, { clients }: Plan, isLater?: true): string {
   const head = clients.flatMap((from) => [`from \`${from}\`, ms`, "calls", "÷ plain"]);
-  const rows = [...results].map(([{ about, isRead }, medians]) => {
-    const plain = results.get(isRead ? plainGet : plainPut)!;
+  const shown = [...results].filter(([each]) => each.isLater === isLater);
+  const rows = shown.map(([{ about, isRead }, medians]) => {
+    const plain = results.get(
+      plainCases.find((each) => each.isRead === isRead && each.isLater === isLater)!,
+    )!;
     const cells = [...medians].flatMap(([from, { ms, sequentialCalls }]) => [
       String(ms),
       String(sequentialCalls),
@@ -26,5 +36,5 @@ export function tableOf(results: ReadonlyMap<Case, Medians>, { clients, samples 
     ]);
     return [about].concat(cells);
   });
-  return `Simulated. Each time is the median of ${samples}.\n\n${table(["first request", ...head], rows)}`;
+  return table([isLater ? "later request" : "first request", ...head], rows);
 }

@@ -23,7 +23,7 @@ const billedAfterMs = 4000;
 /** Without `objectClass`, the simulation uses the store's replicas and batchers. */
 const storeWorker = { fetch: createApp().fetch } as unknown as OtherWorker;
 
-/** One first request. */
+/** One measured request. */
 export interface Sample {
   readonly ms: number;
   readonly sequentialCalls: number;
@@ -44,7 +44,12 @@ export class Trial {
   constructor(given: Case, seed: number) {
     this.#case = given;
     const BATCHERS = given.store === "batchers" ? "on" : "auto";
-    const vars = { SLEEP_AFTER_MS: "1000", KV_ROOT_TOKEN: rootToken, BATCHERS };
+    const vars = {
+      SLEEP_AFTER_MS: "1000",
+      KV_ROOT_TOKEN: rootToken,
+      BATCHERS,
+      ...(given.store === "auto regions" && { REGIONS: "auto" }),
+    };
     const base = given.store === "plain" ? plainWorker : storeWorker;
     const worker = { ...base, fetch: recordCalls(base.fetch, this.#calls) };
     this.world = new GeographySimulation({ seed, regions, worker, vars });
@@ -85,6 +90,10 @@ export class Trial {
       if (!response.ok) throw new Error(await response.text());
     };
     await world.pause(idleMs);
+    if (this.#case.isLater) {
+      await this.#case.send({ kv, number, post });
+      await world.pause(1000);
+    }
     this.#calls.length = 0;
     const [before, startMs] = [countsOfAll(world), Date.now()];
     await this.#case.send({ kv, number, post });
