@@ -11,6 +11,7 @@ const rowsOf = (page: string, start: string): string[][] =>
 
 const readme = read("README.md");
 const cost = read("docs/reference/cost.md");
+const geography = read("docs/guides/geography.md");
 const load = read("docs/reference/load.md");
 const performance = read("docs/reference/performance.md");
 const scattered = /<!-- scattered -->[^]*<!-- \/scattered -->/.exec(cost)![0];
@@ -29,19 +30,27 @@ test.each([
 });
 
 test.each([
-  ["read", 0],
-  ["write", 1],
-])("The median %s is the range over the regions, for both stores", (name, column) => {
-  const ranges = rowsOf(performance, "12 calls a second |").map(([, ...cells]) => {
-    const medians = [0, 2, 4].map((region) => Number.parseInt(cells[region + column]!, 10));
-    return `${Math.min(...medians)} to ${Math.max(...medians)} ms`;
-  });
-  expect(rowsOf(readme, `Median ${name}`)).toEqual([ranges]);
+  ["First read", "get", 0],
+  ["First write", "put", 0],
+  ["Later read", "get", 1],
+  ["Later write", "put", 1],
+])("%s has the latencies of the default regions and of a plain object", (name, method, table) => {
+  const rows = [`${method} with \`REGIONS=auto\` |`, `plain Durable Object: ${method} |`].map(
+    (row) => rowsOf(geography, row)[table]!,
+  );
+  const [near, far] = [3, 0].map((column) => rows.map((cells) => cells[column]));
+  expect(rowsOf(readme, name)).toEqual([[...near!, ...far!]]);
 });
 
-test.each(["leader killed", "leader frozen"])("%s has the longest gaps of both stores", (fault) => {
-  const gaps = rowsOf(performance, `${fault} |`).map(([, gap]) => gap);
-  expect(rowsOf(readme, `No writes, ${fault}`)).toEqual([gaps]);
+test("The slowest first request is the worst case of the manual", () => {
+  const first = /<!-- first -->[^]*<!-- \/first -->/.exec(geography)![0];
+  const slowestMs = Math.max(...rowsOf(first, "").map(([ms]) => Number(ms) || 0));
+  expect(readme).toContain(`takes up to ${(slowestMs / 1000).toFixed(1)} s`);
+});
+
+test.each(["killed", "frozen"])("A %s leader has the longest gaps of both stores", (fault) => {
+  const [own, etcd] = rowsOf(performance, `leader ${fault} |`).map(([, gap]) => gap);
+  expect(readme).toMatch(new RegExp(`${fault} [a-z ]+ ${own} \\(etcd: ${etcd}\\)`));
 });
 
 test("The description of the chart has the worst case of the store", () => {
@@ -59,13 +68,7 @@ test("A namespace takes the rate of small requests", () => {
 });
 
 test("Slow objects take the rate of small requests", () => {
-  const [, rate] = /it serves\s([\d,]+),/.exec(readme)!;
+  const [, rate] = /it serves\s([\d,]+)\./.exec(readme)!;
   const [, result] = rowsOf(load, `${rate} requests a second, a tenth of them puts | 4 ms |`)[0]!;
   expect(Number(/^succeed[^:]*: ([\d.]+) %/.exec(result!)![1])).toBeGreaterThan(90);
-});
-
-test("Slow objects serve the share of a shop's operations", () => {
-  const [, share, rate] = /([\d.]+) % of ([\d,]+) operations of a \[shop/.exec(readme)!;
-  const [, result] = rowsOf(load, `${rate} operations of a shop | 4 ms |`)[0]!;
-  expect(Number(/^succeed: ([\d.]+) %/.exec(result!)![1]).toFixed(1)).toBe(share);
 });
