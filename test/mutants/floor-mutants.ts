@@ -100,7 +100,7 @@ export const floorMutants: readonly PlatformMutant[] = [
     name: "edge-drops-client-time",
     what: "the edge replaces the refused time floor of its client",
     in: "WriteFloor.raise",
-    find: "throw timeFloorRefused(sequence);",
+    find: "throw floorRefused(sequence);",
     replace: ";",
     caughtBy: lateCopies,
     named: "is not applied again after a deletion",
@@ -176,5 +176,14 @@ export const floorMutants: readonly PlatformMutant[] = [
     replace: "false",
     caughtBy: guesses,
     named: "near replica 2",
+  },
+  {
+    name: "edge-raises-client-sequence",
+    what: "an edge gives a newer floor to a first request that its client has retried already",
+    in: "WriteFloor.raise",
+    find: "this.#clientSequence ?? sequence",
+    replace: "sequence",
+    caughtBy: lateCopies,
+    named: "refused after its retry and a deletion",
   },
 ];

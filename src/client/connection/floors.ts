@@ -1,7 +1,8 @@
 /**
  * The _floors_ of a write tell the store since when an earlier attempt can have applied it (src/kv/dedup).
  *
- * - `retry_floor`, only in a retry, is a sequence number of the namespace from before the first attempt, or 0.
+ * - `retry_floor`, only in a retry, is a sequence number of the namespace from before the first attempt, or 0. The first
+ *   attempt has that number as `KV-Sequence`, since it can arrive after its retry.
  * - `time_floor` is a time before which the store does not apply the write. It stands in for a recent sequence number.
  *
  * Invariant (O4 in raft-rules.md): all attempts that can take effect have the same time floor, or all have none. So a wrong
@@ -36,20 +37,20 @@ export function chooseFloors(
 }
 
 /**
- * Returns the floors that the store accepts instead; null unless the error refuses the time floor. A write gets the
- * store's time once, and then none, so it is refused at most twice.
+ * Returns the floors that the store accepts instead; null unless the error refuses a floor. A write gets the
+ * store's time once, and then none.
  */
 export function floorsAfterRefusal(
   { shared, remote }: Endpoint,
   floors: Floors | null,
   error: QuorumKVError,
 ): Floors | null {
-  if (floors?.timeMs === undefined) return null;
+  if (floors === null) return null;
   const sequence = shared.sequence ?? 0;
   const timeMs = error.details["time_floor"];
   if (isTimeFloorUnknown(error)) shared.isOlderStore = true;
   else if (!hasCode(error, "bad_time_floor")) return null;
-  // The leader has refused the time, and has just named its sequence number.
+  // The leader has refused the floor, and has just named its sequence number.
   else if (timeMs === undefined) shared.sequenceAtMs = Date.now();
   if (typeof timeMs !== "number" || floors.isCorrected) return { sequence };
   (remote ?? shared).timeFloorOffsetMs = timeMs - Date.now();
@@ -57,7 +58,7 @@ export function floorsAfterRefusal(
 }
 
 /** The clock may have been set back since. */
-export const hasRecentSequence = ({ sequenceAtMs = -Infinity }: SharedState): boolean =>
+const hasRecentSequence = ({ sequenceAtMs = -Infinity }: SharedState): boolean =>
   Math.abs(Date.now() - sequenceAtMs) < maxSequenceAgeMs;
 
 /**

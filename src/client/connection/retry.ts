@@ -29,7 +29,7 @@ import { defaultRetryMs, maxSilentRetryMs, minRetryMs, minTransferSpeed } from "
 import { sendOnce } from "./attempt.ts";
 import { planAttempt, recordTravel } from "./attempt-times.ts";
 import type { Endpoint } from "./endpoint.ts";
-import { chooseFloors, floorsAfterRefusal, hasRecentSequence, recordSequence } from "./floors.ts";
+import { chooseFloors, floorsAfterRefusal, recordSequence } from "./floors.ts";
 
 /** Retryable errors that the caller handles itself. A retry here would only delay that. */
 const callerCodes: readonly ErrorCode[] = ["lock_held", "too_many_leases"];
@@ -53,6 +53,9 @@ const outageCodes: readonly ErrorCode[] = [
   "unavailable",
   "no_leader",
 ];
+
+/** The store can refuse two time floors, and then a sequence number after each deletion of the namespace. */
+const maxRefusals = 5;
 
 /** The addresses of the stores whose present outage has caused its one warning. */
 const warnedAddresses = new Set<string>();
@@ -83,13 +86,13 @@ export async function sendWithRetries(
   let failedAtMs: number | undefined;
   /** The error that has caused the last retry. */
   let failure: QuorumKVError | undefined;
-  for (let attempt = 0; ;) {
+  for (let attempt = 0, refusals = 0; ;) {
     const bearer = typeof token === "function" ? await token() : token;
     signal.throwIfAborted();
     const headers = {
       ...request.headers,
       "KV-Request-Id": id,
-      "KV-Sequence": floors && hasRecentSequence(shared) ? shared.sequence?.toString() : undefined,
+      "KV-Sequence": floors?.sequence.toString(),
       Authorization: (bearer ?? null) === null ? undefined : `Bearer ${bearer}`,
     };
     const nowMs = Date.now();
@@ -126,7 +129,7 @@ export async function sendWithRetries(
     outcome = higher(outcome, result.outcome);
     const couldApplyTwice = outcome === "unknown" && !isIdempotent;
     const accepted = floorsAfterRefusal(endpoint, floors, result);
-    if (accepted !== null) {
+    if (accepted !== null && refusals++ < maxRefusals) {
       // The time floor must stay, so no retry can succeed. The earlier failure tells the caller more than this refusal.
       if (couldApplyTwice) throw failure?.outcome === "unknown" ? failure : result;
       deadline.outcome = higher(outcomeOfEarlierRequests, outcome);

@@ -7,7 +7,8 @@ export const requestHeaders = {
   "Idempotency-Key":
     "unique id of this write: a retry with the same id only returns the first response",
   "KV-Request-Id": "unique id of this write, by which a retry with retry_floor is recognized",
-  "KV-Sequence": "KV-Sequence of a response of the last 5 s; saves a new isolate a round trip",
+  "KV-Sequence":
+    "KV-Sequence of a response of the last 5 s; stops an attempt that arrives long after its retry",
   "KV-Lock-Id":
     "unique id of this holder of a lock, which keeps the lock closed if somebody deletes its key",
   "KV-Metadata": "JSON to store with the value, in ASCII, at most 1024 bytes",

@@ -19,7 +19,7 @@ export interface RetryFields {
   readonly floor?: number;
   /** The client's time floor, as Unix time in ms. */
   readonly notBeforeMs?: number;
-  /** A sequence number that the client has just received. */
+  /** A sequence number that the client has received before its first attempt. */
   readonly seenSequence?: number;
 }
 
@@ -92,8 +92,8 @@ async function readRequestId(
   // effect.
   const name = await toScopedName(c.get("principal")!.scope, id);
   const requestId = toShortText(await sha256(encodeJson([name, ...describeHead(c.req.raw)]), body));
-  // The header is only a hint. In a retry, its number can be newer than the first attempt.
-  const seen = floor === undefined ? c.req.header("KV-Sequence") : undefined;
+  // In a retry, the number in the header can be newer than the first attempt.
+  const seen = (floor ?? notBeforeMs) === undefined ? c.req.header("KV-Sequence") : undefined;
   const seenSequence = /^\d{1,15}$/.test(seen ?? "") ? Number(seen) : undefined;
   return { requestId, ...omitUndefined({ floor, notBeforeMs, seenSequence }) };
 }

@@ -103,7 +103,14 @@ describe("A time_floor", () => {
   });
 });
 
-test.each(["0", "99999", "-1", "x"])("The KV-Sequence %s is only a hint", async (sequence) => {
+test("A KV-Sequence of the future is refused with the present one", async () => {
+  const headers = { "KV-Request-Id": "mine", "KV-Sequence": "99999" };
+  const response = await new StoreUnderTest().send("POST", "/txn", { body: increment, headers });
+  expect(await response.json()).toMatchObject({ code: "bad_time_floor", outcome: "not_applied" });
+  expect(response.headers.get("KV-Sequence")).toBe("0");
+});
+
+test.each(["0", "-1", "x"])("A first write with the KV-Sequence %s succeeds", async (sequence) => {
   const headers = { "KV-Request-Id": "mine", "KV-Sequence": sequence };
   const response = await new StoreUnderTest().send("POST", "/txn", { body: increment, headers });
   expect(await response.json()).toMatchObject({ results: [{ value: 1 }] });

@@ -236,12 +236,14 @@ describe("A refused time floor", () => {
       ]);
     }));
 
-  test("causes at most two more requests", () =>
+  test("is corrected once, and refusals end after five more requests", () =>
     inWorld(sleepy, async (world) => {
       const application = new Application(world);
-      application.faults.push(...[1, 2, 3].map((time_floor) => refusal({ time_floor })));
+      application.faults.push(
+        ...[1, 2, 3, 4, 5, 6].map((n) => refusal(n <= 2 ? { time_floor: n } : {})),
+      );
       await expect(application.kv.put("b", "1")).rejects.toMatchObject({ outcome: "not_applied" });
-      expect(application.timeFloors).toEqual([expect.any(String), "1", null]);
+      expect(application.timeFloors).toEqual([expect.any(String), "1", null, null, null, null]);
     }));
 
   test("does not end the retries of an idempotent write", () =>
@@ -252,6 +254,20 @@ describe("A refused time floor", () => {
     }));
 });
 
+test.each([
+  ["this release", {}],
+  ["release 0.7", { worker: previous }],
+])("A write succeeds after a deletion has outdated its sequence number, in %s", (_, options) =>
+  inWorld(options, async (world) => {
+    const { kv } = new Application(world, { retryMs: 0 });
+    await kv.increment("n");
+    await world.succeed("enam", "DELETE", "?confirm=shop");
+    expect(await kv.increment("n")).toBe(1);
+    await recreate(world);
+    expect(await kv.increment("n")).toBe(1);
+  }),
+);
+
 test("A clock that is hours behind does not prevent a first write", () =>
   inWorld(sleepy, async (world) => {
     const application = new Application(world, { retryMs: 0 });
@@ -260,7 +276,7 @@ test("A clock that is hours behind does not prevent a first write", () =>
     expect(await application.kv.increment("n")).toBe(1);
   }));
 
-test("A write to a new isolate takes one trip, and names a sequence number only if it is recent", () =>
+test("A write to a new isolate takes one trip, and has a time floor unless its sequence number is recent", () =>
   inWorld(sleepy, async (world) => {
     await recreate(world);
     const { kv, sent } = new Application(world);
@@ -283,5 +299,5 @@ test("A write to a new isolate takes one trip, and names a sequence number only 
     expect(await send()).toBe("sequence");
     await world.pause(5000);
     expect(await send(() => kv.put("b", new Blob(["1"]).stream()))).toBe("none");
-    expect(await send(() => kv.put("b", "1", { idempotencyKey: "k" }))).toBe("none");
+    expect(await send(() => kv.put("b", "1", { idempotencyKey: "k" }))).toBe("sequence");
   }));

@@ -206,3 +206,32 @@ describe("[O3] [O4] [O5] a late request of a client", () => {
       expect(await readCounter(world)).toBe(0);
     }, withOldNamespace));
 });
+
+for (const [cause, forget] of Object.entries({
+  ...waysToForget,
+  "a deletion that lasts": (world: World) => deleteNamespace(world).then(() => 1),
+}))
+  test.for(["apac", "enam"] as const)(
+    `[O4] A first request with a sequence number is refused after its retry and ${cause}, in %s`,
+    cause === "a full window" ? { tags: "soak" } : {},
+    (from) =>
+      withOldNamespace({}, async (world) => {
+        const sequence = (await createNamespace(world)).headers.get("KV-Sequence")!;
+        await increment(world, { from: "oc", headers, query: `retry_floor=${sequence}` });
+        const deleted = await forget(world);
+        // The isolate in enam knows the new sequence number, and that in apac knows none.
+        await world.ask("enam", "GET", "/keys/a", { isolate: 0 });
+        const late = { from, isolate: 0, headers: { ...headers, "KV-Sequence": sequence } };
+        const refused = await increment(world, late);
+        expect(JSON.parse(refused.text)).toMatchObject({
+          code: "bad_time_floor",
+          outcome: "not_applied",
+        });
+        expect(deleted + (await readCounter(world))).toBe(1);
+        const next = {
+          "KV-Request-Id": "next",
+          "KV-Sequence": refused.headers.get("KV-Sequence")!,
+        };
+        expect((await increment(world, { from, headers: next })).status).toBe(200);
+      }),
+  );

@@ -7,7 +7,7 @@
  *   result would apply the write again.
  * - A client that retries by its request id owns the time floor. The edge neither adds nor drops one for it, because
  *   the client's other requests would not know that. It adds no sequence number to that time either: the client may have
- *   retried already.
+ *   retried already. For the same reason, the edge never raises the sequence number of such a client.
  */
 import { type ClientCommand, expiredFloor } from "../../../kv/command.ts";
 import { Problem } from "../../problem.ts";
@@ -36,23 +36,28 @@ export class WriteFloor {
   #sequence: number | null;
   #notBeforeMs: number | undefined;
   readonly #mayChooseTime: boolean;
+  /** The `KV-Sequence` of a client that owns the floor. */
+  readonly #clientSequence: number | undefined;
 
   constructor(group: ReplicaGroupClient, draft: WriteDraft, progress: RequestProgress) {
     this.#known = group.known;
     this.#draft = draft;
     this.#progress = progress;
     this.#requestId = draft.requestId ?? crypto.randomUUID();
-    this.#sequence = draft.floor ?? (draft.notBeforeMs === undefined ? null : 0);
-    this.#notBeforeMs = draft.notBeforeMs;
     const isOwn = draft.requestId === undefined || draft.idempotency !== undefined;
+    this.#clientSequence = isOwn ? undefined : draft.seenSequence;
+    this.#sequence =
+      draft.floor ?? this.#clientSequence ?? (draft.notBeforeMs === undefined ? null : 0);
+    this.#notBeforeMs = draft.notBeforeMs;
     // Without `mustExist`, only a sequence number keeps a late attempt from creating a deleted namespace again.
     this.#mayChooseTime = isOwn && this.#sequence === null && group.creator !== null;
   }
 
   /** True if the write should get a sequence number first. Otherwise the retry of a lost attempt would probably expire. */
   get needsSequence(): boolean {
-    const { floor, seenSequence, notBeforeMs } = this.#draft;
-    if ((floor ?? seenSequence ?? notBeforeMs) !== undefined || this.#mayChooseTime) return false;
+    const { floor, notBeforeMs } = this.#draft;
+    if ((floor ?? this.#clientSequence ?? notBeforeMs) !== undefined || this.#mayChooseTime)
+      return false;
     const { sequence, sequenceAgeMs, leader } = this.#known;
     if (leader.presence === "missing") return false;
     return sequenceAgeMs > ((sequence ?? 0) < halfWindow ? quietMs : recentMs);
@@ -72,7 +77,7 @@ export class WriteFloor {
   #choose(): void {
     const { sequence, sequenceAgeMs } = this.#known;
     const isRecent = sequenceAgeMs <= recentMs;
-    this.#sequence = Math.max(sequence ?? 0, isRecent ? 0 : (this.#draft.seenSequence ?? 0));
+    this.#sequence = sequence ?? 0;
     if (this.#mayChooseTime)
       this.#notBeforeMs = isRecent ? undefined : Date.now() - timeFloorMarginMs;
   }
@@ -81,14 +86,18 @@ export class WriteFloor {
    * Takes the sequence number of a replica that has refused the floor, and returns whether it has done so. Two such
    * refusals in a row show an overloaded group, so the second one stands.
    *
-   * @throws Problem if the refused floor has the client's time.
+   * @throws Problem if the refused floor is the client's.
    */
   raise(attempt: Attempt, previous: Attempt | null): boolean {
     const { result, sequence, servedBy } = attempt;
     if (this.#progress.isAmbiguous) return false;
     const isExpired = result.type === "expired";
-    if (this.#draft.notBeforeMs !== undefined && (isExpired || mayPrecedeDeletion(attempt)))
-      throw timeFloorRefused(sequence);
+    // After a rebuild, a batcher can have given the isolate a sequence number of the old epoch.
+    if (isExpired && sequence < this.#sequence!) this.#known.setSequence(sequence);
+    // If no write has followed the client's sequence number, then no retry of this one has.
+    const mayBeRetried =
+      this.#draft.notBeforeMs !== undefined || (this.#clientSequence ?? sequence) !== sequence;
+    if (mayBeRetried && (isExpired || mayPrecedeDeletion(attempt))) throw floorRefused(sequence);
     if (!isExpired) return false;
     // A batcher of release 0.7 refuses a floor without asking a replica, and each deletion of the namespace makes all floors too old.
     const isSecond =
@@ -96,17 +105,15 @@ export class WriteFloor {
       hasResponse(previous) &&
       previous.servedBy.deletedAt === servedBy.deletedAt;
     if (isSecond) return false;
-    // After a rebuild, a batcher can have given the isolate a sequence number of the old epoch.
-    if (sequence < this.#sequence!) this.#known.setSequence(sequence);
     this.#sequence = sequence;
     this.#notBeforeMs = undefined;
     return true;
   }
 }
 
-const timeFloorRefused = (sequence: number): Problem =>
+const floorRefused = (sequence: number): Problem =>
   new Problem(
     "bad_time_floor",
-    "the leader cannot use this time_floor: send the write again without it",
+    "the leader cannot use this time_floor or KV-Sequence: send the write again without time_floor, and with the KV-Sequence of this response",
     { headers: { "KV-Sequence": String(sequence) } },
   );
