@@ -11,17 +11,28 @@ const placeOf = (index: number, hash: string): string => `${index} ${/^\d+\./.ex
 
 /** Warns of replicas that serve different states at the same log index. */
 export function warnAboutStates(statuses: readonly ReplicaStatus[]): readonly ClusterWarning[] {
+  const warning =
+    findDifference(statuses, "stateHash", "state hashes") ??
+    findDifference(statuses, "keySum", "key sums");
+  return warning === null ? [] : [warning];
+}
+
+function findDifference(
+  statuses: readonly ReplicaStatus[],
+  field: "stateHash" | "keySum",
+  label: string,
+): ClusterWarning | null {
   const comparable = Map.groupBy(
-    statuses.filter(({ diverged }) => !diverged),
+    statuses.filter((each) => !each.diverged && each[field] !== undefined),
     ({ epoch, lastApplied, stateHash }) => `${epoch} ${placeOf(lastApplied, stateHash)}`,
   );
   const group = [...comparable.values()].find((all) =>
-    all.some(({ stateHash }) => stateHash !== all[0]!.stateHash),
+    all.some((each) => each[field] !== all[0]![field]),
   );
-  if (group === undefined) return [];
-  const hashes = group.map(({ id, stateHash }) => `${stateHash} at replica ${id}`).join(", ");
-  const detail = `the state hashes at log entry ${group[0]!.lastApplied} differ: ${hashes}`;
-  return [{ code: "different_states", replicas: group.map(({ id }) => id), detail }];
+  if (group === undefined) return null;
+  const values = group.map((each) => `${each[field]} at replica ${each.id}`).join(", ");
+  const detail = `the ${label} at log entry ${group[0]!.lastApplied} differ: ${values}`;
+  return { code: "different_states", replicas: group.map(({ id }) => id), detail };
 }
 
 /** The hashes that replicas report to a check, each at its own time. */

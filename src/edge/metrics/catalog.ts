@@ -9,6 +9,7 @@ import {
 } from "../../protocol/metrics.ts";
 import { findRecentDamage } from "../cluster/damaged-replicas.ts";
 import { countBatchers, measureWindows } from "../cluster/load.ts";
+import { warnAboutStates } from "../cluster/state-hashes.ts";
 import { type ProblemCode, problemKinds } from "../problem.ts";
 import type { NamespaceState, ReplicaState } from "./state.ts";
 import { formatNumber, type Labels, type MetricFamily, type Sample } from "./text-format.ts";
@@ -124,6 +125,14 @@ export const metrics: readonly Metric[] = [
     "quorumkv_pending_removals",
     "removed replicas that have not confirmed the deletion of their data",
     ({ unfinishedCopies }) => unfinishedCopies?.removed.length,
+  ),
+  ofNamespace(
+    "quorumkv_replicas_disagree",
+    "1 if replicas at the same log entry have different state hashes or key sums",
+    ({ exists, replicas }) =>
+      exists === true
+        ? warnAboutStates(replicas.flatMap(({ status }) => status ?? [])).length > 0
+        : undefined,
   ),
   ofNamespace("quorumkv_term", "highest Raft term of any replica", ({ replicas }) =>
     maximum(replicas, "term"),

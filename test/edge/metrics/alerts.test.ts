@@ -49,6 +49,11 @@ const histories: readonly (readonly [
     "QuorumKVReplicaDamaged",
     { [series("recent_damage")]: "_x20 1 stale" },
   ],
+  [
+    "one scrape sees different states",
+    "QuorumKVReplicasDisagree",
+    { [series("replicas_disagree")]: "0x20 1 0x9" },
+  ],
   ["one request of three fails", null, { [ok]: "9x10 10 11x20", [failed]: "1x11 2x20" }],
   [
     "two requests of six fail",

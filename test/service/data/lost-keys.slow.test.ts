@@ -84,8 +84,11 @@ test("[V7] The next erasure finds the loss", () =>
     expect(await members(world)).toBe("1,2,4");
   }));
 
-test("[I2] A check finds keys that were lost before a rollback", () =>
+test("[I2] A check and the metrics show keys that were lost before a rollback", () =>
   withLostKeys("1,2", async (world) => {
+    const scrape = async (query: string): Promise<string> =>
+      (await world.succeed("enam", "GET", `/metrics${query}`)).text;
+    expect(await scrape("?ns=shop")).toContain('quorumkv_replicas_disagree{namespace="shop"} 0');
     await world.ask("enam", "POST", "/cluster/check");
     const present = world.replica("1").replicaClass;
     for (const replicaClass of [previous.objectClass, present]) {
@@ -97,6 +100,23 @@ test("[I2] A check finds keys that were lost before a rollback", () =>
     const { text } = await world.succeed("enam", "POST", "/cluster/check");
     const different = { result: "different", cause: expect.stringContaining("key sum") };
     expect(JSON.parse(text).replicas).toMatchObject([different, different, different]);
+    expect(await scrape("?ns=shop")).toContain('quorumkv_replicas_disagree{namespace="shop"} 1');
+    expect(await scrape("")).toContain('quorumkv_store_attention{reason="diverged"} 1');
+  }));
+
+test("[I2] A replica without a key sum disagrees with no other replica", () =>
+  inWorld({ vars: { SLEEP_AFTER_MS: "2000" } }, async (world) => {
+    const object = world.replica("2");
+    for (const replicaClass of [previous.objectClass, object.replicaClass]) {
+      object.replicaClass = replicaClass;
+      world.deploy();
+      await world.succeed("enam", "PUT", "/keys/b", { body: "1" });
+      for (const ms of [60_000, 2 * dayMs]) {
+        await world.pause(ms);
+        const { text } = await world.succeed("enam", "GET", "/metrics?ns=shop");
+        expect(text).toContain('quorumkv_replicas_disagree{namespace="shop"} 0');
+      }
+    }
   }));
 
 test.each(["a deployment", "ten minutes"])("[J3] Lost keys stay in quarantine after %s", (end) =>
