@@ -1,7 +1,7 @@
 import type { Referral } from "../../protocol/management.ts";
 import type { StorageId } from "../../protocol/peer.ts";
 import { isReplicaId } from "../../protocol/replica-call.ts";
-import { initialConfiguration, membersOf } from "../../raft/membership.ts";
+import { initialConfiguration, membersOf, rebuildTermIncrement } from "../../raft/membership.ts";
 import type { Configuration, Member } from "../../raft/types.ts";
 import type { SqlDatabase } from "../ports.ts";
 import { readMeta, writeMeta } from "./meta.ts";
@@ -68,13 +68,18 @@ export function salvageConfiguration(sql: SqlDatabase): Configuration | null {
   }
 }
 
-/** Returns a configuration of the newest epoch that the meta rows show. After a rebuild by release 0.7, only a referral shows it. */
+/**
+ * Returns a configuration of the newest epoch that the meta rows show. After a rebuild by release 0.7, at most a referral shows it.
+ * Returns null unless the term rules out a later rebuild.
+ */
 export function configurationInMeta(sql: SqlDatabase): Configuration | null {
   const identity = loadIdentity(sql);
   if (identity === null) return null;
   const known = readMeta<Configuration>(sql, "rebuilt") ?? initialConfiguration(identity.members);
   const sent = readMeta<{ referral: Referral }>(sql, "referred")?.referral;
-  return sent && sent.epoch > known.epoch ? { ...sent, outgoing: [], learners: [] } : known;
+  const newest = sent && sent.epoch > known.epoch ? { ...sent, outgoing: [], learners: [] } : known;
+  const [row] = sql.exec<{ term: number }>("SELECT term FROM raft").toArray();
+  return row !== undefined && row.term < newest.epoch * rebuildTermIncrement ? newest : null;
 }
 
 /** Stores the identity, and the initial members as the first configuration of the log. */

@@ -59,7 +59,7 @@ export class Quarantine {
     return [this.#stored, isolateFindings.get(objectId)].find(counts) ?? null;
   }
 
-  /** True if there is a finding, even an expired one. To be read after `load`. */
+  /** True if there is a finding, even an expired one. A stored finding shows only after `load`. */
   get hasFinding(): boolean {
     return this.#stored !== null || isolateFindings.has(this.#ports.objectId);
   }

@@ -175,6 +175,53 @@ test("[J1] A leader of release 0.7 replaces a damaged replica", () =>
     expect(await members(world)).toBe("1,3,4");
   }));
 
+test("[J1] A replica without its meta table is damaged, and is replaced", () =>
+  withValue(async (world) => {
+    world.replica("2").damage("DROP TABLE meta");
+    expect(await world.describe(world.replica("2"))).toMatchObject({
+      damage: expect.stringContaining("no such table: meta"),
+    });
+    await world.pause(minute);
+    expect(hasValue(world.replica("2"))).toBe(false);
+    expect(world.alarms).toEqual([]);
+    expect(await members(world)).toBe("1,3,4");
+  }));
+
+test.each([/^INSERT INTO membership/, /^UPDATE raft/])(
+  "[J1] A learner that meets damage in its first call is replaced: %s",
+  (statement) =>
+    withValue(async (world) => {
+      failStatements(world, statement, undefined, (id) => id === 4);
+      await damageAndStart(world, "2");
+      await world.pause(2 * minute);
+      expect(await members(world)).toBe("1,3,5");
+      expect(world.replica("4").hasMeta("left")).toBe(true);
+    }),
+);
+
+test("[J2] A survivor of a rebuild by release 0.7 keeps its data if only its term shows the epoch", () =>
+  withValue(async (world) => {
+    const survivor = world.replica("3");
+    const present = survivor.replicaClass;
+    survivor.replicaClass = previous.objectClass;
+    await world.succeed("enam", "PUT", "/keys/b", { body: "1" });
+    await world.pause(minute);
+    for (const id of ["1", "2"]) world.strike(id, "dead");
+    const confirm = "I accept that acknowledged writes may be lost";
+    const body = JSON.stringify({ survivor: "3", lost: ["1", "2"], confirm });
+    await world.succeed(survivor.region, "POST", "/cluster/rebuild", { body });
+    await world.pause(minute);
+    survivor.replicaClass = present;
+    survivor.damage(
+      "ALTER TABLE membership RENAME TO lost");
+    survivor.damage("DELETE FROM meta WHERE name = 'referred'",
+    );
+    await retire(world, "3", { epoch: 1, members: [{ id: "1", region: "enam" }], nextId: 5 });
+    expect(hasValue(survivor)).toBe(true);
+    // The world's final check reads the members.
+    survivor.damage("ALTER TABLE lost RENAME TO membership");
+  }));
+
 test("[J2] A damaged replica keeps its data until its removal is committed", () =>
   withValue(async (world) => {
     world.strike("3", "dead");
@@ -279,6 +326,7 @@ test.each([
 );
 
 test.each([
+  ["learner in its first call", /^UPDATE raft/, "1,3,7"],
   ["learner", /INTO long_values/, "1,3,7"],
   ["new voter", logWrite, "1,3,6"],
 ])(

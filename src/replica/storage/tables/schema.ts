@@ -127,9 +127,10 @@ function dropLeftTables(sql: SqlDatabase): void {
   for (const { name } of left) sql.exec(`DROP TABLE ${name}`);
 }
 
-/** True if the object has ever stored anything. */
+/** True if the object has ever stored anything, even if it has lost its table `meta`. */
 export const hasTables = (sql: SqlDatabase): boolean =>
-  sql.exec("SELECT 1 FROM sqlite_master WHERE name = 'meta' LIMIT 1").toArray().length > 0;
+  sql.exec("SELECT 1 FROM sqlite_master WHERE name IN ('meta', 'raft') LIMIT 1").toArray().length >
+  0;
 
 /**
  * Creates the tables, beside those of an earlier release.
