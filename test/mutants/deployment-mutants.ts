@@ -35,7 +35,7 @@ export const deploymentMutants: readonly PlatformMutant[] = [
   {
     name: "referral-outlives-join",
     what: "an object keeps its referral when it joins a group, so an older release takes it for removed",
-    in: "Membership.#join",
+    in: "Membership.#becomeMember",
     find: "discardReferral(objectStorage.sql);",
     replace: "",
     caughtBy: rollback,

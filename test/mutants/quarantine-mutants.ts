@@ -35,8 +35,9 @@ export const quarantineMutants: readonly PlatformMutant[] = [
     name: "damage-deleted-early",
     what: "a damaged replica deletes its data without a committed removal",
     in: "Membership.discardIfRemoved",
-    find: "this.#removalShownBy(request, state.configuration)",
-    replace: "(this.#removalShownBy(request, state.configuration) ?? { members: [], nextId: 0 })",
+    find: "this.#removalShownBy(request, state.configuration ?? undefined)",
+    replace:
+      "(this.#removalShownBy(request, state.configuration ?? undefined) ?? { members: [], nextId: 0 })",
     caughtBy,
     named: "until its removal is committed",
   },

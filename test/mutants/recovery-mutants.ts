@@ -12,7 +12,7 @@ export const recoveryMutants: readonly PlatformMutant[] = [
   {
     name: "reservation-not-stored",
     what: "a replica joins with another storage id than it has reserved",
-    in: "Membership.#join",
+    in: "Membership.#becomeMember",
     find: "loadReservedStorage(objectStorage.sql) ??",
     replace: "",
     caughtBy: bootstrap,

@@ -119,6 +119,19 @@ test("[I2] A replica without a key sum disagrees with no other replica", () =>
     }
   }));
 
+test("[I2] Key sums agree after a deletion of the namespace and a restart", () =>
+  inWorld({ vars: { SLEEP_AFTER_MS: "2000" } }, async (world) => {
+    await world.pause(2 * dayMs);
+    await world.succeed("enam", "DELETE", "?confirm=shop");
+    await world.pause(60_000);
+    world.replica("2").restart();
+    await world.succeed("enam", "PUT", "");
+    await world.succeed("enam", "PUT", "/keys/b", { body: "1" });
+    await world.pause(60_000);
+    const { text } = await world.succeed("enam", "GET", "/metrics?ns=shop");
+    expect(text).toContain('quorumkv_replicas_disagree{namespace="shop"} 0');
+  }));
+
 test.each(["a deployment", "ten minutes"])("[J3] Lost keys stay in quarantine after %s", (end) =>
   withLostKeys("1,2,3", async (world) => {
     await world.ask("enam", "POST", "/cluster/check");
