@@ -5,7 +5,6 @@
 import { isClientCommand } from "../../kv/command.ts";
 import type { ClientBatch, ClientRequest, ClientResult } from "../../protocol/client.ts";
 import { costOf, costs, isExpensive } from "../../protocol/cost.ts";
-import { loadedBatchWork, loadedWork } from "../../protocol/load.ts";
 import type { UsageCounts } from "../../protocol/management.ts";
 import { RateMeter } from "../../protocol/rate-meter.ts";
 
@@ -47,13 +46,5 @@ export class WorkMeter {
 
   get perSecond(): number {
     return Math.round(this.#rate.perSecond);
-  }
-
-  get isLoaded(): boolean {
-    return this.perSecond >= loadedWork;
-  }
-
-  get isLoadedByBatches(): boolean {
-    return this.perSecond >= loadedBatchWork;
   }
 }
