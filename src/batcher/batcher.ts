@@ -113,8 +113,7 @@ class Batcher {
   async serve(call: BatcherRequest): Promise<BatcherResponse> {
     const known = this.#known;
     this.#scaling.noteCall(call.batcher, call.sentMs);
-    if (call.moved !== undefined && known.voters.length === 0)
-      known.noteVoters(call.moved.voters, ...call.moved.configuration);
+    if (call.voters !== undefined) known.assumeVoters(call.voters);
     if (call.leader !== undefined && known.leader.presence === "unknown") this.#adopt(call.leader);
     const isDelayed = this.#isDelayed(call);
     const attempt = await this.#attempt(call);

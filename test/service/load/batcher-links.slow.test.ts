@@ -212,15 +212,30 @@ test("[N4] The edge creates a namespace at once that its batcher has found missi
     expect(results).toEqual(["transaction"]);
   }));
 
+/** Replaces the three voters with consecutive ids. */
+async function replaceVoters(world: GeographySimulation, firstId: number): Promise<void> {
+  for (const [i, region] of ["enam", "wnam", "weur"].entries()) {
+    const body = JSON.stringify({ region, replaces: String(firstId + i) });
+    await world.succeed("enam", "POST", "/cluster/members", { body });
+    await world.pause(20_000);
+  }
+}
+
+test("An edge gives a new batcher no outdated voters", () =>
+  inWorld({ vars: { BATCHERS: "on" } }, async (world) => {
+    await replaceVoters(world, 1);
+    await world.succeed("oc", "GET", "/cluster/members");
+    await replaceVoters(world, 4);
+    await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
+    for (const id of ["4", "5", "6"]) world.strike(id, "silent");
+    expect((await world.ask("oc", "GET", "/keys/a?timeout=2s")).text).toBe("1");
+  }));
+
 test.each(["PUT", "GET"])(
   "A new batcher takes the voters of a moved group from its edge (%s)",
   (method) =>
     inWorld({ vars: { BATCHERS: "on" } }, async (world) => {
-      for (const [i, region] of ["enam", "wnam", "weur"].entries()) {
-        const body = JSON.stringify({ region, replaces: String(i + 1) });
-        await world.succeed("enam", "POST", "/cluster/members", { body });
-        await world.pause(20_000);
-      }
+      await replaceVoters(world, 1);
       await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
       // This request bypasses the batchers, so the edge knows the voters.
       await world.succeed("oc", "GET", "/cluster/members");

@@ -40,7 +40,7 @@ export async function callBatcher(
   const { known, namespace } = group;
   const report = request && known.requests.nextReport();
   const holdMs = holdMsOf(deadline.leftMs);
-  const { voters, configuration } = known;
+  const voters = known.recentVoters;
   const hasMoved = voters.some((voter) => !group.members.some(({ id }) => id === voter.id));
   const body: BatcherRequest = {
     version: batcherVersion,
@@ -56,7 +56,7 @@ export async function callBatcher(
       !known.load.mayMakeExtraCalls && {
         leader: { id: known.leader.id, term: known.leader.term },
       }),
-    ...(hasMoved && { moved: { voters, configuration } }),
+    ...(hasMoved && { voters }),
     ...(report === null ? {} : { report }),
   };
   let response: BatcherResponse | null = null;

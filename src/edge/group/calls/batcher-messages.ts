@@ -1,9 +1,9 @@
 /** The call of an edge to a batcher. It carries one attempt of one request. */
 import type { ClientRequest } from "../../../protocol/client.ts";
 import type { EdgeMetrics } from "../../../protocol/metrics.ts";
+import type { Member } from "../../../raft/types.ts";
 import type { Attempt } from "../attempt.ts";
 import type { BatcherAddress, BatcherAdvice } from "../known/batcher-address.ts";
-import type { KnownGroup } from "../known/known-group.ts";
 
 /** During a deployment, an edge can meet a batcher of another release. A batcher refuses other versions with 400. */
 export const batcherVersion = 1;
@@ -24,8 +24,8 @@ export interface BatcherRequest {
   readonly graceMs?: number;
   /** The leader that the edge knows, which saves a new batcher the calls of a search. */
   readonly leader?: { readonly id: string; readonly term: number };
-  /** The voters that the edge knows, if they are not the entry replicas. A new batcher would wait for the cold starts of those. */
-  readonly moved?: Pick<KnownGroup, "voters" | "configuration">;
+  /** The current voters of a group that has moved. A new batcher would wait for the cold starts of the entry replicas. */
+  readonly voters?: readonly Member[];
   /** The batcher accepts the report only if a replica responds to the request. */
   readonly report?: EdgeMetrics;
 }

@@ -19,6 +19,9 @@ import { GroupLoad } from "./group-load.ts";
 import { UnreportedRequests } from "./request-counts.ts";
 import { ReplicaHealth } from "./replica-health.ts";
 
+/** Voters count as current for this long, in ms. */
+const recentVotersMs = 10_000;
+
 /** A revision with its epoch. */
 interface ShownState {
   readonly epoch: number;
@@ -38,6 +41,8 @@ export class KnownGroup {
   epoch = 1;
   /** The voters in the newest known configuration; empty if none is known. */
   voters: readonly Member[] = [];
+  /** The time of the last response of a member, which would have named newer voters. */
+  #votersAtMs = -Infinity;
   /** The epoch and the log index of the newest known configuration. See ClientBatch. */
   configuration: readonly [epoch: number, index: number] = [0, 0];
   /** The newest state that each replica has shown. */
@@ -135,9 +140,10 @@ export class KnownGroup {
     const { replica, epoch, members, membersIndex } = servedBy;
     this.changedEntries = changedEntries ?? this.changedEntries;
     this.health.noteInMemory(replica);
+    if (!isWithoutGroup(servedBy)) this.#votersAtMs = Date.now();
     if (members === undefined) return;
     if (membersIndex === undefined) this.#noteSuccessors(replica, members);
-    else this.noteVoters(members, epoch, membersIndex);
+    else this.#noteVoters(members, epoch, membersIndex);
   }
 
   /** Records the leader and the members that a replica has named in its status. */
@@ -152,11 +158,21 @@ export class KnownGroup {
     if (status.type === "left") return this.#noteSuccessors(status.id, status.members);
     const { members, membersIndex, epoch } = status;
     const voters = members.filter(({ role }) => role !== "learner");
-    this.noteVoters(voters, epoch, membersIndex);
+    this.#votersAtMs = Date.now();
+    this.#noteVoters(voters, epoch, membersIndex);
   }
 
-  /** Records the voters of a configuration, unless a newer one is known. */
-  noteVoters(voters: readonly Member[], epoch: number, index: number): void {
+  /** The voters if a member has just confirmed them; otherwise none. */
+  get recentVoters(): readonly Member[] {
+    return Date.now() - this.#votersAtMs < recentVotersMs ? this.voters : [];
+  }
+
+  /** Records voters that another isolate knows. They count only until a member has responded. */
+  assumeVoters(voters: readonly Member[]): void {
+    this.#noteSuccessors(null, voters);
+  }
+
+  #noteVoters(voters: readonly Member[], epoch: number, index: number): void {
     const [knownEpoch, knownIndex] = this.configuration;
     const isNewer = epoch > knownEpoch || (epoch === knownEpoch && index > knownIndex);
     if (!isNewer) return;
@@ -173,7 +189,7 @@ export class KnownGroup {
    * are newer than any configuration with that replica. Until a member has responded, removed replicas can
    * contradict each other. Ids rise, so the members with the highest id are probably the newest.
    */
-  #noteSuccessors(removed: string, members: readonly Member[]): void {
+  #noteSuccessors(removed: string | null, members: readonly Member[]): void {
     const isNewer = this.configuration[0] === 0 && idAbove(members) > idAbove(this.voters);
     if (!isNewer && !this.voters.some(({ id }) => id === removed)) return;
     this.#noteRegions(members);
