@@ -37,21 +37,20 @@ export function chooseFloors(
 }
 
 /**
- * Returns the floors that the store accepts instead; null unless the error refuses a floor. A write gets the
- * store's time once, and then none.
+ * Returns the floors to try instead; undefined unless the error refuses a floor. A write gets the store's time once, then only
+ * a sequence number, and at last null: a slow upload can outdate every number, so the store chooses, and no retry is safe.
  */
 export function floorsAfterRefusal(
   { shared, remote }: Endpoint,
   floors: Floors | null,
   error: QuorumKVError,
-): Floors | null {
-  if (floors === null) return null;
+): Floors | null | undefined {
+  const isOlderStore = isTimeFloorUnknown(error);
+  if (floors === null || !(isOlderStore || hasCode(error, "bad_time_floor"))) return undefined;
+  shared.isOlderStore = isOlderStore;
+  if (floors.timeMs === undefined) return null;
   const sequence = shared.sequence ?? 0;
   const timeMs = error.details["time_floor"];
-  if (isTimeFloorUnknown(error)) shared.isOlderStore = true;
-  else if (!hasCode(error, "bad_time_floor")) return null;
-  // The leader has refused the floor, and has just named its sequence number.
-  else if (timeMs === undefined) shared.sequenceAtMs = Date.now();
   if (typeof timeMs !== "number" || floors.isCorrected) return { sequence };
   (remote ?? shared).timeFloorOffsetMs = timeMs - Date.now();
   return { sequence, timeMs, isCorrected: true };

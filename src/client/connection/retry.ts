@@ -54,9 +54,6 @@ const outageCodes: readonly ErrorCode[] = [
   "no_leader",
 ];
 
-/** The store can refuse two time floors, and then a sequence number after each deletion of the namespace. */
-const maxRefusals = 5;
-
 /** The addresses of the stores whose present outage has caused its one warning. */
 const warnedAddresses = new Set<string>();
 
@@ -86,7 +83,7 @@ export async function sendWithRetries(
   let failedAtMs: number | undefined;
   /** The error that has caused the last retry. */
   let failure: QuorumKVError | undefined;
-  for (let attempt = 0, refusals = 0; ;) {
+  for (let attempt = 0; ;) {
     const bearer = typeof token === "function" ? await token() : token;
     signal.throwIfAborted();
     const headers = {
@@ -129,7 +126,7 @@ export async function sendWithRetries(
     outcome = higher(outcome, result.outcome);
     const couldApplyTwice = outcome === "unknown" && !isIdempotent;
     const accepted = floorsAfterRefusal(endpoint, floors, result);
-    if (accepted !== null && refusals++ < maxRefusals) {
+    if (accepted !== undefined) {
       // The time floor must stay, so no retry can succeed. The earlier failure tells the caller more than this refusal.
       if (couldApplyTwice) throw failure?.outcome === "unknown" ? failure : result;
       deadline.outcome = higher(outcomeOfEarlierRequests, outcome);

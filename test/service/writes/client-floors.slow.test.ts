@@ -236,14 +236,12 @@ describe("A refused time floor", () => {
       ]);
     }));
 
-  test("is corrected once, and refusals end after five more requests", () =>
+  test("causes at most three more requests", () =>
     inWorld(sleepy, async (world) => {
       const application = new Application(world);
-      application.faults.push(
-        ...[1, 2, 3, 4, 5, 6].map((n) => refusal(n <= 2 ? { time_floor: n } : {})),
-      );
+      application.faults.push(...[1, 2, 3, 4].map((n) => refusal(n <= 2 ? { time_floor: n } : {})));
       await expect(application.kv.put("b", "1")).rejects.toMatchObject({ outcome: "not_applied" });
-      expect(application.timeFloors).toEqual([expect.any(String), "1", null, null, null, null]);
+      expect(application.timeFloors).toEqual([expect.any(String), "1", null, null]);
     }));
 
   test("does not end the retries of an idempotent write", () =>
@@ -267,6 +265,16 @@ test.each([
     expect(await kv.increment("n")).toBe(1);
   }),
 );
+
+test("A write whose sequence number is refused leaves the floor to the store, and is not retried", () =>
+  inWorld(sleepy, async (world) => {
+    const { kv, faults, sent } = new Application(world);
+    await kv.increment("n");
+    faults.push(refusal(), "response");
+    await expect(kv.increment("n")).rejects.toMatchObject({ outcome: "unknown" });
+    expect(sent.slice(1).map(({ headers }) => headers.has("KV-Sequence"))).toEqual([true, false]);
+    expect(await kv.get("n")).toBe("2");
+  }));
 
 test("A clock that is hours behind does not prevent a first write", () =>
   inWorld(sleepy, async (world) => {
