@@ -57,6 +57,16 @@ test("docs/reference/settings.md has a row for each environment variable and sec
   expect(names.filter((name) => !page.includes(`\n| \`${name}\` |`))).toEqual([]);
 });
 
+test("docs/reference/cost.md prices the first request of an isolate by the measured cold start", () => {
+  const performance = readFileSync(join(root, "docs/reference/performance.md"), "utf8");
+  const cost = readFileSync(join(root, "docs/reference/cost.md"), "utf8");
+  const [, loadMs, withGetMs] = /configures it \| ([\d.]+) \| ([\d.]+) \|/.exec(performance)!;
+  const [, price] = /milliseconds of CPU time ([\d.]+)/.exec(cost)!;
+  const [, stated] = /first requests cost about \$([\d.]+)/.exec(cost)!;
+  const dollars = (Number(withGetMs) - Number(loadMs)) * Number(price);
+  expect(Math.abs(dollars / Number(stated) - 1)).toBeLessThan(0.2);
+});
+
 test("http-api.cluster.test.ts has a test for each row about the HTTP API", () => {
   const tests = readFileSync(join(root, "test/cluster/http-api.cluster.test.ts"), "utf8");
   expect(documentedRows().filter((row) => !tests.includes(`"${row}":`))).toEqual([]);
