@@ -7,7 +7,8 @@ import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
 import { withRetries } from "../support/retrying-fetch.ts";
-import { workerExamples } from "../support/worker-examples.ts";
+import { run } from "../support/run-examples.ts";
+import { codeBelow, workerExamples } from "../support/worker-examples.ts";
 
 const source = join(import.meta.dirname, "../../src");
 const KV_ROOT_TOKEN = "t".repeat(32);
@@ -49,6 +50,18 @@ const combined = `
   };
   const examples = { method, index, localhost: api, live, probe, stock, token, tenant };
   export default { fetch: (request, env, ctx) => examples[new URL(request.url).hostname].fetch(request, env, ctx) };`;
+
+/** The live page's list, with the change for polling. */
+const polled = `
+  ${workerExamples.get("stock.ts")!.replace("kv.list", 'kv.cached("5s").list')}
+  export { Replica, Store } from "quorumkv/worker";
+  export default {
+    async fetch(request, env, ctx) {
+      if (request.method === "GET") return currentStock(ctx);
+      const kv = new QuorumKV(ctx.exports.Store({ props: { namespace: "default" } }), { timeout: "1m" });
+      return Response.json(await kv.put("stock/gig", await request.text()));
+    },
+  };`;
 
 async function bundle(contents: string, worker = "worker.ts") {
   const { outputFiles } = await build({
@@ -114,6 +127,7 @@ beforeAll(async () => {
         { ...store, name: "my-worker", modules: await bundle(combined) },
         { ...store, ...dev, modules: await bundle(devApi, "dev-worker.ts") },
         cart,
+        { ...store, name: "polled", routes: ["polled/*"], modules: await bundle(polled) },
       ],
     } as never),
   );
@@ -208,6 +222,28 @@ test("the script of the live page shows the current values, and then each change
   for (const [, type, data] of events.matchAll(/^event: (\w+)\n(?:id: .*\n)?data: (.*)$/gm))
     listeners.get(type!)?.({ data: data! });
   expect(Object.fromEntries(shown)).toEqual({ "stock/gig": null, "stock/play": "19" });
+});
+
+test("the live page polls once its watch is refused, but not while it reconnects", async () => {
+  const events = Object.assign(new EventTarget(), { readyState: 0 });
+  const timers: (() => Promise<void>)[] = [];
+  let shown: unknown;
+  await run(codeBelow("live-page.md", "Beyond the limit of watches"), {
+    source: events,
+    EventSource: { CLOSED: 2 },
+    setInterval: (poll: () => Promise<void>) => timers.push(poll),
+    fetch: (path: string) => send(`polled${path}`),
+    showAll: (items: unknown) => (shown = items),
+  });
+  events.dispatchEvent(new Event("error"));
+  expect(timers).toEqual([]);
+  events.readyState = 2;
+  events.dispatchEvent(new Event("error"));
+  for (const value of ["20", "19"]) {
+    await put("polled/", value);
+    await timers[0]!();
+    expect(shown).toEqual([{ key: "stock/gig", value }]);
+  }
 });
 
 test("the access token for a browser watches its prefix, and nothing else", async () => {
