@@ -11,7 +11,7 @@ const pages = [
   ...manualFiles()
     .filter((name) => name.endsWith(".md"))
     // Tests in test/package compile these pages, with the packages and files that they need.
-    .filter((name) => name !== "guides/integrations.md" && name !== "guides/tutorial.md")
+    .filter((name) => !/^guides\/(?:integrations|test-routes-and-workers|tutorial)\.md$/.test(name))
     .map((name) => `docs/${name}`),
 ];
 

@@ -35,8 +35,9 @@ export function compile(section: string): Promise<string> {
       (_, names: string, from: string) =>
         `const ${names.replaceAll(/type \w+,?/g, "")} = modules[${from}];`,
     )
-    .replace(/^export default/m, "const worker =");
-  const names = code.match(/(?<=^(?:async )?function )\w+|(?<=^const )worker\b/gm) ?? [];
+    .replace(/^export default/m, "const worker =")
+    .replace(/^export /m, "");
+  const names = code.match(/(?<=^(?:async )?function )\w+|(?<=^const )(?:worker|orders)\b/gm) ?? [];
   return toProgram([code, `return { ${names.join()} };`]);
 }
 

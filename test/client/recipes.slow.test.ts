@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { transact } from "../../src/structures/collection.ts";
 import { codeOf } from "../structures/store.ts";
+import { run, withoutImports } from "../support/run-examples.ts";
 import type { FailureMode } from "../world/object.ts";
 import { readGuide, type RecipeUnderTest, sectionsOf, withRecipe } from "./recipe-under-test.ts";
 
@@ -522,3 +523,85 @@ test("isOutage is true without a majority, and false for a held lock and for con
       expect(await judge(kv.get("n"))).toEqual(["timeout", true]);
     },
   ));
+
+describeRecipe<Record<"reserve" | "sell", (seatId: string, orderId: string) => Promise<string>>>(
+  "Reservation that becomes permanent",
+  ({ it, inOutage }) => {
+    it("gives a seat to one of several orders", async (recipe) => {
+      const { reserve } = await recipe.start();
+      const results = await times(5, (i) => reserve("b", `o${i}`));
+      expect(results.filter((result) => result === "yours")).toHaveLength(1);
+    });
+
+    it("frees a held seat, and keeps a sold one even after a late retry", async (recipe) => {
+      const { reserve, sell } = await recipe.start();
+      await reserve("b", "slow");
+      expect(await reserve("a1", "order-1")).toBe("yours");
+      await recipe.pause(601);
+      expect(await reserve("a1", "next")).toBe("taken");
+      expect(await sell("a1", "order-1")).toBe("sold");
+      expect(await sell("b", "slow")).toBe("expired");
+      expect(await reserve("b", "next")).toBe("yours");
+      expect(await sell("b", "slow")).toBe("expired");
+    });
+
+    inOutage("throws, and sells the seat at the retry", async (recipe, mode) => {
+      const { reserve, sell } = await recipe.start();
+      await reserve("b", "o");
+      await recipe.expectFailureInOutage(mode, () => sell("b", "o"));
+      expect(await sell("b", "o")).toBe("sold");
+    });
+  },
+);
+
+interface Orders {
+  orders: (kv: unknown) => {
+    put: (id: string, order: object) => Promise<unknown>;
+    count: (query: object) => Promise<number>;
+  };
+}
+
+const correction = "Correct one record of a collection";
+describeRecipe<Orders>(correction, ({ it, inOutage }) => {
+  const blocks = sections.get(correction)!.matchAll(/^```js\n(.*?)^```$/gms);
+  // test/package/recipes.test.ts runs the whole script in Node, with its own client.
+  const [update, put] = Array.from(blocks, ([, code]) =>
+    withoutImports(code!).replace(/^const kv .*/m, ""),
+  );
+  const canceled = { email: "ann@example.com", state: "canceled" };
+
+  async function start(recipe: RecipeUnderTest<Orders>) {
+    const { kv, orders } = await recipe.start();
+    await orders(kv).put("order-17", { ...canceled, state: "paid" });
+    async function outputOf(script: string): Promise<unknown> {
+      let output: unknown;
+      await run(script, { kv, orders, console: { log: (value: unknown) => (output = value) } });
+      return output;
+    }
+    const count = (where: string) => orders(kv).count({ index: "state", where });
+    return { kv, outputOf, count };
+  }
+
+  it("changes the record and its index, but not with a mistyped id or state", async (recipe) => {
+    const { outputOf, count } = await start(recipe);
+    expect(await outputOf(update!.replace("17", "71"))).toBeNull();
+    expect(await codeOf(outputOf(update!.replace("canceled", "refunded")))).toBe("invalid_value");
+    expect(await count("paid")).toBe(1);
+    expect(await outputOf(update!)).toEqual(canceled);
+    expect([await count("paid"), await count("canceled")]).toEqual([0, 1]);
+  });
+
+  it("replaces an invalid record", async (recipe) => {
+    const { kv, outputOf, count } = await start(recipe);
+    await kv.put("orders/order-17", { ...canceled, state: "refunded" });
+    expect(await codeOf(outputOf(update!))).toBe("invalid_record");
+    expect(await outputOf(put!)).toEqual(canceled);
+    expect([await count("paid"), await count("canceled")]).toEqual([0, 1]);
+  });
+
+  inOutage("throws, and can run again", async (recipe, mode) => {
+    const { outputOf } = await start(recipe);
+    await recipe.expectFailureInOutage(mode, () => outputOf(update!));
+    expect(await outputOf(update!)).toEqual(canceled);
+  });
+});
