@@ -1,5 +1,5 @@
 /** All kinds of commands, on replicas that write their states at random moments and crash within transactions. */
-import { afterAll, expect, test } from "vitest";
+import { afterAll, describe, expect, test } from "vitest";
 import type { Command } from "../../../src/kv/command.ts";
 import { oldestReadableRevision } from "../../../src/kv/history.ts";
 import { allKeys } from "../../../src/kv/key-range.ts";
@@ -376,20 +376,21 @@ afterAll(resetStorageLimits);
 /** .ci/soak runs more of them. */
 const seeds = Math.ceil(Number(process.env["WALKS"] ?? 40) / 10);
 
-/** In ms: a slow machine needs minutes. */
-const timeout = 600_000;
-
-test("Replicas agree on the results and effects of all commands", { timeout }, () => {
+describe("Replicas agree on the results and effects of all commands", () => {
   const total: Record<string, number> = {};
-  for (let seed = 2000; seed <= 2000 + seeds; seed++) {
+
+  test.each(Array.from({ length: seeds + 1 }, (_, i) => 2000 + i))("seed %i", (seed) => {
     const group = new Group(seed);
     group.run(80);
     for (const [name, count] of Object.entries(group.counts))
       total[name] = (total[name] ?? 0) + count;
-  }
-  expect(total["crashes"]).toBeGreaterThan(5);
-  expect(total["idempotent"]).toBeGreaterThan(20);
-  expect(total["restores"]).toBeGreaterThan(5);
-  expect(total["erasures"]).toBeGreaterThan(20);
-  expect(total["snapshots"]).toBeGreaterThan(0);
+  });
+
+  test("the seeds cover the rare events", () => {
+    expect(total["crashes"]).toBeGreaterThan(5);
+    expect(total["idempotent"]).toBeGreaterThan(20);
+    expect(total["restores"]).toBeGreaterThan(5);
+    expect(total["erasures"]).toBeGreaterThan(20);
+    expect(total["snapshots"]).toBeGreaterThan(0);
+  });
 });

@@ -1,6 +1,6 @@
 /** A snapshot and an export show the moment at which they were opened, whatever happens during their transfer. */
 import { createHash } from "node:crypto";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, describe, expect, test } from "vitest";
 import type { Command } from "../../../src/kv/command.ts";
 import { type IdempotencyRecord, isValid } from "../../../src/kv/dedup/idempotency.ts";
 import { dedupWindowSize } from "../../../src/kv/dedup/dedup-window.ts";
@@ -246,21 +246,17 @@ afterAll(resetStorageLimits);
 /** .ci/soak runs more of them. */
 const seeds = Math.ceil(Number(process.env["WALKS"] ?? 40) / 10);
 
-/** In ms: a slow machine needs minutes. */
-const timeout = 600_000;
-
-test("A snapshot and an export show one moment", { timeout }, () => {
+describe("A snapshot and an export show one moment", () => {
   const seen = new Set<string>();
-  for (let seed = 1; seed <= seeds; seed++) {
+
+  test.each(Array.from({ length: seeds }, (_, i) => i + 1))("seed %i", (seed) => {
     const run = new Run(seed);
-    try {
-      run.run(60);
-    } catch (error) {
-      (error as Error).message = `seed ${seed}: ${(error as Error).message}`;
-      throw error;
-    }
+    run.run(60);
     for (const name of run.seen) seen.add(name);
-  }
-  const wanted = ["export", "stage", "stageKeys", "keysReplaced", "retain", "deleteNamespace"];
-  expect(wanted.filter((name) => !seen.has(name))).toEqual([]);
+  });
+
+  test("the seeds cover the rare commands", () => {
+    const wanted = ["export", "stage", "stageKeys", "keysReplaced", "retain", "deleteNamespace"];
+    expect(wanted.filter((name) => !seen.has(name))).toEqual([]);
+  });
 });
