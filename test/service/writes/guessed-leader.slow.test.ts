@@ -154,3 +154,16 @@ test("[O1] A slow cold start does not make the leader ask for the time", async (
   };
   expect(await timeWith(1100)).toBeLessThan((await timeWith(200)) + 30);
 });
+
+test.for([
+  ["a wrong guess", 2],
+  ["a former leader", 1],
+] as const)("The cold start of %s does not make a write give up early", ([, isolate]) =>
+  withOldNamespace({ coldStartMs: 900 }, async (world) => {
+    await world.succeed("oc", "PUT", "/keys/a", { body: "1", isolate: 1 });
+    await world.succeed("enam", "POST", "/cluster/leader", { body: '{"replica":"3"}' });
+    await world.pause(hourMs);
+    const { status } = await world.ask("oc", "PUT", "/keys/a?timeout=2s", { body: "2", isolate });
+    expect(status).toBe(200);
+  }),
+);
