@@ -55,6 +55,8 @@ export class Library {
     this.#scene.countWrite(at);
     if (last.name.includes("time_floor=")) history.count("writes of the client with a time floor");
     for (const { request, call } of requests) this.#writer.noteStored(request, txn, call);
+    if (result instanceof QuorumKVError && result.code === "bad_time_floor")
+      history.find("client", `${last.name} fails: ${result.message}`);
     let answer: Attempt["answer"];
     if (!(result instanceof QuorumKVError)) answer = { revision: revisionOf(last), ...result };
     else if (result.code === last.json?.code && typeof answerOfFailure(last) === "object")

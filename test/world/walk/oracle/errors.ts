@@ -31,6 +31,10 @@ const mayMissNamespace = (history: History, call: Call): boolean =>
     ? racesWith(call, history.deletions)
     : !history.hasNamespace(call);
 
+/** A deletion or a rebuild outdates the floor of a client. clients/library.ts checks that the application does not see that. */
+const mayRefuseFloor = ({ deletions, rebuilds }: History, call: Call): boolean =>
+  [...deletions, ...rebuilds].some(({ began }) => began < call.ended);
+
 export function checkErrors(history: History): void {
   for (const call of history.calls) {
     const { name, status, json } = call;
@@ -41,6 +45,7 @@ export function checkErrors(history: History): void {
       (call.token !== null && [401, 403].includes(status)) ||
       usualErrors.has(json?.code) ||
       (json?.code === "namespace_not_found" && mayMissNamespace(history, call)) ||
+      (json?.code === "bad_time_floor" && mayRefuseFloor(history, call)) ||
       (name.includes(" HEAD ") && status < 500) ||
       // The time in `expires` can pass while a write is on its way.
       /"?expires"? must be/.test(json?.detail ?? "");
