@@ -20,6 +20,9 @@ const folders = ["test/client/", "test/cli/"];
 const intendedDifferences = [
   // This test lists all commands, and `cluster check` is new.
   "test/cli/foreign-responses.slow.test.ts: the table has every command that uses a store",
+  // These tests read the manual, which has new recipes, and adds the template's settings to an existing Worker in steps.
+  "test/client/recipes.slow.test.ts: Each recipe has a test with an outage",
+  "test/cli/init-settings.slow.test.ts: a block of guides/add-to-a-worker.md can be pasted into the template",
   // These tests compare all messages of a destructive command, which now names its store. The changelog says so.
   "test/cli/backup.slow.test.ts: On a terminal, restore and delete ask first",
   "test/cli/backup.slow.test.ts: A backup is deleted by its id",

@@ -63,13 +63,25 @@ const fragments = manualFiles()
   })
   .filter(([, block]) => !block.startsWith("name = "));
 
-test.each(fragments)("a block of %s can be pasted into the template", (_page, block) => {
-  // The manual says that a Durable Object in [exports] replaces the migration.
-  const template = block.startsWith("[exports.Replica]")
-    ? templateOf("app").replace(/^\[\[migrations\]\]\n(?:.+\n)+/m, "")
-    : templateOf("app");
-  const pasted = block.startsWith("# In the section [vars]:")
-    ? template.replace("[vars]\n", `[vars]\n${block}\n`)
-    : `${template}\n${block}\n`;
-  expect(parse(pasted).name).toBe("app");
+/** True for the blocks by which an existing Worker gets settings that the template has already. */
+const isOfTemplate = ([, block]: readonly [string, string]): boolean =>
+  block.split("\n").every((line) => templateOf("app").includes(`\n${line.replace(/ #.*/, "")}`));
+
+test("the template has the settings for the deployment and the cold starts of an existing Worker", () => {
+  const page = "guides/add-to-a-worker.md";
+  expect(fragments.filter(isOfTemplate).map(([each]) => each)).toEqual([page, page]);
 });
+
+test.each(fragments.filter((each) => !isOfTemplate(each)))(
+  "a block of %s can be pasted into the template",
+  (_page, block) => {
+    // The manual says that a Durable Object in [exports] replaces the migration.
+    const template = block.startsWith("[exports.Replica]")
+      ? templateOf("app").replace(/^\[\[migrations\]\]\n(?:.+\n)+/m, "")
+      : templateOf("app");
+    const pasted = block.startsWith("# In the section [vars]:")
+      ? template.replace("[vars]\n", `[vars]\n${block}\n`)
+      : `${template}\n${block}\n`;
+    expect(parse(pasted).name).toBe("app");
+  },
+);
