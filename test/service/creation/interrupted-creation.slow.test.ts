@@ -52,6 +52,8 @@ test.each([
             headers: Object.fromEntries(init!.headers as Headers),
             body: init!.body as string,
           });
+          // The store refuses the client's outdated sequence number before it creates anything.
+          if (response.status === 400) return response;
           if (!response.ok) failures.push(await response.clone().json());
           endFault(world);
           return response;

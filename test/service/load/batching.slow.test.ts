@@ -9,11 +9,14 @@ import { Replica } from "../../../src/replica/replica.ts";
 import { inWorld } from "../../world/in-world.ts";
 import type { GeographySimulation } from "../../world/world.ts";
 
+let clients = 0;
+
 /** A client in the region of the leader. Without retries, it shows the results of the edge. */
 const clientIn = (world: GeographySimulation): QuorumKV =>
   new QuorumKV(
     {
-      url: "https://kv.example",
+      // Clients with one URL share their sequence number, but each test has a new store.
+      url: `https://kv${++clients}.example`,
       retryMs: 0,
       fetch: (url, init) => world.fetch("enam", init!.method!, url.slice(url.indexOf("/v1")), init),
     },
