@@ -30,7 +30,7 @@ test("A distant put with an access token waits for the check and the write, and 
     expect((await timeOf(token, 1)) / twoTripsMs).toBeLessThan(1.15);
   }, sleeping));
 
-test.each([
+test.each<[string, string, string | undefined, object?]>([
   ["PUT", "/keys/a", "1"],
   ["PUT", "/keys/a", "x".repeat(1_500_000)],
   ["DELETE", "/keys/a", undefined],
@@ -38,7 +38,9 @@ test.each([
   ["POST", "/locks/job?ttl=1m", undefined],
   ["PUT", "/v1/ns/fresh/keys/a", "1"],
   ["POST", "/v1/ns/fresh/txn", '{"then":[{"op":"increment","key":"a"}]}'],
-])("A revoked token changes nothing with %s %s (%#)", (method, path, body) =>
+  // A write with an id and no floor makes no guess, which would wait for the check itself.
+  ["PUT", "/v1/ns/fresh/keys/a", "1", { "KV-Request-Id": "mine" }],
+])("A revoked token changes nothing with %s %s (%#)", (method, path, body, more) =>
   withAccessControl(async (world) => {
     const { token, id } = await createToken(world, all);
     await world.succeed("enam", "PUT", "/keys/a", { body: "0", ...root });
@@ -55,7 +57,11 @@ test.each([
         writes.push(called);
     });
     slowRegistry(world, 1500);
-    const init = { isolate: 1, ...bearer(token), ...(body && { body }) };
+    const init = {
+      isolate: 1,
+      headers: { ...bearer(token).headers, ...more },
+      ...(body && { body }),
+    };
     expect((await world.ask("weur", method, path, init)).status).toBe(401);
     await world.pause(5000);
     world.observeCalls(null);
