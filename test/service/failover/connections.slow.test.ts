@@ -139,21 +139,27 @@ test("[W4] A distant Worker creates a store with five chosen regions although co
   });
 });
 
-test("[W4] The start of the registry does not delay the write to a group of five that starts slowly", async () => {
-  const timeWith = (coldStartMs: number): Promise<number> => {
-    const world = new GeographySimulation({
-      regions,
-      coldStartMs,
-      vars: { SLEEP_AFTER_MS: "1000" },
-    });
-    return world.run(async () => {
-      await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
-      await world.pause(70_000);
-      const startMs = world.agenda.nowMs;
-      await world.succeed("oc", "PUT", "/keys/a", { body: "2" });
-      return world.agenda.nowMs - startMs - coldStartMs;
-    });
-  };
-  // Only the slower start makes the edge prepare the registry for a new store.
-  expect((await timeWith(1000)) - (await timeWith(700))).toBeLessThan(100);
-});
+test.each([
+  ["with a guess", {}],
+  ["without a guess", { "KV-Request-Id": "mine" }],
+])(
+  "[W4] The start of the registry does not delay a write %s to a group of five that starts slowly",
+  async (_, headers) => {
+    const timeWith = (coldStartMs: number): Promise<number> => {
+      const world = new GeographySimulation({
+        regions,
+        coldStartMs,
+        vars: { SLEEP_AFTER_MS: "1000" },
+      });
+      return world.run(async () => {
+        await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
+        await world.pause(70_000);
+        const startMs = world.agenda.nowMs;
+        await world.succeed("oc", "PUT", "/keys/a", { body: "2", headers });
+        return world.agenda.nowMs - startMs - coldStartMs;
+      });
+    };
+    // Only the slower start makes the edge prepare the registry for a new store.
+    expect((await timeWith(1000)) - (await timeWith(700))).toBeLessThan(100);
+  },
+);

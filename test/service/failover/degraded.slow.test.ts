@@ -517,19 +517,28 @@ test("A first write that runs out of time gets a retryable error", () =>
     expect(statuses).not.toContain(404);
   }));
 
-test("A write gets a retryable error if it has no time left to create its deleted namespace again", () =>
-  asleep({}, async (world) => {
-    await world.succeed("apac", "DELETE", "/v1/ns/shop?confirm=shop");
-    await world.pause(30_000);
-    const { ms, text } = await world.ask("apac", "PUT", "/keys/a?timeout=850ms", { body: "1" });
-    expect(JSON.parse(text)).toMatchObject({
-      status: 503,
-      retryable: true,
-      outcome: "not_applied",
-    });
-    // The replica has responded in time, but another attempt would take longer than the rest.
-    expect(ms).toBeLessThan(800);
-  }));
+test.each([
+  ["with a guess", {}],
+  ["without a guess", { "KV-Request-Id": "mine" }],
+])(
+  "A write %s gets a retryable error if it has no time left to create its deleted namespace again",
+  (_, headers) =>
+    asleep({}, async (world) => {
+      await world.succeed("apac", "DELETE", "/v1/ns/shop?confirm=shop");
+      await world.pause(30_000);
+      const { ms, text } = await world.ask("apac", "PUT", "/keys/a?timeout=850ms", {
+        body: "1",
+        headers,
+      });
+      expect(JSON.parse(text)).toMatchObject({
+        status: 503,
+        retryable: true,
+        outcome: "not_applied",
+      });
+      // The replica has responded in time, but another attempt would take longer than the rest.
+      expect(ms).toBeLessThan(800);
+    }),
+);
 
 test("The first write of a store succeeds through a batcher, with cold starts of 700 ms", async () => {
   const vars = { BATCHERS: "on", SLEEP_AFTER_MS: "1000" };

@@ -60,6 +60,12 @@ describe("A revoked token", () => {
       for (const ms of [10_000, 60_000]) {
         await world.pause(ms);
         expect([await put(world, token), await put(world, token, ms)]).toEqual([503, 503]);
+        // A write also gets 503 if a check that succeeds has used up its time.
+        const { text } = await world.ask("weur", "GET", "/keys/a", {
+          isolate: ms + 1,
+          ...bearer(token),
+        });
+        expect(text).toContain("the list of revoked tokens cannot be read");
       }
       world.mend();
       await world.pause(10_000);
