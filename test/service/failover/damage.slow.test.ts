@@ -212,10 +212,8 @@ test("[J2] A survivor of a rebuild by release 0.7 keeps its data if only its ter
     await world.succeed(survivor.region, "POST", "/cluster/rebuild", { body });
     await world.pause(minute);
     survivor.replicaClass = present;
-    survivor.damage(
-      "ALTER TABLE membership RENAME TO lost");
-    survivor.damage("DELETE FROM meta WHERE name = 'referred'",
-    );
+    survivor.damage("ALTER TABLE membership RENAME TO lost");
+    survivor.damage("DELETE FROM meta WHERE name = 'referred'");
     await retire(world, "3", { epoch: 1, members: [{ id: "1", region: "enam" }], nextId: 5 });
     expect(hasValue(survivor)).toBe(true);
     // The world's final check reads the members.
