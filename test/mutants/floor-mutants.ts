@@ -75,8 +75,7 @@ export const floorMutants: readonly PlatformMutant[] = [
     find: "isOwn &&",
     replace: "",
     caughtBy: lateCopies,
-    named:
-      "of a client with a sequence number expire after a deletion, with a clock that is an hour ahead",
+    named: "adds no time floor",
   },
   {
     name: "ambiguous-write-gets-new-time",

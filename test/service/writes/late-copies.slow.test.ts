@@ -123,6 +123,9 @@ describe("[O1] [O2] [O4] late copies of a write", () => {
       world.observeCalls(null);
       await fillWindow(world, "1");
       expect(await deliver(world, calls.filter(hasIncrement))).toEqual(["expired"]);
+      // After an eviction, only the checkpoints show earlier states.
+      await world.pause(60_000);
+      expect(await deliver(world, calls.filter(hasIncrement))).toEqual(["expired"]);
     }));
 
   test("expire after the leader's clock was set back", () =>
@@ -160,6 +163,14 @@ describe("[O1] [O2] [O4] late copies of a write", () => {
       expect(await deliver(world, calls.filter(hasIncrement))).toEqual(["expired"]);
     }));
 });
+
+test("[O4] The edge adds no time floor to the write of a client that sends only an id", () =>
+  withOldNamespace({}, async (world) => {
+    const calls = recordCalls(world);
+    expect((await increment(world, { headers })).status).toBe(200);
+    const sent = calls.filter(hasIncrement).map(({ request }) => JSON.stringify(request));
+    expect(sent).toEqual([expect.not.stringContaining("timeFloor")]);
+  }));
 
 describe("[O3] [O4] [O5] a late request of a client", () => {
   test.for(Object.entries(waysToForget))("is not applied again after %s", ([, forget]) =>
