@@ -89,7 +89,8 @@ export async function sendWithRetries(
     const headers = {
       ...request.headers,
       "KV-Request-Id": id,
-      "KV-Sequence": floors?.sequence.toString(),
+      // Release 0.1 names no sequence number, and its CORS rules forbid this header.
+      "KV-Sequence": shared.sequence === undefined ? undefined : floors?.sequence.toString(),
       Authorization: (bearer ?? null) === null ? undefined : `Bearer ${bearer}`,
     };
     const nowMs = Date.now();
