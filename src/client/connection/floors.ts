@@ -49,6 +49,8 @@ export function floorsAfterRefusal(
   if (floors === null || !(isOlderStore || hasCode(error, "bad_time_floor"))) return undefined;
   shared.isOlderStore = isOlderStore;
   if (floors.timeMs === undefined) return null;
+  // This store accepts `KV-Sequence`, which the write needs once it has no time floor.
+  if (!isOlderStore) shared.sequence ??= 0;
   const sequence = shared.sequence ?? 0;
   const timeMs = error.details["time_floor"];
   if (typeof timeMs !== "number" || floors.isCorrected) return { sequence };

@@ -244,6 +244,18 @@ describe("A refused time floor", () => {
       expect(application.timeFloors).toEqual([expect.any(String), "1", null, null]);
     }));
 
+  test("[O4] leaves a floor in each request that the client retries", () =>
+    inWorld(sleepy, async (world) => {
+      const { kv, faults, sent } = new Application(world);
+      faults.push(refusal({ time_floor: 1 }), refusal({ time_floor: 2 }), "request");
+      expect((await kv.put("b", "")).created).toBe(true);
+      await recreate(world);
+      const { url, headers } = sent[2]!;
+      const late = await world.fetch("enam", "PUT", url.pathname + url.search, { headers });
+      expect(await late.text()).toContain("bad_time_floor");
+      expect(await kv.get("b")).toBeNull();
+    }));
+
   test("does not end the retries of an idempotent write", () =>
     inWorld({ worker: previous }, async (world) => {
       const { kv, faults } = new Application(world);
