@@ -1,6 +1,8 @@
 /** Makes one attempt through a batcher, and records what its response tells about the load. */
+import { isClientCommand } from "../../../kv/command.ts";
 import type { ClientRequest } from "../../../protocol/client.ts";
 import { fromBytes, toBytes } from "../../../protocol/codec.ts";
+import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
 import { logError } from "../../../protocol/error-log.ts";
 import { maxProofAgeMs, revocationMs } from "../../../protocol/limits.ts";
 import { isCallerLimit, isOverloaded } from "../../../protocol/platform-errors.ts";
@@ -25,7 +27,19 @@ const holdShare = 0.9;
 /** The time for which an isolate avoids a region after a failed call, in ms. A call that hangs costs much more than an error. */
 const avoidMs = { error: 1000, timeout: 30_000 };
 
-const priority: Priority = { rank: "urgent", isSpare: ({ isOutlived }) => isOutlived === true };
+/** A cold start does not explain a longer call to a batcher, in ms. */
+export const silentMs = maxDelayMs + maxColdStartMs;
+
+/** A read that bypasses a silent batcher needs the connection for the replicas. */
+function priorityOf({ known }: ReplicaGroupClient, request: ClientRequest | null): Priority {
+  const isRead = request !== null && !isClientCommand(request);
+  return {
+    rank: "urgent",
+    isSpare: ({ isOutlived, startMs }) =>
+      isOutlived === true ||
+      (isRead && known.load.mayBypassBatchers && Date.now() - startMs >= silentMs),
+  };
+}
 
 /** Returns the time for which a batcher may send a request whose attempt has `attemptMs`, in ms. */
 export const holdMsOf = (attemptMs: number): number =>
@@ -63,8 +77,10 @@ export async function callBatcher(
   let isSent = false;
   try {
     known.load.ownDemand.add(1);
-    const http = await group.connections.use(deadline.signal, priority, (signal) =>
-      fetchFromBatcher(group, body, signal),
+    const http = await group.connections.use(
+      deadline.signal,
+      priorityOf(group, request),
+      (signal) => fetchFromBatcher(group, body, signal),
     );
     isSent = true;
     // The body is read also after an error status, because an unread body keeps its connection.

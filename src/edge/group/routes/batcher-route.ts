@@ -6,7 +6,6 @@
  * It also does that beside a late batcher, unless it knows of load.
  */
 import type { AcceptedState, ConsistencyLevel } from "../../../protocol/client.ts";
-import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
 import { isExpensive } from "../../../protocol/cost.ts";
 import { jurisdictionOf, systemNamespace } from "../../../protocol/limits.ts";
 import { jurisdictionHints } from "../../../protocol/replica-call.ts";
@@ -24,7 +23,7 @@ import { isWithoutGroup } from "../known/known-leader.ts";
 import type { NamespaceCreation } from "./namespace-creation.ts";
 import type { Completed } from "../result.ts";
 import type { BatcherAddress } from "../known/batcher-address.ts";
-import { callBatcher, holdMsOf } from "../calls/batcher-call.ts";
+import { callBatcher, holdMsOf, silentMs } from "../calls/batcher-call.ts";
 import { kindOf } from "../known/request-kind.ts";
 
 /** The number of regions whose batchers a request tries. */
@@ -34,9 +33,6 @@ const maxRegions = 2;
 const shedPauseMs = 400;
 
 const maxBackoffMs = 250;
-
-/** A cold start does not explain a longer call to a batcher, in ms. */
-const silentMs = maxDelayMs + maxColdStartMs;
 
 /** After this time without a response, an isolate expects that its batcher has been evicted, in ms. */
 const idleMs = 60_000;
