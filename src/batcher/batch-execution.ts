@@ -46,6 +46,7 @@ const unknownDistanceMs = 200;
 /** The edge creates a namespace itself, with the permissions of its client. */
 const withoutCreation = {
   prepareIfSlow: () => Promise.resolve(),
+  prepareIfMissing: () => Promise.resolve(),
   createInAdvance: () => Promise.resolve(false),
   createAfter: () => Promise.resolve(false),
   isUnregistered: () => Promise.reject(new Problem("unavailable", "the edge asks the registry")),

@@ -1,4 +1,4 @@
-/** Requests of new isolates beside a region that is down, long after the failover. */
+/** Requests of new isolates beside a region that is down, usually long after the failover. */
 import { expect, test } from "vitest";
 import { MemoryBucket } from "../../support/memory-bucket.ts";
 import {
@@ -81,6 +81,33 @@ test.each(["auto", "on"])(
         expect(ms).toBeLessThanOrEqual(1300);
       },
       { vars: { ...vars, BATCHERS } },
+    ),
+);
+
+test("[W4] With five replicas, a read and its token check take the connections of hanging batchers", () =>
+  withAccessControl(
+    async (world) => {
+      const scoped = bearer((await createToken(world, { can: ["read"] })).token);
+      await world.pause(150_000);
+      world.strikeRegion("enam", "silent");
+      world.forget();
+      const { ms } = await world.succeed("enam", "GET", "/keys/a", scoped);
+      expect(ms).toBeLessThanOrEqual(4000);
+    },
+    { regions, coldStartMs: 700, vars: { ...vars, REPLICAS: "5", BATCHERS: "on" } },
+  ));
+
+test.each(["apac", "oc", "afr"] as const)(
+  "A write from %s creates its namespace although the sleeping registry's leader hangs",
+  (from) =>
+    withAccessControl(
+      async (world) => {
+        await world.pause(150_000);
+        world.strikeRegion("enam", "silent");
+        const { ms } = await world.succeed(from, "PUT", "/v1/ns/new/keys/a", root);
+        expect(ms).toBeLessThanOrEqual(4600);
+      },
+      { vars },
     ),
 );
 

@@ -32,7 +32,7 @@ const maxOverloadedMs = 1000;
 
 type Creation = Pick<
   NamespaceCreation,
-  "createInAdvance" | "createAfter" | "isUnregistered" | "prepareIfSlow"
+  "createInAdvance" | "createAfter" | "isUnregistered" | "prepareIfSlow" | "prepareIfMissing"
 >;
 
 interface RouteOptions {
@@ -328,7 +328,9 @@ export class LeaderRoute {
     const isStray = (id: string): boolean =>
       group.health.isShedding(id) && !group.isOverloadedAt(id);
     this.#shedding ??= group.voters.find(({ id }) => isStray(id))?.id ?? null;
-    return this.#search.find({ acceptsMajority }).catch((error: unknown) => {
+    const finding = this.#search.find({ acceptsMajority });
+    group.waitUntil(this.#creation.prepareIfMissing(finding, this.#search.survey));
+    return finding.catch((error: unknown) => {
       throw isCallerLimit(error) ? this.#progress.problem("caller_limit") : error;
     });
   }
