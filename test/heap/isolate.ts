@@ -1,5 +1,4 @@
 import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Pool } from "undici";
@@ -7,6 +6,7 @@ import type { TestContext } from "vitest";
 import { maxWaitMs } from "../support/eventually.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { Inspector } from "../support/inspector.ts";
+import { diskFolder } from "../support/memory-disk.ts";
 import { Workerd } from "../support/workerd.ts";
 
 export interface Reply {
@@ -40,7 +40,7 @@ export class Isolate {
     vars: Readonly<Record<string, string>>,
     { onTestFinished }: TestContext,
   ): Promise<Isolate> {
-    const folder = mkdtempSync(join(tmpdir(), "quorumkv-heap-"));
+    const folder = mkdtempSync(join(diskFolder(), "quorumkv-heap-"));
     const [port, inspectorPort] = (await freePorts(2)) as [number, number];
     const workerd = new Workerd({ folder, port, inspectorPort, script, vars });
     onTestFinished(async () => {

@@ -1,5 +1,4 @@
-import { existsSync, mkdtempSync, rmSync, statfsSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { StatusResult } from "../../src/protocol/management.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
@@ -9,6 +8,7 @@ import type { Mutant } from "../mutants/mutant.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { call } from "./http.ts";
 import { FaultyLinks } from "./links.ts";
+import { diskFolder } from "../support/memory-disk.ts";
 import { Workerd } from "../support/workerd.ts";
 import { bundleWorker } from "../support/worker-bundle.ts";
 
@@ -30,19 +30,6 @@ const sleepAfterMs = 200;
 /** The last one only has clients that read: a write would show a deposed leader that it is alone. */
 const edgeCount = 3;
 const createMs = 30_000;
-const memoryDisk = "/dev/shm";
-/** Far more than a run writes. Containers often have a memory disk of only 64 MiB. */
-const minDiskBytes = 2 ** 30;
-
-/**
- * A killed process loses nothing that it has written, synchronised or not. So a disk in memory
- * tests as much as a real one, and allows many more operations.
- */
-function diskFolder(): string {
-  if (!existsSync(memoryDisk)) return tmpdir();
-  const { bavail, bsize } = statfsSync(memoryDisk);
-  return bavail * bsize >= minDiskBytes ? memoryDisk : tmpdir();
-}
 
 /** The edges that send requests through batchers: all, only the second of the writers' edges, or none. */
 export const batcherModes = ["on", "mixed", "off"] as const;
