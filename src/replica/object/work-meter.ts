@@ -1,6 +1,6 @@
 /**
- * Estimates whether an object has so much work that calls may wait for its thread. The runtime stops its clock while code
- * runs, so an object cannot measure its CPU time.
+ * Estimates the work of an object, from which its replica infers whether calls wait for its thread (protocol/load.ts). The runtime
+ * stops its clock while code runs, so an object cannot measure its CPU time.
  */
 import { isClientCommand } from "../../kv/command.ts";
 import type { ClientBatch, ClientRequest, ClientResult } from "../../protocol/client.ts";
