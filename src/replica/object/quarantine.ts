@@ -75,9 +75,17 @@ export class Quarantine {
 
   /** Returns false if an earlier instance has stored this finding, or one that it only renews. */
   store(damage: Damage): boolean {
-    if (damage === this.#stored) return false;
-    this.#tryToWrite((sql) => writeMeta(sql, "damaged", damage));
-    return damage.deployment !== this.#stored?.deployment;
+    if (this.isStored(damage)) return false;
+    const isNew = damage.deployment !== this.#stored?.deployment;
+    this.#tryToWrite((sql) => {
+      writeMeta(sql, "damaged", damage);
+      this.#stored = damage;
+    });
+    return isNew;
+  }
+
+  isStored(damage: Damage): boolean {
+    return damage === this.#stored;
   }
 
   /** Forgets the finding, so that a rollback to its deployment does not revive it. */

@@ -15,10 +15,17 @@ import type { StatusCall } from "./status-call.ts";
 /** The calls end after this time, in ms, since all peers may be damaged too. */
 const maxCallingMs = 86_400_000;
 
+/**
+ * The limit for a finding that is not stored, in ms. A new instance can make such a finding again, so the calls must end
+ * before an eviction. Otherwise damaged peers would start each other for ever.
+ */
+const maxUnstoredCallingMs = 5000;
+
 export interface DamageAlarmPorts {
   readonly id: NodeId;
   readonly peers: readonly NodeId[];
   readonly finding: DamageFinding;
+  readonly isStored: boolean;
   readonly service: AlarmService;
   readonly clock: MonotonicClock;
   readonly call: StatusCall;
@@ -34,9 +41,10 @@ export class DamageAlarm {
   }
 
   schedule(): void {
-    const { peers, finding, service, clock } = this.#ports;
+    const { peers, finding, isStored, service, clock } = this.#ports;
+    const endMs = finding.foundMs + (isStored ? maxCallingMs : maxUnstoredCallingMs);
     const atMs = clock.toWallMs(this.#schedule.nextRunMs(finding.foundMs));
-    if (peers.length > 0 && atMs < Math.min(finding.foundMs + maxCallingMs, expiryOf(finding)))
+    if (peers.length > 0 && atMs < Math.min(endMs, expiryOf(finding)))
       service.setAlarm(atMs).catch(logErrorOf("setting the alarm"));
   }
 

@@ -324,6 +324,44 @@ test.each([
 );
 
 test.each([
+  { isVersioned: false, changesIsolate: false },
+  { isVersioned: true, changesIsolate: true },
+])(
+  "[J4] Replicas that cannot store their findings stop waking each other: %o",
+  ({ isVersioned, changesIsolate }) =>
+    withValue(
+      async (world) => {
+        for (const object of world.replicas()) object.damage("DROP TABLE meta");
+        // The findings expire at different times.
+        world.cut("1", "2");
+        world.cut("1", "3");
+        await world.describe(world.replica("1"));
+        await world.pause(5 * minute);
+        world.mend();
+        await world.describe(world.replica("2"));
+        for (let n = 0; n < 3; n++) {
+          await world.pause(day / 2);
+          if (changesIsolate)
+            for (const object of world.replicas())
+              Object.assign(object, { id: `moved:${object.id}` });
+        }
+        expect((await world.count(() => world.pause(60 * minute))).alarmsRung).toBe(0);
+      },
+      { isVersioned },
+    ),
+);
+
+test("[J4] A replica that has stored its finding retries lost checks", () =>
+  withValue(async (world) => {
+    for (const peer of ["1", "3"]) world.cut("2", peer);
+    await damageAndStart(world, "2");
+    await world.pause(minute);
+    world.mend();
+    await world.pause(5 * minute);
+    expect(hasValue(world.replica("4"))).toBe(true);
+  }));
+
+test.each([
   ["learner in its first call", /^UPDATE raft/, "1,3,7"],
   ["learner", /INTO long_values/, "1,3,7"],
   ["new voter", logWrite, "1,3,6"],
