@@ -30,14 +30,17 @@ const avoidMs = { error: 1000, timeout: 30_000 };
 /** A cold start does not explain a longer call to a batcher, in ms. */
 export const silentMs = maxDelayMs + maxColdStartMs;
 
-/** A read that bypasses a silent batcher needs the connection for the replicas. */
-function priorityOf({ known }: ReplicaGroupClient, request: ClientRequest | null): Priority {
-  const isRead = request !== null && !isClientCommand(request);
+/** A read that bypasses a silent batcher needs the connection for a group of more than three voters. */
+function priorityOf(
+  { known, voters }: ReplicaGroupClient,
+  request: ClientRequest | null,
+): Priority {
+  const mayYield = voters.length > 3 && request !== null && !isClientCommand(request);
   return {
     rank: "urgent",
     isSpare: ({ isOutlived, startMs }) =>
       isOutlived === true ||
-      (isRead && known.load.mayBypassBatchers && Date.now() - startMs >= silentMs),
+      (mayYield && known.load.mayBypassBatchers && Date.now() - startMs >= silentMs),
   };
 }
 
