@@ -1,10 +1,11 @@
 /**
- * Estimates the work of an object, from which its replica infers whether calls wait for its thread (protocol/load.ts). The runtime
- * stops its clock while code runs, so an object cannot measure its CPU time.
+ * Estimates whether an object has so much work that calls may wait for its thread. The runtime stops its clock while code
+ * runs, so an object cannot measure its CPU time.
  */
 import { isClientCommand } from "../../kv/command.ts";
 import type { ClientBatch, ClientRequest, ClientResult } from "../../protocol/client.ts";
 import { costOf, costs, isExpensive } from "../../protocol/cost.ts";
+import { loadedBatchWork, loadedWork } from "../../protocol/load.ts";
 import type { UsageCounts } from "../../protocol/management.ts";
 import { RateMeter } from "../../protocol/rate-meter.ts";
 
@@ -12,11 +13,19 @@ import { RateMeter } from "../../protocol/rate-meter.ts";
 const workOf = ({ requests, peerRequests, bytes, rowsRead, rowsWritten }: UsageCounts): number =>
   requests + peerRequests / 3 + bytes / 10_000 + (rowsRead + rowsWritten) / 50;
 
+/** A saturated object does at least this share of its highest rate. */
+const saturatedShare = 0.7;
+
+/** The highest rate counts for this long, in ms, since one burst of large values can cause it. */
+const peakMs = 60_000;
+
 export class WorkMeter {
   readonly #counts: UsageCounts;
   readonly #rate = new RateMeter(1000);
   /** The work that `#rate` includes. */
   #counted = 0;
+  /** The highest recent rate, and its Unix time in ms. */
+  #peak = { perSecond: 0, atMs: 0 };
 
   constructor(counts: UsageCounts) {
     this.#counts = counts;
@@ -27,6 +36,9 @@ export class WorkMeter {
     const work = workOf(this.#counts);
     this.#rate.add(work - this.#counted);
     this.#counted = work;
+    const { perSecond } = this;
+    if (perSecond > this.#peak.perSecond || Date.now() - this.#peak.atMs > peakMs)
+      this.#peak = { perSecond, atMs: Date.now() };
   }
 
   /** Adds the requests of a batch. The work of its call includes the first one. */
@@ -42,6 +54,19 @@ export class WorkMeter {
       const cost = costOf(request, results[i]);
       if (isExpensive(request, cost)) this.#rate.add(cost / costs.call);
     }
+  }
+
+  /**
+   * An object that has shown that it can do much more is not saturated below `loadedWork`. Its calls are rather delayed on
+   * their way, and a report of load would postpone its replacement.
+   *
+   * @param isPaced true if batchers are in use.
+   */
+  isLoaded(isPaced: boolean): boolean {
+    const minWork = isPaced
+      ? Math.max(loadedBatchWork, saturatedShare * this.#peak.perSecond)
+      : loadedWork;
+    return this.perSecond >= Math.min(minWork, loadedWork);
   }
 
   get perSecond(): number {
