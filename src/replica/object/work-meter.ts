@@ -16,16 +16,16 @@ const workOf = ({ requests, peerRequests, bytes, rowsRead, rowsWritten }: UsageC
 /** A saturated object does at least this share of its highest rate. */
 const saturatedShare = 0.7;
 
-/** The highest rate counts for this long, in ms, since one burst of large values can cause it. */
-const peakMs = 60_000;
+/** The highest rate fades to 37 % in this time, since one large value can cause it. */
+const peakSeconds = 30;
 
 export class WorkMeter {
   readonly #counts: UsageCounts;
   readonly #rate = new RateMeter(1000);
   /** The work that `#rate` includes. */
   #counted = 0;
-  /** The highest recent rate, and its Unix time in ms. */
-  #peak = { perSecond: 0, atMs: 0 };
+  /** The highest rate, as it fades. */
+  readonly #peak = new RateMeter(1000 * peakSeconds);
 
   constructor(counts: UsageCounts) {
     this.#counts = counts;
@@ -36,9 +36,7 @@ export class WorkMeter {
     const work = workOf(this.#counts);
     this.#rate.add(work - this.#counted);
     this.#counted = work;
-    const { perSecond } = this;
-    if (perSecond > this.#peak.perSecond || Date.now() - this.#peak.atMs > peakMs)
-      this.#peak = { perSecond, atMs: Date.now() };
+    this.#peak.add(peakSeconds * Math.max(0, this.perSecond - this.#peak.perSecond));
   }
 
   /** Adds the requests of a batch. The work of its call includes the first one. */

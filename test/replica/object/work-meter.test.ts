@@ -30,5 +30,9 @@ test.each([
 test("[G3] An object that has just done much more is not saturated below the usual threshold", () => {
   expect(after([500, 5], [170, 10]).isLoaded(true)).toBe(false);
   expect(after([500, 5], [220, 10]).isLoaded(true)).toBe(true);
-  expect(after([500, 5], [170, 70]).isLoaded(true)).toBe(true);
+  expect(after([520, 5], [500, 55], [170, 10]).isLoaded(true)).toBe(false);
+});
+
+test("[G3] One large value hides a load only for some seconds", () => {
+  expect(after([160, 5], [5000, 0.02], [160, 6]).isLoaded(true)).toBe(true);
 });
