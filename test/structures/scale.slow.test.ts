@@ -77,7 +77,8 @@ const vars = { ...deployed.vars, DEFAULT_HISTORY: process.env["STRUCTURE_HISTORY
 
 test(
   "list, find and claim cost the same with 1,000 and 100,000 records and finished jobs",
-  { tags: "soak" },
+  // The test needs about a minute on an idle machine.
+  { tags: "soak", timeout: 900_000 },
   async () => {
     const [few, many] = await withStore(
       async (store) => {
