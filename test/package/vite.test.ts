@@ -35,8 +35,8 @@ async function serve(project: string, command: "dev" | "preview") {
   const [port] = await freePorts(1);
   // The servers of concurrent tests would race for the inspector's default port.
   const config = join(project, "vite.config.ts");
-  const text = readFileSync(config, "utf8");
-  writeFileSync(config, text.replace("cloudflare()", "cloudflare({ inspectorPort: false })"));
+  const source = readFileSync(config, "utf8");
+  writeFileSync(config, source.replace("cloudflare()", "cloudflare({ inspectorPort: false })"));
   const args = [viteProgram, command, "--host", "127.0.0.1", "--port", `${port}`, "--strictPort"];
   const server = spawn(process.execPath, args, { cwd: project, env: userEnv() });
   const exit = once(server, "exit");
