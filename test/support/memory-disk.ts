@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 
 const memoryDisk = "/dev/shm";
 /** Far more than a run writes. Containers often have a memory disk of only 64 MiB. */
-const minDiskBytes = 2 ** 32;
+const minDiskBytes = 2 ** 30;
 
 /**
  * A killed process loses nothing that it has written, synchronised or not. So a disk in memory
