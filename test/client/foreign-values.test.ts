@@ -7,7 +7,10 @@ import { asRedis, asUpstash } from "../../src/adapters/redis.ts";
 import quorumkvDriver from "../../src/adapters/unstorage.ts";
 import { asKVNamespace } from "../../src/adapters/workers-kv.ts";
 import type { QuorumKV } from "../../src/client/index.ts";
+import { maxStreamBytes } from "../../src/client/stream.ts";
+import { maxLargeValueBytes } from "../../src/protocol/limits.ts";
 import { onRealStores } from "../edge/store-under-test.ts";
+import { streamOf } from "../support/stream.ts";
 import { ClientUnderTest } from "./client-under-test.ts";
 
 onRealStores();
@@ -37,6 +40,7 @@ describe.each<[string, Write]>([
       [Readable.from([Buffer.from("a"), "é"]), "aé"],
       [generate("\ud83d", "", "\ude00", foreignBytes()), "😀hi"],
       [generate(), ""],
+      [streamOf(generate("é", foreignBytes().buffer) as never), "éhi"],
       [foreignBytes().buffer, "hi"],
     ]) {
       await write(kv, given);
@@ -46,11 +50,13 @@ describe.each<[string, Write]>([
 
   test("keeps the old value if a stream fails, or was read before", async () => {
     const { kv } = new ClientUnderTest();
-    const used = [Readable.from(["old"]), generate("old")];
+    const used = [Readable.from(["old"]), generate("old"), new Blob(["old"]).stream()];
     for (const stream of used) await write(kv, stream);
     for (const stream of used) await expect(write(kv, stream)).rejects.toThrow("already been read");
     await expect(write(kv, generate("a", new Error("broken")))).rejects.toThrow("broken");
     await expect(write(kv, generate("a", { row: 1 }))).rejects.toThrow("text or bytes");
+    const failing = streamOf(generate("a", new Error("broken")) as never);
+    await expect(write(kv, failing)).rejects.toThrow("broken");
     const missing = createReadStream(`${import.meta.dirname}/missing`);
     await expect(write(kv, missing)).rejects.toThrow("ENOENT");
     expect(await kv.get("a")).toBe("old");
@@ -110,7 +116,53 @@ test("put refuses a stream that another reader has begun", async () => {
   await first;
   begun.read();
   await expect(kv.put("b", begun)).rejects.toThrow("already been read");
+  const web = streamOf([foreignBytes(), foreignBytes()]);
+  const reader = web.getReader();
+  await reader.read();
+  reader.releaseLock();
+  await expect(kv.put("b", web)).rejects.toThrow("already been read");
   expect([await kv.get("a"), await kv.get("b")]).toEqual(["ab", null]);
+});
+
+test("put sends nothing of a stream that fails, and names its cause", async () => {
+  const { kv, requests } = new ClientUnderTest();
+  const cause = new Error("broken");
+  await expect(kv.put("a", generate("a", cause))).rejects.toMatchObject({
+    code: "bad_value",
+    outcome: "not_applied",
+    cause,
+  });
+  expect(requests).toEqual([]);
+});
+
+test.each([
+  ["is endless", new Uint8Array(1024 * 1024), {}, "value_too_large"],
+  ["has an invalid part", 1, {}, "bad_value"],
+  ["stalls until the timeout", null, { timeout: "10ms" }, "timeout"],
+])("put cancels a stream that %s", async (_, part, options, code) => {
+  const { kv, requests } = new ClientUnderTest();
+  const cancelled = Promise.withResolvers<void>();
+  const stream = new ReadableStream({
+    pull: (controller) => void (part && controller.enqueue(part)),
+    cancel: cancelled.resolve,
+  });
+  const error = { code, outcome: "not_applied" };
+  await expect(kv.put("a", stream, options)).rejects.toMatchObject(error);
+  await cancelled.promise;
+  expect(requests).toEqual([]);
+});
+
+test("put accepts a stream of exactly the largest value", async () => {
+  expect(maxStreamBytes).toBe(maxLargeValueBytes);
+  let size;
+  const { kv } = new ClientUnderTest({
+    fetch: async (_, init) => {
+      size = (init!.body as Uint8Array).length;
+      return new Response(null, { status: 201, headers: { "KV-Revision": "1" } });
+    },
+  });
+  await kv.put("a", streamOf([new Uint8Array(maxStreamBytes - 1), new Uint8Array(1)]));
+  expect(size).toBe(maxStreamBytes);
 });
 
 test("update stores an object with its own tag, unless JSON would lose its content", async () => {

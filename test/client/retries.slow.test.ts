@@ -60,7 +60,7 @@ describe("A lost response", () => {
     expect(results[1].deleted).toBe(1);
   });
 
-  test("is reported for a stream, but not for a first write", async () => {
+  test("is not reported for a first write or a stream", async () => {
     const client = new ClientUnderTest();
     client.faults.push("loseResponse");
     expect(await client.kv.put("a", "1")).toEqual({ revision: 1, created: true });
@@ -69,7 +69,8 @@ describe("A lost response", () => {
     expect(named.created).toBe(true);
     const stream = new Response("x").body!;
     client.faults.push("loseResponse");
-    await expect(client.kv.put("c", stream)).rejects.toMatchObject({ outcome: "unknown" });
+    expect(await client.kv.put("c", stream)).toEqual({ revision: 3, created: true });
+    expect(await client.kv.get("c")).toBe("x");
   });
 
   test("leaves the outcome unknown if the retry is refused", async () => {

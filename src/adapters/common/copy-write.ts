@@ -3,7 +3,6 @@
  * passed on as it is, so that the client reports it.
  */
 import type { PutOptions, ValueBody } from "../../client/index.ts";
-import { toWebStream } from "../../client/stream.ts";
 import { dataToJson, isBytes, isStream, refuseStream, toBytes } from "../../client/value.ts";
 
 /** Returns arguments for `put` that store what these would store now. A stream cannot be copied. */
@@ -13,8 +12,11 @@ export function copyWrite<Value>(
 ): { readonly body: Value | ValueBody; readonly options: PutOptions } {
   const options = copyOptions(given);
   if (isBytes(value)) return { body: toBytes(value).slice(), options };
-  // A stream of Node crashes the process if it fails before it has a reader.
-  if (isStream(value)) return { body: toWebStream(value), options };
+  if (isStream(value)) {
+    // A stream of Node crashes the process if it fails before it has a reader. That reader still gets the error.
+    (value as { on?(event: string, listener: () => void): void }).on?.("error", () => {});
+    return { body: value, options };
+  }
   const json = toJson(value, dataToJson);
   if (json === undefined) return { body: value, options };
   return { body: json, options: { contentType: "application/json", ...options } };

@@ -5,7 +5,8 @@
 import type { QuorumKV, ValueBody } from "../../client/index.ts";
 import { escapeKey, mark, unescapeKey } from "./escaped-keys.ts";
 import { sha256 } from "../../client/sha256.ts";
-import { dataToJson } from "../../client/value.ts";
+import { readStream } from "../../client/stream.ts";
+import { dataToJson, isStream } from "../../client/value.ts";
 
 const maxNameBytes = 2048;
 
@@ -42,8 +43,8 @@ export const packText = (name: string, key: string, value: string): string =>
 /** Does the same for a body from `copyWrite`. */
 export async function packValue(name: string, key: string, value: ValueBody): Promise<ValueBody> {
   if (!isShortened(name)) return value;
-  const bytes = await new Response(dataToJson(value) ?? (value as string)).arrayBuffer();
-  return new Blob([packText(name, key, ""), bytes]).arrayBuffer();
+  const body = isStream(value) ? await readStream(value) : (dataToJson(value) ?? (value as string));
+  return new Blob([packText(name, key, ""), body]).arrayBuffer();
 }
 
 export const unpackText = (name: string, stored: string): string =>
