@@ -35,11 +35,17 @@ export async function readBody(
 
 /** Reads a body whose `Content-Length` is small. Much faster than reading chunks. */
 export async function readSmallBody(request: Request): Promise<Uint8Array> {
-  try {
-    return new Uint8Array(await request.arrayBuffer());
-  } catch (error) {
+  const bytes = await request.arrayBuffer().catch((error: unknown) => {
     throw bodyInterrupted(error);
-  }
+  });
+  checkLength(request.headers, bytes.byteLength);
+  return new Uint8Array(bytes);
+}
+
+/** If the stream of a calling Worker fails, workerd ends the body normally, even before its `Content-Length`. */
+function checkLength(headers: Headers, size: number): void {
+  const announced = Number(headers.get("Content-Length"));
+  if (size < announced) throw bodyInterrupted(`${size} bytes of the Content-Length ${announced}`);
 }
 
 /**
@@ -50,7 +56,7 @@ export async function* readChunks(
   { body, headers }: Request,
   tooLarge?: () => Problem,
 ): AsyncGenerator<Uint8Array> {
-  if (body === null) return;
+  if (body === null) return checkLength(headers, 0);
   const isTooLarge = (bytes: number): boolean => tooLarge !== undefined && bytes > maxReadBytes;
   if (isTooLarge(Number(headers.get("Content-Length") ?? 0))) throw tooLarge!();
   let size = 0;
@@ -66,6 +72,7 @@ export async function* readChunks(
     throw bodyInterrupted(error);
   }
   if (isTooLarge(size)) throw tooLarge!();
+  checkLength(headers, size);
 }
 
 /** Most Cloudflare plans accept no more. */
@@ -129,7 +136,7 @@ export async function readToEnd<Result>(
   }
 }
 
-function bodyInterrupted(error: unknown): Problem {
+export function bodyInterrupted(error: unknown): Problem {
   const reason = error instanceof Error ? error.message : String(error);
   return new Problem("bad_body", `the body ended early (${reason}); send all of it again`);
 }

@@ -5,6 +5,7 @@ import { ownNamespaceOf } from "../access/binding.ts";
 import { openGroup } from "../access/group-access.ts";
 import type { EdgeEnv } from "../env.ts";
 import { receiveValue } from "../large-value.ts";
+import { bodyInterrupted } from "../request/body.ts";
 import { parseLimit } from "../request/query.ts";
 import { parseKey } from "../request/target.ts";
 import { readBulk } from "./bulk-get.ts";
@@ -47,8 +48,19 @@ export async function putValue(c: Context<EdgeEnv>): Promise<Response> {
     metadata: metadata === null ? undefined : parseNewMetadata(metadata),
   };
   const group = openGroup(c, ownNamespaceOf(c.executionCtx), { type: "put", key });
-  await writeValue(group, key, await receiveValue(raw, group), attributes);
+  const value = await receiveValue(raw, group);
+  if (!raw.headers.has("Content-Length")) await checkCaller(raw);
+  await writeValue(group, key, value, attributes);
   return new Response();
+}
+
+/**
+ * A `KVNamespace` sends a stream without a length or an explicit end. If the stream fails, workerd ends the body
+ * normally, and cancels the request in the same task. Only self-hosted workerd can bind a `KVNamespace` to a store.
+ */
+async function checkCaller({ signal }: Request): Promise<void> {
+  await new Promise((resolve) => setTimeout(resolve, 1));
+  if (signal.aborted) throw bodyInterrupted("its sender has cancelled the request");
 }
 
 export async function deleteValue(c: Context<EdgeEnv>): Promise<Response> {

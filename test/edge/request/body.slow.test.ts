@@ -138,6 +138,16 @@ test("the limit also applies to a value that exceeds its announced length", asyn
   expect(await lineOf(response)).toBe("413 value_too_large");
 });
 
+test.each([0, 10, 2_000_000])(
+  "a body of %d bytes that is shorter than announced is refused",
+  async (size) => {
+    const store = new StoreUnderTest();
+    const response = await new Upload(size).put(store, { "Content-Length": String(size + 1) });
+    expect(await lineOf(response)).toBe("400 bad_body");
+    expect((await store.get("big")).status).toBe(404);
+  },
+);
+
 test("a single chunk beyond the limit is rejected", async () => {
   const upload = new Upload(3 * maxLargeValueBytes, { chunkBytes: 3 * maxLargeValueBytes });
   expect((await upload.put(new StoreUnderTest())).status).toBe(413);

@@ -1,0 +1,111 @@
+/** workerd ends the body of a request normally after its stream has failed, whereas Node aborts the request. */
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { freePorts } from "../support/free-ports.ts";
+import { createNamespaces } from "../support/retrying-fetch.ts";
+import { steadyTimers } from "../support/steady-timers.ts";
+import { bundleWorker } from "../support/worker-bundle.ts";
+import { Workerd } from "../support/workerd.ts";
+
+const folder = mkdtempSync(join(tmpdir(), "quorumkv-cut-bodies-"));
+let workerd: Workerd;
+
+beforeAll(async () => {
+  const [port] = await freePorts(1);
+  const props = JSON.stringify(JSON.stringify({ namespace: "shop" }));
+  workerd = new Workerd({
+    folder,
+    port: port!,
+    script: await bundleWorker(null, "test/cluster/cut-bodies/worker.ts"),
+    vars: { REGIONS: "local", ...steadyTimers },
+    bindings: [
+      `(name = "KV", kvNamespace = (name = "main", entrypoint = "WorkersKV", props = (json = ${props})))`,
+    ],
+  });
+  await workerd.start();
+  await createNamespaces(workerd.url, ["shop"]);
+});
+
+afterAll(async () => {
+  await workerd.kill();
+  rmSync(folder, { recursive: true });
+});
+
+async function overwrite(query: Record<string, string>): Promise<unknown> {
+  const url = `${workerd.url}/overwrite?${String(new URLSearchParams(query))}`;
+  const response = await fetch(url, { method: "POST", body: "new" });
+  if (!response.ok) throw new Error(workerd.log);
+  return response.json();
+}
+
+const stored = { error: null, value: "new" };
+const refused = (cause: RegExp) => ({
+  error: { message: expect.stringMatching(cause) },
+  value: "old",
+});
+
+const failures = [
+  ["a stream that fails", /the source broke/],
+  ["a stream that fails at once", /the source broke/],
+  ["a stream that fails after 3 MB", /the source broke/],
+  ["a transform that rejects", /the source broke/],
+] as const;
+
+describe.each([
+  "the client",
+  "the client with a URL",
+  "update",
+  "asKVNamespace",
+  "asKVNamespace with conflicts",
+  "asRedis",
+  "unstorage",
+  "unstorage with a long key",
+])("%s", (writer) => {
+  test("stores a whole stream", async () => {
+    for (const source of ["a request's body", "a stream with an empty part", "a stream of text"])
+      expect(await overwrite({ writer, source }), source).toEqual(stored);
+  });
+
+  test("keeps the old value if a stream fails", async () => {
+    for (const [source, cause] of [
+      ...failures,
+      ["a generator that fails", /the source broke/],
+      ["a cut gzip", /the stream has failed/],
+      ["a body that was read", /already been read/],
+    ] as const) {
+      const result = await overwrite({ writer, source });
+      expect(result, source).toMatchObject(refused(cause));
+      // This adapter throws the errors of Workers KV.
+      if (!writer.startsWith("asKVNamespace"))
+        expect(result, source).toMatchObject({ error: { code: "bad_value" } });
+    }
+  });
+});
+
+test("A KVNamespace of workerd stores a whole stream, and keeps the old value if one fails", async () => {
+  const writer = "a KVNamespace of workerd";
+  expect(await overwrite({ writer, source: "a stream with an empty part" })).toEqual(stored);
+  for (const [source, cause] of failures)
+    expect(await overwrite({ writer, source }), source).toMatchObject(refused(cause));
+});
+
+test.each([
+  ["the HTTP API with a length", "a stream that fails"],
+  ["the HTTP API with a large length", "a stream that fails after 3 MB"],
+  ["the API of Workers KV with a length", "a stream that fails"],
+])("%s refuses a shorter body", async (writer, source) => {
+  expect(await overwrite({ writer, source })).toMatchObject(refused(/the body ended early/));
+});
+
+test.each([
+  ["a form of Workers KV", /it has no end/],
+  ["an import of an export", /its last line is missing/],
+  ["a restore", /its last line is missing/],
+  ["an import of JSON", /bad_body/],
+  ["an import of gzip", /damaged or incomplete/],
+  ["an import of CSV with a length", /the body ended early/],
+])("The store refuses %s that is cut", async (file, cause) => {
+  expect(await overwrite({ file })).toMatchObject(refused(cause));
+});
