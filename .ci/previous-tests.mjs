@@ -12,82 +12,12 @@ import {
 } from "node:fs";
 import { join, relative, resolve } from "node:path";
 
-/** Release 0.7. */
-const commit = "c876cd38";
+/** Release 0.8. */
+const commit = "ec607541";
 const folders = ["test/client/", "test/cli/"];
 
 /** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
-const intendedDifferences = [
-  // This test lists all commands, and `cluster check` is new.
-  "test/cli/foreign-responses.slow.test.ts: the table has every command that uses a store",
-  // These tests read the manual, which has new recipes, and adds the template's settings to an existing Worker in steps.
-  "test/client/recipes.slow.test.ts: Each recipe has a test with an outage",
-  "test/cli/init-settings.slow.test.ts: a block of guides/add-to-a-worker.md can be pasted into the template",
-  // These tests compare all messages of a destructive command, which now names its store. The changelog says so.
-  "test/cli/backup.slow.test.ts: On a terminal, restore and delete ask first",
-  "test/cli/backup.slow.test.ts: A backup is deleted by its id",
-  "test/cli/bad-news.slow.test.ts: A change of the members warns if no further failure is survived after the removal of one of three, but not of one of four",
-  "test/cli/bad-news.slow.test.ts: A change of the members warns if no further failure is survived if a lost replica remains a member",
-  "test/cli/bad-news.slow.test.ts: A namespace that does not exist is named, with the usual exit code: never created",
-  "test/cli/bad-news.slow.test.ts: A namespace that does not exist is named, with the usual exit code: deleted",
-  "test/cli/bad-news.slow.test.ts: errors of the store name commands and options",
-  'test/cli/confirm.test.ts: On a terminal del --prefix deletes after the answer "y"',
-  'test/cli/confirm.test.ts: On a terminal del --prefix deletes after the answer "yes"',
-  'test/cli/confirm.test.ts: On a terminal del --prefix deletes after the answer " YES "',
-  "test/cli/confirm.test.ts: On a terminal ns create asks before it deletes a history",
-  "test/cli/confirm.test.ts: Without a terminal an empty prefix needs --yes, since it can be a variable that is not set",
-  "test/cli/confirm.test.ts: Without a terminal the deletion of a namespace needs its name again, or --yes",
-  "test/cli/migrate.slow.test.ts: migrate keeps what others have written in the store",
-  "test/cli/restore.slow.test.ts: restore shows the changes, asks, applies them, and prints the command that undoes them",
-  "test/cli/restore.slow.test.ts: keys are matched in the order of their bytes, and no terminal interprets them",
-  "test/cli/safety-backup.slow.test.ts: backup restore says what is lost, and prints a command that brings the keys back",
-  "test/cli/safety-backup.slow.test.ts: backup restore backs up the namespace of --to, unless that is missing or empty",
-  "test/cli/safety-backup.slow.test.ts: ns delete says what is lost and what stays, and a backup brings the namespace back",
-  "test/cli/transfer.slow.test.ts: import shows its progress on a terminal",
-  "test/cli/transfer.slow.test.ts: import --replace replaces all keys in one step, in pieces",
-  "test/cli/values.test.ts: del deletes several keys, and a prefix",
-  "test/cli/json-errors.slow.test.ts: The error is one JSON object with the earlier warnings, and a success prints them as text",
-  "test/cli/restore.slow.test.ts: --prefix limits the restore, and the undo has the prefix and the URL but no token",
-  "test/cli/transfer.slow.test.ts: An export can be imported elsewhere, with all attributes",
-  "test/cli/transfer.slow.test.ts: import reads commas",
-  "test/cli/transfer.slow.test.ts: import reads another order and unused columns",
-  "test/cli/transfer.slow.test.ts: import reads a byte-order mark",
-  "test/cli/transfer.slow.test.ts: import reads Windows line ends",
-  "test/cli/transfer.slow.test.ts: import reads no line end at the end",
-  "test/cli/transfer.slow.test.ts: import reads empty rows",
-  "test/cli/transfer.slow.test.ts: import reads a space after each delimiter",
-  "test/cli/transfer.slow.test.ts: import reads the delimiter in the first line",
-  "test/cli/transfer.slow.test.ts: import reads UTF-16 and tabs",
-  "test/cli/transfer.slow.test.ts: import reads gzip",
-  "test/cli/transfer.slow.test.ts: import reads several gzip files",
-  "test/cli/transfer.slow.test.ts: import reads a JSON array",
-  "test/cli/transfer.slow.test.ts: import reads an export of Windows",
-  "test/cli/transfer.slow.test.ts: import rejects a gzip file that is damaged or incomplete",
-  "test/cli/transfer.slow.test.ts: import reads all columns of a CSV file",
-  "test/cli/transfer.slow.test.ts: import sends a long file in several requests, and names the place of a mistake in it",
-  "test/cli/transfer.slow.test.ts: import reads JSON Lines, and reports an expiry of 0",
-  "test/cli/transfer.slow.test.ts: import reads keys with question marks in any order, if a person has written them on Windows",
-  "test/cli/transfer.slow.test.ts: import reports a partial dump",
-  "test/cli/transfer.slow.test.ts: import reports what the file has besides its keys",
-  "test/cli/reach.test.ts: a store that no longer responds is named while it is tried again",
-  // This test counts the requests of `del`, which now asks for the history to print its undo command.
-  "test/cli/reach.test.ts: a store that has responded before is tried again",
-  // The JSON result has the further field `undo`.
-  "test/cli/queue.slow.test.ts: Malformed letters are listed, skipped by a retry, and deleted",
-  // Server-Timing is a list, and has further entries now. The client and the CLI look for theirs by name.
-  "test/cli/verify.slow.test.ts: The Worker names its isolate only in a temporary namespace",
-  // These tests expect that a write ignores a condition that it does not know. The changelog names the change.
-  ...["nx", "NX", "onlyIfNew", "ifNotExists", "xx", "revision"].map(
-    (name) =>
-      `test/client/unknown-options.slow.test.ts: put stores its value despite ${name}, and warns once`,
-  ),
-  "test/client/unknown-options.slow.test.ts: The advice names only options that the method has",
-  // These tests expect that the client does not retry its first write. The changelog names the change.
-  "test/client/documentation.test.ts: docs/guides/handle-outages.md the client retries a write whose response is lost, unless it is the first request",
-  "test/client/outcomes.test.ts: A write may be applied if the store's Worker reaches its limit, or the retry is refused",
-  "test/client/retries.slow.test.ts: A lost response is reported if the write cannot be recognised",
-  "test/client/retry-budget.test.ts: A write does not retry with the sequence number of another binding, which may lead to another namespace",
-];
+const intendedDifferences = [];
 
 /** The paths that these tests import, and that have moved since. */
 const moves = {};
