@@ -52,8 +52,13 @@ export class Context {
   }
 
   get namespace(): string {
-    const name = this.#options().namespace ?? (this.io.env["QUORUMKV_NAMESPACE"] || "default");
+    const name = this.#options().namespace ?? this.variable("QUORUMKV_NAMESPACE") ?? "default";
     return checkNamespace(name);
+  }
+
+  /** Returns an environment variable without surrounding whitespace; undefined if it is empty. */
+  variable(name: string): string | undefined {
+    return this.io.env[name]?.trim() || undefined;
   }
 
   get url(): string {
@@ -141,7 +146,7 @@ export class Context {
     const host = URL.parse(this.url)?.host;
     // The first request reports an invalid URL.
     if (!host) return;
-    const fallback = this.io.env["QUORUMKV_URL"] ? "from QUORUMKV_URL" : "the local default";
+    const fallback = this.variable("QUORUMKV_URL") ? "from QUORUMKV_URL" : "the local default";
     await this.tell(
       `the store is ${host}, ${this.options.url === undefined ? fallback : "from --url"}`,
     );
@@ -165,11 +170,11 @@ export class Context {
   }
 
   #findStore(): ConnectionOptions {
-    const { env, fetch } = this.io;
+    const { fetch } = this.io;
     const options = this.#options();
-    const given = options.url ?? (env["QUORUMKV_URL"] || undefined);
+    const given = options.url ?? this.variable("QUORUMKV_URL");
     const { url, token: devToken, advice } = locateStore(process.cwd(), given);
-    const token = options.token ?? (env["QUORUMKV_TOKEN"] || devToken);
+    const token = options.token ?? this.variable("QUORUMKV_TOKEN") ?? devToken;
     const warn = (message: string): void =>
       void this.tell(inTermsOfCli(message, { namespace: "NAME", options: [] }));
     return { url, token, fetch: reachStore(this.presence.observe(fetch), url, advice), warn };

@@ -29,6 +29,7 @@ import { refuseKeptOptions } from "./arguments/kept-options.ts";
 import { blameMissingNamespace } from "./namespace/missing-namespace.ts";
 import { withProxy } from "./connection/proxy.ts";
 import { explainForeignCommand } from "./arguments/foreign-commands.ts";
+import { trim } from "./arguments/parse.ts";
 import { checkNamespaceOption, checkRepeatedOptions } from "./arguments/ignored.ts";
 
 /** The commands whose messages cannot wait for their end. */
@@ -56,8 +57,8 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
     .version(packageJson.version, "--version", "print the version")
     .helpOption("-h, --help", "print this text")
     .helpCommand("help [command...]", "explain a command")
-    .option("--url <url>", "URL of the store; default: QUORUMKV_URL, or a local cluster")
-    .option("--token <token>", "access token; default: QUORUMKV_TOKEN")
+    .option("--url <url>", "URL of the store; default: QUORUMKV_URL, or a local cluster", trim)
+    .option("--token <token>", "access token; default: QUORUMKV_TOKEN", trim)
     .option("-n, --namespace <name>", "namespace; default: QUORUMKV_NAMESPACE, or default")
     .option("--json", "print results and errors as JSON")
     .configureHelp({ showGlobalOptions: true })

@@ -55,6 +55,28 @@ class Migration {
 const later = startMs / 1000 + 3600;
 
 describe("migrate", () => {
+  test("ignores whitespace around its environment variables", async () => {
+    const migration = new Migration();
+    migration.source.items.set("a", { value: "1" });
+    const padded = Object.entries(migration.source.env).map(([name, text]) => [
+      name,
+      ` ${text}\r\n`,
+    ]);
+    expect(await migration.run([], Object.fromEntries(padded))).toMatchObject({
+      code: 0,
+      stderr: "quorumkv: copied 1 key, deleted 0, compared 1\n",
+    });
+  });
+
+  test("continues with a state file whose URL ends with a line break", async () => {
+    const migration = new Migration();
+    migration.source.items.set("a", { value: "1" });
+    await migration.copy();
+    const state = readFileSync(migration.state, "utf8");
+    writeFileSync(migration.state, state.replace("store.test", String.raw`store.test\r\n`));
+    expect(await migration.copy()).toBe("copied 0 keys, deleted 0, compared 1");
+  });
+
   test("copies values with metadata and expiry, and verifies them", async () => {
     const migration = new Migration();
     const { items } = migration.source;

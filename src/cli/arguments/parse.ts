@@ -28,8 +28,9 @@ export function checkJson(text: string): string {
   }
 }
 
-export const parseList = (text: string): readonly string[] =>
-  text.split(",").map((part) => part.trim());
+export const trim = (text: string): string => text.trim();
+
+export const parseList = (text: string): readonly string[] => text.split(",").map(trim);
 
 /** For options that can be repeated. */
 export const collect = (text: string, previous: readonly string[] = []): readonly string[] => [

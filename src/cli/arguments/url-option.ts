@@ -6,7 +6,7 @@ import { quoteOption } from "./shell-quote.ts";
  * Returns the option that leads a printed command to the store of this run. An environment variable may be set for this run
  * only, and an undo would then change another store. The access token is left out, because it must not get into logs.
  */
-export function urlOptions({ io }: Context, options: StoreOptions): readonly string[] {
-  const url = options.url ?? (io.env["QUORUMKV_URL"] || undefined);
+export function urlOptions(context: Context, options: StoreOptions): readonly string[] {
+  const url = options.url ?? context.variable("QUORUMKV_URL");
   return url === undefined ? [] : [quoteOption("--url", withoutCredentials(url))];
 }
