@@ -6,14 +6,7 @@ import { CliUnderTest } from "./cli-under-test.ts";
 onRealStores();
 
 test.each([
-  ["rm --prefix a --prefix=b", '--prefix takes one value, but got "a" and "b"'],
-  ["queue --all --check --prefix eu --prefix us", "--prefix takes one value"],
-  ["-n a rm k -n b", "--namespace takes one value"],
-  ["-n a backup restore -n b", "--namespace takes one value"],
-  ["put a 1 --if-revision 1 --if-revision 2", "--if-revision takes one value"],
-  ["token create --can read --can write", "separate the values with commas"],
-  ["ns delete a --yes -n b", "leave out --namespace"],
-  ["backup restore --yes --confirm other", "--confirm must repeat"],
+  ["queue list --all -n a", "use --prefix, not --namespace"],
   ["export --prefix=", "--prefix is empty"],
   ["kv key put a 1 --binding KV", "quorumkv put"],
   ["kv:namespace list", "quorumkv ns list"],
@@ -49,6 +42,53 @@ test("a later value replaces that of a wrapper script", async () => {
   expect(await cli.output(["-n", "shop", "get", "-n", cli.store.namespace, "k"])).toBe("1");
 });
 
+test("a deletion uses the last prefix, and names the dropped one", async () => {
+  const cli = new CliUnderTest();
+  for (const key of ["a", "b"]) await cli.output(["put", key, "1"]);
+  expect(await cli.run(["rm", "--prefix", "a", "--prefix=b"])).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('--prefix takes one value, but got "a" and "b"; the last one'),
+  });
+  expect(await cli.output(["ls"])).toBe("a\n");
+});
+
+test("ns delete deletes the namespace that it names, despite a fixed -n", async () => {
+  const cli = new CliUnderTest();
+  await cli.output(["put", "a", "1"]);
+  expect(await cli.run(["-n", "shop", "ns", "delete", cli.store.namespace, "--yes"])).toMatchObject(
+    {
+      code: 0,
+      stderr: expect.stringContaining("warning: --namespace has no effect on ns delete"),
+    },
+  );
+  expect((await cli.run(["get", "a"])).code).toBe(3);
+  expect(cli.requests.join()).not.toContain("shop");
+});
+
+test.each([" ", "\n", "\r\n", "\t"])("%j around a URL or token is ignored", async (space) => {
+  const cli = new CliUnderTest();
+  const pad = (text: string): string => space + text + space;
+  const [url, token] = [pad("http://store.test/"), pad("secret")];
+  const env = { QUORUMKV_URL: url, QUORUMKV_TOKEN: token };
+  const history = `http://store.test/v1/ns/${cli.store.namespace}/history?keep=1h`;
+  await cli.fetch(history, { method: "PUT" });
+  for (const [options, variables] of [
+    [[], { ...env, QUORUMKV_NAMESPACE: pad(cli.store.namespace) }],
+    [["--url", url, "--token", token], {}],
+  ] as const) {
+    await cli.output(["put", "a", "1"]);
+    const fetch = vi.fn(cli.fetch);
+    const { stderr } = await cli.run([...options, "rm", "--prefix", "a"], {
+      env: variables,
+      fetch,
+    });
+    expect(stderr).toMatch(/quorumkv restore --url[ =]http:\/\/store\.test\/ -/);
+    expect(new Headers(fetch.mock.calls[0]![1]!.headers).get("Authorization")).toBe(
+      "Bearer secret",
+    );
+  }
+});
+
 test.each([
   "status --check -n other",
   "ls --limit 1 --limit 2",
@@ -57,6 +97,12 @@ test.each([
   "cluster check --all",
   "backup verify --all",
   "cluster allow-region weur",
+  "status --all --prefix eu --prefix us",
+  "rm k -n other",
+  "backup restore -n other",
+  "backup restore --yes --confirm other",
+  "put a 1 --if-revision 1 --if-revision 2",
+  "token create --can read --can write",
 ])("-n shop %s warns, and goes on to the store", async (line) => {
   const fetch = vi.fn(async () => Response.json({ code: "forbidden" }, { status: 403 }));
   const { stderr } = await new CliUnderTest().run(["-n", "shop", ...line.split(" ")], { fetch });

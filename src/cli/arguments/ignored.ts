@@ -5,40 +5,31 @@ import type { Context, StoreOptions } from "../context.ts";
 import { usageError } from "../failure.ts";
 import { collect, parseList } from "./parse.ts";
 
-/** The options that select data or replicas, or set a condition. A wrapper script can override the others. */
+/** The options that select data or replicas, or set a condition. */
 const selecting =
   /^(?:namespaces?|prefix|start|end|limit|(?:if-)?revision|at|from|to|min|max|file|lease|can|regions?|replaces|survivor|lost|confirm)$/;
-
-/** The commands that must not guess which of two arguments is meant. */
-const destructive =
-  /^(?:del|import|migrate|lease revoke|cluster (?:remove|rebuild|replace-region))$|(?:delete|restore)$/;
 
 const nameOf = (command: Command): string =>
   `${command.parent!.name()} ${command.name()}`.replace("quorumkv ", "");
 
-/**
- * Reports a second value, for which Commander drops the first. A wrapper script overrides its defaults in that way,
- * so it is an error only in a destructive command, or if the user can expect both values to apply.
- */
+/** Warns of a second value, for which Commander drops the first. A wrapper script overrides its defaults in that way. */
 export function checkRepeatedOptions(command: Command, context: Context): void {
   for (const option of command.options) {
     const parser: unknown = option.parseArg;
     if (!selecting.test(option.name()) || parser === collect) continue;
     const values: string[] = [];
     command.on(`option:${option.name()}`, (value: string) => void values.push(value));
-    command.hook("preAction", async (_, action) => {
+    command.hook("preAction", async () => {
       if (new Set(values).size < 2) return;
       const message = `${option.long} takes one value, but got ${values.map((each) => quoteValue(each)).join(" and ")}`;
-      if (parser === parseList) throw usageError(`${message}: separate the values with commas`);
-      if (/^(?:prefix|if-revision)$/.test(option.name()) || destructive.test(nameOf(action)))
-        throw usageError(message);
-      await context.tell(`warning: ${message}; the last one applies`);
+      const advice = parser === parseList ? ". To use all, separate them with commas" : "";
+      await context.tell(`warning: ${message}; the last one applies${advice}`);
     });
   }
   for (const each of command.commands) checkRepeatedOptions(each, context);
 }
 
-/** Warns of a `--namespace` without an effect. A destructive command and `queue list` refuse it. */
+/** Warns of a `--namespace` without an effect. `queue list --all` refuses it. */
 export async function checkNamespaceOption(command: Command, context: Context): Promise<void> {
   const { namespace, all } = command.optsWithGlobals<StoreOptions & { readonly all?: true }>();
   if (namespace === undefined) return;
@@ -50,8 +41,6 @@ export async function checkNamespaceOption(command: Command, context: Context): 
   if (!isAll && !storeWide.test(name)) return;
   if (name === "queue list")
     throw usageError("--all reads all namespaces: use --prefix, not --namespace");
-  if (destructive.test(name))
-    throw usageError(`${name} would not be limited to ${namespace}: leave out --namespace`);
   await context.tell(
     `warning: --namespace has no effect on ${name}${isAll ? " --all: use --prefix" : ""}`,
   );
