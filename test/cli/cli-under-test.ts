@@ -10,8 +10,8 @@ export const storeLine = "quorumkv: the store is store.test, from QUORUMKV_URL\n
 
 /** The surroundings of a run of the command. */
 export interface Surroundings {
-  /** Standard input: its chunks. */
-  readonly stdin?: readonly (string | Uint8Array)[];
+  /** Standard input: its chunks. Reading fails at an error. */
+  readonly stdin?: readonly (string | Uint8Array | Error)[];
   /** The streams that are terminals. */
   readonly terminals?: readonly ("stdin" | "stdout" | "stderr")[];
   readonly env?: Readonly<Record<string, string>>;
@@ -66,7 +66,10 @@ export class CliUnderTest {
         isTerminal: terminals.includes("stdin"),
         readLine: async () => chunks.next().value?.toString() ?? null,
         async *[Symbol.asyncIterator]() {
-          for (const chunk of chunks) yield Buffer.from(chunk);
+          for (const chunk of chunks) {
+            if (chunk instanceof Error) throw chunk;
+            yield Buffer.from(chunk);
+          }
         },
       },
       stdout: output("stdout"),

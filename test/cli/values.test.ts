@@ -132,3 +132,56 @@ describe("del", () => {
     });
   });
 });
+
+describe("A value with a JSON content type", () => {
+  const cli = new CliUnderTest();
+
+  test.each([
+    ["application/json", "{items:3}", true],
+    ["Application/LD+JSON; charset=utf-8", "'{}'", true],
+    ["application/json", Buffer.from('\ufeff{"items":3}', "utf16le"), true],
+    ["application/json", Buffer.from('"käse"', "latin1"), true],
+    ["application/json", '\ufeff{"items":3}\r\n', false],
+    ["application/json", "null", false],
+    ["application/x-ndjson", "1\n2\n", false],
+    ["text/plain; was=application/json", "{", false],
+  ])("is stored, with a warning unless it is JSON: %s %j", async (type, value, warns) => {
+    const field = typeof value === "string" ? { value } : { value_b64: value.toString("base64") };
+    const pair = { key: "a", ...field, content_type: type };
+    const put = { op: "put", ...pair };
+    for (const [args, input] of [
+      [["put", "a", "--content-type", type], value],
+      [["txn"], JSON.stringify({ then: [put] })],
+      [["txn"], JSON.stringify({ if: [{ key: "absent", exists: true }], then: [], else: [put] })],
+      [["import"], JSON.stringify([pair])],
+    ] as const) {
+      await cli.output(["put", "a", "old"]);
+      const { code, stderr } = await cli.run(args, { stdin: [input] });
+      expect([args, code, stderr.includes("not JSON")]).toEqual([args, 0, warns]);
+      expect((await cli.run(["get", "a"])).bytes).toEqual(Buffer.from(value));
+    }
+  });
+});
+
+test.each([
+  ["put a", "the first half"],
+  ["txn", '{"then":[{"op":"put","key":"a","value":"new"}]}'],
+  ["import", "key,value\na,the first half"],
+  ["import", '{"key":"a","value":"new"}\n{"key":"b","value":"new"}\n'],
+  ["import", '[{"key":"a","value":"new"}]'],
+  ["import", '{"a":"new"}'],
+  [
+    "import --replace",
+    '{"format":"quorumkv-export","version":1,"namespace":"a","revision":1}\n{"done":true,"count":0,"revision":1}\n',
+  ],
+])("%s stores nothing if its input fails after %j", async (line, start) => {
+  const cli = new CliUnderTest();
+  await cli.output(["put", "a", "old"]);
+  // With the empty lines, the input fails after its format has been recognised.
+  for (const padding of ["", "\n".repeat(20_000)]) {
+    const stdin = [start + padding, new Error("EIO: i/o error")];
+    const { code, stderr } = await cli.run(line.split(" "), { stdin });
+    expect([code, stderr]).toEqual([1, expect.stringContaining("EIO")]);
+    expect(await cli.output(["get", "a"])).toBe("old");
+  }
+});

@@ -60,3 +60,22 @@ test.each([
 ])("a table gets a warning only if its last row is a total: %j", async (table, warnings) => {
   expect(await read(table)).toEqual(warnings);
 });
+
+const [text, bytes] = [btoa("Welcome\n"), btoa("\u0089PNG\0")];
+const listOf = (...values: readonly string[]): string =>
+  JSON.stringify(values.map((value, i) => ({ key: `k${i}`, value })));
+
+test.each([
+  [listOf(text, "", bytes), 2],
+  [listOf(Buffer.from(`a${"€".repeat(400)}`).toString("base64")), 1],
+  [`key,value\na,${text}\n`, 1],
+  [JSON.stringify({ a: text, b: text }), 2],
+  [listOf(text, "plain text"), undefined],
+  [listOf("true", "1234", "test", "deadbeef", "AAAA"), undefined],
+  [listOf(text, bytes, bytes), undefined],
+  [listOf(""), undefined],
+  [JSON.stringify([{ key: "a", value: text, base64: false }]), undefined],
+  [JSON.stringify([{ key: "a", value: text, flags: 0 }]), undefined],
+])("a file gets a warning only if its values are unmarked base64: %#", async (file, count) => {
+  expect(await read(file)).toEqual(count === undefined ? {} : { unmarked_base64: count });
+});

@@ -28,3 +28,11 @@ export function decodeKey(base64: string): string | null {
     return null;
   }
 }
+
+/** True if base64 begins with UTF-8 that has no control characters other than white space. */
+export function encodesText(base64: string): boolean {
+  const joined = joinLines(base64);
+  const start = joined.slice(0, 1024);
+  const text = new TextDecoder().decode(decodeBase64(start), { stream: start !== joined });
+  return !/(?![\t\n\r])\p{Cc}|\ufffd/u.test(text);
+}

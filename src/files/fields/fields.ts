@@ -1,6 +1,7 @@
 import { parseExactJson } from "../../protocol/json/text.ts";
 import { quoteValue } from "../../protocol/json/quote.ts";
 import { readTime, readTtl } from "./expiry.ts";
+import { isBrokenJson, type TypedValue } from "./json-value.ts";
 import { InvalidFile } from "../invalid-file.ts";
 import type { ImportSummary } from "../report/report.ts";
 
@@ -89,6 +90,9 @@ export function toLine(fields: Fields, report: ImportSummary): string {
     ...readExpiry(fields, report),
   };
   report.addKey(key);
+  const statesEncoding = fields.base64 !== undefined || fields.value_b64 !== undefined;
+  report.noteValue(statesEncoding ? null : readText(fields, "value"));
+  if (isBrokenJson(line)) report.noteBrokenJson();
   return JSON.stringify(line);
 }
 
@@ -99,7 +103,7 @@ function readText(fields: Fields, meaning: "key" | "value" | "value_b64"): strin
   throw new InvalidFile(`${fields[meaning]?.name ?? meaning}: must be of type string, ${found}`);
 }
 
-function readValue(fields: Fields): object {
+function readValue(fields: Fields): TypedValue {
   const { value, value_b64: base64 } = fields;
   if (value?.value && base64?.value) {
     throw new InvalidFile(`has both ${value.name} and ${base64.name}: leave one of them empty`);

@@ -1,4 +1,5 @@
 import { quoteValue } from "../../protocol/json/quote.ts";
+import { offerFormat } from "../formats.ts";
 import type { Differences, PartialDump } from "./report.ts";
 
 /** The result of an import. */
@@ -16,6 +17,8 @@ export function describeDifferences({
   spaced = 0,
   shortened = 0,
   zero_expiry: zeroExpiry = 0,
+  invalid_json: invalidJson = 0,
+  unmarked_base64: base64 = 0,
   total_row: totalRow,
   partial,
 }: ImportResult): readonly string[] {
@@ -32,9 +35,16 @@ export function describeDifferences({
     ...(spaced > 0 ? [`keys that begin or end with a space: ${spaced}`] : []),
     ...(shortened > 0 ? [`numbers that a spreadsheet has shortened: ${shortened}`] : []),
     ...(zeroExpiry > 0 ? [`keys with an expiry of 0, which never expire: ${zeroExpiry}`] : []),
+    ...(invalidJson > 0
+      ? [`values with a JSON content type that are not JSON: ${invalidJson}`]
+      : []),
+    ...(base64 > 0 ? [describeBase64(base64)] : []),
     ...(totalRow === undefined ? [] : [describeTotalRow(totalRow)]),
   ];
 }
+
+const describeBase64 = (values: number): string =>
+  `values that look like base64, but count as text: ${values}. To decode them, name their column or field value_b64, or import a JSON list with ${offerFormat("consul")}`;
 
 const describeTotalRow = (key: string): string =>
   `the last row looks like the total of a spreadsheet, but counts as the key ${quoteValue(key)}`;
