@@ -1,3 +1,5 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
 import {
   mkdirSync,
   mkdtempSync,
@@ -7,13 +9,15 @@ import {
   symlinkSync,
   writeFileSync,
 } from "node:fs";
+import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
-import { afterAll, describe, expect, test } from "vitest";
+import { afterAll, describe, expect, onTestFinished, test } from "vitest";
 import { storeHeaders } from "../client/store-response.ts";
 import { onRealStores } from "../edge/store-under-test.ts";
 import { CliUnderTest, storeLine } from "./cli-under-test.ts";
+import { listen } from "./serve.ts";
 
 onRealStores();
 
@@ -65,6 +69,26 @@ describe("An export", () => {
       code: 1,
       stderr: expect.stringContaining("cannot write the file: ENOENT"),
     });
+  });
+
+  test.each([
+    ["SIGINT", "export"],
+    ["SIGTERM", "get a"],
+    ["SIGHUP", "backup download"],
+  ] as const)("leaves only the old file after %s in %s", async (signal, line) => {
+    const own = mkdtempSync(join(folder, "interrupted-"));
+    const file = join(own, "a");
+    writeFileSync(file, "good");
+    const silent = createServer();
+    const url = `http://127.0.0.1:${await listen(silent)}`;
+    const main = join(import.meta.dirname, "../../src/cli/main.ts");
+    const child = spawn(process.execPath, [main, "--url", url, ...line.split(" "), "-o", file]);
+    onTestFinished(() => void child.kill("SIGKILL"));
+    await once(silent, "request");
+    expect(readdirSync(own)).toHaveLength(2);
+    child.kill(signal);
+    expect(await once(child, "exit")).toEqual([null, signal]);
+    expect([readdirSync(own), readFileSync(file, "utf8")]).toEqual([["a"], "good"]);
   });
 
   test("can be of an earlier revision", async () => {
@@ -294,6 +318,28 @@ describe("import", () => {
     const stdin = [[...lines, '{"done":true,"count":2,"revision":1}'].join("\r\n")];
     const { stderr } = await new CliUnderTest().run(["import"], { stdin });
     expect(stderr).toBe(`${storeLine}quorumkv: imported 2 keys\n`);
+  });
+
+  test("names the remedy for values in base64 without a mark", async () => {
+    const cli = new CliUnderTest();
+    const value = btoa("Welcome");
+    const stdin = [JSON.stringify({ key: "a", value }, null, 2).repeat(2)];
+    const { stderr } = await cli.run(["import"], { stdin });
+    expect(stderr).toMatch(/look like base64, but count as text: 2.*--format consul/);
+    expect(await contentOf(cli)).toEqual({ a: value });
+    expect((await cli.run(["import", "--format", "consul"], { stdin })).stderr).not.toMatch(
+      "base64",
+    );
+    expect(await contentOf(cli)).toEqual({ a: "Welcome" });
+  });
+
+  test("says how many keys stay if its input fails", async () => {
+    const rows = Array.from({ length: 10 }, (_, i) => `k${i},${"x".repeat(1e6)}\n`);
+    const stdin = ["key,value\n", ...rows, "cut,the first half", new Error("EIO: i/o error")];
+    const cli = new CliUnderTest();
+    const { code, stderr } = await cli.run(["import"], { stdin });
+    expect([code, stderr]).toEqual([1, expect.stringMatching(/EIO.*8 keys had been imported/)]);
+    expect((await cli.run(["get", "cut"])).code).toBe(3);
   });
 
   test("reports a partial dump", async () => {

@@ -215,9 +215,8 @@ function withPlace(error: unknown, lines: readonly ImportLine[]): unknown {
 
 /** Adds the keys of earlier requests to an error. */
 function withTotal(error: unknown, earlier: number): unknown {
-  if (error instanceof InvalidFile)
-    return new InvalidFile(`${error.message}; ${describeKept(earlier)}`);
-  if (!(error instanceof QuorumKVError)) return error;
+  if (!(error instanceof QuorumKVError))
+    return new InvalidFile(`${(error as Error).message}; ${describeKept(earlier)}`);
   const { code, status, retryable, outcome, details } = error;
   const imported = earlier + (typeof details["imported"] === "number" ? details["imported"] : 0);
   const reason = withoutImportCount(error.message);

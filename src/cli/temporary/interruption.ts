@@ -35,3 +35,26 @@ export async function withInterruption<Result>(
     ignore();
   }
 }
+
+/** Runs something that a signal may end at once. Calls `cleanUp` before the signal takes its usual effect. */
+export async function withCleanUpAtSignal(
+  cleanUp: () => void,
+  run: () => Promise<void>,
+): Promise<void> {
+  const end = (name: NodeJS.Signals): void => {
+    try {
+      cleanUp();
+      ignore();
+      // A shell ends its script only if the signal itself has ended the program.
+      process.kill(process.pid, name);
+    } finally {
+      // The first process of a container survives that signal.
+      process.exit(128 + constants.signals[name]);
+    }
+  };
+  const ignore = (): void => {
+    for (const name of endingSignals) process.off(name, end);
+  };
+  for (const name of endingSignals) process.on(name, end);
+  await run().finally(ignore);
+}

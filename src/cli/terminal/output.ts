@@ -1,9 +1,11 @@
 import type { Command } from "commander";
-import { chmod, open, realpath, rename, rm, stat } from "node:fs/promises";
+import { rmSync } from "node:fs";
+import { chmod, open, realpath, rename, stat } from "node:fs/promises";
 import { exitCodes, Failure } from "../failure.ts";
 import { toAscii } from "../../protocol/json/text.ts";
 import type { Context } from "../context.ts";
 import { escapeLines, type Output } from "../io.ts";
+import { withCleanUpAtSignal } from "../temporary/interruption.ts";
 
 export interface OutputOptions {
   readonly output?: string;
@@ -32,15 +34,16 @@ export async function writeOutput(
   if (existing !== null && !existing.isFile()) return writeFile(path, existing.mode, write);
   const target = existing === null ? path : await realpath(path);
   const part = `${target}.${process.pid}.part`;
-  try {
+  const removePart = (): void => rmSync(part, { force: true });
+  await withCleanUpAtSignal(removePart, async () => {
     await writeFile(part, existing?.mode, write);
     // The umask has limited the mode. Some file systems have no modes.
     if (existing !== null) await chmod(part, existing.mode).catch(() => {});
     await rename(part, target);
-  } catch (error) {
-    await rm(part, { force: true });
+  }).catch((error: unknown) => {
+    removePart();
     throw error;
-  }
+  });
 }
 
 async function writeFile(
