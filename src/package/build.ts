@@ -74,6 +74,8 @@ const inputs = await Promise.all([
     platform: "node",
     splitting: true,
     external: ["miniflare", "esbuild"],
+    // The build for browsers sets `__proto__`, which Deno does not support.
+    alias: { "csv-parse/browser/esm/sync": "csv-parse/sync" },
     // Bundled CommonJS packages load the modules of Node with `require`.
     banner: {
       js: 'const require = process.getBuiltinModule("node:module").createRequire(import.meta.url);',
