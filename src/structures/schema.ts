@@ -123,6 +123,9 @@ export async function encode<Output>(
     );
   const subject = `"${key}"`;
   if (isStream(given)) throw unreadStream(subject);
+  // Such a schema also finds no field in a Map, a Blob or bytes.
+  const { size, byteLength } = Object(given) as Partial<Blob & ArrayBuffer>;
+  const hasHiddenContent = tagOf(given) !== "Object" && Boolean(size ?? byteLength);
   const checking = check(schema, given, copyData);
   const written = validOutput(
     isPending(checking) ? await checking : checking,
@@ -130,10 +133,7 @@ export async function encode<Output>(
     key,
   );
   const text = toJson(subject, written);
-  // Such a schema also finds no field in a Map, a Blob or bytes.
-  const { size, byteLength } = Object(given) as Partial<Blob & ArrayBuffer>;
-  if (text === "{}" && tagOf(given) !== "Object" && (size ?? byteLength))
-    checkPreserved(subject, given, {}, refuse);
+  if (text === "{}" && hasHiddenContent) checkPreserved(subject, given, {}, refuse);
   const reading = check(schema, JSON.parse(text));
   const read = isPending(reading) ? await reading : reading;
   if (read.issues) {

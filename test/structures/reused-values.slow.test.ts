@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { collection, type Schema, transact } from "../../src/structures/collection.ts";
+import { queue } from "../../src/structures/queue.ts";
 import { codeOf, withStore } from "./store.ts";
 
 const names = ["a", "b", "c"];
@@ -67,6 +68,24 @@ test.each(kinds)("A loop can reuse %s", (_, { schema, reuse }) =>
       expect((await each(kv).list()).items).toEqual(names.map((id) => ({ id, value: { to: id } })));
   }),
 );
+
+test("An asynchronous schema accepts a draft that is revoked after the call", () =>
+  withStore(async ({ kv }) => {
+    const schema = later(z.object({ to: z.string() }));
+    const [mails, jobs] = [collection("mails", schema), queue("jobs", schema)(kv)];
+    const withDraft = (write: (draft: object) => Promise<unknown>): Promise<unknown> => {
+      const { proxy, revoke } = Proxy.revocable({ to: "a" }, {});
+      const writing = write(proxy);
+      revoke();
+      return writing;
+    };
+    await withDraft((draft) => mails(kv).put("a", draft));
+    await withDraft((draft) => mails(kv).insert("b", draft));
+    await transact(kv, (tx) => withDraft((draft) => mails(tx).put("c", draft)));
+    await withDraft((draft) => jobs.enqueue(draft));
+    expect((await mails(kv).list()).items).toEqual(names.map((id) => ({ id, value: { to: "a" } })));
+    expect((await jobs.claim())!.data).toEqual({ to: "a" });
+  }));
 
 test("A transaction copies values, metadata and options, and refuses bytes and cycles", () =>
   withStore(async ({ kv }) => {
