@@ -71,9 +71,11 @@ export function toError(
   const origin = redirected ? afterRedirect : address;
   const hint = target
     ? `; it is a redirect to ${withoutCredentials(target)}`
-    : !retryable && !redirected && address.includes("/")
-      ? "; does the URL lack a base path, like /kv?"
-      : "";
+    : retryable || redirected || !address.includes("/")
+      ? ""
+      : ok && problem
+        ? "; does a proxy replace KV-* or Server-Timing?"
+        : "; does the URL lack a base path, like /kv?";
   const message = `the response is not from a quorumkv store: ${status} ${text.slice(0, 200)} (from ${origin})${hint}`;
   // Terminals and logs would interpret control characters.
   return new QuorumKVError(message.replaceAll(/\p{C}/gu, " "), {

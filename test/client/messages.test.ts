@@ -21,6 +21,7 @@ test.each([
   ["http://ann:p@ss@shop.test", 404, "Not found", hint],
   ["http://shop.test?token=secret", 200, "<html>", hint],
   ["http://shop.test", 404, '{"code":"NOT_FOUND"}', hint],
+  ["http://shop.test", 200, '{"namespace":"a"}', "; does a proxy replace KV-* or Server-Timing?"],
   ["http://shop.test", 502, "Bad gateway", ""],
 ])("A foreign response of %s with status %i names the URL", async (url, status, text, advice) => {
   const fetch = async () => new Response(text, { status });
