@@ -1,6 +1,6 @@
 /** The methods of Redis clients that stores of sessions and users need: for connect-redis and Auth.js. */
 import type { QuorumKV } from "../client/index.ts";
-import { refuseRestrictions } from "../client/options.ts";
+import { afterKey, checkObject } from "../client/options.ts";
 import { deleteAll } from "./common/batches.ts";
 import { expireValue, type RedisExpireMode } from "./redis/expire.ts";
 import { parsePattern } from "./redis/pattern.ts";
@@ -61,12 +61,13 @@ export function asRedis(kv: QuorumKV, ...given: [prefix?: string]): RedisClient 
     set: set as RedisClient["set"],
     expire: async (key, seconds, mode) =>
       Number(await expireValue(kv, await userKey(prefix, key), seconds, mode)),
-    del: async (keys) => (await deleteAll(kv, await toKeys([keys].flat()))).filter(Boolean).length,
+    del: async (keys, extra?: unknown) => {
+      checkObject("del of a key or an array of keys", afterKey(keys, extra), []);
+      return (await deleteAll(kv, await toKeys([keys].flat()))).filter(Boolean).length;
+    },
     getDel: async (key) => takeValue(kv, await userKey(prefix, key)),
     scanIterator: async function* (options = {}) {
-      const names = ["MATCH", "COUNT", "TYPE"];
-      refuseRestrictions("scanIterator", options, names);
-      refuseUnknown("scanIterator", options, names);
+      refuseUnknown("scanIterator", options, ["MATCH", "COUNT", "TYPE"]);
       const { MATCH = "*", TYPE = "" } = options;
       if (!["", "string"].includes(TYPE.toLowerCase())) return;
       const pattern = parsePattern(MATCH);

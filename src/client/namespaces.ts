@@ -9,7 +9,7 @@ import {
 import { type CallOptions, deadlineOf } from "./deadline.ts";
 import { hasCode, invalidCall } from "./error.ts";
 import { checkText, toSegment } from "./key-path.ts";
-import { checkOptions } from "./options.ts";
+import { afterKey, checkObject, checkOptions } from "./options.ts";
 import { toSource } from "./quorumkv.ts";
 import { parseJson, toError } from "./response.ts";
 
@@ -106,6 +106,7 @@ export class Namespaces {
    * @throws QuorumKVError `namespace_not_found` if it does not exist.
    */
   async configure(name: string, options: ConfigureOptions): Promise<NamespaceInfo> {
+    checkObject("configure", options, ["history", "placement"]);
     // A store before release 0.5 rejects the field `create`, and so creates nothing either.
     return (await this.#put(name, options, { create: false })).info;
   }
@@ -148,7 +149,7 @@ export class Namespaces {
 
   /** Deletes a namespace with all its data, but not its backups. A missing namespace is no error. */
   async delete(name: string, options: CallOptions = {}): Promise<DeleteNamespaceResult> {
-    checkOptions(this.#connection, "Namespaces.delete", options);
+    checkOptions(this.#connection, "Namespaces.delete", afterKey(name, options));
     const { timeout, signal } = options;
     try {
       await this.#connection.send({

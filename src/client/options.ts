@@ -64,7 +64,7 @@ const entryNames = ` value revision createRevision version ${attributes}`;
 const foreignNames: readonly (readonly [RegExp, string, string])[] = [
   [/^(.x|expires?)at$/, "expires", ", as Unix time in seconds"],
   [/^([ep]x$|expir|maxage|ttl.)/, "ttl", ', in seconds or with a unit like "500ms"'],
-  [/^nx|new$|notexist/, "ifRevision", ": 0"],
+  [/^nx|(?<!re)new$|notexist/, "ifRevision", ": 0"],
   [/^xx/, "ifUnchanged", ""],
   [/^since|rev(ision)?$/, "from", ""],
 ];
@@ -81,7 +81,7 @@ const restrictions: readonly (readonly [RegExp, RegExp])[] = [
   [/deletePrefix|Namespaces|watch|^list of|clear/, rangeName],
   [
     /^(delete$|deletePrefix|txn\(\)\.check)/,
-    /^(start$|end$|limit$|value|version|revision|createrevision)/,
+    /^((start|end|limit|value)$|version|revision|createrevision)/,
   ],
   [/^(put|delete|increment|touch|txn|txn\(\)\.commit)$/, /^idempotencykey$/],
   [/increment/, /^((min|max)(imum|value)?|limit)$/],
@@ -91,8 +91,26 @@ const restrictions: readonly (readonly [RegExp, RegExp])[] = [
   [/^asKVNamespace/, /^conflicts$/],
 ];
 
-/** The methods that apply to many keys unless their options narrow them. */
-const selectingMethod = /^(list|keys|entries|count|watch|deletePrefix|Namespaces|scanIterator)/;
+/** True for an object, and for the result of `condition && options`. The content of an array or a date is not in named fields. */
+export const isOptions = (given: unknown): boolean =>
+  !given ||
+  (typeof given === "object" && !/Array|Date|Map|Set|Promise|RegExp|URL/.test(typeOf(given)));
+
+/** Drops what `map` and `forEach` pass after a key: its index, or the key again for a Set. */
+export const afterKey = (key: unknown, given: unknown): unknown =>
+  typeof given === "number" || given === key ? undefined : given;
+
+/** @throws QuorumKVError for an argument such as `300` in `put(key, value, 300)`, which would have no effect. */
+export function checkObject(method: string, options: unknown, names: readonly string[]): void {
+  // `keys.map(get)` passes an index, and `promise.then(release)` passes anything.
+  const isCallback = typeof options === "number" && /get|entry|has|lock|Prefix/.test(method);
+  const isDefault = method === "update" && options === "text";
+  if (isOptions(options) || isCallback || isDefault || /^re[lv]|commit/.test(method)) return;
+  throw invalidCall(
+    "bad_parameter",
+    `${method} takes ${names[0] ? `an object with the options { ${names.join(", ")} }` : "no options"}, not the type ${typeOf(options)}`,
+  );
+}
 
 /**
  * Also for the methods of adapters.
@@ -105,14 +123,7 @@ export function refuseRestrictions(
   options: unknown,
   names: readonly string[],
 ): void {
-  // `map` and `forEach` pass an index after the key.
-  const isIndex = typeof options === "number" && method.includes("delete");
-  if (selectingMethod.test(method) && options && !isIndex && typeOf(options) !== "Object") {
-    throw invalidCall(
-      "bad_parameter",
-      `${method} takes an object with the options { ${names.join(", ")} }, not the type ${typeOf(options)}`,
-    );
-  }
+  checkObject(method, options, names);
   const given = toObject(options);
   // In a listed key or an event that serves as the attributes of a copy, the revision is no condition.
   const isCopy = !/^delete(Prefix)?$|watch/.test(method) && ("size" in given || "version" in given);
@@ -178,6 +189,9 @@ export function checkOptions(
   refuseRestrictions(method, options, names);
   for (const [name, value] of Object.entries(given) as [string, unknown][]) {
     let message = "";
+    // A query would turn `[]` into the empty prefix, and other objects into a prefix of no key.
+    if (name === "prefix" && typeof value === "object" && /^$|,|^\[object/.test(value as never))
+      throw invalidCall("bad_parameter", `the prefix must be text, not the type ${typeOf(value)}`);
     if (!names.includes(name) && (value ?? null) !== null) {
       message = describeUnknown(method, name, advise(name, names));
     } else if (

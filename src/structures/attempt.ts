@@ -15,6 +15,7 @@ import {
   type Transaction,
   type TransactionPutOptions,
 } from "../client/index.ts";
+import { afterKey, refuseRestrictions } from "../client/options.ts";
 import { ignore } from "../client/time.ts";
 import { maxSteps } from "./batches.ts";
 import { type GroupCommit, sendCommits } from "./commit.ts";
@@ -302,11 +303,13 @@ export class Attempt implements Tx {
   }
 
   delete(key: string, unexpected?: unknown): void {
-    // The index that `forEach` passes has no values.
-    if (Object.values(unexpected ?? {}).length > 0)
+    try {
+      refuseRestrictions("delete", afterKey(key, unexpected), []);
+    } catch {
       throw badParameter(
         "tx.delete takes one key and no options: for a condition, read the key with tx.get first",
       );
+    }
     this.#write(key, null, (txn) => txn.delete(key));
   }
 

@@ -1,5 +1,6 @@
 /** Checks the options of collections, queues and transactions, and applies `timeout` and `signal` to a call. */
 import { type CallOptions, type QuorumKV, QuorumKVError } from "../client/index.ts";
+import { isOptions } from "../client/options.ts";
 import { toMs } from "../client/time.ts";
 import { tagOf } from "./kinds.ts";
 import { warnOnce } from "./warnings.ts";
@@ -15,11 +16,15 @@ export const badParameter = (message: string): QuorumKVError =>
 
 /** A number or a function has no fields, and so would count as no options. Accepts the result of `condition && options`. */
 export function checkObject(what: string, given: unknown, fields: string): void {
-  if (!given || tagOf(given) === "Object") return;
+  if (isOptions(given)) return;
   throw badParameter(
     `${what} must be an object like { ${fields} }, not of the type ${tagOf(given)}`,
   );
 }
+
+/** Drops the index that `map` and `forEach` pass to a method with one argument. */
+export const withoutIndex = (options: CallOptions): CallOptions =>
+  typeof options === "number" ? {} : options;
 
 /** @throws QuorumKVError for an unknown option: a misspelled `ttl` must not store a record for ever. */
 export function checkNames(method: string, options: object, names: readonly string[]): void {

@@ -1,5 +1,8 @@
-/** Metadata with numbers that JavaScript rounds. */
-import { expect, test } from "vitest";
+/** Metadata with numbers that JavaScript rounds, and with content that JSON lacks. */
+import { expect, onTestFinished, test, vi } from "vitest";
+import { asUpstash } from "../../src/adapters/redis.ts";
+import quorumkvDriver from "../../src/adapters/unstorage.ts";
+import { asKVNamespace } from "../../src/adapters/workers-kv.ts";
 import { onRealStores } from "../edge/store-under-test.ts";
 import { ClientUnderTest } from "./client-under-test.ts";
 
@@ -51,13 +54,35 @@ test("The metadata decides what is stored if it has been changed", async () => {
   }
 });
 
-test.each([{ metadataJson: "{" }, { metadata: 1n }, { metadata: () => 1 }])(
-  "Metadata must be JSON: %o",
-  async (options) => {
-    const { kv, requests } = new ClientUnderTest();
-    const error = { code: "bad_metadata", outcome: "not_applied" };
-    await expect(kv.put("a", "1", options)).rejects.toMatchObject(error);
-    expect(() => kv.txn().put("a", "1", options)).toThrow("metadata must be JSON");
-    expect(requests).toEqual([]);
-  },
-);
+const emptied = [new Map([[1, 2]]), new Set([1]), new ArrayBuffer(1), Promise.resolve(1)];
+
+test.each([
+  { metadataJson: "{" },
+  { metadata: 1n },
+  { metadata: () => 1 },
+  { metadata: new Uint8Array(1) },
+  ...emptied.map((part) => ({ metadata: { part } })),
+])("Metadata must be JSON: %o", async (options) => {
+  const { kv, requests } = new ClientUnderTest();
+  const error = { code: "bad_metadata", outcome: "not_applied" };
+  await expect(kv.put("a", "1", options)).rejects.toMatchObject(error);
+  expect(() => kv.txn().put("a", "1", options)).toThrow("metadata must be JSON");
+  expect(requests).toEqual([]);
+});
+
+test("Adapters store what their originals store, and warn of the loss", async () => {
+  const warn = vi.spyOn(console, "warn").mockReturnValue();
+  onTestFinished(() => warn.mockRestore());
+  const { kv } = new ClientUnderTest();
+  const data = { at: new Date(0), part: new Map([[1, 2]]) };
+  await asKVNamespace(kv).put("a", "", { metadata: data });
+  await quorumkvDriver({ client: kv }).setItem("b", "", { metadata: data });
+  await asUpstash(kv).set("c", data);
+  const stored = [(await kv.entry("a"))!.metadata, (await kv.entry("b"))!.metadata];
+  for (const each of [...stored, await kv.get("c", "json")])
+    expect(each).toEqual({ at: data.at.toJSON(), part: {} });
+  expect(warn.mock.calls).toEqual([
+    [expect.stringMatching(/metadata loses .* not a Map/)],
+    [expect.stringMatching(/Upstash loses .* not a Map/)],
+  ]);
+});

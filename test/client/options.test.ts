@@ -143,3 +143,13 @@ test("The option `fetch` is not called as a method, which the `fetch` of browser
   await new QuorumKV("http://shop.test", { fetch }).delete("a");
   expect(receivers).toEqual([undefined]);
 });
+
+test.each([" ", "\n", "\r\n"])("%j around a URL or a token is ignored", async (space) => {
+  for (const path of ["", "/"]) {
+    const url = `${space}http://store.test${path}${space}`;
+    const { kv, requests } = new ClientUnderTest({ url, token: `${space}secret${space}` });
+    await kv.put("a", "1");
+    expect(requests[0]!.url).toMatch(/^http:\/\/store\.test\/v1\/ns\//);
+    expect(requests[0]!.headers.get("Authorization")).toBe("Bearer secret");
+  }
+});

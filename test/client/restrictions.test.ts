@@ -1,8 +1,12 @@
 /** An argument that narrows a call takes effect, or the call fails. The calls are those of JavaScript, without types. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { asRedis } from "../../src/adapters/redis.ts";
+import KeyvQuorumKV from "../../src/adapters/keyv.ts";
+import { QuorumKVEvents } from "../../src/adapters/mcp.ts";
+import { asMemcached, QuorumKVLimits, rateLimitBinding } from "../../src/adapters/rate-limit.ts";
+import { asRedis, asUpstash } from "../../src/adapters/redis.ts";
 import quorumkvDriver from "../../src/adapters/unstorage.ts";
 import { asKVNamespace } from "../../src/adapters/workers-kv.ts";
+import { QuorumKV } from "../../src/client/index.ts";
 import { Namespaces } from "../../src/client/namespaces.ts";
 import { onRealStores } from "../edge/store-under-test.ts";
 import { ClientUnderTest } from "./client-under-test.ts";
@@ -58,7 +62,7 @@ test.each<[string, (kv: any, given: any, client: ClientUnderTest) => unknown, un
   ["txn().put", (kv, given) => kv.txn().put("a", "1", given), allConditions],
   ["txn().delete", (kv, given) => kv.txn().delete("a", given), allConditions],
   ["txn().deletePrefix", (kv, given) => kv.txn().deletePrefix("a", given), ranges],
-  ["txn().check", (kv, given) => kv.txn().check(given, given), [{ key: "a", exists: true }]],
+  ["txn().check", (kv, given) => kv.txn().check(given, { ...given }), [{ key: "a", exists: true }]],
   [
     "txn().commit",
     (kv, given) => kv.txn().delete("a").commit(given),
@@ -123,6 +127,109 @@ test("Arguments that restrict nothing are accepted", async () => {
   ["c", "d"].forEach(txn.delete.bind(txn));
   await txn.commit();
   expect(await kv.count()).toBe(0);
+});
+
+const texts = ["b", true, ["b"], new Date(), () => {}];
+const scalars = [300, ...texts];
+const fetch = async (): Promise<Response> => new Response(null, { status: 400 });
+
+test.each<[string, (kv: any, given: any) => unknown, unknown[]]>([
+  ["put", (kv, given) => kv.put("a", "1", given), scalars],
+  ["put of JSON", (kv, given) => kv.put("a", {}, given), scalars],
+  ["delete", (kv, given) => kv.delete("a", given), scalars],
+  ["update", (kv, given) => kv.update("a", () => "1", given), ["json", ...scalars]],
+  ["increment", (kv, given) => kv.increment("a", 1, given), scalars],
+  ["touch", (kv, given) => kv.touch("a", given), scalars],
+  ["lease", (kv, given) => kv.lease(given), scalars],
+  ["lock", (kv, given) => kv.lock("a", given), texts],
+  ["has", (kv, given) => kv.has("a", given), texts],
+  ["txn", (kv, given) => kv.txn(given), scalars],
+  ["txn().put", (kv, given) => kv.txn().put("a", "1", given), scalars],
+  ["txn().delete", (kv, given) => kv.txn().delete("a", given), texts],
+  ["QuorumKV", (_, given) => new QuorumKV("http://store.test", given), scalars],
+  ["Namespaces", (_, given) => new Namespaces("http://store.test", given), scalars],
+  [
+    "configure",
+    (_, given) => new Namespaces("http://store.test", { fetch }).configure("a", given),
+    scalars,
+  ],
+  ["asKVNamespace", (kv, given) => asKVNamespace(kv, given), texts],
+  ["put of Workers KV", (kv, given) => namespace(kv).put("a", "1", given), scalars],
+  ["delete of Workers KV", (kv, given) => namespace(kv).delete("a", given), texts],
+  ["the driver", (_, given) => quorumkvDriver(given), scalars],
+  ["setItem", (kv, given) => driver(kv).setItem("a", "1", given), scalars],
+  ["setItems", (kv, given) => driver(kv).setItems([{ key: "a", value: "1" }], given), scalars],
+  ["removeItem", (kv, given) => driver(kv).removeItem("a", given), texts],
+  ["KeyvQuorumKV", (_, given) => new KeyvQuorumKV(given), scalars],
+  ["set of Redis", (kv, given) => asRedis(kv).set("a", "1", given), scalars],
+  ["del of Redis", (kv, given) => (asRedis(kv) as any).del("a", given), texts],
+  ["asUpstash", (kv, given) => asUpstash(kv, "", given), scalars],
+  ["set of Upstash", (kv, given) => asUpstash(kv).set("a", "1", given), scalars],
+  ["QuorumKVEvents", (kv, given) => new QuorumKVEvents(kv, given), scalars],
+  ["QuorumKVLimits", (kv, given) => new QuorumKVLimits(kv, "a/", given), scalars],
+  ["asMemcached", (kv, given) => asMemcached(kv, "a/", given), scalars],
+  ["limit", (kv, given) => rateLimitBinding(kv, { limit: 1, period: 1 }).limit(given), scalars],
+])("%s refuses options that are no object, before any request", async (_, call, cases) => {
+  const { kv, requests } = new ClientUnderTest();
+  for (const given of cases)
+    await expect(async () => call(kv, given), String(given)).rejects.toThrow(/ takes .*, not /);
+  expect(requests).toEqual([]);
+});
+
+test("Methods that take one key can be the callbacks of arrays and sets", async () => {
+  const { kv } = new ClientUnderTest({ warn: () => {} }) as { kv: any };
+  const keys = ["a", "b"];
+  const inTxn = (method: string) => (key: string, extra: unknown) =>
+    kv.txn()[method](key, extra).commit();
+  const deletions = [
+    [kv, kv].map(asKVNamespace as (client: unknown) => any)[1].delete,
+    driver(kv).removeItem,
+    (asRedis(kv) as any).del,
+    inTxn("delete"),
+    inTxn("deletePrefix"),
+  ];
+  for (const remove of deletions)
+    for (const all of [keys, new Set(keys)]) {
+      for (const key of keys) await kv.put(key, "1");
+      const calls: unknown[] = [];
+      all.forEach((...given: unknown[]) => calls.push(remove(...given)));
+      await Promise.all(calls);
+      expect(await kv.count()).toBe(0);
+    }
+  for (const method of ["get", "getWithMetadata", "entry", "has", "deletePrefix"])
+    await Promise.all(keys.map(kv[method].bind(kv)));
+  const txn = kv.txn();
+  new Set([{ key: "a", exists: false }]).forEach(txn.check.bind(txn));
+  expect((await txn.put("a", "1").commit("done")).succeeded).toBe(true);
+  await (await kv.lease()).revoke("SIGINT");
+});
+
+test("A condition that is false stands for no options", async () => {
+  const { kv } = new ClientUnderTest({ warn: () => {} }) as { kv: any };
+  for (const none of [false, 0, ""])
+    for (const client of [kv, namespace(kv)]) {
+      await client.put("a", "1", none);
+      await client.delete("a", none);
+    }
+  await kv.update("a", () => "2", "text");
+  expect(await kv.get("a")).toBe("2");
+});
+
+test("Options that only resemble a restriction are accepted", async () => {
+  const { kv } = new ClientUnderTest({ warn: () => {} }) as { kv: any };
+  await kv.put("a", "1", { renew: true, autoRenew: true });
+  await expect(kv.put("a", "2", { createNew: true })).rejects.toThrow("use ifRevision: 0");
+  await expect(kv.delete("a", { value: "2" })).rejects.toThrow("has no option");
+  expect((await kv.delete("a", { valueEncoding: "json" })).deleted).toBe(true);
+});
+
+test("A prefix without a text of its own is refused", async () => {
+  const { kv } = new ClientUnderTest() as { kv: any };
+  for (const key of ["42", "5"]) await kv.put(key, "1");
+  for (const prefix of [[], ["a", "b"], {}, Promise.resolve("a")])
+    for (const method of ["list", "count", "keys", "entries", "watch"])
+      await expect(async () => kv[method]({ prefix })).rejects.toThrow("prefix must be text");
+  for (const prefix of [4, ["4"]]) expect(await kv.count({ prefix })).toBe(1);
 });
 
 test("An empty pattern matches only the empty key", async () => {

@@ -79,7 +79,6 @@ test("An argument in the place of the options is refused", () =>
       (given) => notes(kv).watch(given),
       (given) => notes(kv).rewrite(given),
       (given) => notes(kv).put("a", {}, given),
-      (given) => notes(kv).delete("a", given),
       (given) => jobs(kv).enqueue({}, given),
       (given) => jobs(kv).drain(handler, given),
       (given) => jobs(kv).retryAll(given),
@@ -88,12 +87,37 @@ test("An argument in the place of the options is refused", () =>
     for (const given of [5, true, "a", [], handler, new Date(), new URLSearchParams("limit=1")])
       for (const call of calls)
         await expect(async () => call(given as never)).rejects.toThrow("must be an object");
+    for (const given of [true, "b", [], handler, new Date()])
+      await expect(notes(kv).delete("a", given as never)).rejects.toThrow("must be an object");
     expect(() => collection("a", Note, { unique: handler as never })).toThrow("must be an object");
     const remove = (tx: { delete(key: string, options: object): void }) =>
       tx.delete("a", { ifRevision: 1 });
     await expect(transact(kv, remove)).rejects.toThrow("no options");
+    const removeTwo = (tx: { delete(...keys: string[]): void }) => tx.delete("a", "b");
+    await expect(transact(kv, removeTwo)).rejects.toThrow("takes one key");
     expect(store.requests).toEqual([]);
     for (const none of [null, false]) expect(await notes(kv).count(none as never)).toBe(0);
+  }));
+
+test("Methods that take one argument can be callbacks, which get an index", () =>
+  withStore(async ({ kv }) => {
+    const map = (list: readonly unknown[], target: any, method: string): Promise<any[]> =>
+      Promise.all(list.map(target[method].bind(target)));
+    const ids = ["a", "b"];
+    for (const id of ids) await notes(kv).put(id, { text: id });
+    expect(await map(ids, notes(kv), "get")).toEqual([{ text: "a" }, { text: "b" }]);
+    expect(await map([ids, ids], notes(kv), "getMany")).toHaveLength(2);
+    expect(await map(ids, notes(kv), "delete")).toEqual([true, true]);
+    const enqueued = await map([{}, {}], jobs(kv), "enqueue");
+    expect(await map(enqueued, jobs(kv), "retry")).toEqual([false, false]);
+    expect(await map(enqueued, jobs(kv), "cancel")).toEqual([true, true]);
+
+    for (const id of [...ids, "c"]) await kv.put(id, "1");
+    await transact(kv, (tx: any) => {
+      new Set(ids).forEach(tx.delete.bind(tx));
+      tx.delete("c", { timeout: 5 });
+    });
+    expect(await kv.count({ end: "d" })).toBe(0);
   }));
 
 test("A timeout that looks like milliseconds causes one warning", () =>

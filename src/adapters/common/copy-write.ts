@@ -3,7 +3,8 @@
  * passed on as it is, so that the client reports it.
  */
 import type { PutOptions, ValueBody } from "../../client/index.ts";
-import { dataToJson, isBytes, isStream, refuseStream, toBytes } from "../../client/value.ts";
+import { dataToJson, isBytes, isStream, toBytes } from "../../client/value.ts";
+import { toLossyJson } from "./ignored-options.ts";
 
 /** Returns arguments for `put` that store what these would store now. A stream cannot be copied. */
 export function copyWrite<Value>(
@@ -23,7 +24,7 @@ export function copyWrite<Value>(
 }
 
 export function copyOptions<Options extends PutOptions>(options: Options): Options {
-  const metadataJson = toJson(options.metadata, (data) => JSON.stringify(data, refuseStream));
+  const metadataJson = toJson(options.metadata, (data) => toLossyJson("the metadata", data));
   return { ...options, ...(metadataJson && { metadata: undefined, metadataJson }) };
 }
 

@@ -1,5 +1,6 @@
 /** The command SET of Redis, with its options. */
 import type { QuorumKV } from "../../client/index.ts";
+import { checkObject } from "../../client/options.ts";
 import { isBytes, isStream, refuseStream, toBytes } from "../../client/value.ts";
 import { copyWrite } from "../common/copy-write.ts";
 import { type Expiry, expiryAfter, expiryAt } from "../common/expiry.ts";
@@ -121,8 +122,9 @@ function toCondition({ condition, matchValue, NX, XX }: RedisSetOptions): Condit
   return (old) => (old === match) === (type === "IFEQ");
 }
 
-/** @throws TypeError for options that would have no effect. */
+/** @throws TypeError for options that would have no effect, and QuorumKVError for options that are no object. */
 export function refuseUnknown(method: string, options: object, known: readonly string[]): void {
+  checkObject(method, options, known);
   const given = Object.entries(options).filter(([, value]) => value !== undefined);
   const unknown = given.map(([name]) => name).filter((name) => !known.includes(name));
   if (unknown.length === 0) return;

@@ -1,11 +1,13 @@
 /** Converts between the values and options of `@upstash/redis` and those of `redis`. */
-import { refuseStream } from "../../client/value.ts";
+import { checkObject } from "../../client/options.ts";
+import { toLossyJson } from "../common/ignored-options.ts";
 import { type RedisSetOptions, refuseUnknown } from "./set.ts";
 
 const optionNames = ["ex", "px", "exat", "pxat", "keepTtl", "nx", "xx", "get"];
 
 /** Options that are `null` or `false` count as missing. */
 export function toRedisOptions(options: object): RedisSetOptions {
+  checkObject("set", options, optionNames);
   const given = Object.entries(options).filter(([, value]) => (value ?? false) !== false);
   const spelled = given.map(([name, value]): [string, unknown] => [
     optionNames.find((known) => known.toLowerCase() === name.toLowerCase()) ?? name,
@@ -16,7 +18,7 @@ export function toRedisOptions(options: object): RedisSetOptions {
 }
 
 export const toUpstashText = (value: unknown): string =>
-  typeof value === "string" ? value : JSON.stringify(value, refuseStream);
+  typeof value === "string" ? value : toLossyJson("a value of asUpstash", value);
 
 /** Returns JSON as data, and any other text as it is. */
 export function fromUpstashText(text: string): unknown {

@@ -2,6 +2,7 @@
 import type { ListOptions, PutOptions } from "../../client/index.ts";
 import { refuseRestrictions } from "../../client/options.ts";
 import type { GetOptions } from "./conflicts.ts";
+import { copyOptions } from "../common/copy-write.ts";
 import { isEndless, isEndlessAt, toSeconds } from "../common/expiry.ts";
 import { warnOfIgnored } from "../common/ignored-options.ts";
 
@@ -41,14 +42,14 @@ export function toGetOptions(options?: GetOptions | null): GetOptions {
 
 export function toPutOptions(options: PutOptions): PutOptions {
   // The driver of unstorage converts its `ttl` to `expirationTtl`, and passes both.
-  const given = "expirationTtl" in options ? { ...options, ttl: undefined } : options;
+  const given = "expirationTtl" in Object(options) ? { ...options, ttl: undefined } : options;
   checkOptions("put of asKVNamespace", given, ["expirationTtl", "expiration", "metadata"]);
-  const { metadata } = options;
+  const metadata = copyOptions({ metadata: options.metadata });
   const ttl = toTime(options.expirationTtl);
   const expires = toTime(options.expiration);
   // With both, Workers KV ignores `expiration`.
-  if (ttl !== undefined) return isEndless(ttl) ? { metadata } : { metadata, ttl };
-  return expires === undefined || isEndlessAt(expires) ? { metadata } : { metadata, expires };
+  if (ttl !== undefined) return isEndless(ttl) ? metadata : { ...metadata, ttl };
+  return expires === undefined || isEndlessAt(expires) ? metadata : { ...metadata, expires };
 }
 
 function toTime(given: unknown): number | undefined {

@@ -13,6 +13,7 @@ import {
   type Duration,
   type Limits,
   limitsOf,
+  withoutIndex,
 } from "../options.ts";
 import { decode, withUnknownFields } from "../schema.ts";
 import { asWrite, clientOf, runAttempts } from "../transact.ts";
@@ -48,7 +49,7 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
 
   /** @throws QuorumKVError `invalid_record` if the stored value does not match the schema. */
   async get(id: string, options: CallOptions = {}): Promise<Value | null> {
-    return (await this.#track(this.#get([id], this.#limits("get", options))))[0]!;
+    return (await this.#track(this.#get([id], this.#limits("get", withoutIndex(options)))))[0]!;
   }
 
   /** Returns the records by id, with null for a missing one. */
@@ -58,7 +59,9 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
   ): Promise<Map<string, Value | null>> {
     if (!Array.isArray(ids)) throw badParameter("getMany needs an array of ids");
     const copied: readonly string[] = [...ids];
-    const values = await this.#track(this.#get(copied, this.#limits("getMany", options)));
+    const values = await this.#track(
+      this.#get(copied, this.#limits("getMany", withoutIndex(options))),
+    );
     return new Map(copied.map((id, i) => [id, values[i]!]));
   }
 
@@ -233,7 +236,7 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
   }
 
   async #delete(id: string, options: CallOptions): Promise<boolean> {
-    return runAttempts(this.#store, this.#limits("delete", options), (tx) =>
+    return runAttempts(this.#store, this.#limits("delete", withoutIndex(options)), (tx) =>
       tx.inTurn(() => deleteRecord(tx, this.#layout, id)),
     );
   }

@@ -13,6 +13,7 @@ import {
   type Duration,
   limitsOf,
   warnOfUnit,
+  withoutIndex,
 } from "../options.ts";
 import { anyJson, encode, type Schema } from "../schema.ts";
 import { asWrite, clientOf, runAttempts } from "../transact.ts";
@@ -82,8 +83,11 @@ export class Queue<Input, Data> {
    *
    * @param options `timeout` limits this call. The time that the job may run is the `timeout` of the queue.
    */
-  enqueue(data: Input, options: EnqueueOptions = {}): Promise<string | null> {
-    return asWrite(this.#store, this.#enqueue(data, options));
+  enqueue(data: Input, options?: EnqueueOptions): Promise<string | null>;
+  enqueue(data: Input, options: EnqueueOptions = {}, list?: unknown): Promise<string | null> {
+    // Only the third argument tells the index of `map` from a delay, as in `enqueue(job, 60)`.
+    const given = Array.isArray(list) ? withoutIndex(options) : options;
+    return asWrite(this.#store, this.#enqueue(data, given));
   }
 
   async #enqueue(data: Input, options: EnqueueOptions): Promise<string | null> {
@@ -169,7 +173,10 @@ export class Queue<Input, Data> {
   /** Deletes a waiting or running job, whose writes then never commit. Returns false if there is no such job. */
   async cancel(id: string, options: CallOptions = {}): Promise<boolean> {
     this.#checkClient("cancel");
-    const receipt = await this.#jobs.cancel(id, limitsOf(this.#jobs.kv, "cancel", options));
+    const receipt = await this.#jobs.cancel(
+      id,
+      limitsOf(this.#jobs.kv, "cancel", withoutIndex(options)),
+    );
     if (receipt) findRunning(receipt)?.noteCancelled();
     return receipt !== null;
   }
@@ -185,7 +192,7 @@ export class Queue<Input, Data> {
 
   /** Enqueues a dead letter again, with its id and all attempts. Returns false if there is no such letter. */
   async retry(id: string, options: CallOptions = {}): Promise<boolean> {
-    return this.#admin("retry", options).retry(id);
+    return this.#admin("retry", withoutIndex(options)).retry(id);
   }
 
   /** Retries all dead letters, and returns their number. */
