@@ -1,4 +1,5 @@
-import type { ClientCommand } from "../../kv/command.ts";
+import type { ClientCommand, TransactionOperation } from "../../kv/command.ts";
+import { type Condition, isConditionMet } from "../../kv/condition.ts";
 import type { ReadRequest } from "../../protocol/client.ts";
 import type { RetryFields } from "../request/retry.ts";
 
@@ -38,3 +39,35 @@ export function isWrite(draft: RequestDraft): draft is WriteDraft {
 /** True if the client has sent a write before: only then it sends a floor. */
 export const isClientRetry = (draft: RequestDraft): boolean =>
   isWrite(draft) && draft.floor !== undefined;
+
+/** False if a write would store nothing in an empty namespace, and so needs no group. */
+export function mayStore(draft: WriteDraft): boolean {
+  if (draft.idempotency !== undefined) return true;
+  switch (draft.type) {
+    case "put":
+      return holdsIfEmpty(draft) && addsKey(draft);
+    case "transaction":
+      return (draft.if.every(holdsIfEmpty) ? draft.then : draft.else).some(addsKey);
+    case "retain":
+      return draft.keepMs !== null;
+    case "delete":
+    case "deleteRange":
+    case "keepAlive":
+    case "revoke":
+    case "renewLock":
+    case "releaseLock":
+    case "unlock":
+      return false;
+    default:
+      return true;
+  }
+}
+
+const holdsIfEmpty = ({ condition }: { readonly condition?: Condition }): boolean =>
+  condition === undefined || isConditionMet(condition, null);
+
+/** An empty namespace has no lease. */
+const addsKey = (operation: TransactionOperation): boolean =>
+  operation.type === "put"
+    ? operation.expiry?.type !== "lease"
+    : operation.type === "increment" || operation.type === "limitedIncrement";

@@ -2,9 +2,9 @@
 import { describe, expect, test } from "vitest";
 import { QuorumKV } from "../../../src/client/index.ts";
 import type { ClientBatchResult } from "../../../src/protocol/client.ts";
-import { replicas } from "../../world/in-world.ts";
+import { inWorld, replicas } from "../../world/in-world.ts";
 import type { ObservedCall } from "../../world/network.ts";
-import type { GeographySimulation as World } from "../../world/world.ts";
+import type { GeographySimulation as World, WorldRequest } from "../../world/world.ts";
 import { sendBatch } from "../../world/fill-window.ts";
 import { Deployment } from "../deployments/releases.ts";
 import {
@@ -167,3 +167,75 @@ test.for([
     expect(status).toBe(200);
   }),
 );
+
+test("[O5] A write just after a deletion succeeds although its wrong guess is still open", () =>
+  inWorld({}, async (world) => {
+    await world.succeed("enam", "POST", "/cluster/leader", { body: '{"replica":"3"}' });
+    await world.succeed("weur", "DELETE", "?confirm=shop");
+    const link = { from: "apac", to: "enam", callers: "edges" } as const;
+    const slow = world.degrade({ ...link, kind: "latency", degree: 1000 });
+    world.agenda.after(200, () => world.recover(slow));
+    // The value is too large for copies, and the clock puts the time floor before the deletion.
+    const init = { body: "x".repeat(70_000), clockLeadMs: -900 };
+    const { status, text } = await world.ask("apac", "PUT", "/keys/b", init);
+    expect(status, text).toBe(201);
+  }));
+
+describe("[O6] a write that stores nothing in an empty namespace", () => {
+  const txn = (body: object): WorldRequest => ({ body: JSON.stringify(body) });
+  const put = { op: "put", key: "a", value: "1" };
+  const writes: [string, string, number, WorldRequest?][] = [
+    ["DELETE", "/keys/a", 204],
+    ["DELETE", "/keys?prefix=a", 200],
+    ["DELETE", "/history", 200],
+    ["DELETE", "/leases/1", 404],
+    ["PUT", "/leases/1", 404],
+    ["PUT", "/keys/a?lease=1", 404, { body: "1" }],
+    ["PUT", "/keys/a", 412, { body: "1", headers: { "If-Match": "*" } }],
+    ["POST", "/txn", 200, txn({ then: [{ op: "delete", key: "a" }] })],
+    ["POST", "/txn", 412, txn({ if: [{ key: "a", exists: true }], then: [put] })],
+  ];
+
+  /** Sends a write from a new isolate to a missing namespace, and expects that it stays missing. */
+  const expectNoCreation = (
+    vars: Record<string, string>,
+    disturb: (world: World) => unknown,
+    [method, path, status, init]: (typeof writes)[number],
+  ): Promise<void> =>
+    withOldNamespace({ vars: { SLEEP_AFTER_MS: "1000", ...vars } }, async (world) => {
+      // This creates the objects, but no group.
+      await world.ask("enam", "GET", "/v1/ns/missing/keys/a");
+      await world.pause(300_000);
+      disturb(world);
+      world.agenda.after(300, () => world.mend());
+      const response = await world.ask("apac", method, `/v1/ns/missing${path}`, init);
+      await world.pause(10_000);
+      expect(response.status, response.text).toBe(status);
+      expect((await world.ask("enam", "GET", "/v1/ns/missing")).status).toBe(404);
+    });
+
+  test.for(writes)("does not create it after a failed call: %s %s %i", (write) =>
+    expectNoCreation({}, (world) => world.links.set("apac missing/1", "error"), write),
+  );
+
+  test("does not create it if replica 1 starts slowly", () =>
+    expectNoCreation(
+      {},
+      (world) => (world.replica("1", "missing").coldStartMs = 2000),
+      writes[0]!,
+    ));
+
+  test.for<(typeof writes)[number]>([
+    ["PUT", "/keys/a", 201, { body: "1", headers: { "If-None-Match": "*" } }],
+    ["POST", "/txn", 200, txn({ then: [{ op: "delete", key: "b" }, put] })],
+    ["POST", "/txn", 200, txn({ if: [{ key: "a", exists: true }], then: [], else: [put] })],
+    ["POST", "/leases?ttl=60", 200],
+    ["DELETE", "/keys/a", 204, { headers: { "Idempotency-Key": "mine" } }],
+  ])("is the only one without a guess: %s %s (%#)", ([method, path, status, init]) =>
+    withOldNamespace({}, async (world) => {
+      const response = await world.ask("apac", method, path, init);
+      expect(response.status, response.text).toBe(status);
+      expect(response.headers.get("Server-Timing")).not.toContain("search");
+    }),
+  );
+});
