@@ -13,8 +13,6 @@ interface Time {
 }
 
 export class RequestTiming {
-  /** Unix time in ms. */
-  readonly startMs = Date.now();
   /** The number of times that the edge has sent the request, or one of its parts, to a replica or a batcher. */
   attempts = 0;
   readonly #times: Partial<Record<Phase, Time>> = {};

@@ -5,7 +5,6 @@ import type { Scope } from "../access/principal.ts";
 import { omitUndefined } from "../defined.ts";
 import type { EdgeEnv } from "../env.ts";
 import { Problem } from "../problem.ts";
-import { timingOf } from "../timing.ts";
 import { concatenate } from "./body.ts";
 import { invalidValue } from "./invalid-value.ts";
 import type { ParameterName } from "./parameters.ts";
@@ -110,10 +109,12 @@ export function readTimeFloor(c: Context<EdgeEnv>): number | undefined {
   if (text === undefined) return undefined;
   const timeMs = Number(text);
   if (req.query("retry_floor") !== undefined) return timeMs;
-  // With this code, a client behind a proxy that drops the header sends its write again without the parameter.
+  // A client behind a proxy that drops the header sends its write again without the parameter. Null tells it to omit the parameter from then on.
   if (req.header("KV-Request-Id") === undefined)
-    throw new Problem("bad_time_floor", "time_floor requires the KV-Request-Id of the write");
-  if (timeMs <= Date.now() && timeMs >= timingOf(c).startMs - maxTimeFloorAgeMs) return timeMs;
+    throw new Problem("bad_time_floor", "time_floor requires the KV-Request-Id of the write", {
+      extra: { time_floor: null },
+    });
+  if (timeMs <= Date.now() && timeMs >= c.get("startMs") - maxTimeFloorAgeMs) return timeMs;
   throw new Problem(
     "bad_time_floor",
     "time_floor must be within the last 10 s by the store's clock; nothing was changed, so send the write again with the time_floor of this response",

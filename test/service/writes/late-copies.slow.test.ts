@@ -246,3 +246,42 @@ for (const [cause, forget] of Object.entries({
         expect((await increment(world, { from, headers: next })).status).toBe(200);
       }),
   );
+
+test("[O4] A KV-Sequence beside a time floor is not the floor", () =>
+  withOldNamespace({}, async (world) => {
+    const ahead = { ...headers, "KV-Sequence": "1000000" };
+    expect((await increment(world, { headers: ahead, query: timeFloor() })).status).toBe(200);
+  }));
+
+test.for([
+  ["PUT", "/keys/k"],
+  ["POST", "/txn"],
+] as const)("A time floor does not age while the body of %s %s arrives", ([method, path]) =>
+  withOldNamespace({}, async (world) => {
+    const body = new ReadableStream({
+      async start(controller) {
+        await world.pause(11_000);
+        controller.enqueue(new TextEncoder().encode('{"then":[{"op":"increment","key":"n"}]}'));
+        controller.close();
+      },
+    });
+    const init = { body, duplex: "half", headers };
+    const { status, text } = await world.ask("enam", method, `${path}?${timeFloor()}`, init);
+    expect(status, text).toBeLessThan(300);
+  }),
+);
+
+test.for([1, 2, 500])("[O7] A KV-Sequence that is %i too high does not pass a deletion", (lead) =>
+  withOldNamespace({}, async (world) => {
+    const sequence = Number((await createNamespace(world)).headers.get("KV-Sequence"));
+    const requests = [deleteNamespace(world)];
+    for (let i = 0; i < 30; i++, await world.pause(10)) {
+      const ahead = { "KV-Request-Id": `k${i}`, "KV-Sequence": String(sequence + lead) };
+      requests.push(world.ask("enam", "PUT", `/keys/k${i}`, { body: "1", headers: ahead }));
+    }
+    await Promise.all(requests);
+    const { keys } = JSON.parse((await world.succeed("enam", "GET", "/keys")).text);
+    const isListed = (await world.succeed("enam", "GET", "/v1/ns")).text.includes('"shop"');
+    expect(isListed ? [] : keys).toEqual([]);
+  }),
+);
