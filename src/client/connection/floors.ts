@@ -12,7 +12,7 @@ import { hasCode, isTimeFloorUnknown, type QuorumKVError } from "../error.ts";
 import type { StoreRequest } from "../request.ts";
 import { clockMarginMs, maxSequenceAgeMs } from "../timeouts.ts";
 import type { Endpoint } from "./endpoint.ts";
-import type { SharedState } from "./shared-state.ts";
+import { type SharedState, sharedStateOf } from "./shared-state.ts";
 
 export interface Floors {
   readonly sequence: number;
@@ -22,40 +22,72 @@ export interface Floors {
   readonly isCorrected?: boolean;
 }
 
+/** The body of a large write has more bytes than this. */
+export const largeWriteBytes = 2 ** 20;
+
+/** `Date` is rounded down to seconds, and takes time to arrive. A clock that is further ahead is wrong, in ms. */
+const dateToleranceMs = 2000;
+
+/** Returns the state whose sequence number is certainly from this store. Two `fetch` options can lead from one URL to two stores. */
+const ownStateOf = ({ shared, remote, fetch, url }: Endpoint): SharedState =>
+  remote && fetch ? sharedStateOf(fetch, url) : shared;
+
 /** Returns the floors for the first attempt; null if the store could not recognise a retry. */
 export function chooseFloors(
-  { shared, remote }: Endpoint,
+  endpoint: Endpoint,
   { isWrite, path, headers }: StoreRequest,
 ): Floors | null {
   if (!isWrite || !/^\/(keys|txn|leases|history)\b/.test(path)) return null;
-  const sequence = shared.sequence ?? 0;
+  const { shared, remote } = endpoint;
+  const { lacksTimeFloors } = shared;
+  const own = ownStateOf(endpoint);
+  // Without a time floor, a new `fetch` has only the number that another one has got from this URL.
+  const sequence = own.sequence ?? (lacksTimeFloors ? shared : own).sequence ?? 0;
   // With an idempotency key, the store chooses a time floor itself.
-  if (hasRecentSequence(shared) || shared.isOlderStore || headers?.["Idempotency-Key"])
+  if (hasRecentSequence(own) || lacksTimeFloors || headers?.["Idempotency-Key"])
     return { sequence };
-  const offsetMs = (remote ?? shared).timeFloorOffsetMs ?? -clockMarginMs;
-  return { sequence, timeMs: Math.max(0, Math.floor(Date.now() + offsetMs)) };
+  // The store's own word counts more than `Date`, which a proxy or a cache may have set.
+  const { dateOffsetMs = 0, timeFloorOffsetMs = dateOffsetMs - clockMarginMs } = remote ?? shared;
+  return { sequence, timeMs: Math.max(0, Math.floor(Date.now() + timeFloorOffsetMs)) };
 }
+
+/**
+ * True if a write should fetch the present sequence number first, because a refused floor would repeat a large upload. A
+ * generated idempotency key would save that read, but its record does not outlast a deletion of the namespace.
+ */
+export const needsFreshSequence = ({ body, headers }: StoreRequest): boolean =>
+  body instanceof Uint8Array && body.length > largeWriteBytes && !headers?.["Idempotency-Key"];
 
 /**
  * Returns the floors to try instead; undefined unless the error refuses a floor. A write gets the store's time once, then only
  * a sequence number, and at last null: a slow upload can outdate every number, so the store chooses, and no retry is safe.
  */
 export function floorsAfterRefusal(
-  { shared, remote }: Endpoint,
+  endpoint: Endpoint,
   floors: Floors | null,
   error: QuorumKVError,
 ): Floors | null | undefined {
   const isOlderStore = isTimeFloorUnknown(error);
   if (floors === null || !(isOlderStore || hasCode(error, "bad_time_floor"))) return undefined;
-  shared.isOlderStore = isOlderStore;
+  const { shared, remote } = endpoint;
+  const timeMs = error.details["time_floor"];
+  shared.lacksTimeFloors = isOlderStore || timeMs === null;
   if (floors.timeMs === undefined) return null;
   // This store accepts `KV-Sequence`, which the write needs once it has no time floor.
   if (!isOlderStore) shared.sequence ??= 0;
-  const sequence = shared.sequence ?? 0;
-  const timeMs = error.details["time_floor"];
+  const sequence = ownStateOf(endpoint).sequence ?? 0;
   if (typeof timeMs !== "number" || floors.isCorrected) return { sequence };
   (remote ?? shared).timeFloorOffsetMs = timeMs - Date.now();
   return { sequence, timeMs, isCorrected: true };
+}
+
+/**
+ * Records by the `Date` of a response whether the client's clock is ahead. `Date` can only make a time floor earlier: the retry
+ * of a lost write fails with a floor of the future, but rarely with an old one. A binding has the store's clock.
+ */
+export function recordClock({ remote }: Endpoint, headers: Headers): void {
+  const offsetMs = Date.parse(headers.get("Date")!) - Date.now();
+  if (remote) remote.dateOffsetMs = offsetMs < -dateToleranceMs ? offsetMs : 0;
 }
 
 /** The clock may have been set back since. */
@@ -69,16 +101,17 @@ const hasRecentSequence = ({ sequenceAtMs = -Infinity }: SharedState): boolean =
  * @param sentMs the Unix time in ms at which the attempt began.
  */
 export function recordSequence(
-  shared: SharedState,
+  endpoint: Endpoint,
   headers: Headers,
   isWrite: boolean,
   sentMs: number,
 ): void {
   if (!headers.has("KV-Sequence")) return;
+  const own = ownStateOf(endpoint);
   const sequence = Number(headers.get("KV-Sequence"));
   const level = headers.get("KV-Consistency");
   if (level === null ? isWrite && headers.has("KV-Served-By") : level === "linearizable")
-    shared.sequenceAtMs = sentMs;
-  else if (sequence < (shared.sequence ?? 0)) delete shared.sequenceAtMs;
-  shared.sequence = sequence;
+    own.sequenceAtMs = sentMs;
+  else if (sequence < (own.sequence ?? 0)) delete own.sequenceAtMs;
+  own.sequence = endpoint.shared.sequence = sequence;
 }

@@ -24,12 +24,20 @@ import { type Deadline, deadlineOf } from "../deadline.ts";
 import type { ErrorCode } from "../error-codes.ts";
 import { afterUnknownAttempt, hasCode, type Outcome, QuorumKVError } from "../error.ts";
 import { createId, type StoreRequest } from "../request.ts";
-import { backoffMs, pause } from "../time.ts";
+import { backoffMs, ignore, pause } from "../time.ts";
 import { defaultRetryMs, maxSilentRetryMs, minRetryMs, minTransferSpeed } from "../timeouts.ts";
 import { sendOnce } from "./attempt.ts";
 import { planAttempt, recordTravel } from "./attempt-times.ts";
 import type { Endpoint } from "./endpoint.ts";
-import { chooseFloors, floorsAfterRefusal, recordSequence } from "./floors.ts";
+import {
+  chooseFloors,
+  type Floors,
+  floorsAfterRefusal,
+  largeWriteBytes,
+  needsFreshSequence,
+  recordClock,
+  recordSequence,
+} from "./floors.ts";
 
 /** Retryable errors that the caller handles itself. A retry here would only delay that. */
 const callerCodes: readonly ErrorCode[] = ["lock_held", "too_many_leases"];
@@ -74,6 +82,8 @@ export async function sendWithRetries(
   const { token, address, shared } = endpoint;
   const isSentOnce = body instanceof ReadableStream;
   let floors = isSentOnce ? null : chooseFloors(endpoint, request);
+  if (floors && needsFreshSequence(request))
+    floors = (await readFloors(endpoint, signal)) ?? chooseFloors(endpoint, request);
   shared.retryBudget.credit();
   const retryMs = endpoint.retryMs ?? (endMs < Infinity ? Infinity : defaultRetryMs);
   // Without an id, the store chooses the floors itself.
@@ -109,7 +119,8 @@ export async function sendWithRetries(
     let busyUntilMs = nowMs + busyMs;
     const onResponse = (received: Headers): void => {
       recordTravel(endpoint, received, Date.now() - nowMs);
-      recordSequence(shared, received, isWrite, nowMs);
+      recordClock(endpoint, received);
+      recordSequence(endpoint, received, isWrite, nowMs);
       onHeaders(received);
     };
     // This stays after a success: if a later request of the call fails, a part of the call has been applied.
@@ -140,6 +151,27 @@ export async function sendWithRetries(
     failedAtMs ??= Math.min(busyUntilMs, Date.now());
     await pauseBeforeRetry(endpoint, signal, result, attempt++, failedAtMs, retryMs);
   }
+}
+
+/**
+ * Makes a small linearizable read, and returns the present sequence number as the only floor; undefined without a number, as
+ * for a token that may not read.
+ *
+ * @throws QuorumKVError if the store cannot serve requests now.
+ */
+async function readFloors(endpoint: Endpoint, signal: AbortSignal): Promise<Floors | undefined> {
+  // A link that is fast enough for the upload must not fail the read.
+  const waitMs = largeWriteBytes / minTransferSpeed;
+  const read = { method: "GET", path: "/history", isWrite: false, waitMs } as const;
+  try {
+    const { headers } = await sendWithRetries(endpoint, read, signal, ignore);
+    const sequence = headers.get("KV-Sequence");
+    if (sequence) return { sequence: Number(sequence) };
+  } catch (error) {
+    if (error instanceof QuorumKVError && error.retryable) throw error;
+    delete deadlineOf(signal)!.cause;
+  }
+  return undefined;
 }
 
 /** The store sends `Retry-After` with `outcome_unknown` only if a limit of the platform has ended the write. */

@@ -2,12 +2,14 @@
  * The state that the clients of a namespace share, because a Worker often creates a client for each request. With state
  * of its own, such a client would know no sequence number, and would always have a full retry budget.
  *
- * A Worker also creates a binding for each request, and a client cannot see the store or the props of a binding. So the two
+ * A Worker also creates a binding or a `fetch` option for each request, and a client cannot see where either leads. So the
  * parts of the state are shared differently:
  *
- * - The sequence number stays with its binding. With the number of another namespace, a retry could apply a write twice.
- * - The retry budget belongs to the `fetch` method, which all bindings of an isolate have in common. Bindings to different
- *   stores or namespaces therefore share a budget unless their clients name different namespaces. That can only cost a retry.
+ * - The sequence number stays with its binding, or with its `fetch` and URL. With the number of another namespace, a write
+ *   would be refused, or a retry could apply it twice.
+ * - With a URL, all other state belongs to that URL, whatever the `fetch`.
+ * - The retry budget of a binding belongs to the `fetch` method, which all bindings of an isolate have in common. Bindings to
+ *   different stores or namespaces therefore share a budget unless their clients name different namespaces. That can only cost a retry.
  */
 import { RetryBudget } from "./retry-budget.ts";
 
@@ -19,10 +21,12 @@ export interface SharedState {
   sequence?: number;
   /** The Unix time in ms at which `sequence` was current, if that is known. */
   sequenceAtMs?: number;
-  /** True if the store has rejected `time_floor` as unknown. Later writes rely on `sequence` alone. */
-  isOlderStore?: boolean;
+  /** True if the store is too old for `time_floor`, or a proxy drops the id that it requires. Later writes rely on `sequence` alone. */
+  lacksTimeFloors?: boolean;
   /** The last time floor that the store has named, minus the client's clock. The namespaces of a URL share it. */
   timeFloorOffsetMs?: number;
+  /** The `Date` of the last response minus the client's clock, if that clock is clearly ahead; otherwise 0. */
+  dateOffsetMs?: number;
   /** The estimated travel time to the store, in ms: see attempt-times.ts. Only the state without a namespace has it. */
   travelMs?: number;
   readonly retryBudget: RetryBudget;
@@ -34,7 +38,10 @@ type States = Map<string | null, SharedState>;
 const statesByUrl = new Map<string, States>();
 const statesByObject = new WeakMap<object, States>();
 
-/** @param store its URL, its binding, or the `fetch` method of bindings. */
+/**
+ * @param store its URL, its binding, or a `fetch` function.
+ * @param namespace for the `fetch` option, the URL of the namespace.
+ */
 export function sharedStateOf(store: string | object, namespace: string | null): SharedState {
   const stores = (typeof store === "string" ? statesByUrl : statesByObject) as Map<unknown, States>;
   if (!stores.has(store)) stores.set(store, new Map());

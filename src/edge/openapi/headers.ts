@@ -50,5 +50,6 @@ export const responseHeaders = {
   "Retry-After": "seconds to wait before the next attempt",
   "Server-Timing":
     "time in the Worker, in ms, as edge;dur=12; then its parts token, search and commit, and the number of attempts, where they apply",
+  Date: "time of the response, by which a client can correct its clock for time_floor; absent through a service binding",
   Location: "path of the same request at the leader",
 } as const;

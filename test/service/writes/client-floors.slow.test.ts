@@ -4,6 +4,7 @@ import { z } from "zod";
 import { QuorumKV, type QuorumKVOptions } from "../../../src/client/index.ts";
 import { dedupWindowSize } from "../../../src/kv/dedup/dedup-window.ts";
 import { collection } from "../../../src/structures/collection.ts";
+import { createToken, withAccessControl } from "../../world/access-control.ts";
 import { inWorld } from "../../world/in-world.ts";
 import { importRelease } from "../../world/releases.ts";
 import type { GeographySimulation as World } from "../../world/world.ts";
@@ -22,6 +23,11 @@ class Application {
   /** The lost parts of the next requests, or the responses that they get instead. */
   readonly faults: ((typeof losses)[number] | Response | null)[] = [];
   readonly sent: { readonly url: URL; readonly headers: Headers }[] = [];
+  /** The error of the `Date` header of responses, in ms; null without that header, as through a service binding. */
+  dateErrorMs: number | null = null;
+  /** Runs before a request with a body arrives. Returns the request's fault, instead of `faults`. */
+  beforeUpload: (() => Promise<(typeof losses)[number] | void>) | null = null;
+  uploads = 0;
   #clockAheadMs = 0;
   readonly #world: World;
 
@@ -48,7 +54,8 @@ class Application {
     if (time !== null)
       url.searchParams.set("time_floor", String(Number(time) + this.#clockAheadMs));
     this.sent.push({ url, headers: new Headers(init.headers) });
-    const fault = this.faults.shift();
+    if (init.body) this.uploads++;
+    const fault = (init.body && (await this.beforeUpload?.())) || this.faults.shift();
     if (fault instanceof Response) return fault;
     if (fault === "request") throw new TypeError("fetch failed");
     const request = { ...init, isolate: ++isolates };
@@ -59,6 +66,10 @@ class Application {
       request,
     );
     if (fault === "response") throw new TypeError("fetch failed");
+    if (this.dateErrorMs !== null) {
+      const dateMs = Date.now() + this.dateErrorMs - this.#clockAheadMs;
+      response.headers.set("Date", new Date(dateMs).toUTCString());
+    }
     if (response.status !== 400) return response;
     const problem = await response.json<{ time_floor?: number }>();
     if (problem.time_floor !== undefined) problem.time_floor -= this.#clockAheadMs;
@@ -126,7 +137,10 @@ describe.each(losses)("A first write whose %s is lost", (loss) => {
       expect(await (await first()).put("b", "1", { ifRevision: 0 })).toMatchObject({
         created: true,
       });
-      expect(await (await first()).put("c", new Uint8Array(2_200_000))).toMatchObject({
+      await world.pause(1000);
+      const uploader = new Application(world);
+      uploader.beforeUpload = async () => (uploader.uploads === 1 ? loss : undefined);
+      expect(await uploader.kv.put("c", new Uint8Array(2_200_000))).toMatchObject({
         created: true,
       });
       expect(await (await first()).delete("b")).toMatchObject({ deleted: true });
@@ -217,9 +231,28 @@ describe("[O4] A write that may have been applied", () => {
       application.faults.push("request");
       await expect(application.kv.increment("n")).rejects.toMatchObject({
         code: "outcome_unknown",
+        message: expect.stringMatching(/client's clock is at least 1\d{4}\.\d s ahead/),
       });
       expect(await application.kv.get("n")).toBeNull();
     }));
+
+  test.each([
+    [-5, true],
+    [0, false],
+  ])("blames a clock that is off by %i hours for its expiry: %s", (hours, isBlamed) =>
+    inWorld(sleepy, async (world) => {
+      const application = new Application(world);
+      await application.shiftClock(hours);
+      application.beforeUpload = async () => {
+        application.beforeUpload = null;
+        await recreate(world);
+        return "request";
+      };
+      const message = await application.kv.increment("n").catch(String);
+      expect(message).toContain("has since been deleted");
+      expect(String(message).includes("clock")).toBe(isBlamed);
+    }),
+  );
 });
 
 describe("A refused time floor", () => {
@@ -318,6 +351,203 @@ test("A write to a new isolate takes one trip, and has a time floor unless its s
     await kv.get("a");
     expect(await send()).toBe("sequence");
     await world.pause(5000);
-    expect(await send(() => kv.put("b", new Blob(["1"]).stream()))).toBe("none");
+    expect(await send(() => kv.put("b", new Blob(["1"]).stream()))).toBe("time");
     expect(await send(() => kv.put("b", "1", { idempotencyKey: "k" }))).toBe("sequence");
   }));
+
+describe("The Date of a response", () => {
+  /** Returns an application that has had a response, and has no recent sequence number. */
+  async function afterRead(world: World, hours: number, dateErrorMs: number): Promise<Application> {
+    const application = new Application(world);
+    await world.pause(hourMs);
+    await application.shiftClock(hours);
+    application.dateErrorMs = dateErrorMs;
+    await recreate(world);
+    await application.kv.get("a");
+    await world.pause(6000);
+    return application;
+  }
+
+  test.each([15, 18_000])("lets a clock that is %i s ahead survive a lost request", (seconds) =>
+    inWorld(sleepy, async (world) => {
+      const { kv, faults, sent } = await afterRead(world, seconds / 3600, 0);
+      faults.push("request");
+      expect(await kv.increment("n")).toBe(1);
+      expect(sent).toHaveLength(3);
+    }),
+  );
+
+  test.each([0, -900, hourMs])("leaves a right clock alone if it is off by %i ms", (errorMs) =>
+    inWorld(sleepy, async (world) => {
+      const application = await afterRead(world, 0, errorMs);
+      const nowMs = Date.now();
+      await application.kv.increment("n");
+      expect(application.timeFloors).toEqual([null, String(Math.floor(nowMs - 250))]);
+    }),
+  );
+
+  test("costs one request in all if it is always old", () =>
+    inWorld(sleepy, async (world) => {
+      const { kv, sent } = await afterRead(world, 0, -hourMs);
+      for (let n = 1; n <= 3; n++, await world.pause(6000)) expect(await kv.increment("n")).toBe(n);
+      expect(sent).toHaveLength(5);
+    }));
+
+  test("counts no longer after a response with a right one", () =>
+    inWorld(sleepy, async (world) => {
+      const application = await afterRead(world, 0, -hourMs);
+      application.dateErrorMs = 0;
+      await application.kv.get("a");
+      await world.pause(6000);
+      await application.kv.increment("n");
+      expect(application.uploads).toBe(1);
+    }));
+
+  test("is visible to pages of other origins", () =>
+    inWorld(sleepy, async (world) => {
+      const headers = { Origin: "https://shop.example" };
+      const response = await world.succeed("enam", "GET", "/keys/a", { headers });
+      expect(response.headers.get("Access-Control-Expose-Headers")!.split(",")).toContain("Date");
+    }));
+});
+
+describe("A large value", () => {
+  const value = new Uint8Array(1_200_000);
+
+  const obstacles: Record<string, (world: World, application: Application) => Promise<unknown>> = {
+    "the client's clock is ahead": (_, application) => application.shiftClock(5),
+    "a proxy buffers it for 12 s": async (world, application) =>
+      (application.beforeUpload = () => world.pause(12_000)),
+    "a deletion has outdated the client's sequence number": async (world, { kv }) => {
+      await kv.get("a");
+      await deleteNamespace(world);
+    },
+    "a deletion has outdated the client's time": async (world, application) => {
+      await application.shiftClock(-5 / 3600);
+      await deleteNamespace(world);
+    },
+  };
+
+  describe.each([
+    ["this release", sleepy],
+    ["release 0.7", { worker: previous }],
+  ])("is uploaded once to %s", (_, options) => {
+    test.each(Object.entries(obstacles))("if %s", (_name, prepare) =>
+      inWorld(options, async (world) => {
+        const application = new Application(world);
+        await prepare(world, application);
+        expect((await application.kv.put("large", value)).created).toBe(true);
+        expect(application.uploads).toBe(1);
+      }),
+    );
+  });
+
+  test("is uploaded once over a link that delays each request by 12 s", () =>
+    inWorld(sleepy, async (world) => {
+      const methods: string[] = [];
+      const fetch = async (url: string, init: RequestInit = {}): Promise<Response> => {
+        methods.push(init.method!);
+        await world.pause(12_000);
+        return world.fetch("enam", init.method!, url.slice(url.indexOf("/v1/")), init);
+      };
+      await new Application(world, { fetch }).kv.put("large", value);
+      expect(methods).toEqual(["GET", "PUT"]);
+    }));
+
+  test("needs no read with an idempotency key", () =>
+    inWorld(sleepy, async (world) => {
+      const { kv, sent } = new Application(world);
+      await kv.put("large", value, { idempotencyKey: "mine" });
+      expect(sent).toHaveLength(1);
+    }));
+
+  test("needs no read permission", () =>
+    withAccessControl(async (world) => {
+      const { token } = await createToken(world, { can: ["write"], namespaces: ["*"] });
+      const { kv } = new Application(world, { token });
+      expect((await kv.put("large", value)).created).toBe(true);
+    }));
+
+  test("is not uploaded to a store that cannot be reached", () =>
+    inWorld(sleepy, async (world) => {
+      const application = new Application(world, { retryMs: 0 });
+      application.faults.push("request");
+      await expect(application.kv.put("large", value)).rejects.toMatchObject({
+        code: "connection_failed",
+        outcome: "not_applied",
+      });
+      expect(application.uploads).toBe(0);
+    }));
+
+  test("[O4] does not return if its first request arrives after its retry and a deletion", () =>
+    inWorld(sleepy, async (world) => {
+      const application = new Application(world);
+      application.beforeUpload = async () => (application.uploads === 1 ? "request" : undefined);
+      await application.kv.put("large", value);
+      await deleteNamespace(world);
+      const { url, headers } = application.sent.at(-2)!;
+      const init = { headers, body: value };
+      expect((await world.ask("enam", "PUT", url.pathname + url.search, init)).status).toBe(400);
+      expect(await application.kv.get("large")).toBeNull();
+    }));
+});
+
+describe("Clients with one URL", () => {
+  /** Returns a client with a new `fetch`, which passes each request to `edit` and records it in `sent`. */
+  function connect(
+    world: World,
+    sent: string[],
+    url: string,
+    edit: (url: URL, headers: Headers) => unknown = () => {},
+  ): QuorumKV {
+    const fetch = async (text: string, init: RequestInit = {}): Promise<Response> => {
+      const [target, headers] = [new URL(text), new Headers(init.headers)];
+      sent.push(target.search);
+      edit(target, headers);
+      return world.fetch("enam", init.method!, target.pathname + target.search, {
+        ...init,
+        headers,
+      });
+    };
+    return new QuorumKV({ url, namespace: "shop", fetch, warn() {} });
+  }
+
+  const dropHeaders = (_: URL, headers: Headers): void => {
+    for (const name of ["KV-Request-Id", "KV-Sequence"]) headers.delete(name);
+  };
+
+  test("share no sequence number if their `fetch` leads to different stores", () =>
+    inWorld(sleepy, async (world) => {
+      const [url, sent] = [`https://kv${++isolates}.test`, [] as string[]];
+      // Another namespace stands for the second store.
+      const toSecond = (target: URL) => (target.pathname = target.pathname.replace("shop", "two"));
+      const clients = [connect(world, sent, url), connect(world, sent, url, toSecond)];
+      for (let n = 1; n <= 3; n++)
+        for (const kv of clients) expect(await kv.increment("n")).toBe(n);
+      expect(sent).toHaveLength(6);
+    }));
+
+  test.each([
+    ["this release", sleepy, undefined, 3],
+    ["a proxy that drops headers", sleepy, dropHeaders, 4],
+    ["release 0.7", { worker: previous }, undefined, 4],
+  ])("and a new `fetch` each send at most one write twice to %s", (_, options, edit, requests) =>
+    inWorld(options, async (world) => {
+      const [url, sent] = [`https://kv${++isolates}.test`, [] as string[]];
+      for (let n = 1; n <= 3; n++)
+        expect(await connect(world, sent, url, edit).increment("n")).toBe(n);
+      expect(sent).toHaveLength(requests);
+    }),
+  );
+
+  test("and a new `fetch` each share the sequence number of a store without time floors", () =>
+    inWorld({ worker: previous }, async (world) => {
+      const [url, sent] = [`https://kv${++isolates}.test`, [] as string[]];
+      await recreate(world);
+      await connect(world, [], url).increment("n");
+      const loseFirst = (): void => {
+        if (sent.length === 1) throw new TypeError("fetch failed");
+      };
+      expect(await connect(world, sent, url, loseFirst).increment("n")).toBe(2);
+    }));
+});

@@ -18,6 +18,9 @@ import { type FailureReason, failureProblem, outcomeUnknown, overloadProblem } f
 /** No attempt begins later than this before the deadline, in ms. */
 const minAttemptMs = 10;
 
+/** A time floor of this age, in ms, may be from a clock that is behind: clients rarely retry for so long. */
+const suspectAgeMs = 60_000;
+
 type Reason = FailureReason | "expired";
 
 /** The results after which another attempt would not succeed either. */
@@ -43,6 +46,8 @@ export class RequestProgress {
   readonly attemptMs: number;
   readonly #group: ReplicaGroupClient;
   readonly #isWrite: boolean;
+  /** The lead of the client's time floor over the start of the execution, in ms; 0 without a time floor. */
+  readonly #timeFloorLeadMs: number;
   #hasUnknownOutcome: boolean;
   #openAttempts = 0;
   #hasResult = false;
@@ -57,6 +62,8 @@ export class RequestProgress {
     this.#group = group;
     this.#isWrite = draft !== null && isWrite(draft);
     this.#hasUnknownOutcome = draft !== null && isClientRetry(draft);
+    const notBeforeMs = draft !== null && isWrite(draft) ? draft.notBeforeMs : undefined;
+    this.#timeFloorLeadMs = notBeforeMs === undefined ? 0 : notBeforeMs - Date.now();
     this.deadline = deadline;
     const maxAttemptMs = Math.max(2 * group.settings.electionMaxMs, 500);
     // If the first replica is dead, a second one must have time to respond.
@@ -149,9 +156,7 @@ export class RequestProgress {
 
   #describe(cause: Reason): Problem {
     if (cause === "expired" && this.isAmbiguous)
-      return outcomeUnknown(
-        "the namespace has since been deleted or rebuilt, or has had too many writes to remember it",
-      );
+      return outcomeUnknown(causeOfExpiry(this.#timeFloorLeadMs));
     // A write that is not ambiguous gets a new floor, which only an overload lets expire again.
     const reason = cause === "expired" ? "overloaded" : cause;
     const { namespace, accountLimit, known } = this.#group;
@@ -164,4 +169,13 @@ export class RequestProgress {
     const problem = this.isAmbiguous ? outcomeUnknown(lasting) : refusal;
     return accountLimit === null ? problem : withAccountLimit(problem, accountLimit, true);
   }
+}
+
+/** Says why the floor of a retry was refused. */
+function causeOfExpiry(timeFloorLeadMs: number): string {
+  if (timeFloorLeadMs > 0)
+    return `its time_floor is in the future (the client's clock is at least ${(timeFloorLeadMs / 1000).toFixed(1)} s ahead of the store's)`;
+  const cause =
+    "the namespace has since been deleted or rebuilt, or has had too many writes to remember it";
+  return timeFloorLeadMs < -suspectAgeMs ? `${cause}, or the client's clock is behind` : cause;
 }
