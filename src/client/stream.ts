@@ -22,77 +22,77 @@ export async function readStream(
   signal?: AbortSignal,
 ): Promise<Uint8Array<ArrayBuffer>> {
   const iterator = takeOver(source);
-  const parts: Uint8Array[] = [];
+  // One buffer, because a stream of short parts would take several times its size as a list.
+  let bytes = new Uint8Array();
   let size = 0;
+  const append = (part: Uint8Array): void => {
+    const offset = size;
+    if ((size += part.length) > maxStreamBytes) return;
+    if (size > bytes.length) {
+      const full = bytes;
+      bytes = new Uint8Array(Math.min(2 * size, maxStreamBytes));
+      bytes.set(full);
+    }
+    bytes.set(part, offset);
+  };
+  /** Text is held back while it ends within a surrogate pair. */
+  let text = "";
   try {
-    for await (const part of bytesOf(iterator, signal)) {
-      parts.push(part);
-      if ((size += part.length) > maxStreamBytes) break;
+    while (size <= maxStreamBytes) {
+      const { done, value } = await until(signal, Promise.resolve(iterator.next()));
+      const isText = !done && typeof value === "string";
+      if (isText && /[\ud800-\udbff]/.test((text += value).slice(-1))) continue;
+      if (text) append(encode(text));
+      text = "";
+      if (done) break;
+      if (isBytes(value)) append(toBytes(value));
+      else if (!isText)
+        throw new TypeError(`its parts must be text or bytes, not ${typeOf(value)}`);
     }
   } catch (cause) {
-    cancel(iterator).catch(ignore);
+    cancel(source, iterator).catch(ignore);
     signal?.throwIfAborted();
     const message = `the stream has failed: ${String(cause)}`;
     throw new QuorumKVError(message, { code: "bad_value" }, {}, { cause });
   }
-  if (size <= maxStreamBytes) return join(parts, size);
-  cancel(iterator).catch(ignore);
+  if (size <= maxStreamBytes) return bytes.subarray(0, size);
+  cancel(source, iterator).catch(ignore);
   const message = `the value has more than ${maxStreamBytes} bytes; split it over several keys`;
   throw new QuorumKVError(message, { code: "value_too_large", status: 413 });
 }
 
+/** An async iterable, with the members that it has if it is a stream of Node. */
+interface Source extends AsyncIterable<unknown> {
+  readonly readableEnded?: boolean;
+  readonly readableDidRead?: boolean;
+  destroy?(): void;
+}
+
 /** Callers do not wait for the result, because a source that hangs may never confirm its cancellation. */
-const cancel = async (iterator: AsyncIterator<unknown>): Promise<unknown> => iterator.return?.();
+async function cancel(source: Source, iterator: AsyncIterator<unknown>): Promise<void> {
+  // The iterator of Node would close its file or socket only after the pending read.
+  if ("readableEnded" in source) source.destroy?.();
+  await iterator.return?.();
+}
 
 /** @throws QuorumKVError for a stream that has been read, even in part. */
-function takeOver(source: AsyncIterable<unknown>): AsyncIterator<unknown> {
-  try {
-    if (source instanceof ReadableStream) {
+function takeOver(source: Source): AsyncIterator<unknown> {
+  if (source instanceof ReadableStream) {
+    try {
       // Only a body shows whether a web stream has been read: the constructor then throws.
       const reader = new Response(source).body!.getReader();
       // The stream's own iterator would cancel it only after the pending read, and Safari has none.
       return { next: () => reader.read(), return: () => reader.cancel() } as never;
+    } catch {
+      throw alreadyRead();
     }
-    const iterator = source[Symbol.asyncIterator]();
-    const node = source as { readonly readableEnded?: boolean; readonly readableDidRead?: boolean };
-    if (!used.has(source) && !used.has(iterator) && !node.readableEnded && !node.readableDidRead) {
-      used.add(source).add(iterator);
-      return iterator;
-    }
-  } catch {
-    // The stream has, or has had, another reader.
   }
-  throw invalidCall("bad_value", "the stream has already been read: open a new one");
+  const iterator = source[Symbol.asyncIterator]();
+  if (used.has(source) || used.has(iterator) || source.readableEnded || source.readableDidRead)
+    throw alreadyRead();
+  used.add(source).add(iterator);
+  return iterator;
 }
 
-/** Yields copies, since a source may reuse its buffer. */
-async function* bytesOf(
-  iterator: AsyncIterator<unknown>,
-  signal: AbortSignal | undefined,
-): AsyncGenerator<Uint8Array, void> {
-  /** Text is held back while it ends within a surrogate pair. */
-  let text = "";
-  for (let next; !(next = await until(signal, Promise.resolve(iterator.next()))).done;) {
-    const part: unknown = next.value;
-    if (typeof part === "string") {
-      text += part;
-      if (/[\ud800-\udbff]/.test(text.slice(-1))) continue;
-    } else if (!isBytes(part)) {
-      throw new TypeError(`its parts must be text or bytes, not ${typeOf(part)}`);
-    }
-    if (text) yield encode(text);
-    text = "";
-    if (isBytes(part)) yield toBytes(part).slice();
-  }
-  if (text) yield encode(text);
-}
-
-function join(parts: readonly Uint8Array[], size: number): Uint8Array<ArrayBuffer> {
-  const bytes = new Uint8Array(size);
-  let offset = 0;
-  for (const part of parts) {
-    bytes.set(part, offset);
-    offset += part.length;
-  }
-  return bytes;
-}
+const alreadyRead = (): QuorumKVError =>
+  invalidCall("bad_value", "the stream has already been read: open a new one");

@@ -152,11 +152,19 @@ test.each([
   expect(requests).toEqual([]);
 });
 
+test("put closes a stream of Node that stalls", async () => {
+  const stream = new Readable({ read() {} });
+  const writing = new ClientUnderTest().kv.put("a", stream, { timeout: "10ms" });
+  await expect(writing).rejects.toMatchObject({ code: "timeout" });
+  await expect.poll(() => stream.destroyed).toBe(true);
+});
+
 test("put accepts a stream of exactly the largest value", async () => {
   expect(maxStreamBytes).toBe(maxLargeValueBytes);
   let size;
   const { kv } = new ClientUnderTest({
     fetch: async (_, init) => {
+      if (init!.method !== "PUT") return new Response(null, { status: 403 });
       size = (init!.body as Uint8Array).length;
       return new Response(null, { status: 201, headers: { "KV-Revision": "1" } });
     },
