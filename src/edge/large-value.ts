@@ -12,7 +12,14 @@ import type { ReadPartRequest, ReadPartResult, ServedBy } from "../protocol/clie
 import { logError } from "../protocol/error-log.ts";
 import { maxLargeValueBytes, maxValueBytes } from "../protocol/limits.ts";
 import { Deadline } from "./deadline.ts";
-import { readChunks, concatenate, readBody, readSmallBody } from "./request/body.ts";
+import {
+  checkLength,
+  readChunks,
+  concatenate,
+  readBody,
+  readSmallBody,
+  withLengthCheck,
+} from "./request/body.ts";
 import { execute } from "./group/execute.ts";
 import { Problem } from "./problem.ts";
 import { refuseCreation, type ReplicaGroupClient } from "./group/calls/client.ts";
@@ -70,11 +77,13 @@ export async function receiveValue(
   if (size !== null && !isSmall) await group.checkClient();
   const body = isSmall ? await readSmallBody(request) : null;
   // The length is checked again, since the header may be wrong.
-  if (body !== null && body.byteLength <= maxValueBytes) return { value: body, fingerprint: body };
-  const upload = new ValueUpload(group, options);
-  for await (const chunk of body === null ? readChunks(request, valueTooLarge) : [body]) {
-    await upload.add(chunk);
+  if (body !== null && body.byteLength <= maxValueBytes) {
+    checkLength(request, body.byteLength);
+    return { value: body, fingerprint: body };
   }
+  const upload = new ValueUpload(group, options);
+  const chunks = body === null ? readChunks(request, valueTooLarge) : [body];
+  for await (const chunk of withLengthCheck(request, chunks)) await upload.add(chunk);
   return upload.finish();
 }
 

@@ -8,11 +8,14 @@ import { Problem } from "../problem.ts";
 const maxReadBytes = 2 * maxLargeValueBytes;
 
 /** Reads a value that fits into a log entry. */
-export const readValue = (request: Request): Promise<Uint8Array> =>
-  readBody(request, maxValueBytes, () => {
+export async function readValue(request: Request): Promise<Uint8Array> {
+  const value = await readBody(request, maxValueBytes, () => {
     const detail = `the body exceeds the limit of ${maxValueBytes} bytes`;
     return new Problem("value_too_large", detail);
   });
+  checkLength(request, value.byteLength);
+  return value;
+}
 
 /**
  * Reads the body of a request. Buffers at most `maxBytes`, and throws `tooLarge` for a larger body.
@@ -35,17 +38,35 @@ export async function readBody(
 
 /** Reads a body whose `Content-Length` is small. Much faster than reading chunks. */
 export async function readSmallBody(request: Request): Promise<Uint8Array> {
-  const bytes = await request.arrayBuffer().catch((error: unknown) => {
+  try {
+    return new Uint8Array(await request.arrayBuffer());
+  } catch (error) {
     throw bodyInterrupted(error);
-  });
-  checkLength(request.headers, bytes.byteLength);
-  return new Uint8Array(bytes);
+  }
 }
 
-/** If the stream of a calling Worker fails, workerd ends the body normally, even before its `Content-Length`. */
-function checkLength(headers: Headers, size: number): void {
+/**
+ * Checks a body whose format has no explicit end. If the stream of a calling Worker fails, workerd ends the body normally,
+ * even before its `Content-Length`. JSON needs no such check, so a proxy that rewrites it may pass the old header on.
+ */
+export function checkLength({ headers }: Request, size: number): void {
   const announced = Number(headers.get("Content-Length"));
-  if (size < announced) throw bodyInterrupted(`${size} bytes of the Content-Length ${announced}`);
+  if (!(size < announced)) return;
+  const detail = `the body ended early, after ${size} of the ${announced} bytes in its Content-Length; send all of it again, or correct that header`;
+  throw new Problem("bad_body", detail);
+}
+
+/** Passes the chunks of a body on, and applies `checkLength` at their end. */
+export async function* withLengthCheck(
+  request: Request,
+  chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  let size = 0;
+  for await (const chunk of chunks) {
+    size += chunk.byteLength;
+    yield chunk;
+  }
+  checkLength(request, size);
 }
 
 /**
@@ -56,7 +77,7 @@ export async function* readChunks(
   { body, headers }: Request,
   tooLarge?: () => Problem,
 ): AsyncGenerator<Uint8Array> {
-  if (body === null) return checkLength(headers, 0);
+  if (body === null) return;
   const isTooLarge = (bytes: number): boolean => tooLarge !== undefined && bytes > maxReadBytes;
   if (isTooLarge(Number(headers.get("Content-Length") ?? 0))) throw tooLarge!();
   let size = 0;
@@ -72,7 +93,6 @@ export async function* readChunks(
     throw bodyInterrupted(error);
   }
   if (isTooLarge(size)) throw tooLarge!();
-  checkLength(headers, size);
 }
 
 /** Most Cloudflare plans accept no more. */

@@ -148,6 +148,14 @@ test.each([0, 10, 2_000_000])(
   },
 );
 
+test("JSON may be shorter than announced, as after a proxy has rewritten it", async () => {
+  const init = {
+    body: '{"then":[{"op":"increment","key":"n"}]}',
+    headers: { "Content-Length": "99" },
+  };
+  expect((await new StoreUnderTest().send("POST", "/txn", init)).status).toBe(200);
+});
+
 test("a single chunk beyond the limit is rejected", async () => {
   const upload = new Upload(3 * maxLargeValueBytes, { chunkBytes: 3 * maxLargeValueBytes });
   expect((await upload.put(new StoreUnderTest())).status).toBe(413);
