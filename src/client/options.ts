@@ -92,7 +92,7 @@ const restrictions: readonly (readonly [RegExp, RegExp])[] = [
 ];
 
 /** True for an object, and for the result of `condition && options`. The content of an array or a date is not in named fields. */
-export const isOptions = (given: unknown): boolean =>
+const isOptions = (given: unknown): boolean =>
   !given ||
   (typeof given === "object" && !/Array|Date|Map|Set|Promise|RegExp|URL/.test(typeOf(given)));
 

@@ -15,7 +15,6 @@ import {
   type Transaction,
   type TransactionPutOptions,
 } from "../client/index.ts";
-import { afterKey, refuseRestrictions } from "../client/options.ts";
 import { ignore } from "../client/time.ts";
 import { maxSteps } from "./batches.ts";
 import { type GroupCommit, sendCommits } from "./commit.ts";
@@ -303,13 +302,12 @@ export class Attempt implements Tx {
   }
 
   delete(key: string, unexpected?: unknown): void {
-    try {
-      refuseRestrictions("delete", afterKey(key, unexpected), []);
-    } catch {
+    // `forEach` passes an index, which has no fields, or the key again for a Set.
+    const names = unexpected === key ? [] : Object.keys(unexpected ?? {});
+    if (names.some((name) => name !== "timeout" && name !== "signal"))
       throw badParameter(
         "tx.delete takes one key and no options: for a condition, read the key with tx.get first",
       );
-    }
     this.#write(key, null, (txn) => txn.delete(key));
   }
 

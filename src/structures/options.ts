@@ -1,6 +1,5 @@
 /** Checks the options of collections, queues and transactions, and applies `timeout` and `signal` to a call. */
 import { type CallOptions, type QuorumKV, QuorumKVError } from "../client/index.ts";
-import { isOptions } from "../client/options.ts";
 import { toMs } from "../client/time.ts";
 import { tagOf } from "./kinds.ts";
 import { warnOnce } from "./warnings.ts";
@@ -16,7 +15,7 @@ export const badParameter = (message: string): QuorumKVError =>
 
 /** A number or a function has no fields, and so would count as no options. Accepts the result of `condition && options`. */
 export function checkObject(what: string, given: unknown, fields: string): void {
-  if (isOptions(given)) return;
+  if (!given || /^(Object|Module)$/.test(tagOf(given))) return;
   throw badParameter(
     `${what} must be an object like { ${fields} }, not of the type ${tagOf(given)}`,
   );

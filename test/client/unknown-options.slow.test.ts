@@ -132,10 +132,11 @@ test("The advice names only options that the method has", async () => {
   ]);
 });
 
-test("A number in place of the options is reported", async () => {
+test("A number in place of the options is refused, or reported if it can be an index", async () => {
   const { kv, warnings } = open();
-  await kv.put("a", 1, 60 as never);
-  expect(warnings).toEqual([expect.stringContaining('put has no option "60": use one of ')]);
+  await expect(kv.put("a", 1, 60 as never)).rejects.toMatchObject({ code: "bad_parameter" });
+  await (await kv.lock("a", 60 as never)).release();
+  expect(warnings).toEqual([expect.stringContaining('lock has no option "60": use one of ')]);
 });
 
 test("A timeout that looks like milliseconds is reported", async () => {
