@@ -1,5 +1,5 @@
 import type { ClientCommand, TransactionOperation } from "../../kv/command.ts";
-import { type Condition, isConditionMet } from "../../kv/condition.ts";
+import type { Condition } from "../../kv/condition.ts";
 import type { ReadRequest } from "../../protocol/client.ts";
 import type { RetryFields } from "../request/retry.ts";
 
@@ -45,9 +45,9 @@ export function mayStore(draft: WriteDraft): boolean {
   if (draft.idempotency !== undefined) return true;
   switch (draft.type) {
     case "put":
-      return holdsIfEmpty(draft) && addsKey(draft);
+      return isMetIfEmpty(draft) && addsKey(draft);
     case "transaction":
-      return (draft.if.every(holdsIfEmpty) ? draft.then : draft.else).some(addsKey);
+      return (draft.if.every(isMetIfEmpty) ? draft.then : draft.else).some(addsKey);
     case "retain":
       return draft.keepMs !== null;
     case "delete":
@@ -63,8 +63,11 @@ export function mayStore(draft: WriteDraft): boolean {
   }
 }
 
-const holdsIfEmpty = ({ condition }: { readonly condition?: Condition }): boolean =>
-  condition === undefined || isConditionMet(condition, null);
+/** Each number of a key without a value is 0. */
+const isMetIfEmpty = ({ condition }: { readonly condition?: Condition }): boolean =>
+  condition?.type === "range"
+    ? (condition.min ?? 0) <= 0 && (condition.max ?? 0) >= 0
+    : condition === undefined || condition.type === "absent";
 
 /** An empty namespace has no lease. */
 const addsKey = (operation: TransactionOperation): boolean =>

@@ -84,6 +84,7 @@ const refusal = (more: object = {}): Response =>
   );
 
 const previous = await importRelease("0.7");
+const release08 = await importRelease("0.8");
 
 async function deleteNamespace(world: World): Promise<void> {
   await world.succeed("enam", "DELETE", "?confirm=shop");
@@ -430,6 +431,7 @@ describe("A large value", () => {
 
   describe.each([
     ["this release", sleepy],
+    ["release 0.8", { ...sleepy, worker: release08 }],
     ["release 0.7", { worker: previous }],
   ])("is uploaded once to %s", (_, options) => {
     test.each(Object.entries(obstacles))("if %s", (_name, prepare) =>

@@ -194,6 +194,7 @@ describe("[O6] a write that stores nothing in an empty namespace", () => {
     ["PUT", "/keys/a", 412, { body: "1", headers: { "If-Match": "*" } }],
     ["POST", "/txn", 200, txn({ then: [{ op: "delete", key: "a" }] })],
     ["POST", "/txn", 412, txn({ if: [{ key: "a", exists: true }], then: [put] })],
+    ["POST", "/txn", 412, txn({ if: [{ key: "a", version: { gte: 1 } }], then: [put] })],
   ];
 
   /** Sends a write from a new isolate to a missing namespace, and expects that it stays missing. */
