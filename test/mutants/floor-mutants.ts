@@ -3,7 +3,7 @@ import type { PlatformMutant } from "./platform-mutants.ts";
 const lateCopies = "test/service/writes/late-copies.slow.test.ts";
 const guesses = "test/service/writes/guessed-leader.slow.test.ts";
 
-/** Errors in time floors and guesses (docs/internals/raft-rules.md, O1 to O6). */
+/** Errors in time floors and guesses (docs/internals/raft-rules.md, O1 to O7). */
 export const floorMutants: readonly PlatformMutant[] = [
   {
     name: "time-floor-without-tick",
@@ -184,5 +184,60 @@ export const floorMutants: readonly PlatformMutant[] = [
     replace: "sequence",
     caughtBy: lateCopies,
     named: "refused after its retry and a deletion",
+  },
+  {
+    name: "sequence-beside-time-floor",
+    what: "the edge takes the KV-Sequence beside a time floor for the floor",
+    in: "readRequestId",
+    find: "(floor ?? notBeforeMs) === undefined",
+    replace: "floor === undefined",
+    caughtBy: lateCopies,
+    named: "beside a time floor is not the floor",
+  },
+  {
+    name: "time-floor-ages-during-body",
+    what: "the age of a time floor includes the time of the request's body",
+    in: "readTimeFloor",
+    find: 'c.get("startMs")',
+    replace: "Date.now()",
+    caughtBy: lateCopies,
+    named: "does not age while the body",
+  },
+  {
+    name: "floor-passes-pending-deletion",
+    what: "a floor above the applied sequence follows a deletion in the log",
+    in: "Writes.#behindDeletion",
+    find: "this.#pendingDeletions > 0",
+    replace: "false",
+    caughtBy: lateCopies,
+    named: "500 too high does not pass a deletion",
+  },
+  {
+    name: "open-guess-prevents-creation",
+    what: "a write after a deletion does not wait for the refusal of its wrong guess",
+    in: "Execution.run",
+    file: "src/edge/group/attempts/execution.ts",
+    find: 'result.type === "expired" || mayPrecedeDeletion(last)',
+    replace: "false",
+    caughtBy: guesses,
+    named: "its wrong guess is still open",
+  },
+  {
+    name: "delete-guesses",
+    what: "a write that stores nothing guesses, and so can create its namespace",
+    in: "Execution.mayGuess",
+    find: "mayStore(draft) &&",
+    replace: "",
+    caughtBy: guesses,
+    named: "does not create it if replica 1 starts slowly",
+  },
+  {
+    name: "parts-before-token-check",
+    what: "a revoked token stages the parts of a put that needs data",
+    in: "ValueUpload.#stagePart",
+    find: "await group.checkClient();",
+    replace: "",
+    caughtBy: "test/service/tokens/first-check.slow.test.ts",
+    named: "A revoked token changes nothing with PUT /keys/b",
   },
 ];

@@ -33,6 +33,9 @@ test("A distant put with an access token waits for the check and the write, and 
 test.each<[string, string, string | undefined, object?]>([
   ["PUT", "/keys/a", "1"],
   ["PUT", "/keys/a", "x".repeat(1_500_000)],
+  // The parts of a put that needs data go through a client of their own.
+  ["PUT", "/keys/a", "x".repeat(1_500_000), { "If-Match": "*" }],
+  ["PUT", "/keys/b?lease=1", "x".repeat(1_500_000)],
   ["DELETE", "/keys/a", undefined],
   ["POST", "/txn", '{"then":[{"op":"increment","key":"a"}]}'],
   ["POST", "/locks/job?ttl=1m", undefined],
