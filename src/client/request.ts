@@ -5,8 +5,6 @@ export type Query = Readonly<Record<string, string | number | boolean | null | u
 
 export type HeaderValues = Readonly<Record<string, string | undefined>>;
 
-export type RequestBody = string | Uint8Array | ReadableStream;
-
 /** Each attempt reads `query` and `waitMs` again, so getters can supply the time that is left. */
 export interface StoreRequest extends CallOptions {
   readonly method: "GET" | "HEAD" | "PUT" | "POST" | "DELETE";
@@ -14,8 +12,8 @@ export interface StoreRequest extends CallOptions {
   readonly path: string;
   readonly query?: Query;
   readonly headers?: HeaderValues;
-  /** A stream can be sent only once, so its request is never retried. */
-  readonly body?: RequestBody | undefined;
+  /** Never a stream, whose failure some runtimes hide from the store (stream.ts). */
+  readonly body?: string | Uint8Array | undefined;
   readonly isWrite: boolean;
   /** True if the request can be applied twice without harm. Default: true for a read. */
   readonly isIdempotent?: boolean;

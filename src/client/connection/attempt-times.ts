@@ -39,8 +39,7 @@ export function planAttempt(
   retryLeftMs: number,
   callLeftMs: number,
 ): AttemptTimes {
-  const uploadMs =
-    body instanceof ReadableStream ? maxStoreMs : (body?.length ?? 0) / minTransferSpeed;
+  const uploadMs = (body?.length ?? 0) / minTransferSpeed;
   const leftMs = Math.max(minAttemptMs, retryLeftMs);
   // The store's timeout begins after the upload. An unknown travel time counts as long, so that `storeShare` applies.
   const travelMs = remote ? 1.5 * ((remote.travelMs ?? maxStoreMs) + uploadMs) : 0;

@@ -22,7 +22,7 @@ let workerLoadMs = "__vitest_worker__" in globalThis && "Cloudflare" in globalTh
  * Sends a request once. If `fetch` ignores the signal of the call, the attempt continues after the call has ended, so
  * that a lock that arrives late is released.
  *
- * @param responseMs the timeout for the headers of the response. A streamed upload has none.
+ * @param responseMs the timeout for the headers of the response.
  * @param onPart receives the size of each part of the response's body.
  * @throws the reason of the call's signal, or a QuorumKVError if the request cannot be sent.
  */
@@ -39,7 +39,6 @@ export async function sendOnce(
     stop(timer);
     timer = setTimeout(() => timeout.abort(new Error("timeout")), ms);
   };
-  const isUploadStreamed = body instanceof ReadableStream;
   const target = url + path + formatQuery(query!);
   const init = {
     method,
@@ -47,10 +46,8 @@ export async function sendOnce(
     signal: end,
     // The types of browsers exclude memory that is shared between threads.
     body: body as NonNullable<RequestInit["body"]>,
-    // Required by Node for streams.
-    ...(isUploadStreamed && { duplex: "half" as const }),
   };
-  if (!isUploadStreamed) restartTimer(responseMs + (retryMs === undefined ? workerLoadMs : 0));
+  restartTimer(responseMs + (retryMs === undefined ? workerLoadMs : 0));
   try {
     // Not called as a method, which the global `fetch` of browsers and Workers would reject.
     const response = await until(timeout.signal, fetch(target, init));

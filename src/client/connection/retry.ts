@@ -76,18 +76,16 @@ export async function sendWithRetries(
   signal: AbortSignal,
   onHeaders: (headers: Headers) => void,
 ): Promise<Response> {
-  const { body, isWrite, isIdempotent = !isWrite } = request;
+  const { isWrite, isIdempotent = !isWrite } = request;
   const deadline = deadlineOf(signal)!;
   const { endMs, outcome: outcomeOfEarlierRequests } = deadline;
   const { token, address, shared } = endpoint;
-  const isSentOnce = body instanceof ReadableStream;
-  let floors = isSentOnce ? null : chooseFloors(endpoint, request);
+  let floors = chooseFloors(endpoint, request);
   if (floors && needsFreshSequence(request))
     floors = (await readFloors(endpoint, signal)) ?? chooseFloors(endpoint, request);
   shared.retryBudget.credit();
   const retryMs = endpoint.retryMs ?? (endMs < Infinity ? Infinity : defaultRetryMs);
-  // Without an id, the store chooses the floors itself.
-  const id = isSentOnce ? undefined : createId();
+  const id = createId();
   let outcome: Outcome = "not_applied";
   /** The time from which `retryMs` counts; undefined before the first failure. */
   let failedAtMs: number | undefined;
@@ -146,7 +144,7 @@ export async function sendWithRetries(
       continue;
     }
     recordFailure(deadline, result, higher(outcomeOfEarlierRequests, outcome));
-    if ((couldApplyTwice && floors === null) || isSentOnce) throw result;
+    if (couldApplyTwice && floors === null) throw result;
     failure = result;
     failedAtMs ??= Math.min(busyUntilMs, Date.now());
     await pauseBeforeRetry(endpoint, signal, result, attempt++, failedAtMs, retryMs);
