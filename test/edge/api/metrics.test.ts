@@ -100,6 +100,14 @@ test("The trace of a caller that does not name its namespace has the name", asyn
   });
 });
 
+test("A request is served by a runtime whose tracing has no active span", async () => {
+  const { store } = new StoreUnderTest();
+  const context = Object.assign(Object.create(lifetime), { tracing: {} });
+  const path = `/v1/ns/${store.namespace}/keys/a`;
+  const response = await app.request(path, { method: "PUT", body: "1" }, store.env, context);
+  expect(response.status).toBe(201);
+});
+
 test("A traced request is described without its key and value", async () => {
   const client = new StoreUnderTest();
   const { store } = client;
