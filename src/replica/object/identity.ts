@@ -38,7 +38,7 @@ export function parseDurableObjectName(name: string | undefined): {
 } {
   if (name === undefined) {
     throw new Error(
-      "the runtime gives objects no names: update wrangler (docs/guides/operations.md)",
+      "the runtime gives objects no names: update wrangler (docs/guides/add-to-a-worker.md)",
     );
   }
   const [namespace, id, ...rest] = name.split("/");
