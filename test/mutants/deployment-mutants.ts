@@ -2,6 +2,11 @@ import type { PlatformMutant } from "./platform-mutants.ts";
 
 const gradual = "test/service/deployments/gradual.slow.test.ts";
 const rollback = "test/service/deployments/rollback.slow.test.ts";
+/** All kinds of data, and the tokens. */
+const rollbackToPrevious = {
+  caughtBy: "test/service/deployments/rollback-data.slow.test.ts",
+  named: "rollback to 0.8",
+};
 
 /** Mistakes that hide data or cut off a replica during a gradual deployment, or after a rollback. */
 export const deploymentMutants: readonly PlatformMutant[] = [
@@ -43,11 +48,18 @@ export const deploymentMutants: readonly PlatformMutant[] = [
   },
   {
     name: "new-table-version",
-    what: "the tables get a version that release 0.6 cannot open",
+    what: "the tables get a version that the previous release cannot open",
     in: "schemaVersion",
     find: "8",
     replace: "9",
-    caughtBy: "test/service/deployments/rollback-data.slow.test.ts",
-    named: "After a rollback to 0.6",
+    ...rollbackToPrevious,
+  },
+  {
+    name: "new-checksum",
+    what: "the checksum changes, so the previous release finds intact data damaged",
+    in: "checksumOfText",
+    find: "mix(1, place)",
+    replace: "mix(2, place)",
+    ...rollbackToPrevious,
   },
 ];

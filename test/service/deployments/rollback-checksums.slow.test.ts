@@ -1,7 +1,7 @@
 /** An older release changes data that has checksums. The world fails a test in which an undamaged replica reports damage. */
 import { expect, test } from "vitest";
-import type { NamespaceCheck } from "../../../src/protocol/check.ts";
 import { releasesSince } from "../../support/rolling-cluster.ts";
+import { expectIntactReplicas } from "./intact.ts";
 import { Deployment, minuteMs } from "./releases.ts";
 
 const dayMs = 24 * 60 * minuteMs;
@@ -38,11 +38,7 @@ async function write(store: Deployment, round: number): Promise<void> {
 
 /** Lets each replica scan its storage, and exports all keys. */
 async function expectIntact(store: Deployment): Promise<void> {
-  const step = async (query: string): Promise<NamespaceCheck> =>
-    JSON.parse(await succeed(store, "POST", `/cluster/check${query}`));
-  let check = await step("");
-  while (check.cursor) check = await step(`?cursor=${check.cursor}`);
-  expect(check.replicas.map(({ result }) => result)).toEqual(["intact", "intact", "intact"]);
+  await expectIntactReplicas(store);
   expect(await succeed(store, "GET", "/export")).toContain('"done":true');
 }
 

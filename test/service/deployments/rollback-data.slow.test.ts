@@ -1,14 +1,24 @@
 /**
  * The present code stores every kind of data, and an older release opens it. A change of a stored format fails these tests,
- * and needs a new line in docs/guides/upgrade.md#roll-back.
+ * and needs a new line in docs/guides/upgrade.md#roll-back. Mutants name the cases of the previous release, so .ci/run always runs them.
  */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { QuorumKV } from "../../../src/client/index.ts";
+import { collection } from "../../../src/structures/collection.ts";
+import { queue } from "../../../src/structures/queue.ts";
+import { releasedStructures } from "../../fixtures/released-structures.ts";
 import { sendWrites } from "../../fixtures/send-writes.ts";
+import { ann, defineWith } from "../../fixtures/stored-application.ts";
 import { namespaces, store as wholeStore } from "../../fixtures/stored-requests.ts";
 import { type Exchange, answerOf, initOf } from "../../fixtures/stored-state.ts";
-import { type Build, releasesSince } from "../../support/rolling-cluster.ts";
+import {
+  type Build,
+  type Release,
+  releases,
+  releasesSince,
+} from "../../support/rolling-cluster.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
+import { expectIntactReplicas } from "./intact.ts";
 import { Deployment, minuteMs } from "./releases.ts";
 
 beforeEach(() => {
@@ -35,17 +45,21 @@ async function send({ world }: Deployment, request: Exchange) {
   return { status, headers, body: text };
 }
 
-/** Fills the store, and returns the requests that read it. */
-async function fill(store: Deployment): Promise<Exchange[]> {
-  const { world } = store;
+function connect({ world }: Deployment, namespace: string, Client = QuorumKV): QuorumKV {
   const fetch = (url: string, init: RequestInit = {}) => {
     const { pathname, search } = new URL(url);
     return world.fetch("enam", init.method ?? "GET", pathname + search, init);
   };
+  return new Client({ url: "http://store.test", namespace, fetch });
+}
+
+/** Fills the store, and returns the requests that read it. */
+async function fill(store: Deployment): Promise<Exchange[]> {
+  const { world } = store;
   const reads = [];
   for (const [base, requests] of parts) {
     const namespace = base.split("/").at(-1)!;
-    await requests.application?.(new QuorumKV({ url: "http://store.test", namespace, fetch }));
+    await requests.application?.(connect(store, namespace));
     const sendHere = (request: Exchange) => send(store, below(base, [request])[0]!);
     reads.push(...below(base, await sendWrites(requests, sendHere, (ms) => world.pause(ms))));
   }
@@ -100,27 +114,85 @@ async function expectSameAnswers(store: Deployment, build: Build, requests: read
   return before;
 }
 
-test.for(releasesSince("0.6"))(
-  "After a rollback to %s, and after the next upgrade, the store has all data",
-  (release) =>
-    new Deployment("present", { LOG_BYTES: "20000" }).run(async (store) => {
-      const reads = await fill(store);
-      const filled = await expectSameAnswers(store, release, reads);
+/** Retries the write of `key`. Without its idempotency record, the retry would replace the key, and get 200. */
+async function expectReplay(store: Deployment, key: string): Promise<void> {
+  const headers = { "Idempotency-Key": key };
+  const retry = await send(store, {
+    method: "PUT",
+    path: `/v1/ns/default/keys/${key}`,
+    headers,
+    body: key,
+  });
+  expect(retry.status).toBe(201);
+}
 
-      const later = parts.flatMap(([base, requests]) => below(base, requests.later ?? []));
-      expect((await send(store, replacementOf("1"))).status).toBeLessThan(300);
-      await write(store, "rolled-back", later);
-      // The other requests would now change the data.
-      const gets = reads.filter(({ method }) => method === "GET");
-      const rolledBack = await expectSameAnswers(store, "present", gets);
-      expect(filled).not.toEqual(expect.arrayContaining(rolledBack));
+/** Scans all namespaces for damage, if the deployed release has checksums. */
+async function expectNoDamage(store: Deployment): Promise<void> {
+  if (store.edge !== "present" && !releasesSince("0.8").includes(store.edge)) return;
+  const names = Object.keys(namespaces).filter((name) => name !== "deleted");
+  for (const name of names) await expectIntactReplicas(store, `/v1/ns/${name}`);
+}
 
-      expect((await send(store, replacementOf("3"))).status).toBeLessThan(300);
-      await write(store, "upgraded", later);
-      // The present code may have converted what the older release has stored.
-      expect(await expectSameAnswers(store, release, gets)).not.toEqual(rolledBack);
-    }),
-);
+/** Opens the application's collection and queue with the client and the library of the deployed release. */
+function openApplication(store: Deployment) {
+  const released = releasedStructures.find(([release]) => release === store.edge)?.[1];
+  const library = released ?? { QuorumKV, collection, queue };
+  const kv = connect(store, "application", library.QuorumKV);
+  const { users, mails } = defineWith(library);
+  return { users: users(kv), mails: mails(kv) };
+}
+
+/** Expects these records in the index, and these due jobs, which it runs. Then adds a record and a job with the name `next`. */
+async function continueApplication(
+  store: Deployment,
+  expected: { readonly ids: string[]; readonly jobs: string[] },
+  next: string,
+): Promise<void> {
+  const { users, mails } = openApplication(store);
+  const { items } = await users.list({ index: "team", where: ann.team });
+  expect(items.map(({ id }) => id)).toEqual(expected.ids);
+  expect((await users.find("email", ann.email))?.value).toEqual(ann);
+  const ran: string[] = [];
+  await mails.drain(({ data }) => void ran.push(data));
+  expect(ran.toSorted()).toEqual(expected.jobs);
+  expect((await mails.dead.list()).items).toMatchObject([{ value: { data: "dead" } }]);
+  await users.put(next, { ...ann, email: `${next}@example.com`, score: 100 });
+  await mails.enqueue(next);
+}
+
+const rollBackAndUpgrade = (release: Release): Promise<void> =>
+  new Deployment("present", { LOG_BYTES: "20000" }).run(async (store) => {
+    const reads = await fill(store);
+    const filled = await expectSameAnswers(store, release, reads);
+    await expectNoDamage(store);
+    const ids = ["ann@home/1", ".."];
+    await continueApplication(store, { ids, jobs: ["failed once", "waiting"] }, "old");
+
+    const later = parts.flatMap(([base, requests]) => below(base, requests.later ?? []));
+    expect((await send(store, replacementOf("1"))).status).toBeLessThan(300);
+    await write(store, "rolled-back", later);
+    // The other requests would now change the data.
+    const gets = reads.filter(({ method }) => method === "GET");
+    const rolledBack = await expectSameAnswers(store, "present", gets);
+    expect(filled).not.toEqual(expect.arrayContaining(rolledBack));
+    await expectNoDamage(store);
+    await expectReplay(store, "rolled-back");
+    await continueApplication(store, { ids: [...ids, "old"], jobs: ["old"] }, "new");
+
+    expect((await send(store, replacementOf("3"))).status).toBeLessThan(300);
+    await write(store, "upgraded", later);
+    // The present code may have converted what the older release has stored.
+    expect(await expectSameAnswers(store, release, gets)).not.toEqual(rolledBack);
+    await expectNoDamage(store);
+  });
+
+for (const release of releasesSince("0.6")) {
+  test(
+    `After a rollback to ${release}, and after the next upgrade, the store has all data`,
+    { tags: release === releases.at(-1) ? [] : ["soak"] },
+    () => rollBackAndUpgrade(release),
+  );
+}
 
 test.for(releasesSince("0.6"))(
   "A token is valid until it is revoked, across a rollback to %s and the next upgrade",
