@@ -1,6 +1,7 @@
 /** Runs one benchmark: `npm run bench -- NAME [ARGUMENT…]`. The first comment of its file describes the arguments. */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
+import { writeFigures } from "../docs/figures.ts";
 
 const simulated = ["--import", new URL("../test/world/register.ts", import.meta.url).href];
 
@@ -46,3 +47,5 @@ if (benchmark === undefined) {
 const [, file, ...flags] = benchmark;
 const command = [...flags, join(import.meta.dirname, file), ...given];
 process.exitCode = spawnSync(process.execPath, command, { stdio: "inherit" }).status ?? 1;
+// A run on a copy of the manual must leave the repository unchanged.
+if (process.env["BENCH_DOCS"] === undefined) writeFigures();

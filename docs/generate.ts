@@ -1,4 +1,4 @@
-/** `npm run docs`: writes the tables of the manual and the OpenAPI document from the code of the API, and llms.txt from the index. */
+/** `npm run docs`: writes the tables of the manual and the OpenAPI document from the code of the API, llms.txt from the index, and the figures that pages quote from benchmarks. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { advice } from "../src/edge/openapi/advice.ts";
@@ -9,6 +9,7 @@ import { metrics } from "../src/edge/metrics/catalog.ts";
 import { storeMetrics } from "../src/edge/overview/metrics.ts";
 import { operations } from "../src/edge/openapi/operations.ts";
 import { type ProblemCode, type ProblemKind, problemKinds } from "../src/edge/problem.ts";
+import { writeFigures } from "./figures.ts";
 import { limits } from "./limits.ts";
 import { formatLlmsText } from "./llms.ts";
 
@@ -77,6 +78,7 @@ export const documentJson: string = ${JSON.stringify(packDocument(JSON.stringify
 
 if (import.meta.main) {
   writeFileSync(openApiModulePath, formatOpenApiModule());
+  writeFigures();
   const index = readFileSync(join(import.meta.dirname, "README.md"), "utf8");
   writeFileSync(join(import.meta.dirname, "llms.txt"), formatLlmsText(index));
   for (const name of [

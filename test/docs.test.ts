@@ -2,6 +2,7 @@
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
+import { outdatedPages } from "../docs/figures.ts";
 import { documentedRows } from "./support/documented-rows.ts";
 import { manualFiles } from "./support/manual-files.ts";
 
@@ -36,6 +37,10 @@ test("docs/README.md lists every page of the manual", () => {
   const manual = pages.flatMap((name) => /^docs\/(.+\/.+)$/.exec(name)?.[1] ?? []);
   expect(manual).toContain("guides/tutorial.md");
   expect(manual.filter((path) => !index.includes(`](${path}) |`))).toEqual([]);
+});
+
+test("`npm run docs` has written the figures that pages quote from benchmarks", () => {
+  expect(outdatedPages().map(([path]) => path)).toEqual([]);
 });
 
 test("The changelog begins with the version of the package", () => {

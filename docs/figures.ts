@@ -1,0 +1,115 @@
+/**
+ * Copies figures from the tables that the benchmarks write to the pages that quote them. `npm run bench` and `npm run docs` run it.
+ * Each template below is a passage of its page, so a change of that wording needs the same change here.
+ */
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+
+const root = join(import.meta.dirname, "..");
+const read = (path: string): string => readFileSync(join(root, path), "utf8");
+
+type Edit = (page: string) => string;
+
+function readmeFigures(): Edit[] {
+  const cost = read("docs/reference/cost.md");
+  const scattered = block(cost, "scattered");
+  const first = block(read("docs/guides/geography.md"), "first");
+  const faults = block(read("docs/reference/performance.md"), "regions");
+  const load = block(read("docs/reference/load.md"), "measured");
+  const cases = rows(block(read("docs/internals/geography-simulation.md"), "cases"), "`.*");
+
+  const worst = (side: number): number =>
+    Math.round(Math.max(...cases.map((cells) => Number(cells[3]!.split("/")[side]))));
+  const slowestMs = Math.max(...rows(first, ".*").map(([, ms]) => Number(ms) || 0));
+  const gaps = (fault: string): string[] =>
+    ["quorumkv", "etcd"].map((store) => rows(faults, `leader ${fault} \\| ${store}`)[0]![2]!);
+  const latencies = (method: string, table: number): string[] => {
+    const labels = [`${method} with \`REGIONS=auto\``, `plain Durable Object: ${method}`];
+    return [4, 1].flatMap((column) => labels.map((label) => rows(first, label)[table]![column]!));
+  };
+  const prices = (method: string, column: number): string[] => {
+    const rates = rows(scattered, "Requests a second")[0]!;
+    const own = ["1", "100"].map((rate) => rows(scattered, method)[0]![rates.indexOf(rate)]!);
+    const others = ["Workers KV", "one Durable Object"].map((of) => rows(cost, of)[0]![column]!);
+    return [...own, ...others].map((cell) => `$${cell.split(" ")[0]}`);
+  };
+  const capacity = (callMs: number): (string | number)[] => {
+    const label = `[\\d,]+ requests a second, a tenth of them puts \\| ${callMs} ms`;
+    const [rate, , result] = rows(load, label)[0]!;
+    return [rate!.split(" ")[0]!, Math.floor(Number(/within 1 s: ([\d.]+) %/.exec(result!)![1]))];
+  };
+  const [killed, frozen] = [gaps("killed"), gaps("frozen")];
+  const [fast, slow] = [capacity(1), capacity(4)];
+
+  return [
+    passage`up to ${worst(1)} % for one Durable Object, up to ${worst(0)} % for quorumkv`,
+    row("First read", latencies("get", 0)),
+    row("First write", latencies("put", 0)),
+    row("Later read", latencies("get", 1)),
+    row("Later write", latencies("put", 1)),
+    passage`Creating a namespace takes up to ${(slowestMs / 1000).toFixed(1)} s`,
+    passage`a killed leader stops writes for ${killed[0]} (etcd: ${killed[1]})`,
+    passage`a frozen one for ${frozen[0]} (etcd: ${frozen[1]})`,
+    row("Reads", prices("get", 2)),
+    row("Writes", prices("put", 1)),
+    passage`serves ${fast[0]} small requests a second, a tenth of them writes (${fast[1]} % within 1 s)`,
+    passage`With slow objects, it serves ${slow[0]} (${slow[1]} % within 1 s)`,
+  ];
+}
+
+function geographyFigures(): Edit[] {
+  const results = block(read("docs/internals/geography-simulation.md"), "measured");
+  const cell = (label: string, column: number): string[] =>
+    rows(results, label)[0]![column]!.split("/");
+  const defaultTimers = "\\d+, \\d+, \\d+";
+  return [
+    ...["enam", "weur", "apac-ne", "oc", "sam", "afr"].map((region) =>
+      row(`\`${region}\`, [^|]+`, cell(region, 2)),
+    ),
+    passage`a put from Africa to a leader in \`wnam\` takes ${cell("afr", 1)[0]} ms`,
+    ...["restarts", "dies", "stops responding", "stops responding while the namespace sleeps"].map(
+      (failure, i) => row(failure, cell(defaultTimers, i + 1).slice(0, 1)),
+    ),
+  ];
+}
+
+/** Returns the text that a benchmark has written between the markers of this name. */
+const block = (page: string, name: string): string =>
+  page.split(new RegExp(`<!-- /?${name} -->`))[1]!;
+
+/** Returns the cells of each table row whose first cells match the pattern. */
+function rows(text: string, pattern: string): string[][] {
+  const lines = text.match(new RegExp(`^\\| ${pattern} \\|.*`, "gm"));
+  if (lines === null) throw new Error(`no table has the row ${pattern}`);
+  return lines.map((line) => line.slice(2, -2).split(" | "));
+}
+
+/** Replaces the other cells of the row whose first cell matches the pattern. */
+const row = (pattern: string, cells: readonly string[]): Edit =>
+  replace(new RegExp(`(?<=^\\| ${pattern} \\| ).*`, "m"), `${cells.join(" | ")} |`);
+
+/** Finds the words of the template, and replaces the figures between them. */
+function passage(words: TemplateStringsArray, ...figures: unknown[]): Edit {
+  const pattern = words.map((each) => each.replaceAll(/[().]/g, "\\$&")).join("[\\d.,]+(?: m?s)??");
+  return replace(new RegExp(pattern), String.raw({ raw: words }, ...figures));
+}
+
+const replace =
+  (pattern: RegExp, text: string): Edit =>
+  (page) => {
+    if (!pattern.test(page)) throw new Error(`the page has no passage ${pattern.source}`);
+    return page.replace(pattern, () => text);
+  };
+
+/** Returns the path and the new text of each page whose figures are out of date. */
+export function outdatedPages(): (readonly [path: string, text: string])[] {
+  const pages = { "README.md": readmeFigures(), "docs/guides/geography.md": geographyFigures() };
+  return Object.entries(pages).flatMap(([path, edits]) => {
+    const text = edits.reduce((page, edit) => edit(page), read(path));
+    return text === read(path) ? [] : [[path, text] as const];
+  });
+}
+
+export function writeFigures(): void {
+  for (const [path, text] of outdatedPages()) writeFileSync(join(root, path), text);
+}
