@@ -1,6 +1,6 @@
 /**
  * Measures the share of calls that fail beside faults and noise, in virtual time: `npm run bench -- degraded`. Without names
- * and options, it runs everything, and updates docs/internals/geography-simulation.md and its charts. `--help` lists the arguments.
+ * and options, it runs everything, and updates docs/internals/geography-simulation.md and its chart. `--help` lists the arguments.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,7 +12,6 @@ import { chartOfCases, compare, detailsOf, tableOfCases } from "./degraded/compa
 import { measureKind, tableOfKinds } from "./degraded/degrees.ts";
 import { Threads } from "./degraded/threads.ts";
 import { docs, writeMeasured } from "./markdown.ts";
-import { drawCharts } from "./plot.ts";
 
 const usage = `Usage: npm run bench -- degraded [NAME…] [options]
 
@@ -98,7 +97,7 @@ async function withoutFailures<T>(running: readonly Promise<T>[]): Promise<T[]> 
 }
 
 const threads = new Threads(wholeNumber("jobs", 2));
-const [comparisons, charts] = await Promise.all([
+const [comparisons, kinds] = await Promise.all([
   withoutFailures(
     selected.map(async ({ name, seeds }) => {
       const comparison = await compare(threads, name, seeds);
@@ -112,12 +111,9 @@ const [comparisons, charts] = await Promise.all([
 ]);
 await threads.close();
 
-if (charts.length > 0) console.log(`\n${tableOfKinds(charts)}`);
+if (kinds.length > 0) console.log(`\n${tableOfKinds(kinds)}`);
 if (comparisons.length > 0) console.log(`\nStore / plain object:\n${tableOfCases(comparisons)}`);
 if (isAll && Object.keys(values).every((name) => name === "jobs") && process.exitCode !== 1) {
-  const page = "internals/geography-simulation.md";
-  writeMeasured(page, tableOfKinds(charts), "degraded");
-  writeMeasured(page, tableOfCases(comparisons), "cases");
-  writeFileSync(join(docs, "internals/degraded.svg"), drawCharts(charts, 3));
+  writeMeasured("internals/geography-simulation.md", tableOfCases(comparisons), "cases");
   writeFileSync(join(docs, "internals/cases.svg"), drawBars(chartOfCases(comparisons)));
 }

@@ -1,19 +1,16 @@
 /**
  * Measures overload: `npm run bench -- overload`. Determines the peak rate with 256 clients that wait
- * for each response, then offers multiples of it regardless of responses. Updates
- * docs/internals/benchmarks.md.
+ * for each response, then offers multiples of it regardless of responses.
  *
  * `--seconds S` per load (3), `--rounds N` (3, the median counts), `--times 2,3` multiples instead
- * of 1, 1.5, 2 and 3; this updates nothing.
+ * of 1, 1.5, 2 and 3.
  */
 import { execFile } from "node:child_process";
-import { cpus } from "node:os";
 import { join } from "node:path";
 import { parseArgs, promisify } from "node:util";
 import { type Load, measure } from "./load/measure.ts";
 import type { OpenJob, OpenMeasured } from "./load/open-job.ts";
 import { filling } from "./loads.ts";
-import { table, writeMeasured } from "./markdown.ts";
 import { median } from "./median.ts";
 import { startSeparateWorkers } from "./stores.ts";
 import type { Subject } from "./subject.ts";
@@ -117,7 +114,6 @@ function rowOf(name: string, trials: readonly Trial[]): string[] {
 const show = (cells: readonly string[]): void =>
   console.log(cells.map((cell, i) => cell.padEnd(head[i]!.length + 2)).join(""));
 
-const rows: string[][] = [];
 const subject = await startSeparateWorkers();
 try {
   await measure(subject, { ...filling(valueBytes), keys });
@@ -128,18 +124,9 @@ try {
       for (let round = 0; round < rounds; round++) {
         trials.push(await attempt(subject, gets, factor));
       }
-      const row = rowOf(`${name}, ${factor} ×`, trials);
-      rows.push(row);
-      show(row);
+      show(rowOf(`${name}, ${factor} ×`, trials));
     }
   }
 } finally {
   await subject.stop();
-}
-
-if (values.times === undefined) {
-  const conditions = `${cpus().length} cores, ${rounds === 1 ? "one round" : `medians of ${rounds} rounds`}, ${seconds} s per load`;
-  const shown = (cells: readonly string[]): string[] => [0, 3, 5, 4].map((i) => cells[i]!);
-  const text = `${conditions}.\n\n${table(shown(head), rows.map(shown))}`;
-  writeMeasured("internals/benchmarks.md", text, "overload");
 }

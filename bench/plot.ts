@@ -9,15 +9,14 @@ export interface Chart {
   readonly lines: readonly { readonly name: string; readonly values: readonly number[] }[];
 }
 
-/** Draws charts as SVG, by default all side by side. */
-export function drawCharts(charts: readonly Chart[], columns = charts.length): string {
+/** Draws charts side by side, as SVG. */
+export function drawCharts(charts: readonly Chart[]): string {
   const legendRows = Math.max(...charts.map(({ lines }) => Math.ceil(lines.length / 2)));
-  const rowHeight = height + 10 + legendRows * legendHeight;
-  const drawn = charts.map((chart, i) => {
-    const [x, y] = [(i % columns) * width, Math.floor(i / columns) * rowHeight];
-    return `<g transform="translate(${x},${y})">${drawChart(chart)}${legend(chart)}</g>`;
-  });
-  return toSvg(columns * width, Math.ceil(charts.length / columns) * rowHeight, drawn);
+  const drawn = charts.map(
+    (chart, i) =>
+      `<g transform="translate(${i * width},0)">${drawChart(chart)}${legend(chart)}</g>`,
+  );
+  return toSvg(charts.length * width, height + 10 + legendRows * legendHeight, drawn);
 }
 
 /** Puts elements on a white background of the given size. */

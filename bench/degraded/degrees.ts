@@ -2,7 +2,6 @@
 import type { DegradationKind } from "../../test/world/degradation.ts";
 import type { DegradedTraffic } from "../../test/world/degraded-traffic.ts";
 import { table } from "../markdown.ts";
-import type { Chart } from "../plot.ts";
 import type { Threads } from "./threads.ts";
 
 const delaysMs = [300, 700, 1200, 2500];
@@ -23,27 +22,23 @@ const subjects = [
   { name: "quorumkv, follower", region: "wnam", isPlain: false },
 ] as const;
 
+/** Returns the row of this kind in `tableOfKinds`. */
 export async function measureKind(
   threads: Threads,
   kind: DegradationKind,
   traffic: DegradedTraffic,
-): Promise<Chart> {
+): Promise<string[]> {
   const [title, degrees] = faults[kind];
-  const lines = subjects.map(async ({ name, region, isPlain }) => {
+  const cells = subjects.map(async ({ region, isPlain }) => {
     const results = await Promise.all(
       degrees.map((degree) =>
         threads.runDegraded({ ...traffic, faults: [{ region, kind, degree }] }, isPlain),
       ),
     );
-    return { name, values: results.map(({ failedShare }) => Math.round(1000 * failedShare) / 10) };
+    return results.map(({ failedShare }) => Math.round(1000 * failedShare) / 10).join(" / ");
   });
-  return { title, ticks: degrees.map(String), lines: await Promise.all(lines) };
+  return [title, degrees.join(" / "), ...(await Promise.all(cells))];
 }
 
-export const tableOfKinds = (charts: readonly Chart[]): string =>
-  table(
-    ["fault", "degrees", ...subjects.map(({ name }) => `${name}, %`)],
-    charts.map(({ title, ticks, lines }) =>
-      [title, ticks.join(" / ")].concat(lines.map((line) => line.values.join(" / "))),
-    ),
-  );
+export const tableOfKinds = (rows: readonly (readonly string[])[]): string =>
+  table(["fault", "degrees", ...subjects.map(({ name }) => `${name}, %`)], rows);

@@ -4,7 +4,6 @@ import { regionsOf } from "../../test/world/follow-clients.ts";
 import { GeographySimulation } from "../../test/world/world.ts";
 import { table } from "../markdown.ts";
 import { defaultRegions } from "./placement.ts";
-import type { Section } from "./section.ts";
 
 /** The regions of the clients, and how many days they stay there. */
 const journey = [
@@ -16,7 +15,7 @@ const hourMs = 60 * 60_000;
 const requestsPerHour = 20;
 
 /** Lets the replicas follow clients by themselves for some weeks. Throws if any request fails. */
-export async function measureDays(): Promise<Section> {
+export async function measureDays(): Promise<string> {
   const world = new GeographySimulation({
     regions: defaultRegions,
     vars: { SLEEP_AFTER_MS: "1000" },
@@ -36,11 +35,9 @@ export async function measureDays(): Promise<Section> {
     return all;
   });
   const head = ["clients in", "put/read on this day", "replicas at its end, leader first"];
-  return {
-    text: `**Clients that move**, with \`"placement":"auto"\` and ${24 * requestsPerHour} requests a day. None of them failed.
+  return `**Clients that move**, with \`"placement":"auto"\` and ${24 * requestsPerHour} requests a day. None of them failed.
 
-${table(head, rows)}`,
-  };
+${table(head, rows)}`;
 }
 
 /** Sends a day's requests from a region, and returns the median latencies. */

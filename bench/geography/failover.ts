@@ -1,5 +1,4 @@
 import { table } from "../markdown.ts";
-import type { Section } from "./section.ts";
 import { type Spread, spreadOf } from "./spread.ts";
 import { GeographySimulation } from "../../test/world/world.ts";
 
@@ -23,7 +22,7 @@ const isAsleep = (mishap: Mishap): boolean => mishap === "stops responding while
 const worlds = 40;
 
 /** Measures how long writes fail after a failure of the leader. */
-export async function measureFailovers(): Promise<Section> {
+export async function measureFailovers(): Promise<string> {
   const all = Object.keys(mishaps) as Mishap[];
   const rows: string[][] = [];
   for (const each of timers) {
@@ -35,11 +34,9 @@ export async function measureFailovers(): Promise<Section> {
     rows.push(row);
   }
   const head = ["`HEARTBEAT_MS`, `ELECTION_MIN_MS`, `…MAX_MS`"];
-  return {
-    text: `**Time without writes** after a failure of the leader, for a client near another replica; median/maximum of ${worlds} runs.
+  return `**Time without writes** after a failure of the leader, for a client near another replica; median/maximum of ${worlds} runs.
 
-${table([...head, ...all.map((mishap) => `it ${mishap}`)], rows)}`,
-  };
+${table([...head, ...all.map((mishap) => `it ${mishap}`)], rows)}`;
 }
 
 async function measureFailover(

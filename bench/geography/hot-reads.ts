@@ -1,7 +1,6 @@
 import { regions } from "../../src/edge/group/regions.ts";
 import { type HotReads, measureHotReads } from "../../test/world/hot-reads.ts";
 import { table } from "../markdown.ts";
-import type { Section } from "./section.ts";
 
 const hot = { perSecond: 100, bound: "1s", warmUpSeconds: 300, seconds: 100 } as const;
 
@@ -28,7 +27,7 @@ async function cellsOf(load: HotReads): Promise<string[]> {
 }
 
 /** Measures bounded reads from each region, and for traffic that suits the cache less. */
-export async function measureCachedReads(): Promise<Section> {
+export async function measureCachedReads(): Promise<string> {
   const head = ["p50/p99", "from memory", "calls to objects", "$ a million"];
   const byRegion: string[][] = [];
   for (const from of regions) byRegion.push([from, ...(await cellsOf({ ...hot, from }))]);
@@ -38,12 +37,11 @@ export async function measureCachedReads(): Promise<Section> {
     const [times, , , dollars] = await cellsOf({ ...load, bound: null, warmUpSeconds: 10 });
     byTraffic.push([title, ...(await cellsOf({ ...load, bound: "1s" })), `${times}, ${dollars}`]);
   }
-  const text = [
+  return [
     "**Reads at level `bounded`**, with a bound of 1 s and replicas in enam, wnam, weur. One isolate reads 1,000 keys (Zipf) 100\n" +
       "times a second, after 5 minutes in which its cache has filled. A client in wnam writes one of them each second. Calls are\n" +
       "for each read; calls and prices leave out those of the writes.\n",
     table(["clients in", ...head], byRegion),
     table(["reads in weur", ...head, "`linearizable`: p50/p99, $"], byTraffic),
   ].join("\n");
-  return { text };
 }

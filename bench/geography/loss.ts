@@ -1,12 +1,11 @@
 import { table } from "../markdown.ts";
 import { measureClients } from "./clients.ts";
-import type { Section } from "./section.ts";
 
 /** Messages per thousand that are lost at the first attempt. */
 const losses = [0, 1, 10, 50] as const;
 
 /** Measures the effect of packet loss between regions. */
-export async function measureLosses(): Promise<Section> {
+export async function measureLosses(): Promise<string> {
   const rows: string[][] = [];
   for (const lost of losses) {
     const taken = await measureClients(["enam", "wnam", "weur"], ["enam"], {
@@ -19,10 +18,8 @@ export async function measureLosses(): Promise<Section> {
   }
   const figures = ["median", "99th", "longest"];
   const head = ["put", "read"].flatMap((what) => figures.map((figure) => `${what}, ${figure}`));
-  return {
-    text: `**Packet loss.** A lost message is repeated two round trips later, as with TCP. Puts and \`linearizable\` reads near the leader
+  return `**Packet loss.** A lost message is repeated two round trips later, as with TCP. Puts and \`linearizable\` reads near the leader
 in enam, other replicas in wnam and weur.
 
-${table(["lost", ...head], rows)}`,
-  };
+${table(["lost", ...head], rows)}`;
 }

@@ -3,10 +3,8 @@ import { whileWorking } from "../../test/world/clients.ts";
 import { followClients, regionsOf } from "../../test/world/follow-clients.ts";
 import { GeographySimulation } from "../../test/world/world.ts";
 import { table } from "../markdown.ts";
-import type { Chart } from "../plot.ts";
 import { measureFor, type Taken } from "./clients.ts";
 import { defaultRegions } from "./placement.ts";
-import type { Section } from "./section.ts";
 
 /** The latencies of clients in one region. */
 interface Move {
@@ -23,27 +21,17 @@ interface Move {
 
 const seconds = 100;
 
-/** Those that fit into a chart. */
-const plotted: ReadonlySet<Region> = new Set([
-  "wnam",
-  "enam",
-  "weur",
-  "eeur",
-  "apac-ne",
-  "apac",
-  "apac-se",
-  "oc",
-]);
-
 /** Measures the latency by region of the clients, before and after the replicas have moved to them. */
-export async function measureMoves(): Promise<Section> {
+export async function measureMoves(): Promise<string> {
   const moves: Move[] = [];
   for (const from of regions.toSorted((a, b) => roundTripMs(a, "enam") - roundTripMs(b, "enam"))) {
     moves.push({ from, created: await measureCreated(from), ...(await measureMove(from)) });
   }
   const rows = moves.map(({ from, before, created, after, placement }) => [
     from,
-    ...[before, created, after].map(describe),
+    describe(before),
+    describe(created),
+    describe(after),
     placement.join(", "),
   ]);
   const usual = defaultRegions.join(", ");
@@ -54,14 +42,9 @@ export async function measureMoves(): Promise<Section> {
     "after the last step",
     "replicas then, leader first",
   ];
-  return {
-    text: `**Put/\`linearizable\` read/\`any\` by region of the clients**, if all are there.
+  return `**Put/\`linearizable\` read/\`any\` by region of the clients**, if all are there.
 
-${table(head, rows)}
-![Latency by region before and after](geography.svg)
-`,
-    charts: [plot(moves.filter(({ from }) => plotted.has(from)))],
-  };
+${table(head, rows)}`;
 }
 
 async function measureCreated(from: Region): Promise<Taken> {
@@ -84,12 +67,3 @@ const measureAlone = async (world: GeographySimulation, from: Region): Promise<T
 
 const describe = ({ put, linearizable, any }: Taken): string =>
   [put, linearizable, any].map(({ p50Ms }) => p50Ms).join("/");
-
-const plot = (moves: readonly Move[]): Chart => ({
-  title: "Median ms by region of the clients",
-  ticks: moves.map(({ from }) => from),
-  lines: (["put", "linearizable"] as const).flatMap((kind) => [
-    { name: `${kind}, before`, values: moves.map(({ before }) => before[kind].p50Ms) },
-    { name: `${kind}, after`, values: moves.map(({ after }) => after[kind].p50Ms) },
-  ]),
-});

@@ -2,7 +2,6 @@ import type { Region } from "../../src/edge/group/regions.ts";
 import { medianOf, timeBusyPuts } from "../../test/world/clients.ts";
 import { GeographySimulation } from "../../test/world/world.ts";
 import { table } from "../markdown.ts";
-import type { Section } from "./section.ts";
 
 const regions: readonly Region[] = ["enam", "wnam", "weur"];
 const puts = 40;
@@ -12,7 +11,7 @@ const coldStartsMs = [200, 700];
 const pauseMs = { asleep: 4000, evicted: 30_000 } as const;
 
 /** Measures the first put after a pause, in which the group has fallen asleep. */
-export async function measurePauses(): Promise<Section> {
+export async function measurePauses(): Promise<string> {
   const rows: string[][] = [];
   for (const from of regions) {
     const times = [
@@ -25,9 +24,7 @@ export async function measurePauses(): Promise<Section> {
   }
   const evictions = coldStartsMs.map((ms) => `after an eviction, cold start of ${ms} ms`);
   const head = ["client in", "one after the other", "after a pause", ...evictions];
-  return {
-    text: `**Put after a pause**, with replicas in ${regions.join(", ")}.\n\n${table(head, rows)}`,
-  };
+  return `**Put after a pause**, with replicas in ${regions.join(", ")}.\n\n${table(head, rows)}`;
 }
 
 function inNewWorld<T>(

@@ -4,7 +4,6 @@ import { majority } from "../../src/raft/quorum.ts";
 import { table } from "../markdown.ts";
 import { measureClients } from "./clients.ts";
 import { defaultRegions, leading } from "./placement.ts";
-import type { Section } from "./section.ts";
 
 /** Alternative placements, leader first. */
 const others: readonly (readonly Region[])[] = [
@@ -16,7 +15,7 @@ const others: readonly (readonly Region[])[] = [
 ];
 
 /** Measures the latency for several placements of the replicas. */
-export async function measurePlaces(): Promise<Section> {
+export async function measurePlaces(): Promise<string> {
   const rows: string[][] = [];
   for (const replicas of [leading("enam", defaultRegions), ...others]) {
     const clients = [...new Set(replicas)];
@@ -38,24 +37,22 @@ export async function measurePlaces(): Promise<Section> {
     "put near the farthest replica",
     "survives the loss of",
   ];
-  return { text: `**By placement of the replicas.**\n\n${table(head, rows)}` };
+  return `**By placement of the replicas.**\n\n${table(head, rows)}`;
 }
 
 /** Lists the assumed round trips, with columns of equal width. */
-export function describeDistances(): Section {
+export function describeDistances(): string {
   const line = (cells: readonly (string | number)[]): string =>
     cells.map((cell, i) => (i === 0 ? String(cell).padEnd(8) : String(cell).padStart(8))).join("");
   const rows = regions.map((from, i) =>
     line([from, ...regions.slice(0, i + 1).map((to) => roundTripMs(from, to))]),
   );
-  return {
-    text: `**Assumed round trips** in ms.
+  return `**Assumed round trips** in ms.
 
 \`\`\`text
 ${[line(["", ...regions]), ...rows].join("\n")}
 \`\`\`
-`,
-  };
+`;
 }
 
 /** Names the regions whose loss the group survives, one at a time. */

@@ -3,14 +3,13 @@ import { join } from "node:path";
 import { defaultSizes } from "../../src/raft/config.ts";
 import { table } from "../markdown.ts";
 import type { Flow } from "./flow.ts";
-import type { Section } from "./section.ts";
 
 /** Entries that a leader may have in flight to a follower. */
 const windows = [1, 2, 3, 4, 8] as const;
 const roundTrips = [30, 60, 100, 200] as const;
 
 /** Measures the effect of a larger window. */
-export function measureWindows(): Section {
+export function measureWindows(): string {
   const [few, many] = [6, Infinity].map((connections) =>
     windows.map((window) => flowsAt(window, connections)),
   );
@@ -21,14 +20,12 @@ export function measureWindows(): Section {
       ].concat(flows[i]!.map(({ perSecond, p50Ms }) => `${perSecond.toFixed(0)} / ${p50Ms}`)),
     );
   const head = ["entries in flight", ...roundTrips.map((ms) => `${ms} ms`)];
-  return {
-    text: `**Puts per second / median ms** of 32 clients near the leader, by the round trip between replicas. With six connections for each object:
+  return `**Puts per second / median ms** of 32 clients near the leader, by the round trip between replicas. With six connections for each object:
 
 ${table(head, rows(few!))}
 With unlimited connections:
 
-${table(head, rows(many!))}`,
-  };
+${table(head, rows(many!))}`;
 }
 
 /**
