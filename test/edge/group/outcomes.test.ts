@@ -200,17 +200,13 @@ async function send(method: string, replicas: string) {
 }
 
 describe.each(cases)("If %s", (_, { replicas, asked, put, get, effects }) => {
-  test(`a put returns ${put}`, async () => {
+  test(`a put returns ${put}, and all its attempts have one request id`, async () => {
     const { group, answer } = await send("PUT", replicas);
     expect(answer).toBe(put);
     expect([...group.table.effects.values()]).toEqual(effects === 0 ? [] : [1]);
     const beginning = asked.replace(/ …$/, "");
     if (beginning === asked) expect(group.asked).toBe(asked);
     else expect(group.asked.slice(0, beginning.length)).toBe(beginning);
-  });
-
-  test("every attempt of a put has the same request id", async () => {
-    const { group } = await send("PUT", replicas);
     const ids = group.calls.map(({ request }) => request.type === "put" && request.requestId);
     expect(new Set(ids).size).toBe(1);
   });
