@@ -149,7 +149,7 @@ export class Namespaces {
 
   /** Deletes a namespace with all its data, but not its backups. A missing namespace is no error. */
   async delete(name: string, options: CallOptions = {}): Promise<DeleteNamespaceResult> {
-    checkOptions(this.#connection, "Namespaces.delete", afterKey(name, options));
+    checkOptions(this.#connection, "Namespaces.delete", afterKey(name, options), "timeout signal");
     const { timeout, signal } = options;
     try {
       await this.#connection.send({

@@ -3,15 +3,14 @@
  * pass some. It is an error only if it is meant to restrict the call, which would then change or return too much.
  */
 import { invalidCall } from "./error.ts";
+import { maxReported } from "./limits.ts";
 import { typeOf } from "./value.ts";
-
-/** Limits the memory for the warnings so far, if options are made from data. */
-const maxReported = 1000;
+import { expiryNames } from "./write.ts";
 
 const call = "timeout signal";
 const write = `idempotencyKey ${call}`;
 const condition = `ifUnchanged ifRevision ${write}`;
-const expiry = "ttl expires expirationTtl expiration lease";
+const expiry = expiryNames.join(" ");
 const attributes = `${expiry} metadata metadataJson contentType`;
 const counter = "min max ttl expirationTtl";
 const level = `consistency maxStaleness revision at ${call}`;
@@ -41,24 +40,21 @@ const optionNames = {
   "txn().put": attributes,
   "txn().increment": counter,
   "txn().touch": expiry,
-  "txn().delete": "",
-  "txn().deletePrefix": "",
-  "txn().commit": "",
   watch: "key prefix from type signal",
   lock: `ttl wait holder ${call}`,
   release: call,
   lease: `ttl ${call}`,
   revoke: call,
-  "Namespaces.delete": call,
 } as const;
 
-export type Method = keyof typeof optionNames;
+/** The methods that the table lacks have no options, or pass their names to `checkOptions`. */
+export type Method =
+  | keyof typeof optionNames
+  | `txn().${"delete" | "deletePrefix" | "commit"}`
+  | "Namespaces.delete";
 
 /** The receiver of warnings; null if the options were checked before. */
 export type Warned = { readonly warn: (message: string) => void } | null;
-
-/** The fields of an entry, which can be the options of a write. */
-const entryNames = ` value revision createRevision version ${attributes}`;
 
 /** Names in other stores, in lower case, with the option to use and its form. */
 const foreignNames: readonly (readonly [RegExp, string, string])[] = [
@@ -70,15 +66,18 @@ const foreignNames: readonly (readonly [RegExp, string, string])[] = [
 ];
 
 /** The names of conditions and ranges in this and other stores, as `normalize` returns them. */
-const conditionName =
+export const conditionName =
   /^(if(?!rame|ace)|only|unless|expected|prev(value|index|exist))|^([nx]x|[gl]t|cas|conditions?|createonly|dryrun|versionstamp|revision)$|exists?$|overwrite$/;
-const rangeName =
+export const rangeName =
   /^(keys?|(key)?prefix(es)?|start(at|after|key|swith)?|end(at|before|key)?|range(end)?|[gl]te?|after|before|limit|match|pattern|glob|filter|where|exclude|except)$/;
 
-/** Groups of methods, each with the unknown options that it refuses. The store refuses those of a list. */
-const restrictions: readonly (readonly [RegExp, RegExp])[] = [
-  [/put|delete|update|increment|touch|txn|lock|setItem|removeItem|clear/, conditionName],
-  [/deletePrefix|Namespaces|watch|^list of|clear/, rangeName],
+/** Groups of methods, each with the unknown options that it refuses. */
+export type Restrictions = readonly (readonly [RegExp, RegExp])[];
+
+/** The store refuses the unknown options of a list. */
+export const restrictions: Restrictions = [
+  [/put|delete|update|increment|touch|txn|lock/, conditionName],
+  [/deletePrefix|Namespaces|watch/, rangeName],
   [
     /^(delete$|deletePrefix|txn\(\)\.check)/,
     /^((start|end|limit|value)$|version|revision|createrevision)/,
@@ -88,13 +87,7 @@ const restrictions: readonly (readonly [RegExp, RegExp])[] = [
   [/^(get|entry|has)/, /^(rev|revision|asof)$/],
   [/watch/, /^from$/],
   [/count/, /^cursor$/],
-  [/^asKVNamespace/, /^conflicts$/],
 ];
-
-/** True for an object, and for the result of `condition && options`. The content of an array or a date is not in named fields. */
-const isOptions = (given: unknown): boolean =>
-  !given ||
-  (typeof given === "object" && !/Array|Date|Map|Set|Promise|RegExp|URL/.test(typeOf(given)));
 
 /** Drops what `map` and `forEach` pass after a key: its index, or the key again for a Set. */
 export const afterKey = (key: unknown, given: unknown): unknown =>
@@ -102,10 +95,14 @@ export const afterKey = (key: unknown, given: unknown): unknown =>
 
 /** @throws QuorumKVError for an argument such as `300` in `put(key, value, 300)`, which would have no effect. */
 export function checkObject(method: string, options: unknown, names: readonly string[]): void {
+  // `condition && options` can be false. The content of an array or a date is not in named fields.
+  const isOptions =
+    !options ||
+    (typeof options === "object" && !/Array|Date|Map|Set|Promise|RegExp|URL/.test(typeOf(options)));
   // `keys.map(get)` passes an index, and `promise.then(release)` passes anything.
   const isCallback = typeof options === "number" && /get|entry|has|lock|Prefix/.test(method);
   const isDefault = method === "update" && options === "text";
-  if (isOptions(options) || isCallback || isDefault || /^re[lv]|commit/.test(method)) return;
+  if (isOptions || isCallback || isDefault || /^re[lv]|commit/.test(method)) return;
   throw invalidCall(
     "bad_parameter",
     `${method} takes ${names[0] ? `an object with the options { ${names.join(", ")} }` : "no options"}, not the type ${typeOf(options)}`,
@@ -113,7 +110,7 @@ export function checkObject(method: string, options: unknown, names: readonly st
 }
 
 /**
- * Also for the methods of adapters.
+ * Also for the methods of adapters, which pass their own groups.
  *
  * @param names the options that the method has.
  * @throws QuorumKVError for an argument that is meant to restrict the call, and would have no effect.
@@ -122,6 +119,7 @@ export function refuseRestrictions(
   method: string,
   options: unknown,
   names: readonly string[],
+  groups: Restrictions,
 ): void {
   checkObject(method, options, names);
   const given = toObject(options);
@@ -134,13 +132,13 @@ export function refuseRestrictions(
     const advice = advise(name, names);
     const meanings = [name, advice.split(/\W/)[0]!].map(normalize);
     if (
-      restrictions.some(
+      groups.some(
         ([methods, form]) => methods.test(method) && meanings.some((each) => form.test(each)),
       )
     )
       throw invalidCall(
         "bad_parameter",
-        describeUnknown(method, name, advice) + elsewhere(name, advice),
+        `${method} has no option "${name}": use ${advice}${elsewhere(name, advice)}`,
       );
   }
 }
@@ -162,10 +160,7 @@ function isSet(name: string, value: unknown): boolean {
 const toObject = (options: unknown): object =>
   typeof options === "object" ? { ...options } : { [options as string]: options };
 
-const normalize = (name: string): string => name.toLowerCase().replaceAll(/[-_]/g, "");
-
-const describeUnknown = (method: string, name: string, advice: string): string =>
-  `${method} has no option "${name}": use ${advice}`;
+const normalize = (name: string): string => name.toLowerCase().replace(/[-_]/g, "");
 
 /** The warnings so far. Shared, because a Worker often creates a client for each request. */
 const reported = new Set<string>();
@@ -173,7 +168,7 @@ const reported = new Set<string>();
 /**
  * Warns about each option that a method does not have.
  *
- * @param otherNames the options that the method has in this case only, each after a space.
+ * @param otherNames the options that the table lacks. They are appended to the text in the table.
  * @throws QuorumKVError for an option that is meant to restrict the call.
  */
 export function checkOptions(
@@ -184,16 +179,21 @@ export function checkOptions(
 ): void {
   if (!warned) return;
   const given = toObject(options);
-  const isEntry = "createRevision" in given && "contentType" in given;
-  const names = (optionNames[method] + otherNames + (isEntry ? entryNames : "")).split(" ");
-  refuseRestrictions(method, options, names);
+  // An entry can be the options of a write.
+  const entryNames =
+    "createRevision" in given && "contentType" in given
+      ? ` value revision createRevision version ${attributes}`
+      : "";
+  const usualNames = (optionNames as Partial<Record<Method, string>>)[method] ?? "";
+  const names = (usualNames + otherNames + entryNames).split(" ");
+  refuseRestrictions(method, options, names, restrictions);
   for (const [name, value] of Object.entries(given) as [string, unknown][]) {
     let message = "";
     // A query would turn `[]` into the empty prefix, and other objects into a prefix of no key.
     if (name === "prefix" && typeof value === "object" && /^$|,|^\[object/.test(value as never))
       throw invalidCall("bad_parameter", `the prefix must be text, not the type ${typeOf(value)}`);
-    if (!names.includes(name) && (value ?? null) !== null) {
-      message = describeUnknown(method, name, advise(name, names));
+    if (!names.includes(name) && value !== undefined && value !== null) {
+      message = `${method} has no option "${name}": use ${advise(name, names)}`;
     } else if (
       /^(timeout|maxStaleness|wait)$/.test(name) &&
       Number.isFinite(value) &&

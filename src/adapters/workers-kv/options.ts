@@ -1,10 +1,10 @@
 /** Picks the options of Workers KV. Packages pass on others, which must not get the meaning that they have for the client. */
 import type { ListOptions, PutOptions } from "../../client/index.ts";
-import { refuseRestrictions } from "../../client/options.ts";
 import type { GetOptions } from "./conflicts.ts";
 import { copyOptions } from "../common/copy-write.ts";
 import { isEndless, isEndlessAt, toSeconds } from "../common/expiry.ts";
 import { warnOfIgnored } from "../common/ignored-options.ts";
+import { refuseRestrictions } from "../common/restrictions.ts";
 
 export interface KVListOptions {
   readonly limit?: number;
