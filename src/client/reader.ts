@@ -9,6 +9,7 @@ import type { Connection } from "./connection.ts";
 import type { CallOptions } from "./deadline.ts";
 import { hasCode, invalidCall, QuorumKVError } from "./error.ts";
 import { keyPath } from "./key-path.ts";
+import { maxKeysPerGet } from "./limits.ts";
 import type { Query, StoreRequest } from "./request.ts";
 import { toMs } from "./time.ts";
 import {
@@ -138,9 +139,6 @@ export type AnyReadOptions = ReadOptions<ValueType | undefined>;
 
 type ReadRequest = Omit<StoreRequest, "isWrite" | "headers" | "signal">;
 
-/** The most keys that a request can read. */
-const maxKeysPerGet = 128;
-
 /** Sends the reads of one method call of a client. */
 export class Reader {
   readonly #connection: Connection;
@@ -153,7 +151,7 @@ export class Reader {
   }
 
   /** Describes the responses so far. It is empty unless the client is cached. */
-  get cacheResult(): CacheResult {
+  get cache(): CacheResult {
     return this.#default.consistency === "bounded" ? { cacheHit: this.#cacheHit } : {};
   }
 
@@ -170,10 +168,10 @@ export class Reader {
     timeout,
     ...others
   }: LevelOptions): [LevelOptions, object] {
-    const { consistency: usual, maxStaleness: bound } = this.#default;
+    const bound = this.#default.maxStaleness;
     // A stale replica may not have the requested revision yet.
     const needsRevision = bound && !givenBound && isOfPast({ revision, at });
-    const consistency = given === undefined && !needsRevision ? usual : given;
+    const consistency = given === undefined && !needsRevision ? this.#default.consistency : given;
     const maxStaleness = givenBound ?? (consistency === "bounded" ? bound : undefined);
     return [{ consistency, maxStaleness, revision, at, signal, timeout }, others];
   }
@@ -262,7 +260,7 @@ export class Reader {
       );
       snapshot.pin(part.revision);
       count += part.count;
-      ({ cursor } = part);
+      cursor = part.cursor;
     } while (cursor !== null);
     return count;
   }

@@ -78,7 +78,7 @@ export function toError(
         : "; does the URL lack a base path, like /kv?";
   const message = `the response is not from a quorumkv store: ${status} ${text.slice(0, 200)} (from ${origin})${hint}`;
   // Terminals and logs would interpret control characters.
-  return new QuorumKVError(message.replaceAll(/\p{C}/gu, " "), {
+  return new QuorumKVError(message.replace(/\p{C}/gu, " "), {
     code: "bad_response",
     outcome,
     status,

@@ -20,9 +20,10 @@
  * Invariant: no error says `not_applied` if an attempt of this request, or an earlier request of the same call, may have
  * changed something. The only exceptions are the `verdictCodes`.
  */
-import { type Deadline, deadlineOf } from "../deadline.ts";
+import { deadlineOf } from "../deadline.ts";
 import type { ErrorCode } from "../error-codes.ts";
 import { afterUnknownAttempt, hasCode, type Outcome, QuorumKVError } from "../error.ts";
+import { largeWriteBytes } from "../limits.ts";
 import { createId, type StoreRequest } from "../request.ts";
 import { backoffMs, ignore, pause } from "../time.ts";
 import { defaultRetryMs, maxSilentRetryMs, minRetryMs, minTransferSpeed } from "../timeouts.ts";
@@ -33,11 +34,11 @@ import {
   chooseFloors,
   type Floors,
   floorsAfterRefusal,
-  largeWriteBytes,
   needsFreshSequence,
   recordClock,
   recordSequence,
 } from "./floors.ts";
+import { requestCreditMs, trySpend } from "./retry-budget.ts";
 
 /** Retryable errors that the caller handles itself. A retry here would only delay that. */
 const callerCodes: readonly ErrorCode[] = ["lock_held", "too_many_leases"];
@@ -52,14 +53,6 @@ const verdictCodes: readonly ErrorCode[] = [
   "out_of_bounds",
   "too_many_keys",
   "response_discarded",
-];
-
-/** Errors of a store that cannot be reached, also behind a proxy, or has lost its replicas. */
-const outageCodes: readonly ErrorCode[] = [
-  "connection_failed",
-  "bad_response",
-  "unavailable",
-  "no_leader",
 ];
 
 /** The addresses of the stores whose present outage has caused its one warning. */
@@ -83,7 +76,7 @@ export async function sendWithRetries(
   let floors = chooseFloors(endpoint, request);
   if (floors && needsFreshSequence(request))
     floors = (await readFloors(endpoint, signal)) ?? chooseFloors(endpoint, request);
-  shared.retryBudget.credit();
+  shared.budget.fullAtMs -= requestCreditMs;
   const retryMs = endpoint.retryMs ?? (endMs < Infinity ? Infinity : defaultRetryMs);
   const id = createId();
   let outcome: Outcome = "not_applied";
@@ -99,14 +92,18 @@ export async function sendWithRetries(
       "KV-Request-Id": id,
       // Release 0.1 names no sequence number, and its CORS rules forbid this header.
       "KV-Sequence": shared.sequence === undefined ? undefined : floors?.sequence.toString(),
-      Authorization: (bearer ?? null) === null ? undefined : `Bearer ${bearer}`,
+      Authorization: bearer === undefined || bearer === null ? undefined : `Bearer ${bearer}`,
     };
     const nowMs = Date.now();
     const failingMs = nowMs - (failedAtMs ?? nowMs);
     // `retryMs: 0` turns retries off, and does not limit the only attempt.
     const retryLeftMs = (retryMs || Infinity) - failingMs;
-    const leftMs = endMs - nowMs;
-    const { storeMs, busyMs, responseMs } = planAttempt(endpoint, request, retryLeftMs, leftMs);
+    const [storeMs, busyMs, responseMs] = planAttempt(
+      endpoint,
+      request,
+      retryLeftMs,
+      endMs - nowMs,
+    );
     const query = {
       timeout: storeMs,
       ...request.query,
@@ -134,16 +131,24 @@ export async function sendWithRetries(
       return result;
     }
     outcome = higher(outcome, result.outcome);
+    const outcomeOfCall = higher(outcomeOfEarlierRequests, outcome);
     const couldApplyTwice = outcome === "unknown" && !isIdempotent;
     const accepted = floorsAfterRefusal(endpoint, floors, result);
     if (accepted !== undefined) {
       // The time floor must stay, so no retry can succeed. The earlier failure tells the caller more than this refusal.
       if (couldApplyTwice) throw failure?.outcome === "unknown" ? failure : result;
-      deadline.outcome = higher(outcomeOfEarlierRequests, outcome);
+      deadline.outcome = outcomeOfCall;
       floors = accepted;
       continue;
     }
-    recordFailure(deadline, result, higher(outcomeOfEarlierRequests, outcome));
+    // The error of the attempt gets the outcome of the whole call. The deadline keeps both for the error `timeout`.
+    if (outcomeOfCall !== result.outcome && !hasCode(result, ...verdictCodes))
+      Object.assign(result, {
+        outcome: outcomeOfCall,
+        message: afterUnknownAttempt(result.message),
+      });
+    deadline.outcome = result.outcome;
+    deadline.cause = result;
     if (couldApplyTwice && floors === null) throw result;
     failure = result;
     failedAtMs ??= Math.min(busyUntilMs, Date.now());
@@ -160,9 +165,13 @@ export async function sendWithRetries(
 async function readFloors(endpoint: Endpoint, signal: AbortSignal): Promise<Floors | undefined> {
   // A link that is fast enough for the upload must not fail the read.
   const waitMs = largeWriteBytes / minTransferSpeed;
-  const read = { method: "GET", path: "/history", isWrite: false, waitMs } as const;
   try {
-    const { headers } = await sendWithRetries(endpoint, read, signal, ignore);
+    const { headers } = await sendWithRetries(
+      endpoint,
+      { method: "GET", path: "/history", isWrite: false, waitMs },
+      signal,
+      ignore,
+    );
     const sequence = headers.get("KV-Sequence");
     if (sequence) return { sequence: Number(sequence) };
   } catch (error) {
@@ -172,21 +181,9 @@ async function readFloors(endpoint: Endpoint, signal: AbortSignal): Promise<Floo
   return undefined;
 }
 
-/** The store sends `Retry-After` with `outcome_unknown` only if a limit of the platform has ended the write. */
-const isOverload = ({ code, retryAfterMs }: QuorumKVError): boolean =>
-  code === "overloaded" || (code === "outcome_unknown" && retryAfterMs > 0);
-
 /** Returns the outcome of two steps together, in the order `not_applied`, `applied`, `unknown`. */
 const higher = (one: Outcome, other: Outcome): Outcome =>
   one === "unknown" || other === "not_applied" ? one : other;
-
-/** Gives the error of an attempt the outcome of the whole call, and keeps both for the error `timeout`. */
-function recordFailure(deadline: Deadline, error: QuorumKVError, outcome: Outcome): void {
-  if (outcome !== error.outcome && !hasCode(error, ...verdictCodes))
-    Object.assign(error, { outcome, message: afterUnknownAttempt(error.message) });
-  deadline.outcome = error.outcome;
-  deadline.cause = error;
-}
 
 /** @throws the error if a retry is useless or has no time or budget, or `timeout` if the call ends first. */
 function pauseBeforeRetry(
@@ -204,14 +201,18 @@ function pauseBeforeRetry(
   // The comparison is also false for a `retryMs` that is not a number.
   const isWithinRetryMs = failingMs <= retryMs;
   if (!error.retryable || hasCode(error, ...callerCodes) || !isWithinRetryMs) throw error;
-  if (isOverload(error) && !shared.retryBudget.trySpend()) throw error;
+  // The store sends `Retry-After` with `outcome_unknown` only if a limit of the platform has ended the write.
+  const isOverload =
+    error.code === "overloaded" || (error.code === "outcome_unknown" && error.retryAfterMs > 0);
+  if (isOverload && !trySpend(shared.budget)) throw error;
   if (retryAtMs + minRetryMs + (remote?.travelMs ?? 0) > deadline.endMs) {
     // The deadline would cut the retry off, and so make its outcome unknown. A rate limit says more than `timeout`.
     if (error.status === 429) throw error;
     deadline.expire(error.retryAfterMs);
   } else if (
     failingMs > maxSilentRetryMs &&
-    hasCode(error, ...outageCodes) &&
+    // The store cannot be reached, also behind a proxy, or has lost its replicas.
+    hasCode(error, "connection_failed", "bad_response", "unavailable", "no_leader") &&
     !warnedAddresses.has(address)
   ) {
     warnedAddresses.add(address);
