@@ -213,6 +213,15 @@ export const floorMutants: readonly PlatformMutant[] = [
     named: "500 too high does not pass a deletion",
   },
   {
+    name: "deletion-overtakes-write",
+    what: "a deletion overtakes an entry that waits in the leader",
+    in: "Writes",
+    find: "this.#pendingDeletions > 0 ? 1 : ",
+    replace: "",
+    caughtBy: "test/service/writes/overtaken.slow.test.ts",
+    named: "150 ms later",
+  },
+  {
     name: "open-guess-prevents-creation",
     what: "a write after a deletion does not wait for the refusal of its wrong guess",
     in: "Execution.run",

@@ -1,0 +1,31 @@
+/** A deletion must not overtake a write that waits inside the leader. */
+import { expect, test } from "vitest";
+import { inWorld } from "../../world/in-world.ts";
+
+test.for([0, 150, 300, 450])(
+  "[O7] A write with too high a KV-Sequence that waits for a sweep is not overtaken by a deletion, %i ms later",
+  (delayMs) =>
+    inWorld({}, async (world) => {
+      const expiring = Array.from({ length: 100 }, (_, i) => i);
+      let sequence = 0;
+      for (let n = 0; n < 3; n++) {
+        const then = expiring.map((i) => ({ op: "put", key: `t${n}/${i}`, value: "1", ttl: 2 }));
+        const body = JSON.stringify({ then });
+        const { headers } = await world.succeed("enam", "POST", "/txn", { body });
+        sequence = Number(headers.get("KV-Sequence"));
+      }
+      await world.pause(2000);
+      const headers = { "KV-Request-Id": "late", "KV-Sequence": String(sequence + 500) };
+      const then = [
+        { op: "delete_prefix", prefix: "old/" },
+        { op: "put", key: "k", value: "1" },
+      ];
+      const write = world.ask("enam", "POST", "/txn", { body: JSON.stringify({ then }), headers });
+      await world.pause(delayMs);
+      await world.succeed("enam", "DELETE", "?confirm=shop");
+      await write;
+      const { keys } = JSON.parse((await world.succeed("enam", "GET", "/keys")).text);
+      const isListed = (await world.succeed("enam", "GET", "/v1/ns")).text.includes('"shop"');
+      expect(isListed ? [] : keys).toEqual([]);
+    }),
+);
