@@ -237,6 +237,14 @@ describe("[O4] A write that may have been applied", () => {
       expect(await application.kv.get("n")).toBeNull();
     }));
 
+  test("names the clock also if its timeout ends before the time floor", () =>
+    inWorld(sleepy, async (world) => {
+      const application = new Application(world, { timeout: 2 });
+      await application.shiftClock(5 / 3600);
+      application.faults.push("request");
+      await expect(application.kv.increment("n")).rejects.toThrow("client's clock is at least");
+    }));
+
   test.each([
     [-5, true],
     [0, false],

@@ -48,6 +48,8 @@ export class RequestProgress {
   readonly #isWrite: boolean;
   /** The lead of the client's time floor over the start of the execution, in ms; 0 without a time floor. */
   readonly #timeFloorLeadMs: number;
+  /** True if the write cannot be applied before its deadline, whatever else fails. */
+  readonly #endsBeforeTimeFloor: boolean;
   #hasUnknownOutcome: boolean;
   #openAttempts = 0;
   #hasResult = false;
@@ -64,6 +66,7 @@ export class RequestProgress {
     this.#hasUnknownOutcome = draft !== null && isClientRetry(draft);
     const notBeforeMs = draft !== null && isWrite(draft) ? draft.notBeforeMs : undefined;
     this.#timeFloorLeadMs = notBeforeMs === undefined ? 0 : notBeforeMs - Date.now();
+    this.#endsBeforeTimeFloor = this.#timeFloorLeadMs > deadline.leftMs;
     this.deadline = deadline;
     const maxAttemptMs = Math.max(2 * group.settings.electionMaxMs, 500);
     // If the first replica is dead, a second one must have time to respond.
@@ -155,7 +158,7 @@ export class RequestProgress {
   }
 
   #describe(cause: Reason): Problem {
-    if (cause === "expired" && this.isAmbiguous)
+    if ((cause === "expired" || this.#endsBeforeTimeFloor) && this.isAmbiguous)
       return outcomeUnknown(causeOfExpiry(this.#timeFloorLeadMs));
     // A write that is not ambiguous gets a new floor, which only an overload lets expire again.
     const reason = cause === "expired" ? "overloaded" : cause;
