@@ -418,6 +418,11 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
       /^edge;dur=\d+(, search;dur=\d+)?, attempts;desc=\d+$/,
     );
   },
+  // Cloudflare's network adds this header, so the store only exposes it.
+  "response headers: Date": async () => {
+    const { headers } = await api.get("nothing", { Origin: "http://localhost:3000" });
+    expect(headers.get("Access-Control-Expose-Headers")!.split(",")).toContain("Date");
+  },
   "response headers: Location": () =>
     inOneTerm(cluster, async ({ leader, replicas }) => {
       const follower = replicas.find(({ id }) => id !== leader)!.id;
