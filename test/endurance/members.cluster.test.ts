@@ -1,7 +1,7 @@
-/** Local cluster: membership changes under load. */
+/** Local cluster: leadership transfers and membership changes under load. */
 import { expect, test } from "vitest";
 import { startCluster } from "../../src/cluster/start.ts";
-import { settled } from "../support/cluster-status.ts";
+import { leaderOf, settled } from "../support/cluster-status.ts";
 import { eventually } from "../support/eventually.ts";
 import { steadyTimers } from "../support/steady-timers.ts";
 import { StoreClient, Writer, isWritten, findMissingKeys } from "../support/store-client.ts";
@@ -36,12 +36,20 @@ async function change(client: StoreClient, method: string, path: string, body?: 
 const idsOf = ({ members }: Members): string => members.map(({ id }) => id).join(" ");
 
 // test/service/failover/latency-bounds.slow.test.ts checks that no write is refused.
-test("no write is lost while a group grows, shrinks, and has every replica replaced", async () => {
+test("no write is lost while a group transfers its leadership, grows, shrinks, and has every replica replaced", async () => {
   const cluster = await startCluster({ vars: steadyTimers });
   try {
     const client = StoreClient.retrying(cluster.url);
     expect(isWritten(await client.put("first", "1"))).toBe(true);
+    await settled(cluster);
     const writers = [1, 2, 3].map((n) => new Writer(client, `members-${n}`).start());
+    for (const replica of ["3", "2", "3", "1"]) {
+      await Promise.all(writers.map((writer) => writer.progress(5)));
+      const answer = await client.send("POST", "/cluster/leader", JSON.stringify({ replica }));
+      expect(answer.status, answer.body).toBe(200);
+      expect(JSON.parse(answer.body)).toMatchObject({ leader: replica });
+      expect(await leaderOf(cluster)).toBe(replica);
+    }
     const steps: readonly [string, string, object | undefined, string][] = [
       ["POST", "", { region: "local" }, "1 2 3 4"],
       ["POST", "", { region: "local" }, "1 2 3 4 5"],

@@ -1,4 +1,4 @@
-/** Local cluster: five replicas with two and three of them dead. */
+/** Local cluster: five replicas with a paused leader, and with two and three of them dead. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { leaderOf, settled } from "../support/cluster-status.ts";
@@ -20,9 +20,15 @@ beforeAll(async () => {
 
 afterAll(() => cluster.stop());
 
-test("five replicas work with two dead, refuse requests with three dead, and lose no acknowledged write", async () => {
+test("five replicas replace a paused leader, work with two dead, refuse requests with three dead, and lose no acknowledged write", async () => {
   const writer = new Writer(client, "five").start();
   await writer.progress(20);
+  const paused = await leaderOf(cluster);
+  await cluster.pause(paused);
+  await writer.progress(20);
+  await cluster.resume(paused);
+  await writer.progress(20);
+
   const first = await leaderOf(cluster);
   await cluster.kill(first);
   await writer.progress(20);
