@@ -74,7 +74,8 @@ export async function sendWithRetries(
   const { endMs, outcome: outcomeOfEarlierRequests } = deadline;
   const { token, address, shared } = endpoint;
   let floors = chooseFloors(endpoint, request);
-  if (floors && needsFreshSequence(request))
+  // A binding has no proxy and no wrong clock, and repeats an upload cheaply.
+  if (floors && endpoint.remote && needsFreshSequence(request))
     floors = (await readFloors(endpoint, signal)) ?? chooseFloors(endpoint, request);
   shared.budget.fullAtMs -= requestCreditMs;
   const retryMs = endpoint.retryMs ?? (endMs < Infinity ? Infinity : defaultRetryMs);

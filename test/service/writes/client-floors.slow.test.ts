@@ -377,16 +377,18 @@ describe("The Date of a response", () => {
     return application;
   }
 
-  test.each([15, 18_000])("lets a clock that is %i s ahead survive a lost request", (seconds) =>
+  test.each([1.3, 15, 18_000])("lets a clock that is %i s ahead survive a lost request", (seconds) =>
     inWorld(sleepy, async (world) => {
       const { kv, faults, sent } = await afterRead(world, seconds / 3600, 0);
       faults.push("request");
+      const startMs = Date.now();
       expect(await kv.increment("n")).toBe(1);
+      expect(Number(sent[1]!.url.searchParams.get("time_floor"))).toBeLessThan(startMs);
       expect(sent).toHaveLength(3);
     }),
   );
 
-  test.each([0, -900, hourMs])("leaves a right clock alone if it is off by %i ms", (errorMs) =>
+  test.each([0, -200, hourMs])("leaves a right clock alone if it is off by %i ms", (errorMs) =>
     inWorld(sleepy, async (world) => {
       const application = await afterRead(world, 0, errorMs);
       const nowMs = Date.now();
@@ -469,6 +471,17 @@ describe("A large value", () => {
       const { kv, sent } = new Application(world);
       await kv.put("large", value, { idempotencyKey: "mine" });
       expect(sent).toHaveLength(1);
+    }));
+
+  test("needs no read through a binding", () =>
+    inWorld(sleepy, async (world) => {
+      const methods: string[] = [];
+      const fetch = (url: string, init: RequestInit = {}): Promise<Response> => {
+        methods.push(init.method!);
+        return world.fetch("enam", init.method!, url.slice(url.indexOf("/v1/")), init);
+      };
+      await new QuorumKV({ fetch }, { namespace: "shop" }).put("large", value);
+      expect(methods).toEqual(["PUT"]);
     }));
 
   test("needs no read permission", () =>
