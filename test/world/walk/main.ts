@@ -5,6 +5,7 @@ import { once } from "node:events";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
+import { isAvailabilityFinding, judge } from "./verdict.ts";
 import type { WalkResult } from "./walk.ts";
 
 const usage = `Usage: npm run walk -- [options]
@@ -17,6 +18,7 @@ Runs random walks over the whole service, and checks each response.
   --jobs N           the number of processes (default: one for each core)
   --batchers on|off  whether requests go through batchers (default: on for every third seed)
   --replicas 5       gives all walks five replicas (default: about one in five)
+  --unavailable N    passes although N walks fail only for availability (default: none)
   --bail             starts no walk after a failure
   --trace            prints the requests and faults of --seed
   --calls            prints the calls to replicas as well
@@ -45,6 +47,7 @@ function readOptions() {
     jobs: number,
     batchers: { type: "string" } as const,
     replicas: number,
+    unavailable: number,
     bail: flag,
     trace: flag,
     calls: flag,
@@ -59,8 +62,12 @@ function readOptions() {
 
 const options = readOptions();
 
-function numberOf(name: "runs" | "first" | "seed" | "jobs", otherwise: number): number {
-  const number = Number(options[name] ?? otherwise);
+function numberOf(
+  name: "runs" | "first" | "seed" | "jobs" | "unavailable",
+  otherwise: number,
+): number {
+  if (options[name] === undefined) return otherwise;
+  const number = Number(options[name]);
   return Number.isSafeInteger(number) && number > 0
     ? number
     : refuse(`--${name} must be a whole number above 0`);
@@ -79,9 +86,14 @@ if (batchers !== undefined && !["on", "off"].includes(batchers))
 const first = numberOf("seed", numberOf("first", randomInt(1000, 100_000_000)));
 const runs = options.seed === undefined ? numberOf("runs", 20) : 1;
 const jobs = Math.min(runs, numberOf("jobs", availableParallelism()));
+const maxUnavailable = numberOf("unavailable", 0);
 
 const results: WalkResult[] = [];
-const failures = (): WalkResult[] => results.filter(({ findings }) => findings.length > 0);
+const verdict = () =>
+  judge(
+    results.map(({ findings }) => findings),
+    maxUnavailable,
+  );
 let nextSeed = first;
 
 function report(result: WalkResult): void {
@@ -90,9 +102,12 @@ function report(result: WalkResult): void {
   if (findings.length === 0) return;
   const forced =
     (batchers ? ` --batchers ${batchers}` : "") + (replicas ? ` --replicas ${replicas}` : "");
-  print(`Seed ${seed} fails. Replay it: npm run walk -- --seed ${seed}${forced} --trace`);
-  for (const finding of findings.slice(0, maxFindings)) print(`  ${finding}`);
-  if (findings.length > maxFindings) print(`  and ${findings.length - maxFindings} more`);
+  const unsafe = findings.filter((finding) => !isAvailabilityFinding(finding));
+  const shown = (unsafe.length > 0 ? unsafe : findings).slice(0, maxFindings);
+  const how = unsafe.length > 0 ? "is unsafe" : "fails only for availability";
+  print(`Seed ${seed} ${how}. Replay it: npm run walk -- --seed ${seed}${forced} --trace`);
+  for (const finding of shown) print(`  ${finding}`);
+  if (findings.length > shown.length) print(`  and ${findings.length - shown.length} more`);
 }
 
 /** Hands seeds to one process until none is left. A process that crashes or hangs fails its seed, and is replaced. */
@@ -100,7 +115,7 @@ async function runJob(): Promise<void> {
   const args = isTraced ? [options.calls ? "calls" : "steps"] : [];
   const child = fork(join(import.meta.dirname, "job.ts"), args);
   const crash = once(child, "exit").then(() => null);
-  while (nextSeed < first + runs && !(options.bail && failures().length > 0)) {
+  while (nextSeed < first + runs && !(options.bail && !verdict().passes)) {
     const seed = nextSeed++;
     const timer = setTimeout(() => child.kill("SIGKILL"), maxWalkMs);
     child.send({ seed, batchers, replicas });
@@ -127,7 +142,8 @@ for (const [name, count] of results.flatMap(({ counts }) => Object.entries(count
   totals.set(name, (totals.get(name) ?? 0) + count);
 for (const name of [...totals.keys()].sort())
   print(`${String(totals.get(name)).padStart(8)} ${name}`);
+const { unsafe, unavailable, passes } = verdict();
 print(
-  `${failures().length} of ${results.length} walks failed in ${Math.round(process.uptime())} s.`,
+  `Of ${results.length} walks, ${unsafe} are unsafe, and ${unavailable} fail only for availability (limit: ${maxUnavailable}). They took ${Math.round(process.uptime())} s.`,
 );
-process.exitCode = failures().length > 0 ? 1 : 0;
+process.exitCode = passes ? 0 : 1;

@@ -81,6 +81,9 @@ export function checkWatch(timeline: Timeline, watch: Watch): void {
         ),
       );
     if (cameMs > Math.max(dueMs, ...limitsMs) + 10 * second)
-      find(`gets revision ${revision} (${cause}) ${cameMs - dueMs} ms late`);
+      history.find(
+        "slow",
+        `${name} gets revision ${revision} (${cause}) ${cameMs - dueMs} ms late`,
+      );
   }
 }
