@@ -2,6 +2,7 @@
 // Usage: node .ci/previous-tests.mjs NEW_FOLDER [FILTER…], from the project's root. docs/internals/testing.md describes it.
 import { execFileSync, spawnSync } from "node:child_process";
 import {
+  appendFileSync,
   cpSync,
   existsSync,
   mkdirSync,
@@ -33,7 +34,8 @@ for (const path of String(paths).split("\0")) {
   if (!isReplaced && existsSync(path)) cpSync(path, join(copy, path));
 }
 execFileSync("tar", ["-x", "-C", copy], { input: git("archive", commit, ...folders) });
-for (const [from, to] of Object.entries(moves)) {
+// `toBe` knows no equality testers.
+for (const [from, to] of Object.entries({ ...moves, "stderr).toBe(": "stderr).toEqual(" })) {
   for (const match of String(git("grep", "-lF", from, commit, ...folders))
     .trim()
     .split("\n")) {
@@ -41,6 +43,10 @@ for (const [from, to] of Object.entries(moves)) {
     writeFileSync(file, readFileSync(file, "utf8").replaceAll(from, to));
   }
 }
+appendFileSync(
+  join(copy, "test/cli/cli-under-test.ts"),
+  'import { loosenStderr } from "../support/loose-stderr.ts";\nloosenStderr(CliUnderTest.prototype);\n',
+);
 symlinkSync(resolve("node_modules"), join(copy, "node_modules"));
 
 const report = join(copy, "report.json");
