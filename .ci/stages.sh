@@ -4,7 +4,9 @@ scratch=$(mktemp -d)
 job_groups=
 # The stage to which `finish` compares the total time. CONTRIBUTING.md states the limit.
 yardstick="npm test"
-trap 'stop_jobs; rm -rf "$scratch"' EXIT
+# A script can replace this function.
+before_exit() { :; }
+trap 'stop_jobs; before_exit; rm -rf "$scratch"' EXIT
 
 # Each run of Vitest appends to these files: see record-tests.mjs.
 export TEST_TIMES=$scratch/test-times TEST_FAILURES=$scratch/failed-tests
@@ -16,7 +18,7 @@ stage() {
   local start=$SECONDS note=
   printf '\n=== %s: %s\n' "$1" "${*:2}"
   if ! "${@:2}"; then
-    note=" (failed)"
+    note=" (failed)" has_stage_failed=1
     printf '%s: %s\n' "$1" "${*:2}" >> "$scratch/failed-stages"
   fi
   printf '%5d s  %s%s\n' $((SECONDS - start)) "$1" "$note" | tee -a "$scratch/stage-times"

@@ -2,8 +2,8 @@
 import { execFile, spawnSync } from "node:child_process";
 import { relative } from "node:path";
 import { promisify } from "node:util";
-import { beforeAll, expect, test } from "vitest";
-import { allTestedMutants, mutantsNamed } from "./mutants/select-mutants.ts";
+import { beforeAll, describe, expect, test } from "vitest";
+import { selectStages } from "../.ci/select-stages.mjs";
 import { filesIn, inRoot, read } from "./support/imports.ts";
 
 const { scripts } = JSON.parse(read("package.json")) as { scripts: Record<string, string> };
@@ -12,12 +12,14 @@ const testFiles = filesIn("test").filter((path) => /\.test\.\w+$/.test(path));
 const captures = (text: string, pattern: RegExp): string[] =>
   Array.from(text.matchAll(pattern), ([, captured]) => captured!);
 
+const soakStages = captures(read(".ci/soak"), /^soak_(.+)\(\)/gm);
+
 /** The projects that a script runs, each with the variable or filter that selects a part of it. */
 function projectsOf(script: string): string[] {
   const text = read(script).replace(/npm test$/m, scripts["test"]!);
   return captures(
     text,
-    /^ *stage "(.*vitest run(?: --shard=\S+)?(?: --project \S+)+(?: '--tags-filter=\S+)?)$/gm,
+    /^ *stage "(.*vitest run(?: --project \S+)+(?: '--tags-filter=\S+)?)$/gm,
   ).flatMap((stage) => {
     const part = /SWEEPS=\w+|--tags-filter=[!\w]+/.exec(stage)?.[0];
     return captures(stage, /--project (\S+)/g).map((project) =>
@@ -57,18 +59,6 @@ test("Every project runs in exactly one stage, or in two parts that complement e
   expect(staged.toSorted()).toEqual(expected.toSorted());
 });
 
-test("The shards of the sweeps in .ci/soak are complete", () => {
-  const shards = captures(read(".ci/soak"), /\{ sweeps (\S+); \}/g);
-  expect(shards).not.toEqual([]);
-  expect(shards).toEqual(shards.map((_, i) => `${i + 1}/${shards.length}`));
-});
-
-test("The parts of the mutants in .ci/soak have each mutant once", () => {
-  const parts = captures(read(".ci/soak"), /\{ mutants (\S+); \}/g);
-  const names = (mutants: typeof allTestedMutants) => mutants.map(({ name }) => name).toSorted();
-  expect(names(parts.flatMap(mutantsNamed))).toEqual(names(allTestedMutants));
-});
-
 test("Every test that reads WALKS gets it", () => {
   const readers = listed.filter(({ path }) => /env\["WALKS"\]/.test(read(path)));
   expect(readers).toEqual(listed.filter(({ project }) => project === "walks"));
@@ -80,17 +70,72 @@ test(".ci/soak runs every benchmark", () => {
   expect(captures(read(".ci/soak"), /^ +benchmark (\S+)/gm)).toEqual(benchmarks);
 });
 
-test.skipIf(process.platform === "win32")(
-  ".ci/soak refuses an unknown stage, and lists all of its stages",
-  () => {
-    const { status, stdout, stderr } = spawnSync("bash", [inRoot(".ci/soak"), "walks", "mutant"], {
-      encoding: "utf8",
-    });
-    expect({ status, stdout }).toEqual({ status: 2, stdout: "" });
-    const [problem, names] = stderr.trim().split(" The stages are: ");
-    expect(problem).toBe('There is no stage "mutant".');
-    expect(names!.split(" ").toSorted()).toEqual(
-      captures(read(".ci/soak"), /^soak_(.+)\(\)/gm).toSorted(),
+describe("The stages that a change selects", () => {
+  const select = (...paths: string[]): string[] => [...selectStages(paths).keys()];
+  const virtual = ["simulator", "simulator-tests", "searches", "walks"];
+  const heap = ["heap", "shared-isolate"];
+  const processes = ["tools", "package", "clusters", "endurance", "previous-tests", "third-party"];
+
+  test.each([
+    "wrangler.toml",
+    "package-lock.json",
+    "new/file.ts",
+    "test/fixtures/release-0.7/disk.br",
+  ])("are all but those of once per release, for the unknown path %s", (path) => {
+    const once = ["newest", "benchmarks", "mutants", "simulator-mutants"];
+    expect([...select("README.md", path), ...once].toSorted()).toEqual(soakStages.toSorted());
+  });
+
+  test("are all, for a change of the consensus", () => {
+    expect(select("src/raft/raft.ts")).toEqual(select("package.json"));
+  });
+
+  test("include no simulator, walk or heap, for any change of the CLI or the dashboard", () => {
+    const stages = select(
+      ...filesIn("src/cli"),
+      ...filesIn("src/ui"),
+      "src/edge/ui/assets.generated.ts",
     );
-  },
-);
+    expect(stages).toEqual(expect.arrayContaining(processes));
+    expect(stages.filter((name) => [...virtual, ...heap].includes(name))).toEqual([]);
+  });
+
+  test.each([
+    ["src/client/quorumkv.ts", "walks"],
+    ["src/edge/group/attempts/execution.ts", "heap"],
+    ["test/world/walk/job.ts", "walks"],
+    ["test/world/cloudflare-workers.ts", "searches"],
+    ["test/support/select-sweeps.ts", "sweeps"],
+    ["test/package/programs/keyv.mjs", "third-party"],
+    ["docs/guides/recipes.md", "tools"],
+  ])("include what imports, bundles, starts or reads %s: %s", (path, stage) => {
+    expect(selectStages([path]).get(stage)).toContain(path);
+  });
+
+  test("are none, for a test of npm test and a deleted module", () => {
+    expect(select("test/raft/log.test.ts", "test/raft/deleted.ts")).toEqual([]);
+  });
+});
+
+describe.skipIf(process.platform === "win32")(".ci/soak", () => {
+  const soak = (...args: string[]) =>
+    spawnSync("bash", [inRoot(".ci/soak"), ...args], { encoding: "utf8" });
+
+  test("runs each of its stages by default, and otherwise the named ones", () => {
+    const list = (...args: string[]) => captures(soak("--list", ...args).stdout, /^(\S+) /gm);
+    expect(list().toSorted()).toEqual(soakStages.toSorted());
+    expect(list("walks", "mutants", "walks")).toEqual(["walks", "mutants"]);
+  });
+
+  test.each([
+    [["walks", "mutant"], 'There is no stage "mutant". The stages are: clusters '],
+    [["--since", "no-revision"], '--since needs a Git revision, not "no-revision"'],
+    [["--since"], "--since needs a Git revision"],
+  ])("refuses %j", (args, message) => {
+    expect(soak(...args)).toMatchObject({
+      status: 2,
+      stdout: "",
+      stderr: expect.stringContaining(message),
+    });
+  });
+});

@@ -1,5 +1,3 @@
-import { mkdirSync, readFileSync, readdirSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { type PlanOverrides, type RunResult, runPlanOf, run } from "./run.ts";
 import { shrink } from "./shrink.ts";
@@ -15,7 +13,6 @@ Runs simulated worlds, each drawn from a seed. Stops at the first one that break
   --minutes M        run for this time instead
   --first N          the first seed (default 1)
   --jobs N           worlds at the same time (default: the number of processors)
-  --parts FOLDER     check the coverage of this run together with that of the other runs in this folder
 
   --seed N           run only this seed
   --variation N      keep the parameters of the seed, but draw other events
@@ -42,7 +39,6 @@ function readArguments() {
       seed: number,
       ...Object.fromEntries(numbers.map((name) => [name, number])),
       without: { type: "string" },
-      parts: { type: "string" },
       trace: {
         type: "boolean",
         default: false,
@@ -73,7 +69,6 @@ function readArguments() {
     first: read("first") ?? 1,
     jobs: read("jobs"),
     seed: read("seed"),
-    parts: values.parts,
     isTraced: given["trace"] === true,
     changes: {
       ...Object.fromEntries(
@@ -125,27 +120,9 @@ async function explain(seed: number, changes: PlanOverrides): Promise<void> {
   process.stdout.write(`\nReplay it:  ${replay(seed, smaller)}\n`);
 }
 
-interface Part {
-  readonly count: number;
-  readonly counts: Readonly<Record<string, number>>;
-}
-
-/** Stores the coverage of this run under its first seed, and returns that of all runs in the folder. */
-function addPart(folder: string, first: number, part: Part): Part[] {
-  mkdirSync(folder, { recursive: true });
-  writeFileSync(join(folder, `${first}.json`), JSON.stringify(part));
-  return readdirSync(folder).map(
-    (name) => JSON.parse(readFileSync(join(folder, name), "utf8")) as Part,
-  );
-}
-
-/** Returns false if the runs have enough seeds to reach every event, and have missed one. */
-function checkCoverage(parts: readonly Part[]): boolean {
-  const coverage = new Coverage();
-  for (const { counts } of parts) coverage.add(counts);
-  const seeds = parts.reduce((sum, { count }) => sum + count, 0);
+/** Returns false if the run has enough seeds to reach every event, and has missed one. */
+function checkCoverage({ missing }: Coverage, seeds: number): boolean {
   if (seeds < minRunsForCoverage) return true;
-  const { missing } = coverage;
   process.stdout.write(
     `coverage events that ${seeds} seeds never reached: ${missing.join(", ") || "none"}\n`,
   );
@@ -153,7 +130,7 @@ function checkCoverage(parts: readonly Part[]): boolean {
 }
 
 async function main(): Promise<number> {
-  const { runs = 200, minutes, first, jobs, seed, parts, isTraced, changes } = readArguments();
+  const { runs = 200, minutes, first, jobs, seed, isTraced, changes } = readArguments();
   if (seed !== undefined) return (await runOne(seed, changes, isTraced)) ? 0 : 1;
   const startMs = performance.now();
   const { events, answers, count, counts, failed } = await runSeeds({
@@ -176,8 +153,7 @@ async function main(): Promise<number> {
     await explain(failed, changes);
     return 1;
   }
-  const own = { count, counts };
-  if (!checkCoverage(parts === undefined ? [own] : addPart(parts, first, own))) return 1;
+  if (!checkCoverage(coverage, count)) return 1;
   process.stdout.write("every invariant held\n");
   return 0;
 }
