@@ -38,14 +38,14 @@ const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve)
 
 const deletion: ClientCommand = { type: "deleteNamespace", requestId: "d", floor: 0 };
 
-/** The index of the entry with a command. */
+/** The index of the entry with a command; infinite while the command is queued, as a deletion is behind other entries (O7). */
 function indexOf({ driver }: DriverHarness, requestId: string): number {
   const { log } = driver.raft;
   const entries = log.slice(asIndex(2), log.last.index, Number.POSITIVE_INFINITY);
   const found = entries.find(({ data }) =>
     fromBytes<Command[]>(data).some((each) => "requestId" in each && each.requestId === requestId),
   );
-  return found!.index;
+  return found?.index ?? Number.POSITIVE_INFINITY;
 }
 
 describe.each<[string, (bench: DriverHarness, command: ClientCommand) => Promise<void>]>([
