@@ -18,8 +18,9 @@ const dashboard = "src/edge/ui/assets.generated.ts";
 function pathsNamedIn({ path, code, imports }) {
   // The mutants name the files that they change, and the tests that catch them.
   if (/^(src\/|test\/mutants\/(symbol|.*mutants)\.ts$)/.test(path)) return [];
-  return captures(code, /["`]([\w./-]+)(?:["`]|(?<=\/)\$\{)/g)
-    .filter((text) => /^docs$|\w\/|\.(ts|json|md)$/.test(text))
+  const strings = captures(code, /["`]([\w./-]+)(?:["`]|(?<=\/)\$\{)/g);
+  const paths = strings.filter((text) => /^docs$|\w\/|\.(ts|json|md)$/.test(text));
+  return paths
     .flatMap((text) => [text, posix.join(posix.dirname(path), text)])
     .map((name) => posix.normalize(name).replace(/\/$/, ""))
     .filter(

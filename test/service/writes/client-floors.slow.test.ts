@@ -377,15 +377,17 @@ describe("The Date of a response", () => {
     return application;
   }
 
-  test.each([1.3, 15, 18_000])("lets a clock that is %i s ahead survive a lost request", (seconds) =>
-    inWorld(sleepy, async (world) => {
-      const { kv, faults, sent } = await afterRead(world, seconds / 3600, 0);
-      faults.push("request");
-      const startMs = Date.now();
-      expect(await kv.increment("n")).toBe(1);
-      expect(Number(sent[1]!.url.searchParams.get("time_floor"))).toBeLessThan(startMs);
-      expect(sent).toHaveLength(3);
-    }),
+  test.each([1.3, 15, 18_000])(
+    "lets a clock that is %i s ahead survive a lost request",
+    (seconds) =>
+      inWorld(sleepy, async (world) => {
+        const { kv, faults, sent } = await afterRead(world, seconds / 3600, 0);
+        faults.push("request");
+        const startMs = Date.now();
+        expect(await kv.increment("n")).toBe(1);
+        expect(Number(sent[1]!.url.searchParams.get("time_floor"))).toBeLessThan(startMs);
+        expect(sent).toHaveLength(3);
+      }),
   );
 
   test.each([0, -200, hourMs])("leaves a right clock alone if it is off by %i ms", (errorMs) =>
