@@ -428,7 +428,7 @@ describe("A large value", () => {
   const value = new Uint8Array(1_200_000);
 
   const obstacles: Record<string, (world: World, application: Application) => Promise<unknown>> = {
-    "the client's clock is ahead": (_, application) => application.shiftClock(5),
+    "the client's clock is ahead": (_, application) => application.shiftClock(5 / 3600),
     "a proxy buffers it for 12 s": async (world, application) =>
       (application.beforeUpload = () => world.pause(12_000)),
     "a deletion has outdated the client's sequence number": async (world, { kv }) => {
