@@ -18,7 +18,33 @@ const commit = "ec607541";
 const folders = ["test/client/", "test/cli/"];
 
 /** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
-const intendedDifferences = [];
+const intendedDifferences = [
+  // The CLI warns of these arguments instead of refusing them, as 0.7 did. The changelog says so.
+  ...[
+    "rm --prefix a --prefix=b",
+    "queue --all --check --prefix eu --prefix us",
+    "-n a backup restore -n b",
+    "put a 1 --if-revision 1 --if-revision 2",
+    "token create --can read --can write",
+    "backup restore --yes --confirm other",
+  ].map((line) => `test/cli/arguments.test.ts: ${line} fails before any request`),
+  // The client retries the put of a stream. The changelog says so.
+  "test/client/retries.slow.test.ts: A lost response is reported for a stream, but not for a first write",
+  // `put(key, value, 60)` throws instead of storing a key that never expires. The changelog says so.
+  "test/client/unknown-options.slow.test.ts: A number in place of the options is reported",
+  // `check` accepts its condition twice, as the `forEach` of a Set passes it.
+  "test/client/restrictions.test.ts: txn().check refuses a restriction that it cannot apply, before any request",
+];
+
+/** The titles of intended differences that would hang until their timeout, as patterns. They do not run. */
+const skipped = [
+  // The CLI warns of these too, and then waits for a namespace that the test's store cannot serve.
+  "-n a rm k -n b fails before any request",
+  "ns delete a --yes -n b fails before any request",
+];
+
+/** The helpers in these folders whose present version the tests need. */
+const presentHelpers = ["test/cli/serve.ts"];
 
 /** The paths that these tests import, and that have moved since. */
 const moves = {};
@@ -34,6 +60,7 @@ for (const path of String(paths).split("\0")) {
   if (!isReplaced && existsSync(path)) cpSync(path, join(copy, path));
 }
 execFileSync("tar", ["-x", "-C", copy], { input: git("archive", commit, ...folders) });
+for (const path of presentHelpers) cpSync(path, join(copy, path));
 // `toBe` knows no equality testers.
 for (const [from, to] of Object.entries({ ...moves, "stderr).toBe(": "stderr).toEqual(" })) {
   for (const match of String(git("grep", "-lF", from, commit, ...folders))
@@ -51,8 +78,9 @@ symlinkSync(resolve("node_modules"), join(copy, "node_modules"));
 
 const report = join(copy, "report.json");
 const selection = filters.length > 0 ? filters : folders;
-const reporters = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
-spawnSync(process.execPath, ["node_modules/vitest/vitest.mjs", "run", ...selection, ...reporters], {
+const options = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
+if (skipped.length > 0) options.push(`--testNamePattern=^(?!${skipped.join("|")})`);
+spawnSync(process.execPath, ["node_modules/vitest/vitest.mjs", "run", ...selection, ...options], {
   cwd: copy,
   env: { ...process.env, PWD: copy },
   stdio: "inherit",

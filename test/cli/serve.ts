@@ -27,6 +27,8 @@ export function serverOf({ fetch }: CliUnderTest): Server {
       headers: request.headers as Record<string, string>,
       body: body.length === 0 ? null : body,
     });
+    // Node would send the real time, by which the client would correct the fake clock that it shares with the store.
+    response.sendDate = false;
     response.writeHead(result.status, Object.fromEntries(result.headers)).flushHeaders();
     // Without the cancellation, the timers of a watch would go on, and reach the fake clock of a later test file.
     const parts = result.body === null ? Readable.from([]) : Readable.fromWeb(result.body);
