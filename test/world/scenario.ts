@@ -11,6 +11,7 @@ import {
   type Sender,
   type Setting,
 } from "./scenario-run.ts";
+import { shiftedSeed } from "./seed.ts";
 
 export interface Scenario extends Setting {
   /** The mean rate of the calls to all tenants together. The default is 4. */
@@ -41,7 +42,7 @@ class RandomArrivals {
     this.#scenario = scenario;
     this.#run = run;
     this.#isolates = scenario.isolates ?? 60;
-    this.#draw = drawsFor(`arrivals ${scenario.seed ?? 1}`);
+    this.#draw = drawsFor(`arrivals ${shiftedSeed(scenario.seed)}`);
   }
 
   async beforeFaults(): Promise<void> {

@@ -12,6 +12,7 @@ import { countsOfAll } from "./bill.ts";
 import type { Capacity } from "./capacity.ts";
 import { Isolates } from "./isolates.ts";
 import type { FailureMode, SimulatedObject } from "./object.ts";
+import { shiftedSeed } from "./seed.ts";
 import { type Load, type Operation, trafficLoads, WriteLedger } from "./traffic-loads.ts";
 import {
   type ClientCall,
@@ -137,8 +138,8 @@ class TrafficRun {
       i === 0 ? "shop" : `shop-${i}`,
     );
     // The arrivals have their own random numbers, so that they are the same whatever the store does.
-    this.#draw = drawsOf(seed + 1_000_000);
-    this.#drawForTokens = drawsOf(seed + 2_000_000);
+    this.#draw = drawsOf(shiftedSeed(seed) + 1_000_000);
+    this.#drawForTokens = drawsOf(shiftedSeed(seed) + 2_000_000);
     this.#ledgers = new Map(namespaces.map((name) => [name, new WriteLedger(name)]));
     this.#traffic = traffic;
     this.#world = new GeographySimulation({
