@@ -1,12 +1,7 @@
 import type { Random } from "../../src/raft/random.ts";
 import type { Scheduler } from "../simulation/scheduler.ts";
 import { MemoryDatabase } from "../support/sqlite.ts";
-
-/**
- * Range of the time until a write is durable, in ms, as measured on deployed objects
- * (lumenize.com/blog/what-i-got-wrong-about-do-throughput, 2026). Cloudflare publishes no figure.
- */
-const flushMs = [5, 13] as const;
+import { flushRangeMs } from "./durations.ts";
 
 /** A journal of this length is replaced by a checkpoint, which limits its memory. */
 const maxJournalLength = 2000;
@@ -32,7 +27,7 @@ const empty = (): Contents => ({ database: new MemoryDatabase(), alarmMs: null }
 
 /** The database and the alarm time of an object. A write is visible at once, and durable later. */
 export class Disk {
-  flushMs: readonly [least: number, most: number] = flushMs;
+  flushMs: readonly [least: number, most: number] = flushRangeMs;
   /** Added to the duration of each flush, in ms. */
   slowMs = 0;
   /** Returns the time that a degraded region or noise adds to a flush, in ms. */

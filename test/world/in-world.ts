@@ -1,21 +1,19 @@
 import type { Region } from "../../src/edge/group/regions.ts";
+import { oceanMs } from "./durations.ts";
 import { GeographySimulation, type TimedResponse, type WorldOptions } from "./world.ts";
 
 /** The regions of replicas 1, 2 and 3. */
 export const replicas: readonly Region[] = ["enam", "wnam", "weur"];
 
-/** The round trip between any two regions, in ms. Within a region, calls take no time. */
-const ocean = 300;
-
 /** The number of times that the request has crossed an ocean, there and back. */
-export const trips = ({ ms }: TimedResponse): number => Math.round(ms / ocean);
+export const trips = ({ ms }: TimedResponse): number => Math.round(ms / oceanMs);
 
-/** Runs a test in a world in which replica 1 leads, and the edges beside the replicas know that. */
+/** Runs a test in a world in which replica 1 leads, and the edges beside the replicas know that. Within a region, calls take no time. */
 export async function inWorld<T>(
   more: Partial<WorldOptions>,
   work: (world: GeographySimulation) => Promise<T>,
 ): Promise<T> {
-  const roundTripMs = (from: string, to: string): number => (from === to ? 0 : ocean);
+  const roundTripMs = (from: string, to: string): number => (from === to ? 0 : oceanMs);
   const world = new GeographySimulation({
     regions: replicas,
     weather: { roundTripMs, jitter: 0 },

@@ -1,5 +1,8 @@
 /** Requests of new isolates beside a region that is down, usually long after the failover. */
 import { expect, test } from "vitest";
+import { startingMs } from "../../../src/edge/group/calls/lateness.ts";
+import { statusTimeoutMs } from "../../../src/edge/group/discovery/members.ts";
+import { maxCreationMs } from "../../../src/protocol/cold-starts.ts";
 import { MemoryBucket } from "../../support/memory-bucket.ts";
 import {
   bearer,
@@ -8,6 +11,15 @@ import {
   rootToken,
   withAccessControl,
 } from "../../world/access-control.ts";
+import {
+  coldStartMs,
+  commitMs,
+  electionMs,
+  lateMs,
+  silentMs,
+  tripMs,
+  writeMs,
+} from "../../world/durations.ts";
 import type { GeographySimulation } from "../../world/world.ts";
 
 const root = bearer(rootToken);
@@ -17,6 +29,15 @@ const withJson = (body: object) => ({
   headers: { ...root.headers, "Content-Type": "application/json" },
   body: JSON.stringify(body),
 });
+
+/** A request that waits until the hanging replica counts as unreachable takes longer. */
+const givenUpMs = silentMs("enam", "enam");
+
+/** A write from enam after the failover. */
+const putMs = writeMs("enam", "wnam", "weur");
+
+/** The time for the first status of a new replica: `firstStatusMs` in src/edge/namespaces/ensure.ts. */
+const firstStatusMs = maxCreationMs + 200;
 
 /** Lets the region of replica 1 fail, and the namespace and the registry replace their leaders. */
 async function failOver(world: GeographySimulation, fate: "dead" | "silent"): Promise<void> {
@@ -47,15 +68,28 @@ test.each([3, 5])("With %i replicas, requests do not wait for one that hangs", (
       };
       for (const token of [root, scoped]) {
         for (const level of ["linearizable", "session", "any", "bounded&max_staleness=1s"])
-          await check(1300, "GET", `/keys/a?consistency=${level}`, token);
-        await check(1300, "PUT", "/keys/a", { ...token, body: "2" });
+          await check(givenUpMs, "GET", `/keys/a?consistency=${level}`, token);
+        await check(givenUpMs, "PUT", "/keys/a", { ...token, body: "2" });
       }
-      await check(1900, "POST", "/backups");
+      // The live replicas that complete a majority, and all live replicas.
+      const majorityMs = tripMs("enam", regions[(count + 1) / 2]!);
+      const farthestMs = commitMs("enam", regions[count - 1]!);
+      const coldCallMs = coldStartMs + majorityMs;
+      // The edge waits until replica 1 is late, and starts the namespace and the registry one after the other.
+      const statusesMs = coldCallMs + lateMs("enam", "enam");
+      await check(statusesMs + farthestMs + coldCallMs + 3 * majorityMs, "POST", "/backups");
       // The hanging replica may have the only copy of the namespace, so a creation waits for it once.
-      await check(2900, "PUT", "/v1/ns/new");
-      // A second wait for the hanging replica would add 300 ms.
-      await check(count === 3 ? 1900 : 2100, "PUT", "/v1/ns/new", withJson({ history: "1h" }));
-      await check(2500, "DELETE", "/v1/ns/new?confirm=new");
+      // Then it finds the registry's leader, records the group, and bootstraps it. Its first write awaits the election.
+      const recordMs = coldCallMs + putMs;
+      const beginMs =
+        commitMs("enam", "wnam") + electionMs("wnam", "weur") + commitMs("wnam", "weur");
+      await check(firstStatusMs + recordMs + beginMs + tripMs("enam", "wnam"), "PUT", "/v1/ns/new");
+      // The response needs the statuses of all live replicas and three reads. A second wait for the hanging one would add `lateMs`.
+      const responseMs = farthestMs + 3 * majorityMs;
+      const settingMs = statusesMs + startingMs + recordMs + putMs + responseMs;
+      await check(settingMs, "PUT", "/v1/ns/new", withJson({ history: "1h" }));
+      // The deletion is one write to the namespace, and two to the registry, which may start after the statuses.
+      await check(statusesMs + coldCallMs + 3 * putMs, "DELETE", "/v1/ns/new?confirm=new");
     },
     {
       regions: regions.slice(0, count),
@@ -78,11 +112,13 @@ test.each(["auto", "on"])(
         await world.pause(1000);
         world.forget();
         const { ms } = await world.succeed("wnam", "PUT", "/keys/a", { ...scoped, body: "3" });
-        expect(ms).toBeLessThanOrEqual(1300);
+        expect(ms).toBeLessThanOrEqual(silentMs("wnam", "wnam"));
       },
       { vars: { ...vars, BATCHERS } },
     ),
 );
+
+const slowStartMs = 700;
 
 test("[W4] With five replicas, a read and its token check take the connections of hanging batchers", () =>
   withAccessControl(
@@ -92,9 +128,11 @@ test("[W4] With five replicas, a read and its token check take the connections o
       world.strikeRegion("enam", "silent");
       world.forget();
       const { ms } = await world.succeed("enam", "GET", "/keys/a", scoped);
-      expect(ms).toBeLessThanOrEqual(4000);
+      // The batchers get a round trip beyond their time. The connections then suffice for one group after the other.
+      const batchersMs = silentMs("enam", "enam") + 2 * tripMs("enam", "apac");
+      expect(ms).toBeLessThanOrEqual(batchersMs + 2 * (slowStartMs + tripMs("enam", "apac")));
     },
-    { regions, coldStartMs: 700, vars: { ...vars, REPLICAS: "5", BATCHERS: "on" } },
+    { regions, coldStartMs: slowStartMs, vars: { ...vars, REPLICAS: "5", BATCHERS: "on" } },
   ));
 
 test.each(["apac", "oc", "afr"] as const)(
@@ -137,7 +175,11 @@ test.each(["dead", "silent"] as const)(
         for (const path of ["/v1/ns/new", "/v1/ns/newer/keys/a"]) {
           const missing = await world.ask("enam", "GET", path, root);
           expect(missing.status).toBe(404);
-          expect(missing.ms).toBeLessThan(2400);
+          // One wait for replica 1, a leader check, a read through a new batcher of the registry, and the last read.
+          const registryMs = 2 * coldStartMs + tripMs("enam", "wnam") + commitMs("wnam", "weur");
+          expect(missing.ms).toBeLessThan(
+            statusTimeoutMs + 2 * tripMs("enam", "weur") + registryMs,
+          );
         }
         expect((await world.ask("enam", "GET", "/v1/ns/single", root)).status).toBe(503);
       },
