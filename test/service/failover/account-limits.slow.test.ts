@@ -3,6 +3,7 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import { Replica, type ReplicaEnv } from "../../../src/replica/replica.ts";
 import { handleGatewayRequest } from "../../../src/replica/gateway.ts";
 import { bearer, createToken, withAccessControl } from "../../world/access-control.ts";
+import { firstBackoffMs, oceanMs } from "../../world/durations.ts";
 import { inWorld } from "../../world/in-world.ts";
 import type { SimulatedObject } from "../../world/object.ts";
 import { GeographySimulation, type TimedResponse } from "../../world/world.ts";
@@ -14,6 +15,9 @@ afterEach(() => {
 
 const spendingCap = "Exceeded the account's spending cap for Durable Objects";
 const rowQuota = "Exceeded allowed rows written in Durable Objects free tier";
+
+/** A request ends at once if it has asked the three replicas, with at most one pause. */
+const atOnceMs = 3 * oceanMs + firstBackoffMs;
 
 /** Lets all calls to objects fail. */
 const refuseCalls = (message = spendingCap) =>
@@ -68,8 +72,7 @@ describe.each(["knows the leader", "is new"])("At a limit, an isolate that %s", 
         const name = `${method} ${path}`;
         expect(status, name).toBeGreaterThanOrEqual(500);
         expect(text, name).toContain(spendingCap);
-        // A round trip takes 300 ms.
-        expect(ms, name).toBeLessThan(1000);
+        expect(ms, name).toBeLessThan(atOnceMs);
         // Calls that the request has not waited for.
         await world.pause(300);
         expect(count, name).toBeLessThanOrEqual(9);
@@ -98,7 +101,7 @@ test("A write that the followers have stored is not reported as not applied", as
     const writes = refuseWrites(world.replica("1"));
     const response = await put(world, "stored");
     expect(problemOf(response)).toMatchObject(quoting(rowQuota, "unknown"));
-    expect(response.ms).toBeLessThan(300);
+    expect(response.ms).toBeLessThan(oceanMs);
     writes.mockRestore();
     world.strike("1", "dead");
     await world.pause(10_000);
@@ -113,7 +116,7 @@ test("Replicas that have restarted too often at a limit of rows still name it", 
     for (let n = 0; n < 30; n++) {
       const { text, ms } = await put(world);
       expect(text, `put ${n}`).toContain(rowQuota);
-      expect(ms, `put ${n}`).toBeLessThan(1000);
+      expect(ms, `put ${n}`).toBeLessThan(atOnceMs);
     }
     for (const limit of limits) limit.mockRestore();
     // The longest pause of a replica.
@@ -127,7 +130,7 @@ test("The check of an access token quotes the limit", () =>
     const calls = refuseCalls();
     const response = await world.ask("weur", "GET", "/keys/a", bearer(token));
     expect(problemOf(response)).toMatchObject(quoting(spendingCap, "not_applied"));
-    expect(response.ms).toBeLessThan(1000);
+    expect(response.ms).toBeLessThan(atOnceMs);
     calls.mockRestore();
     expect((await world.ask("weur", "GET", "/keys/a", bearer(token))).status).toBe(200);
   }));
@@ -229,7 +232,7 @@ describe("With separate Workers", () => {
       limited.add("1").add("2");
       const response = await put(world);
       expect(problemOf(response)).toMatchObject(quoting(spendingCap, "unknown"));
-      expect(response.ms).toBeLessThan(1000);
+      expect(response.ms).toBeLessThan(atOnceMs);
     }));
 });
 

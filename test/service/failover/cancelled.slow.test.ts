@@ -1,6 +1,7 @@
 /** A request that the runtime ends, or whose client disconnects, harms no other request of its isolate. */
 import { describe, expect, test } from "vitest";
 import { bearer, createToken, withAccessControl } from "../../world/access-control.ts";
+import { firstBackoffMs } from "../../world/durations.ts";
 import { inWorld } from "../../world/in-world.ts";
 import {
   currentRequest,
@@ -275,7 +276,7 @@ test("A request that is cancelled during its search for the leader delays the ot
       const request = world.begin("enam", "PUT", "/keys/b", { body: "1", fault });
       const { ms } = await world.succeed("enam", "PUT", "/keys/c", { body: "1" });
       if (fault === null) usualMs = ms;
-      expect(ms, JSON.stringify(fault)).toBeLessThanOrEqual(usualMs + noticeMs + 100);
+      expect(ms, JSON.stringify(fault)).toBeLessThanOrEqual(usualMs + noticeMs + firstBackoffMs);
       await request.ended;
       return request;
     }),

@@ -1,5 +1,8 @@
 /** A request has six connections, which it shares with its application. */
 import { expect, test } from "vitest";
+import { startingMs } from "../../../src/edge/group/calls/lateness.ts";
+import { defaultTimeoutMs } from "../../../src/protocol/limits.ts";
+import { commitMs, lateMs } from "../../world/durations.ts";
 import { regions } from "../../world/scenario-run.ts";
 import { Tenants } from "../../world/tenants.ts";
 import { GeographySimulation } from "../../world/world.ts";
@@ -68,9 +71,14 @@ test.each([2, 8])("[W4] An upload of %d MiB passes a cut link", (mebibytes) => {
 
 test("[W4] The first put into a new store ends no call to an object that is being created", () => {
   const vars = { SLEEP_AFTER_MS: "1000" };
-  const world = new GeographySimulation({ regions: regions.slice(0, 3), creationMs: 1300, vars });
+  const creationMs = 1300;
+  const world = new GeographySimulation({ regions: regions.slice(0, 3), creationMs, vars });
+  // The namespace's objects are created first, and the registry's with its signposts, which are asked once it is late.
+  const objectsMs = 2 * creationMs + lateMs("enam", "enam");
+  // Each of the two groups then needs a reservation, an election and a write.
+  const maxMs = objectsMs + 2 * 3 * commitMs("enam", "weur");
   return world.run(async () => {
-    expect((await world.succeed("enam", "PUT", "/keys/a", { body: "1" })).ms).toBeLessThan(3600);
+    expect((await world.succeed("enam", "PUT", "/keys/a", { body: "1" })).ms).toBeLessThan(maxMs);
   });
 });
 
@@ -126,7 +134,9 @@ test("[W4] The hanging attempts of an import's finished batches give way to the 
     }
     const body = (await world.succeed("enam", "GET", "/export")).text;
     world.degrade({ from: "weur", to: "enam", callers: "edges", kind: "loss", degree: 0.3 });
-    expect((await world.succeed("weur", "POST", "/import", { body })).ms).toBeLessThan(5000);
+    expect((await world.succeed("weur", "POST", "/import", { body })).ms).toBeLessThan(
+      defaultTimeoutMs,
+    );
   });
 });
 
@@ -160,6 +170,6 @@ test.each([
       });
     };
     // Only the slower start makes the edge prepare the registry for a new store.
-    expect((await timeWith(1000)) - (await timeWith(700))).toBeLessThan(100);
+    expect((await timeWith(1000)) - (await timeWith(700))).toBeLessThan(2 * startingMs);
   },
 );

@@ -6,6 +6,7 @@ import type { Region } from "../../../src/edge/group/regions.ts";
 import { whileWorking } from "../../world/clients.ts";
 import type { DegradationOptions } from "../../world/degradation.ts";
 import { leadershipOf, runDegraded } from "../../world/degraded-traffic.ts";
+import { coldStartMs, commitMs, silentMs, writeMs } from "../../world/durations.ts";
 import { replicas } from "../../world/in-world.ts";
 import { runTraffic } from "../../world/traffic.ts";
 import { GeographySimulation, type WorldOptions } from "../../world/world.ts";
@@ -489,8 +490,8 @@ describe("Beside a hanging region, long after the failover", () => {
       duringOutage(async (world) => {
         const send = () =>
           world.succeed("enam", method, `/keys/a${query}`, method === "PUT" ? { body: "3" } : {});
-        expect((await send()).ms).toBeLessThanOrEqual(1300);
-        expect((await send()).ms).toBeLessThan(300);
+        expect((await send()).ms).toBeLessThanOrEqual(silentMs("enam", "enam"));
+        expect((await send()).ms).toBeLessThanOrEqual(writeMs("enam", "weur", "wnam"));
       }),
   );
 
@@ -536,7 +537,7 @@ test.each([
         outcome: "not_applied",
       });
       // The replica has responded in time, but another attempt would take longer than the rest.
-      expect(ms).toBeLessThan(800);
+      expect(ms).toBeLessThan(coldStartMs + 2 * commitMs("apac", "enam"));
     }),
 );
 

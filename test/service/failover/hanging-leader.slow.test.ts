@@ -4,6 +4,7 @@ import type { Region } from "../../../src/edge/group/regions.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { Replica } from "../../../src/replica/replica.ts";
 import { medianOf } from "../../world/clients.ts";
+import { failoverWriteMs } from "../../world/durations.ts";
 import { replicas } from "../../world/in-world.ts";
 import { GeographySimulation, type TimedResponse } from "../../world/world.ts";
 import { wakes } from "../../world/wakes.ts";
@@ -105,7 +106,7 @@ test.each(replicas)(
         world.agenda.after(60, () => world.strike("1", "silent"));
         return 0;
       });
-      expect((await increment(world, from)).ms).toBeLessThan(1800);
+      expect((await increment(world, from)).ms).toBeLessThan(failoverWriteMs);
       expect((await world.succeed(from, "GET", "/keys/n")).text).toBe("3");
     });
   },

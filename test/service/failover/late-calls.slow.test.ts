@@ -5,6 +5,7 @@ import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { bearer, createToken, withAccessControl } from "../../world/access-control.ts";
 import { leadershipOf } from "../../world/degraded-traffic.ts";
+import { contactTimeoutMs, copyPauseMs, silentMs, tripMs, writeMs } from "../../world/durations.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { runScenario } from "../../world/scenario.ts";
 import { GeographySimulation, type WorldOptions } from "../../world/world.ts";
@@ -96,8 +97,10 @@ test.each([increment, get])("[W2] A copy passes a cut link through a relay: %o",
     const first = await send(world, 2000);
     const second = await send(world, 2000);
     expect([first.status, second.status]).toEqual([200, 200]);
-    expect(first.ms).toBeLessThan(1200);
-    expect(second.ms, "the isolate remembers the relay").toBeLessThan(500);
+    // The first copy is direct, and the third takes the farther relay.
+    const relayedMs = tripMs("weur", "wnam") + writeMs("wnam", "enam", "wnam");
+    expect(first.ms).toBeLessThan(contactTimeoutMs + 2 * copyPauseMs + relayedMs);
+    expect(second.ms, "the isolate remembers the relay").toBeLessThanOrEqual(relayedMs);
   }),
 );
 
@@ -393,7 +396,9 @@ test("[R9] A new batcher confirms a read with an added voter while a first voter
       const isRead = (request as ClientBatch | null)?.requests?.length === 1;
       if (from.includes("batcher") && to === "shop/2" && isRead) confirmations++;
     });
-    expect((await world.succeed("oc", "GET", "/keys/n?timeout=3600")).ms).toBeLessThan(1500);
+    expect((await world.succeed("oc", "GET", "/keys/n?timeout=3600")).ms).toBeLessThan(
+      silentMs("oc", "enam"),
+    );
     expect(confirmations, "the leader need not confirm the read itself").toBe(1);
   }));
 
@@ -426,7 +431,8 @@ test("[G7] Five replicas serve all calls beside a slow region and a lossy one", 
   ] as const;
   const { late } = await runScenario({ ...busy, seconds: 40, replicas: 5, faults });
   expect(late.failures).toEqual([]);
-  expect(late.writeMs.p50).toBeLessThan(500);
+  // Most writes wait for no timeout.
+  expect(late.writeMs.p50).toBeLessThan(contactTimeoutMs);
 });
 
 test("[W2] A write to a deleted namespace gets no copy, whose loss would forbid the creation", () =>

@@ -1,10 +1,16 @@
 /** Rates and latencies of scenarios that also run on real clusters, where they depend on the machine. */
 import { expect, test } from "vitest";
+import { maxBaseLatencyMs } from "../../../src/edge/group/attempts/limits.ts";
 import { steadyTimers } from "../../support/steady-timers.ts";
+import { contactTimeoutMs, flushMs, hangNoticeMs } from "../../world/durations.ts";
 import { inWorld, served } from "../../world/in-world.ts";
 import type { GeographySimulation } from "../../world/world.ts";
 
-const nearby = { weather: { roundTripMs: () => 10, jitter: 0 } };
+const nearbyMs = 10;
+const nearby = { weather: { roundTripMs: () => nearbyMs, jitter: 0 } };
+
+/** A round trip to the leader, and a commit. */
+const putMs = 2 * (nearbyMs + flushMs);
 
 /** Puts 0, 1, 2 … without a pause while `work` runs. `work` gets the time at which each put was acknowledged. */
 async function duringWrites(
@@ -27,7 +33,8 @@ async function duringWrites(
 
 test("A follower serves most bounded reads during writes without the leader", () =>
   inWorld(nearby, async (world) => {
-    const path = "/replicas/2/keys/n?consistency=bounded&max_staleness=150ms";
+    const maxStalenessMs = 150;
+    const path = `/replicas/2/keys/n?consistency=bounded&max_staleness=${maxStalenessMs}ms`;
     const ages: number[] = [];
     await duringWrites(world, async (writtenMs) => {
       for (let i = 0; i < 40; i++) {
@@ -40,7 +47,7 @@ test("A follower serves most bounded reads during writes without the leader", ()
         await world.pause(10);
       }
     });
-    expect(Math.max(...ages)).toBeLessThanOrEqual(150);
+    expect(Math.max(...ages)).toBeLessThanOrEqual(maxStalenessMs);
     expect(ages.filter((ageMs) => ageMs > 0).length).toBeGreaterThan(30);
   }));
 
@@ -54,18 +61,22 @@ test("Writes pause only briefly while every replica is replaced", () =>
       }
     });
     const gapsMs = writtenMs.slice(1).map((ms, i) => ms - writtenMs[i]!);
-    expect(Math.max(...gapsMs)).toBeLessThan(500);
+    // No write waits until a call to a replaced leader times out.
+    expect(Math.max(...gapsMs)).toBeLessThan(contactTimeoutMs);
   }));
 
 test("Waiting clients get a lock as soon as it is released, and as soon as it expires", () =>
   inWorld(nearby, async (world) => {
     const { token } = JSON.parse((await world.succeed("enam", "POST", "/locks/job?ttl=60s")).text);
     const waits = [1, 2].map(() => world.succeed("enam", "POST", "/locks/job?ttl=1s&wait=20s"));
-    await world.pause(300);
+    const [heldMs, ttlMs] = [300, 1000];
+    await world.pause(heldMs);
     await world.succeed("enam", "DELETE", `/locks/job?token=${token}`);
     const waitedMs = (await Promise.all(waits)).map(({ ms }) => ms);
-    expect(Math.min(...waitedMs)).toBeLessThan(300 + 300);
-    expect(Math.max(...waitedMs)).toBeLessThan(300 + 1000 + 600);
+    // The release or expiry, the message to the waiter, and its next attempt.
+    const handoverMs = 3 * putMs;
+    expect(Math.min(...waitedMs)).toBeLessThan(heldMs + handoverMs);
+    expect(Math.max(...waitedMs)).toBeLessThan(heldMs + ttlMs + 2 * handoverMs);
   }));
 
 test("No write is refused while a group grows and shrinks, and its leadership is transferred", () =>
@@ -89,7 +100,7 @@ test("Without a majority, each request fails within its timeout", () =>
     const expectRefusal = async (method: string, timeoutMs: number): Promise<void> => {
       const { status, ms } = await world.ask("enam", method, `/keys/a?timeout=${timeoutMs}`);
       expect([500, 503]).toContain(status);
-      expect(ms).toBeLessThan(timeoutMs + 100);
+      expect(ms).toBeLessThan(timeoutMs + putMs);
     };
     await Promise.all([
       expectRefusal("PUT", 1000),
@@ -107,7 +118,7 @@ test("No request waits for queued requests of disconnected clients", () =>
       );
       await world.pause(afterMs);
       for (const put of puts) put.disconnect();
-      expect((await world.succeed("enam", "GET", "/keys/a")).ms).toBeLessThan(500);
+      expect((await world.succeed("enam", "GET", "/keys/a")).ms).toBeLessThan(maxBaseLatencyMs);
     }
   }));
 
@@ -153,7 +164,8 @@ test("A sleeping group responds at once, also after it has lost its leader", () 
       for (const method of ["GET", "PUT"]) {
         await world.pause(3000);
         if (isLeaderLost) world.strike("1", "dead");
-        expect((await world.succeed("enam", method, "/keys/a")).ms).toBeLessThan(1000);
+        // A dead leader refuses calls, so nobody waits for it as for one that hangs.
+        expect((await world.succeed("enam", method, "/keys/a")).ms).toBeLessThan(hangNoticeMs);
       }
     }
   }));

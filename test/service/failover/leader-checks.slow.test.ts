@@ -1,6 +1,7 @@
 /** Leader checks that reach a follower while its leader is healthy. */
 import { expect, test } from "vitest";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
+import { firstBackoffMs } from "../../world/durations.ts";
 import { GeographySimulation } from "../../world/world.ts";
 
 const put = (world: GeographySimulation) => world.succeed("wnam", "PUT", "/keys/a", { body: "1" });
@@ -34,7 +35,8 @@ test.each(["dead", "silent"] as const)(
         world.strike("1", fate);
         return (await put(world)).ms;
       });
-    expect(await failoverMs(["2", "3"])).toBeLessThan((await failoverMs([])) + 100);
+    // The two runs draw other pauses.
+    expect(await failoverMs(["2", "3"])).toBeLessThan((await failoverMs([])) + firstBackoffMs);
   },
 );
 

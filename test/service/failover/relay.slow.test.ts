@@ -3,6 +3,13 @@ import { describe, expect, test, vi } from "vitest";
 import { relayBusyStatus } from "../../../src/protocol/relay.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
+import {
+  contactTimeoutMs,
+  copyPauseMs,
+  firstBackoffMs,
+  tripMs,
+  writeMs,
+} from "../../world/durations.ts";
 import { inWorld } from "../../world/in-world.ts";
 import { type LinkFault, Network } from "../../world/network.ts";
 import { GeographySimulation } from "../../world/world.ts";
@@ -22,6 +29,10 @@ function cutOff(
     await work(world);
   });
 }
+
+/** A late request: a leader check at the nearest follower, a direct copy, and a copy through that follower. */
+const relayedCopyMs =
+  contactTimeoutMs + copyPauseMs + 2 * tripMs("eeur", "weur") + writeMs("weur", "enam", "wnam");
 
 const increment = (world: GeographySimulation) =>
   world.succeed("eeur", "POST", "/txn", {
@@ -53,7 +64,7 @@ describe.each(cases)("With a fault of each %s and SLEEP_AFTER_MS=%s,", (fault, s
         await increment(world);
         for (let i = 0; i < 6; i++) {
           await world.pause(4000);
-          expect((await increment(world)).ms).toBeLessThan(1000);
+          expect((await increment(world)).ms).toBeLessThan(relayedCopyMs);
         }
         expect((await read(world)).text).toBe("7");
         expect(await world.describe(world.replica("1"))).toMatchObject({ role: "leader", term: 1 });
@@ -107,7 +118,7 @@ test("A request that reaches a limit of the runtime during its search says so at
     expect(JSON.parse(text)).toMatchObject({
       detail: expect.stringContaining("no further subrequests"),
     });
-    expect(ms).toBeLessThan(1000);
+    expect(ms).toBeLessThan(2 * tripMs("eeur", "wnam") + firstBackoffMs);
   }));
 
 test("[F1] Calls are direct again after the link has recovered", () =>
@@ -185,7 +196,7 @@ describe.each(cases)("With a fault of each %s and SLEEP_AFTER_MS=%s,", (fault, s
 
 test("[W2] A read of the retention gets copies, since only the leader may serve it", () =>
   cutOff("response", "0", async (world) => {
-    expect((await world.succeed("eeur", "GET", "/history")).ms).toBeLessThan(1000);
+    expect((await world.succeed("eeur", "GET", "/history")).ms).toBeLessThan(relayedCopyMs);
   }));
 
 test("[F1] A late direct call leaves the relay that another request has found", () =>
