@@ -1,9 +1,11 @@
 /** How a new isolate finds a group whose entry replicas are down or empty: docs/internals/raft-rules.md, H8 and B6. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { startingMs } from "../../../src/edge/group/calls/lateness.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import present, { Replica } from "../../../src/worker.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
+import { tripMs } from "../../world/durations.ts";
 import type { FailureMode } from "../../world/object.ts";
 import { GeographySimulation, type OtherWorker, type WorldOptions } from "../../world/world.ts";
 
@@ -140,7 +142,10 @@ describe("[H8] A new isolate finds a healthy majority", () => {
       const path = "/keys/a?consistency=any";
       const first = ask(world, "GET", path);
       await world.pause(700);
-      expect((await world.succeed("eeur", "GET", path, root)).ms).toBeLessThan(200);
+      // The edge may try each of the three voters, but waits for no entry replica.
+      expect((await world.succeed("eeur", "GET", path, root)).ms).toBeLessThan(
+        startingMs + 3 * tripMs("eeur", "weur"),
+      );
       expect((await first).status).toBe(200);
     }));
 

@@ -5,6 +5,7 @@ import type { PeerRequest } from "../../../src/protocol/peer.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { SnapshotRoom } from "../../../src/replica/storage/snapshots/room.ts";
 import { StoredState } from "../../../src/replica/storage/state.ts";
+import { flushMs } from "../../world/durations.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { findInRows } from "../../world/stored-text.ts";
 import { GeographySimulation, type WorldOptions } from "../../world/world.ts";
@@ -174,7 +175,7 @@ test("An erasure wakes nobody, and the next write is as fast as before", () =>
     const counts = await world.count(() => world.pause(24 * hourMs));
     expect(counts).toMatchObject({ requests: 0, alarmsRung: 3 });
     expect(counts.rows + counts.alarmsSet).toBeLessThan(60);
-    expect((await put(world, "kept", "3")).ms).toBeLessThan(ms + 30);
+    expect((await put(world, "kept", "3")).ms).toBeLessThan(ms + 2 * flushMs);
     expect(await terms(world)).toEqual(before);
   }));
 

@@ -3,6 +3,7 @@ import { beforeAll, describe, expect, test } from "vitest";
 import { QuorumKV } from "../../../src/client/index.ts";
 import type { ClientBatch, ClientBatchResult } from "../../../src/protocol/client.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
+import { coldStartMs, oceanMs } from "../../world/durations.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { sum } from "../../world/traffic-results.ts";
 import { type PhaseResult, runTraffic, type Traffic } from "../../world/traffic.ts";
@@ -184,8 +185,11 @@ test("A hanging batcher delays the first request after a deployment by less than
     world.strikeBatchers("weur", "silent");
     world.deploy();
     await world.succeed("enam", "GET", "/keys/a");
-    // The get itself takes 0.3 s.
-    expect((await world.succeed("weur", "GET", "/keys/a")).ms).toBeLessThan(1300);
+    // The longest wait for the batcher: `maxAskMs` in src/edge/group/routes/batcher-route.ts.
+    const askMs = 800;
+    expect((await world.succeed("weur", "GET", "/keys/a")).ms).toBeLessThan(
+      askMs + coldStartMs + oceanMs,
+    );
   }));
 
 test("A new isolate asks a batcher first only in the minute after a deployment, and only once", () =>

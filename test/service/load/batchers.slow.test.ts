@@ -4,6 +4,7 @@ import type {
   BatcherRequest,
   BatcherResponse,
 } from "../../../src/edge/group/calls/batcher-messages.ts";
+import { startingMs } from "../../../src/edge/group/calls/lateness.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import type { ClientBatch, ClientBatchResult } from "../../../src/protocol/client.ts";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
@@ -12,6 +13,7 @@ import { handleGatewayRequest } from "../../../src/replica/gateway.ts";
 import { Replica, type ReplicaEnv } from "../../../src/replica/replica.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
 import { interceptBatches, loseAllStorage, numbered, putsOf } from "../../world/cache-faults.ts";
+import { firstBackoffMs, flushMs, oceanMs } from "../../world/durations.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import type { ObservedCall } from "../../world/network.ts";
 import { Platform } from "../../world/platform.ts";
@@ -167,7 +169,7 @@ describe("Reads", () => {
       const seen = observe(world);
       const response = await world.succeed("weur", "GET", `/keys/a${query}`, { headers });
       expect([response.text, response.headers.get("KV-Consistency")]).toEqual(["2", level]);
-      expect(response.ms).toBeLessThan(150);
+      expect(response.ms).toBeLessThan(oceanMs / 2);
       expect([seen.atBatchers.length, seen.direct]).toEqual([1, []]);
     }),
   );
@@ -404,9 +406,10 @@ describe("Writes", () => {
       world.links.set("enam shop/batcher-enam-0", "response");
       await increment(world, "enam");
       await world.pause(10_000);
+      const promisedMs = 1900;
       expect(sentMs.at(-1)).toBeGreaterThan(1000);
-      expect(sentMs.at(-1)).toBeLessThanOrEqual(1900);
-      expect(seen.atBatchers[0]!.call.holdMs).toBeLessThanOrEqual(1900);
+      expect(sentMs.at(-1)).toBeLessThanOrEqual(promisedMs);
+      expect(seen.atBatchers[0]!.call.holdMs).toBeLessThanOrEqual(promisedMs);
     }));
 
   test("[N5] A batcher does not send a write that has needed 2 s to reach it", () =>
@@ -538,7 +541,10 @@ describe("[N10] While the replicas report load,", () => {
       await world.pause(20);
       void increment(world, "enam", { isolate: 2 });
       await world.pause(2700);
-      expect((await increment(world, "enam", { timeout: "2s" })).ms).toBeLessThan(900);
+      // The write waits for its own commit, and at most for one batch before it.
+      expect((await increment(world, "enam", { timeout: "2s" })).ms).toBeLessThan(
+        2 * (oceanMs + 2 * flushMs),
+      );
     }));
 });
 
@@ -862,7 +868,8 @@ describe("[N7] The platform's error for an overloaded object", () => {
         for (const names of [called, checked]) expect(names).toEqual([...new Set(names)]);
         // The leader is beside the edge, so a write that waits for any other replica takes longer.
         // A new isolate knows of no load, so it needs the refusal of a second replica (N8).
-        if (method === "PUT") expect(response.ms).toBeLessThan(isUnsent ? 450 : 50);
+        const maxMs = isUnsent ? startingMs + oceanMs + firstBackoffMs : 3 * flushMs;
+        if (method === "PUT") expect(response.ms).toBeLessThan(maxMs);
       }),
     );
   });

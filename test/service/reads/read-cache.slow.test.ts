@@ -1,6 +1,7 @@
 /** Bounded reads from the memory of the edge: docs/internals/raft-rules.md, K1 to K8. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";
+import { roundTripMs } from "../../../src/edge/group/regions.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
 import {
@@ -13,6 +14,7 @@ import {
   putsOf,
   rebuildFromReplica3,
 } from "../../world/cache-faults.ts";
+import { commitMs } from "../../world/durations.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { Platform } from "../../world/platform.ts";
 import { wakes } from "../../world/wakes.ts";
@@ -595,7 +597,7 @@ describe("The freshness of a replica", () => {
         for (const response of (await readOften(world, 6, from)).slice(30)) {
           expect(response.headers.get("KV-Served-By")).toContain(`${from}/${role}`);
           expect(levelOf(response)).toBe("bounded");
-          expect(response.ms).toBeLessThan(20);
+          expect(response.ms).toBeLessThan(2 * roundTripMs(from, from));
         }
       };
       const { rows, alarmsSet } = await world.count(async () =>
@@ -735,7 +737,7 @@ describe("A read that the nearest replica refuses", () => {
       world.observeCalls(({ from, to, path }) => {
         if (from === "weur" && path === replicaPaths.client) called.push(to);
       });
-      expect((await read(world, "/keys/b")).ms).toBeLessThan(120);
+      expect((await read(world, "/keys/b")).ms).toBeLessThan(commitMs("weur", "enam"));
       expect(called).toEqual(["shop/1"]);
     }));
 });

@@ -1,7 +1,9 @@
 /** Rare requests to a sleeping group whose replicas need time to start: E24. */
 import { describe, expect, test } from "vitest";
+import { startingMs } from "../../../src/edge/group/calls/lateness.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import type { ObjectCounts } from "../../world/counts.ts";
+import { failoverWriteMs } from "../../world/durations.ts";
 import { GeographySimulation } from "../../world/world.ts";
 
 const america = "enam,wnam,weur";
@@ -103,7 +105,7 @@ describe.each(defaultSets)("With replicas in %s", (set) => {
             const { alarmsSet, ms, requests } = await request(startMs, loaded);
             const what = `from ${from}, starts of ${startMs} ms, in memory: ${loaded.join()}`;
             expect(alarmsSet, what).toBe(0);
-            expect(ms, what).toBeLessThan(instant.ms + startMs + 100);
+            expect(ms, what).toBeLessThan(instant.ms + startMs + 2 * startingMs);
             if (loaded.length === 0)
               expect(requests, what).toBeLessThanOrEqual(instant.requests + preloads);
           }
@@ -200,7 +202,9 @@ test.each(["knows the leader", "is new"])(
       // The ninth write within a second wakes the group, and the response to the next one shows that.
       for (let n = 0; n < 10; n++) await world.succeed("wnam", "PUT", "/keys/a", { body: "2" });
       world.strike("1", "silent");
-      expect((await world.succeed("enam", "PUT", "/keys/a", { body: "3" })).ms).toBeLessThan(1800);
+      expect((await world.succeed("enam", "PUT", "/keys/a", { body: "3" })).ms).toBeLessThan(
+        failoverWriteMs,
+      );
     });
   },
 );

@@ -1,7 +1,9 @@
 /** Values that expire while their group is quiescent and its replicas are evicted: docs/internals/raft-rules.md, X. */
 import { afterEach, describe, expect, test, vi } from "vitest";
+import { startingMs } from "../../../src/edge/group/calls/lateness.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { MonotonicClock } from "../../../src/replica/time/clock.ts";
+import { coldStartMs, commitMs, tripMs } from "../../world/durations.ts";
 import { inWorld, replicas, served, trips } from "../../world/in-world.ts";
 import { findInRows } from "../../world/stored-text.ts";
 import { wakes } from "../../world/wakes.ts";
@@ -30,7 +32,13 @@ const expired = <T>(work: Work<T>, more: Partial<WorldOptions> = {}): Promise<T>
   }, more);
 
 /** Real distances and cold starts. */
-const realistic = { weather: {}, coldStartMs: 200 };
+const realistic = { weather: {}, coldStartMs };
+
+/** The delay of an expiry at an evicted leader: its cold start, the follower's, and the commits of the put and the expiry. */
+const atLeaderMs = 2 * coldStartMs + 2 * commitMs("enam", "weur");
+
+/** A follower also asks the leader for the expiry, and learns of its commit. */
+const atFollowerMs = atLeaderMs + 2 * tripMs("enam", "weur");
 
 async function revisionAt(world: GeographySimulation, id: string): Promise<number> {
   const status = await world.describe(world.replica(id));
@@ -237,7 +245,7 @@ describe("[X3] A read at a weaker level", () => {
         expect(first.status).toBe(200);
         const next = await read();
         expect(next.status).toBe(200);
-        if (timeout === "" && first.ms < 2000) expect(next.ms).toBeLessThan(50);
+        if (timeout === "" && first.ms < 2000) expect(next.ms).toBeLessThan(startingMs);
       });
     }
   });
@@ -274,9 +282,9 @@ describe("[X4] Without another request", () => {
   }
 
   test.each([
-    ["1", null, 700],
-    ["2", null, 900],
-    ["3", null, 900],
+    ["1", null, atLeaderMs],
+    ["2", null, atFollowerMs],
+    ["3", null, atFollowerMs],
     ["3", "dead", 2500],
     ["3", "silent", 7000],
   ] as const)("a watch at %s gets the expiry; the leader is %s", async (id, fate, withinMs) => {
@@ -305,7 +313,9 @@ describe("[X4] Without another request", () => {
       expect(await wakes(world, () => world.pause(70_000))).toBe(false);
       const expiries = events.filter(({ type }) => type === "expire");
       expect(expiries).toHaveLength(20);
-      expect(Math.max(...expiries.map(({ atMs }, i) => atMs - dueMs[i]!))).toBeLessThan(500);
+      // The follower asks the leader, which may have to start, and learns of the commit.
+      const maxMs = coldStartMs + commitMs("enam", "wnam") + 2 * tripMs("enam", "weur");
+      expect(Math.max(...expiries.map(({ atMs }, i) => atMs - dueMs[i]!))).toBeLessThan(maxMs);
     }, realistic);
   });
 
@@ -332,11 +342,12 @@ describe("[X4] Without another request", () => {
   test("a long poll gets the expiry", async () => {
     await evicted(async (world) => {
       await putSession(world);
-      await world.pause(40_000);
+      const leftMs = 20_000;
+      await world.pause(60_000 - leftMs);
       const from = await revisionAt(world, "3");
       const poll = await world.succeed("weur", "GET", `/watch?prefix=b&from=${from}&wait=30s`);
       expect(poll.text).toContain('"expire"');
-      expect(poll.ms).toBeLessThan(21_000);
+      expect(poll.ms).toBeLessThan(leftMs + atFollowerMs);
     }, realistic);
   });
 
@@ -346,8 +357,9 @@ describe("[X4] Without another request", () => {
       const second = await world.succeed("weur", "POST", "/locks/job?ttl=20s&wait=30s", {
         body: "2",
       });
-      expect(second.ms).toBeGreaterThan(19_000);
-      expect(second.ms).toBeLessThan(21_000);
+      const ttlMs = 20_000;
+      expect(second.ms).toBeGreaterThan(ttlMs - atLeaderMs);
+      expect(second.ms).toBeLessThan(ttlMs + atFollowerMs + commitMs("enam", "weur"));
     }, realistic);
   });
 

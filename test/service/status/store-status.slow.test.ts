@@ -4,7 +4,7 @@ import { Deadline } from "../../../src/edge/deadline.ts";
 import type { EdgeBindings } from "../../../src/edge/env.ts";
 import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
 import { execute } from "../../../src/edge/group/execute.ts";
-import { systemNamespace } from "../../../src/protocol/limits.ts";
+import { defaultTimeoutMs, systemNamespace } from "../../../src/protocol/limits.ts";
 import { mainSignpostsOf, signpostsOf } from "../../../src/protocol/signposts.ts";
 import { MemoryBucket } from "../../support/memory-bucket.ts";
 import { bearer, createToken, rootToken } from "../../world/access-control.ts";
@@ -233,7 +233,7 @@ test("While replicas hang, pages get shorter and leave out no namespace", () =>
     for (let query: string | null = ""; query !== null;) {
       const startMs = Date.now();
       const { namespaces, cursor } = await store.page(query);
-      expect(Date.now() - startMs).toBeLessThan(5000);
+      expect(Date.now() - startMs).toBeLessThan(defaultTimeoutMs);
       expect(namespaces.length).toBeLessThan(50);
       names.push(...namespaces.map(({ name }) => name));
       query = cursor && `cursor=${cursor}`;

@@ -15,6 +15,9 @@ import { socketOf } from "../../world/socket.ts";
 import { currentRequest } from "../../world/worker-request.ts";
 import type { GeographySimulation as World } from "../../world/world.ts";
 
+/** The time within which the manual promises that a revocation takes effect. */
+const promisedMs = 10_000;
+
 const sleeping = { vars: { SLEEP_AFTER_MS: "1000" } };
 const all = { can: ["read", "write", "watch"] };
 
@@ -140,7 +143,7 @@ describe("A revoked token", () => {
       Date.now = () => now() + (currentRequest() === null ? 0 : stepMs);
       await world.begin("enam", "DELETE", `/v1/tokens/${id}`, bearer(rootToken)).response;
       const revokedMs = world.agenda.nowMs;
-      expect((await closing) - revokedMs).toBeLessThanOrEqual(10_000);
+      expect((await closing) - revokedMs).toBeLessThanOrEqual(promisedMs);
     }, sleeping));
 
   // The phase is the time between a check of the stream and the end of what its isolate knows.
@@ -157,8 +160,8 @@ describe("A revoked token", () => {
         const revokedMs = world.agenda.nowMs;
         for (const replica of world.replicas(systemNamespace)) replica.strike("silent");
         const endMs = await closing;
-        expect(endMs - revokedMs).toBeGreaterThan(5000);
-        expect(endMs - revokedMs).toBeLessThanOrEqual(10_000);
+        expect(endMs - revokedMs).toBeGreaterThan(promisedMs / 2);
+        expect(endMs - revokedMs).toBeLessThanOrEqual(promisedMs);
       }, sleeping),
   );
 });

@@ -5,6 +5,7 @@ import { QuorumKV, type QuorumKVOptions } from "../../../src/client/index.ts";
 import { dedupWindowSize } from "../../../src/kv/dedup/dedup-window.ts";
 import { collection } from "../../../src/structures/collection.ts";
 import { createToken, withAccessControl } from "../../world/access-control.ts";
+import { oceanMs } from "../../world/durations.ts";
 import { inWorld } from "../../world/in-world.ts";
 import { importRelease } from "../../world/releases.ts";
 import type { GeographySimulation as World } from "../../world/world.ts";
@@ -347,7 +348,7 @@ test("A write to a new isolate takes one trip, and has a time floor unless its s
       const startMs = Date.now();
       await write();
       // The commit crosses an ocean too.
-      expect(Date.now() - startMs).toBeLessThan(750);
+      expect(Date.now() - startMs).toBeLessThan(2.5 * oceanMs);
       const { url, headers } = sent.at(-1)!;
       if (url.searchParams.has("time_floor")) return "time";
       return headers.has("KV-Sequence") ? "sequence" : "none";

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { QuorumKV } from "../../../src/client/index.ts";
 import type { ClientBatchResult } from "../../../src/protocol/client.ts";
+import { coldStartMs, commitMs, flushMs, writeMs } from "../../world/durations.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import type { ObservedCall } from "../../world/network.ts";
 import type { GeographySimulation as World, WorldRequest } from "../../world/world.ts";
@@ -82,9 +83,8 @@ describe.for(Object.entries(senders))("[O3] [O5] [O6] %s", ([, send]) => {
         ]);
         expect(await readCounter(world)).toBe(1);
       }, withOldNamespace);
-    // A cold start takes 200 ms, a trip about 220, and a commit up to 80.
-    expect(times[0]).toBeLessThan(550);
-    expect(times[1]! - times[0]!).toBeLessThan(300);
+    expect(times[0]).toBeLessThanOrEqual(coldStartMs + writeMs("apac", "enam", "wnam"));
+    expect(times[1]! - times[0]!).toBeLessThanOrEqual(commitMs("apac", "enam") + 2 * flushMs);
   });
 });
 
@@ -144,15 +144,15 @@ test("The questions of many near isolates make a follower send them to batchers"
   }));
 
 test("[O1] A slow cold start does not make the leader ask for the time", async () => {
-  const timeWith = async (coldStartMs: number): Promise<number> => {
+  const timeWith = async (startMs: number): Promise<number> => {
     let ms = 0;
-    await withOldNamespace({ coldStartMs }, async (world) => {
+    await withOldNamespace({ coldStartMs: startMs, weather: { jitter: 0 } }, async (world) => {
       await world.pause(hourMs);
-      ms = (await increment(world)).ms - coldStartMs;
+      ms = (await increment(world)).ms - startMs;
     });
     return ms;
   };
-  expect(await timeWith(1100)).toBeLessThan((await timeWith(200)) + 30);
+  expect(await timeWith(1100)).toBeLessThan((await timeWith(coldStartMs)) + 2 * flushMs);
 });
 
 test.for([

@@ -1,5 +1,6 @@
 /** Writes of a client beside a follower, which may know the result before the leader's response arrives: C7 to C9. */
 import { expect, test } from "vitest";
+import { heartbeatMs } from "../../world/durations.ts";
 import { inWorld, served } from "../../world/in-world.ts";
 import type { GeographySimulation } from "../../world/world.ts";
 
@@ -27,7 +28,7 @@ test.each<[string, (world: GeographySimulation) => void]>([
       return [await put(), await put()];
     });
     expect(served(second)).toBe("enam/leader/1 after 2");
-    expect(first.ms - second.ms).toBeLessThanOrEqual(500);
+    expect(first.ms - second.ms).toBeLessThanOrEqual(heartbeatMs);
   },
 );
 
