@@ -1,5 +1,6 @@
 /** Deletions and exports of a namespace that has lost replicas. */
 import { expect, test } from "vitest";
+import { oceanMs } from "../../world/durations.ts";
 import { inWorld } from "../../world/in-world.ts";
 
 test("A DELETE of a new namespace that has lost its storage asks for a retry until it frees the name", () =>
@@ -42,15 +43,18 @@ test("An export from the last replica does not wait for the registry, and names 
     };
     for (const region of ["wnam", "weur"] as const) world.strikeRegion(region, "dead");
     const { ms, text } = await world.succeed("enam", "GET", "/export?consistency=any");
-    expect(ms).toBeLessThan(1000);
+    // The last replicas of the namespace and the registry are beside the edge.
+    expect(ms).toBeLessThan(oceanMs);
     expect(firstLine(text)).toMatchObject({ settings });
   }));
 
 test("An export keeps to its timeout while the registry is down", () =>
   inWorld({}, async (world) => {
     for (const id of ["1", "2", "3"]) world.replica(id, "_quorumkv").strike("silent");
-    const { ms, text } = await world.succeed("enam", "GET", "/export?timeout=1s");
-    expect(ms).toBeLessThan(2500);
+    const timeoutMs = 1000;
+    const { ms, text } = await world.succeed("enam", "GET", `/export?timeout=${timeoutMs}`);
+    // The registry gets the timeout once, and the view needs round trips of its own.
+    expect(ms).toBeLessThan(timeoutMs + 2 * oceanMs);
     expect(text).toContain('"done":true');
   }));
 

@@ -7,6 +7,7 @@ import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import type { QueuedAttempt } from "../../../src/protocol/watch/lock-waiter.ts";
 import present, { Replica } from "../../../src/worker.ts";
 import { peerReleases } from "../../support/rolling-cluster.ts";
+import { flushMs, oceanMs } from "../../world/durations.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { SimulatedSocket } from "../../world/socket.ts";
 import {
@@ -16,6 +17,18 @@ import {
 } from "../../world/world.ts";
 
 afterEach(() => void vi.restoreAllMocks());
+
+/** The time in which an edge looks for a disconnect: `disconnectDetectionMs` in src/edge/locks/delivery.ts. */
+const deliveryMs = 20;
+
+/** An attempt beside the leader: the flushes of the release before it, its own commit, and the delivery of the lock. */
+const attemptMs = oceanMs + 4 * flushMs + deliveryMs;
+
+/** The time in which a waiter must show that it is still there: `returnMs` in src/replica/watch/lock-queue.ts. */
+const returnMs = 1500;
+
+/** The turn of a far waiter: the message that wakes it, and a trip and a commit each for its attempt and its release. */
+const turnMs = oceanMs / 2 + 2 * (oceanMs + attemptMs);
 
 const pathOf = (wait: string, ttl = "10m"): string => `/locks/job?ttl=${ttl}&wait=${wait}`;
 
@@ -180,7 +193,7 @@ test.each([
     const { order } = await lineUp(world, ["weur"]);
     const retry = await send();
     expect([retry.status, retry.text]).toEqual([status, expect.stringContaining(text)]);
-    expect(retry.ms).toBeLessThan(1000);
+    expect(retry.ms).toBeLessThan(2 * attemptMs);
     await release(world, lock);
     await order;
   }),
@@ -197,7 +210,7 @@ describe("Ten waiters that have gone", () => {
     ["by a timeout", "2s", () => {}, 0],
     ["by a disconnect", "60s", (request) => request.disconnect(), 0],
     ["with their isolate", "60s", (request) => request.cancel(), 0],
-    ["unnoticed", "60s", vanish, 3000],
+    ["unnoticed", "60s", vanish, 2 * returnMs],
   ])("%s delay the next one briefly or not at all", (_, wait, leave, maxDelayMs) =>
     // The last attempts of the waiters are a burst, and the cold start of a batcher would count as a delay.
     inWorld({ vars: { SLEEP_AFTER_MS: "1000", BATCHERS: "off" } }, async (world) => {
@@ -212,8 +225,7 @@ describe("Ten waiters that have gone", () => {
       await release(world, lock);
       const { nowMs } = world.agenda;
       const won = await next;
-      // The commit takes 300 ms.
-      expect(world.agenda.nowMs - nowMs).toBeLessThan(maxDelayMs + 400);
+      expect(world.agenda.nowMs - nowMs).toBeLessThan(maxDelayMs + attemptMs);
       await release(world, won);
       await expectNoQueue(world);
     }),
@@ -231,7 +243,7 @@ describe("Ten waiters that have gone", () => {
       vi.restoreAllMocks();
       await world.ask("enam", "DELETE", `/locks/job?token=${tokenOf(lock)}`);
       const won = await world.succeed("enam", "POST", pathOf("20s"));
-      expect(won.ms).toBeLessThan(3400);
+      expect(won.ms).toBeLessThan(2 * returnMs + attemptMs);
       await release(world, won);
       await expectNoQueue(world);
       expect(world.replica("1").sockets.open).toEqual([]);
@@ -283,7 +295,9 @@ test.each<[string, (world: World) => void]>([
     await release(world, lock, "wnam");
     const { nowMs } = world.agenda;
     expect(await order).toHaveLength(5);
-    expect(world.agenda.nowMs - nowMs).toBeLessThan(20_000);
+    // A waiter gives up a silent watch after `maxSilenceBehindMs` of src/edge/locks/turn.ts.
+    const silenceMs = 10_000;
+    expect(world.agenda.nowMs - nowMs).toBeLessThan(silenceMs + farFirst.length * turnMs);
   }),
 );
 
@@ -305,7 +319,7 @@ describe.each(peerReleases)("Beside release %s, all waiters get the lock", async
       await release(world, lock);
       const { nowMs } = world.agenda;
       expect(await order).toHaveLength(5);
-      expect(world.agenda.nowMs - nowMs).toBeLessThan(8000);
+      expect(world.agenda.nowMs - nowMs).toBeLessThan(farFirst.length * turnMs);
     });
   });
 });
