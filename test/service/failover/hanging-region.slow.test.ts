@@ -88,8 +88,9 @@ test.each([3, 5])("With %i replicas, requests do not wait for one that hangs", (
       const responseMs = farthestMs + 3 * majorityMs;
       const settingMs = statusesMs + startingMs + recordMs + putMs + responseMs;
       await check(settingMs, "PUT", "/v1/ns/new", withJson({ history: "1h" }));
-      // The deletion is one write to the namespace, and two to the registry, which may start after the statuses.
-      await check(statusesMs + coldCallMs + 3 * putMs, "DELETE", "/v1/ns/new?confirm=new");
+      // The deletion is one write to the namespace, and two to the registry.
+      // Two groups of five need more than six connections, so the registry can have a start and a wait of its own.
+      await check(2 * statusesMs + 3 * putMs, "DELETE", "/v1/ns/new?confirm=new");
     },
     {
       regions: regions.slice(0, count),
