@@ -1,7 +1,7 @@
 import type { ClientRequest } from "../protocol/client.ts";
 import { costOf, isExpensive, isScan, smallCostOf } from "../protocol/cost.ts";
 import { Deadline } from "../edge/deadline.ts";
-import { type Attempt, isAmbiguous, withoutResponse } from "../edge/group/attempt.ts";
+import { type Attempt, hasUnknownOutcome, withoutResponse } from "../edge/group/attempt.ts";
 import { requestBytes } from "../edge/group/calls/batchable.ts";
 
 /** Expresses a cost as a whole number of small requests. */
@@ -62,7 +62,7 @@ export class HeldRequest {
 
   endCall(attempt: Attempt): void {
     this.#isInCall = false;
-    this.#hasUnknownOutcome ||= isAmbiguous(attempt);
+    this.#hasUnknownOutcome ||= hasUnknownOutcome(attempt);
   }
 
   /** Ends the request if its hold time is over. Its edge then checks the token, and sends it again. */

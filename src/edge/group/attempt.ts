@@ -37,18 +37,39 @@ export interface Attempt extends Pick<ClientBatchResult, "servedBy" | "sequence"
   readonly isExpensive?: true;
 }
 
-const ambiguousTypes: ReadonlySet<Attempt["result"]["type"]> = new Set([
-  "unknown",
-  "lost",
-  "batcherLost",
-  "shed",
-  "batcherShed",
-  "senderCancelled",
-]);
+/**
+ * The results that do not end a request, each with the outcome of its attempt. `WriteSafety` trusts this table, and
+ * calls/failed-call.ts, which gives each failed call one of these results.
+ */
+const outcomes: Readonly<Record<NonFinalType, "not_applied" | "unknown">> = {
+  notLeader: "not_applied",
+  dropped: "not_applied",
+  expired: "not_applied",
+  inFlight: "not_applied",
+  clockSkew: "not_applied",
+  storageFull: "not_applied",
+  missing: "not_applied",
+  declined: "not_applied",
+  notSent: "not_applied",
+  overloaded: "not_applied",
+  callerLimit: "not_applied",
+  unknown: "unknown",
+  lost: "unknown",
+  batcherLost: "unknown",
+  shed: "unknown",
+  batcherShed: "unknown",
+  senderCancelled: "unknown",
+};
+
+type NonFinalType = Exclude<Attempt["result"]["type"], FinalResult["type"]>;
+
+export const isFinalResult = (
+  result: Attempt["result"],
+): result is Exclude<FinalResult, { type: "redirected" }> => !Object.hasOwn(outcomes, result.type);
 
 /** True if a write may have taken effect, although its attempt has no result that says so. */
-export const isAmbiguous = ({ result, mayBeApplied }: Attempt): boolean =>
-  mayBeApplied === true || ambiguousTypes.has(result.type);
+export const hasUnknownOutcome = ({ result, mayBeApplied }: Attempt): boolean =>
+  mayBeApplied === true || (!isFinalResult(result) && outcomes[result.type] === "unknown");
 
 /** True if the namespace of a write is deleted, and an earlier attempt could have been applied before that. */
 export const mayPrecedeDeletion = ({ result, servedBy }: Attempt): boolean =>
@@ -73,30 +94,3 @@ export const attemptAt = (
 /** Returns an attempt if its result ends the request; otherwise null. */
 export const ifCompleted = (attempt: Attempt | null): Completed | null =>
   attempt !== null && isFinalResult(attempt.result) ? { ...attempt, result: attempt.result } : null;
-
-export function isFinalResult(
-  result: Attempt["result"],
-): result is Exclude<FinalResult, { type: "redirected" }> {
-  switch (result.type) {
-    case "notLeader":
-    case "dropped":
-    case "unknown":
-    case "expired":
-    case "inFlight":
-    case "clockSkew":
-    case "storageFull":
-    case "missing":
-    case "lost":
-    case "batcherLost":
-    case "shed":
-    case "batcherShed":
-    case "declined":
-    case "senderCancelled":
-    case "notSent":
-    case "overloaded":
-    case "callerLimit":
-      return false;
-    default:
-      return true;
-  }
-}

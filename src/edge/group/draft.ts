@@ -14,7 +14,7 @@ type DraftOf<T> = T extends ClientCommand
   : never;
 type RetryField = "requestId" | "floor";
 
-/** The floors that a client can send with its first attempt too: see attempts/write-floor.ts. */
+/** The floors that a client can send with its first attempt too: see attempts/write-safety.ts. */
 type ClientFloors = Pick<RetryFields, "notBeforeMs" | "seenSequence">;
 
 /** True if a request may change anything. */
