@@ -2,7 +2,7 @@
  * Handles the retry of a write whose first attempt was before a restore (kv/dedup/restored-data.ts).
  *
  * For an `Idempotency-Key`, the replicas themselves apply a lost write again. For a request id they only
- * report the loss, because they cannot tell a retry from a delayed copy of a call whose client has long had
+ * report the loss, because they cannot tell a retry from a delayed attempt whose client has long had
  * its response. The edge then sends the write under a derived id, which each further retry derives too.
  */
 import { Problem } from "../problem.ts";

@@ -77,7 +77,11 @@ test.each([
 ] as const)("[W3] After %s an edge has %d copies at once, and %d a second later", (sign, ...is) => {
   const load = new GroupLoad("edge", new ReplicaHealth());
   signs[sign](load);
-  const take = () => Array.from({ length: 50 }, () => load.takeCopy()).filter(Boolean).length;
+  const take = () => {
+    let count = 0;
+    for (; count < 50 && load.hasHedgeBudget; count++) load.noteHedge();
+    return count;
+  };
   const first = take();
   vi.advanceTimersByTime(1000);
   expect([first, take()]).toEqual(is);
@@ -96,5 +100,5 @@ test.each([
     load.noteLateResult();
     vi.advanceTimersByTime(ms);
   }
-  expect([load.isLeaderSlow, load.takeCopy()]).toEqual([isSlow, !isSlow]);
+  expect([load.isLeaderSlow, load.hasHedgeBudget]).toEqual([isSlow, !isSlow]);
 });

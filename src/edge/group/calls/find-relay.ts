@@ -1,5 +1,5 @@
 /**
- * Tests whether only the direct link to a replica is at fault. This serves callers whose own calls get no copies: status calls
+ * Tests whether only the direct link to a replica is at fault. This serves callers whose own calls get no hedges: status calls
  * and the batches of a batcher. The probes are empty batches, which wake nobody.
  */
 import type { Deadline } from "../../deadline.ts";

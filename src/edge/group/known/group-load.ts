@@ -29,8 +29,8 @@ const stalledMs = { min: 300, max: 2500 };
 /** A call with writes is stalled this much later, in ms, since it also waits for a follower. */
 const commitMs = 100;
 
-/** The budget of an isolate for copies of late requests: so many at once, and then one in this many ms. */
-const copyBudget = { burst: 14, intervalMs: 250 };
+/** The budget of an isolate for hedges of late requests: so many at once, and then one in this many ms. */
+const hedgeBudget = { burst: 14, intervalMs: 250 };
 
 /** A leader counts as slow if its late results spread over this time, in ms. One delay makes several results late at once. */
 const minSlowMs = 500;
@@ -49,10 +49,10 @@ export class GroupLoad {
   #loadedAtMs = -Infinity;
   /** The time of the first call since the last response; null without one. */
   #waitingSinceMs: number | null = null;
-  /** The times of the last series of results that were late although no copy has overtaken them. */
+  /** The times of the last series of results that were late although no hedge has overtaken them. */
   #lateResults = { firstMs: -Infinity, lastMs: -Infinity };
-  /** The time up to which the budget of copies is spent. */
-  #copiedUntilMs = -Infinity;
+  /** The time up to which the budget of hedges is spent. */
+  #spentUntilMs = -Infinity;
 
   constructor(role: "edge" | "batcher", health: ReplicaHealth) {
     this.#health = health;
@@ -128,16 +128,16 @@ export class GroupLoad {
     return (this.mayHaveQueues && isNeeded) || this.#health.sheddingCount >= voterCount / 2;
   }
 
-  /** Returns true if a late request may get a copy now. The budget protects a group that is slow for all requests. */
-  takeCopy(): boolean {
-    const { burst, intervalMs } = copyBudget;
-    const untilMs = Math.max(this.#copiedUntilMs, Date.now() - burst * intervalMs) + intervalMs;
-    if (!this.mayHedge || this.isLeaderSlow || untilMs > Date.now()) return false;
-    this.#copiedUntilMs = untilMs;
-    return true;
+  /** True if a late request may get a hedge now. The budget protects a group that is slow for all requests. */
+  get hasHedgeBudget(): boolean {
+    return this.mayHedge && !this.isLeaderSlow && this.#spentUntilNextHedgeMs <= Date.now();
   }
 
-  /** Records that a late attempt at the leader has had a result before any copy. */
+  noteHedge(): void {
+    this.#spentUntilMs = this.#spentUntilNextHedgeMs;
+  }
+
+  /** Records that a late attempt at the leader has had a result before any hedge. */
   noteLateResult(): void {
     const isSeries = Date.now() < this.#lateResults.lastMs + busyMs;
     const firstMs = isSeries ? this.#lateResults.firstMs : Date.now();
@@ -194,6 +194,11 @@ export class GroupLoad {
     if (count > 0 && Number.isFinite(demand)) this.#loadedAtMs = Date.now();
     this.#expectsLongQueues &&= count > 0;
     this.#busyAtMs = count > 0 && !this.#isLargePartOf(demand) ? Date.now() : -Infinity;
+  }
+
+  get #spentUntilNextHedgeMs(): number {
+    const { burst, intervalMs } = hedgeBudget;
+    return Math.max(this.#spentUntilMs, Date.now() - burst * intervalMs) + intervalMs;
   }
 
   get #isBusy(): boolean {

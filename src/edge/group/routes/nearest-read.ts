@@ -11,7 +11,7 @@ import { ifCompleted } from "../attempt.ts";
 import { askNearest, nearestVoters } from "../calls/hedged-call.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { bypassLostEntries } from "../discovery/signposts.ts";
-import { type Attempts, onlyTo } from "../attempts/execution.ts";
+import { type Attempts, onlyTo } from "../attempts/route.ts";
 import type { KnownGroup } from "../known/known-group.ts";
 import type { Region } from "../regions.ts";
 import type { Completed } from "../result.ts";
