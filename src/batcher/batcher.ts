@@ -20,11 +20,8 @@ import { batcherIdOf } from "../protocol/replica-call.ts";
 import { Deadline, pause } from "../edge/deadline.ts";
 import type { EdgeBindings } from "../edge/env.ts";
 import { type Attempt, hasResponse, withoutResponse } from "../edge/group/attempt.ts";
-import {
-  refuseCreation,
-  ReplicaGroupClient,
-  type WorkerContext,
-} from "../edge/group/calls/client.ts";
+import { refuseCreation, ReplicaGroupClient } from "../edge/group/calls/client.ts";
+import type { WorkerContext } from "../edge/group/calls/request-context.ts";
 import { sendClientBatch } from "../edge/group/calls/client-batch.ts";
 import type { RequestDraft } from "../edge/group/draft.ts";
 import { KnownGroup } from "../edge/group/known/known-group.ts";

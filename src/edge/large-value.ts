@@ -74,7 +74,7 @@ export async function receiveValue(
   if (size !== null && size > maxLargeValueBytes) await readBody(request, 0, valueTooLarge);
   const isSmall = size !== null && size <= maxValueBytes;
   // A refusal in the middle of the body would close the connection, and hide the response from many clients.
-  if (size !== null && !isSmall) await group.checkClient();
+  if (size !== null && !isSmall) await group.request.checkClient();
   const body = isSmall ? await readSmallBody(request) : null;
   // The length is checked again, since the header may be wrong.
   if (body !== null && body.byteLength <= maxValueBytes) {
@@ -162,8 +162,8 @@ export class ValueUpload {
     let group = this.#group;
     if (this.#needsData) {
       // The other client does not check the token.
-      await group.checkClient();
-      group = group.ofNamespace(group.namespace, refuseCreation, group.timing);
+      await group.request.checkClient();
+      group = group.ofNamespace(group.namespace, refuseCreation, group.request.timing);
     }
     const executed = await execute(group, draft, { deadline: new Deadline(partTimeoutMs) }).catch(
       (error: unknown) => {
@@ -216,7 +216,7 @@ export function streamLargeValue(
   let part = 0;
   const body = new ReadableStream<Uint8Array>({
     async pull(controller) {
-      await group.checkClient();
+      await group.request.checkClient();
       // An error interrupts the response, which the client notices by its Content-Length.
       controller.enqueue(await readPart(group, servedBy, { upload, part: part++ }));
       if (part === partCount) controller.close();

@@ -17,15 +17,15 @@ export class RequestTiming {
   attempts = 0;
   readonly #times: Partial<Record<Phase, Time>> = {};
 
-  /** A step that fails needs no `end`: it then counts until the response. */
-  begin(phase: Phase): void {
+  /** Adds the time of a step that has just begun to a phase, and returns that step. A step that fails counts until the response. */
+  measure<Step>(phase: Phase, step: Step): Step {
     const time = (this.#times[phase] ??= { ms: 0, running: 0, sinceMs: 0 });
     if (time.running++ === 0) time.sinceMs = Date.now();
-  }
-
-  end(phase: Phase): void {
-    const time = this.#times[phase]!;
-    if (--time.running === 0) time.ms += Date.now() - time.sinceMs;
+    const end = (): void => {
+      if (--time.running === 0) time.ms += Date.now() - time.sinceMs;
+    };
+    Promise.resolve(step).then(end, () => {});
+    return step;
   }
 
   /** Returns the phases that have taken time so far, each with its ms. */

@@ -61,7 +61,7 @@ class WatchCheck {
           return stale.abort();
         }
         if (this.isDue && (this.#running?.isOverdueBy(0) ?? true))
-          group.waitUntil(this.#run(group.forCompletion, stale));
+          group.request.waitUntil(this.#run(group.forCompletion, stale));
         await pause(this.isDue ? resultPollMs : this.#next.leftMs, closed.signal);
       }
     })();
@@ -88,7 +88,9 @@ class WatchCheck {
   #wake(group: ReplicaGroupClient, id: string): void {
     if (this.#woken.has(id)) return;
     this.#woken.add(id);
-    group.waitUntil(checkLeader(group, id, new Deadline(statusTimeoutMs)).catch(() => null));
+    group.request.waitUntil(
+      checkLeader(group, id, new Deadline(statusTimeoutMs)).catch(() => null),
+    );
   }
 }
 

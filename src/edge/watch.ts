@@ -175,7 +175,7 @@ function requestWatch(
   const timeout = new AbortController();
   const timer = setTimeout(() => timeout.abort(), responseTimeoutMs);
   const call = { path: replicaPaths.watch, method: "GET", headers };
-  return group.connections
+  return group.request.connections
     .use(timeout.signal, { rank: "urgent" }, (signal) => fetchFrom(group, id, { ...call, signal }))
     .finally(() => clearTimeout(timer))
     .catch(nullUnlessOverloaded);

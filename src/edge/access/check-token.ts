@@ -7,7 +7,8 @@
 import type { Context, Next } from "hono";
 import { maxProofAgeMs, systemNamespace } from "../../protocol/limits.ts";
 import type { EdgeEnv } from "../env.ts";
-import { type CheckedCall, ReplicaGroupClient } from "../group/calls/client.ts";
+import { ReplicaGroupClient } from "../group/calls/client.ts";
+import type { CheckedCall } from "../group/calls/request-context.ts";
 import { connectionsOf } from "../group/calls/connections.ts";
 import { clientRegionOf } from "../group/regions.ts";
 import { Problem } from "../problem.ts";
@@ -40,9 +41,7 @@ export async function admitToken(
 ): Promise<void> {
   if (principal.expiresMs !== null) {
     const known = peekToken(c, principal);
-    const timing = timingOf(c);
-    timing.begin("token");
-    const check = readToken(c, principal, maxAgeMs, known).then(() => timing.end("token"));
+    const check = timingOf(c).measure("token", readToken(c, principal, maxAgeMs, known));
     const { method, path } = c.req;
     const needsRegistry = (known?.ageMs ?? Infinity) > maxAgeMs;
     if (needsRegistry && (isPlainRead(method, path) || isPlainWrite(method, path)))

@@ -2,6 +2,7 @@ import { accountLimitIn, reportsSubrequestLimit } from "../../protocol/platform-
 import { logError } from "../../protocol/error-log.ts";
 import { jurisdictionOf } from "../../protocol/limits.ts";
 import { Problem, type RequestOutcome } from "../problem.ts";
+import { accountLimitOf } from "../group/calls/account-limit.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
 import type { Manifest } from "./catalog.ts";
 import { writePart } from "./jurisdiction.ts";
@@ -28,7 +29,7 @@ type StoreFactory = (options: { readonly props: object }) => Pick<Fetcher, "fetc
  * error can also quote the limit of one replica, although the others still work.
  */
 export const stoppingLimitIn = (error: unknown, group: ReplicaGroupClient): string | null =>
-  group.settings.remoteReplicas === null ? accountLimitIn(error) : group.accountLimit;
+  group.settings.remoteReplicas === null ? accountLimitIn(error) : accountLimitOf(group);
 
 /**
  * Makes the backups of one event: a request or a cron trigger. The rest of a large one is written by other

@@ -9,6 +9,7 @@ import type {
 import { anyRegion } from "../../protocol/settings.ts";
 import type { Deadline } from "../deadline.ts";
 import { Problem } from "../problem.ts";
+import { canReplicasRun } from "../group/calls/account-limit.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
 import { manage } from "../group/calls/management.ts";
 import { newestLeaderOrThrow, statusTimeoutMs } from "../group/discovery/members.ts";
@@ -82,7 +83,7 @@ export async function changeMembers(
     }
     throwIfRejected(result, requested, leader, group);
     leaderId = leader.id;
-    if (!group.canReplicasRun) break;
+    if (!canReplicasRun(group)) break;
   }
   throw new Problem(
     "not_ready",
@@ -179,7 +180,7 @@ export async function waitForMembers(
     const isCancelled =
       newest !== null && requested.type === "add" && members.every((member) => member.id !== id);
     if (isComplete || isCancelled) return { id, isComplete, status };
-    if (!group.canReplicasRun) break;
+    if (!canReplicasRun(group)) break;
   }
   return { id, isComplete: false, status };
 }

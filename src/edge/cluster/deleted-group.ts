@@ -1,6 +1,7 @@
 /** A deleted namespace keeps its group, whose members an operator may have to change. */
 import type { ReplicaStatus } from "../../protocol/management.ts";
 import type { Deadline } from "../deadline.ts";
+import { canReplicasRun } from "../group/calls/account-limit.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
 import {
   existenceOf,
@@ -48,7 +49,7 @@ export async function waitForGroupLeader(
   let members: readonly MemberWithStatus[] = [];
   for await (const _ of deadline.attempts(maxBackoffMs)) {
     members = await fetchGroupMembers(group, statusMs, true, "leader");
-    if (newestLeader(members) !== null || !group.canReplicasRun) break;
+    if (newestLeader(members) !== null || !canReplicasRun(group)) break;
   }
   return newestLeaderOrThrow(members);
 }

@@ -30,7 +30,7 @@ export function deliveryCheckedBody(
     await writer.write(bytes.subarray(1));
     await writer.close();
   };
-  group.waitUntil(send().catch(onUndelivered));
+  group.request.waitUntil(send().catch(onUndelivered));
   return readable;
 }
 

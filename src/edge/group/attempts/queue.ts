@@ -302,7 +302,7 @@ class RequestQueue {
       this.#concurrencyValidUntilMs = Date.now() + concurrencyWindowMs;
       this.#endCall(call, (i) => attempts[i]!);
     };
-    group.waitUntil(sending.then(end));
+    group.request.waitUntil(sending.then(end));
   }
 
   #takeBatch(): QueuedRequest[] {

@@ -132,7 +132,7 @@ class ReadCache {
     const written = this.#ownWrites.revisionFor(read);
     if (isFresh) {
       if (this.#isRenewalDue(nowMs, stalenessMs, maxStalenessMs))
-        group.waitUntil(this.#renew(group, send));
+        group.request.waitUntil(this.#renew(group, send));
       const hit = written === null ? this.#state.find(read) : null;
       if (hit !== null) return withStaleness(hit, stalenessMs, "hit");
     }

@@ -1,7 +1,8 @@
 /** Names a limit of the Cloudflare account, a refused secret or an incomplete deployment as the cause of a problem. */
-import type { EdgeBindings } from "../../env.ts";
+import { type EdgeBindings, haveReplicasStorage } from "../../env.ts";
 import { accountLimitSince, hasMixedReleasesSince } from "../known/call-errors.ts";
 import { Problem, type ProblemCode } from "../../problem.ts";
+import type { ReplicaGroupClient } from "./client.ts";
 import { refusedSecretSince } from "./refused-secret.ts";
 
 /** The problems that failed calls to replicas lead to. */
@@ -16,6 +17,20 @@ const incomplete = "the deployment is not complete";
 
 /** A raised limit takes effect after minutes, so clients should not spend their timeout on retries. */
 const retryLater = { "Retry-After": "60" };
+
+/** Returns Cloudflare's message if calls have just shown that a limit of the account stops the group; otherwise null. */
+export function accountLimitOf({ errors, settings, voters }: ReplicaGroupClient): string | null {
+  const { limits } = errors;
+  const [message = null] = limits.values();
+  // The objects of one Worker share their account. Separate Workers may be in different accounts.
+  if (message === null || settings.remoteReplicas === null) return message;
+  const others = voters.filter(({ id }) => !limits.has(id));
+  return others.length > voters.length / 2 ? null : message;
+}
+
+/** False if calls have shown that no majority can run before an operator acts, so that a retry is useless. */
+export const canReplicasRun = (group: ReplicaGroupClient): boolean =>
+  haveReplicasStorage(group.env) && accountLimitOf(group) === null;
 
 /**
  * Returns the problem with Cloudflare's message. Its code and outcome stay the same.

@@ -80,7 +80,7 @@ export async function callBatcher(
   let isSent = false;
   try {
     known.load.ownDemand.add(1);
-    const http = await group.connections.use(
+    const http = await group.request.connections.use(
       deadline.signal,
       priorityOf(group, request),
       (signal) => fetchFromBatcher(group, body, signal),

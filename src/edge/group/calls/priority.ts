@@ -30,7 +30,8 @@ const paths: ReadonlySet<string> = new Set([
 ]);
 
 export function priorityOf(group: ReplicaGroupClient, call: CallKind): Priority {
-  if (group.isSpare !== undefined) return { rank: "unlimited", isSpare: group.isSpare };
+  const { request } = group;
+  if (request.isSpare !== undefined) return { rank: "unlimited", isSpare: request.isSpare };
   // Each other call is made once, and its timeout would pass while it waits.
   if (!paths.has(call.path) || call.isDescription === true) return { rank: "unlimited" };
   const rank = rankOf(group, call);

@@ -72,7 +72,7 @@ export async function send<T>(group: ReplicaGroupClient, call: Call): Promise<T>
       path === replicaPaths.client ? 1.5 * group.settings.contactTimeoutMs : deadline.leftMs,
     );
   if (health.takeDirectProbe(id))
-    group.waitUntil(
+    group.request.waitUntil(
       callDirect(group, emptyBatch(id, new Deadline(maxTimeoutMs))).catch(() => null),
     );
   return callRelayed<T>(group, relay, call, maxTimeoutMs).catch((error: unknown) => {
@@ -117,8 +117,8 @@ async function callDirect<T>(group: ReplicaGroupClient, call: Call): Promise<T> 
   const { id, path, deadline, body } = call;
   const method = path === replicaPaths.status ? "GET" : "POST";
   const init = { path, method, ...(body && { body: toBytes(body) }) };
-  const waitMs = group.connections.turnsAhead * maxColdStartMs;
-  const response = await group.connections.use(
+  const waitMs = group.request.connections.turnsAhead * maxColdStartMs;
+  const response = await group.request.connections.use(
     deadline.signal,
     priorityOf(group, call),
     (signal) => {

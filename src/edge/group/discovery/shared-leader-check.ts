@@ -93,7 +93,7 @@ function beginCheck(group: ReplicaGroupClient, id: string): PendingCheck {
     else if (checks.get(id) === pending) checks.delete(id);
     for (const waiter of pending.waiters) waiter(result);
   };
-  group.waitUntil(checking.then(end));
+  group.request.waitUntil(checking.then(end));
   return pending;
 }
 

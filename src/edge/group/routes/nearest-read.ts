@@ -41,7 +41,7 @@ export function readAtNearest(
     const attempt = await execution.run(onlyTo({ replica, level, waitMs }));
     if (attempt?.result.type === "shed") execution.progress.throwIfFatal(attempt);
     if (attempt?.result.type === "lost")
-      group.waitUntil(bypassLostEntries(group, ++failures, deadline));
+      group.request.waitUntil(bypassLostEntries(group, ++failures, deadline));
     return ifCompleted(attempt);
   });
 }
