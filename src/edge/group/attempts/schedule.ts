@@ -1,4 +1,4 @@
-/** Collects the facts from which `nextStep` times the attempts of one request, and keeps the request's hedges. */
+/** Collects the facts from which `timeNextAttempt` times the attempts of one request, and keeps the request's hedges. */
 import { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { nearestVoters } from "../calls/hedged-call.ts";
@@ -9,7 +9,7 @@ import {
   mayBeStarting,
   timeUntilLate,
 } from "../discovery/late-calls.ts";
-import { type HedgeFacts, nextStep, type Step } from "./next-step.ts";
+import { type HedgeFacts, timeNextAttempt, type Step } from "./next-attempt.ts";
 import type { RequestProgress } from "./progress.ts";
 import type { ReplicaTarget, Target } from "./route.ts";
 
@@ -58,7 +58,7 @@ export class AttemptSchedule {
     const coldStartMs =
       hedged && mayNeedStart ? hedgeDelayMs(group, hedged.replica, sentMs - this.#beganMs) : 0;
     let leftMs = Math.min(waitMs, this.#progress.deadline.leftMs);
-    let step = nextStep({
+    let step = timeNextAttempt({
       stage: "sent",
       leftMs,
       untilLateMs: untilLateMs?.() ?? null,
@@ -68,7 +68,7 @@ export class AttemptSchedule {
       yield step;
       leftMs = Math.max(0, leftMs - step.waitMs!);
       const hedging = hedged && this.#factsOf(hedged, sentMs, untilLateMs!() === 0);
-      step = nextStep({ stage: "unanswered", leftMs, contactTimeoutMs, hedging });
+      step = timeNextAttempt({ stage: "unanswered", leftMs, contactTimeoutMs, hedging });
       for (const { end } of this.#lateHedges.slice(0, step.cancels ?? 0)) end.abort();
       if (step.hedge !== undefined || step.reason === "no budget") this.#lateTarget = target;
     }

@@ -90,7 +90,7 @@ export interface Step {
   readonly reason: WaitReason;
 }
 
-export function nextStep(situation: Situation): Step {
+export function timeNextAttempt(situation: Situation): Step {
   const { leftMs } = situation;
   if (situation.stage === "sent") {
     const { untilLateMs, coldStartMs } = situation;
