@@ -32,7 +32,6 @@
  * executed nothing, so each request is sent alone, still as a first attempt.
  */
 import { type ClientRequest, isBoundedRead } from "../../../protocol/client.ts";
-import { isRefusedBatch } from "../../compat/refusals.ts";
 import { Deadline } from "../../deadline.ts";
 import { type Attempt, attemptAt, hasResponse, withoutResponse } from "../attempt.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
@@ -40,7 +39,8 @@ import { perGroup } from "../known/known-group.ts";
 import { AdmissionControl, type AdmittedRequest } from "./admission.ts";
 import { maxBatch } from "./limits.ts";
 import { requestBytes } from "../calls/batchable.ts";
-import { deliver, failedAttempt, sendAlone } from "./deliver.ts";
+import { failedAttempt } from "../calls/failed-call.ts";
+import { deliver, sendAlone } from "./deliver.ts";
 import { Pulse, PulseMonitor } from "../calls/pulse.ts";
 
 /**
@@ -100,8 +100,6 @@ interface BatchCall {
   readonly admitted: AdmittedRequest[];
   /** Null if no other request depends on the sender. */
   pulse: Pulse | null;
-  /** True if the replica has refused the call as a whole, which may be due to any one of its requests. */
-  isRefused: boolean;
 }
 
 /** The request queues of this isolate, by group and replica. */
@@ -191,7 +189,8 @@ class RequestQueue {
     this.#admission.complete(queued.admitted, { hasResponse: hasResponse(attempt) });
     // The runtime has limited the request that sent the batch. If that was another one, this one can still call.
     const wasSenderLimited = attempt.result.type === "callerLimit";
-    const wasRefused = attempt.result.type === "notSent" && queued.call?.isRefused === true;
+    // The replica has refused the call as a whole, which may be due to any one of its requests.
+    const wasRefused = attempt.result.type === "notSent" && queued.call !== null;
     if (!wasSenderLimited && !wasRefused) return attempt;
     return sendAlone(group, id, request, { deadline, isFirstAttempt: true });
   }
@@ -281,7 +280,6 @@ class RequestQueue {
       limit,
       deadline,
       pulse: null,
-      isRefused: false,
     };
     this.#pendingCalls.add(call);
     for (const queued of batch) queued.call = call;
@@ -290,8 +288,7 @@ class RequestQueue {
     const sending = deliver(group, id, requests, options).then(
       (result) => batch.map((_, i) => attemptAt(result, i)),
       (error: unknown) => {
-        call.isRefused = batch.length > 1 && isRefusedBatch(error);
-        const attempt = call.isRefused ? withoutResponse("notSent") : failedAttempt(error);
+        const attempt = failedAttempt(error, batch.length > 1 ? "batch" : "alone");
         return Array<Attempt>(batch.length).fill(attempt);
       },
     );

@@ -3,17 +3,18 @@ import { isClientCommand } from "../../../kv/command.ts";
 import type { ClientRequest } from "../../../protocol/client.ts";
 import { fromBytes, toBytes } from "../../../protocol/codec.ts";
 import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
-import { logError } from "../../../protocol/error-log.ts";
+import { ExpectedError, logError } from "../../../protocol/error-log.ts";
 import { maxProofAgeMs, revocationMs } from "../../../protocol/limits.ts";
-import { isCallerLimit, isOverloaded } from "../../../protocol/platform-errors.ts";
 import { batcherIdOf, batcherPath, callReplica } from "../../../protocol/replica-call.ts";
 import type { Deadline } from "../../deadline.ts";
-import { type Attempt, hasResponse, withoutResponse } from "../attempt.ts";
+import { type Attempt, hasResponse } from "../attempt.ts";
 import type { ReplicaGroupClient } from "./client.ts";
 import type { Priority } from "./connections.ts";
 import type { BatcherAddress } from "../known/batcher-address.ts";
 import { type BatcherRequest, type BatcherResponse, batcherVersion } from "./batcher-messages.ts";
+import { failedAttempt } from "./failed-call.ts";
 import { maxDelayMs } from "./lateness.ts";
+import { RefusedCall } from "./refused-call.ts";
 
 /**
  * The longest time for which a batcher may send a request, in ms. The edge checks the client's token before each attempt,
@@ -77,7 +78,6 @@ export async function callBatcher(
     ...(report === null ? {} : { report }),
   };
   let response: BatcherResponse | null = null;
-  let isSent = false;
   try {
     known.load.ownDemand.add(1);
     const http = await group.request.connections.use(
@@ -85,14 +85,15 @@ export async function callBatcher(
       priorityOf(group, request),
       (signal) => fetchFromBatcher(group, body, signal),
     );
-    isSent = true;
     // The body is read also after an error status, because an unread body keeps its connection.
-    const bytes = await http.arrayBuffer();
+    const bytes = await http.arrayBuffer().catch((cause: unknown) => {
+      logError("a request to a batcher", cause);
+      // The call was sent, so this error must not count as a limit of the caller.
+      throw new ExpectedError("the response of a batcher was lost", { cause });
+    });
     // The object runs another release, which has no batchers or knows other calls. It has sent nothing.
-    if (http.status === 400 || http.status === 404) {
-      known.batchers.avoid(batcher.region, avoidMs.error);
-      return withoutResponse("declined");
-    }
+    if (http.status === 400 || http.status === 404)
+      throw new RefusedCall(`a batcher returned ${http.status}`, http.status);
     if (!http.ok) throw new Error(`a batcher returned ${http.status}`);
     response = fromBytes<BatcherResponse>(bytes);
     known.batchers.noteDuration(batcher.region, Date.now() - body.sentMs);
@@ -103,17 +104,15 @@ export async function callBatcher(
     if (response.isCutOff === true) known.batchers.noteCutOff(batcher.region, avoidMs.timeout);
     return response.attempt;
   } catch (error) {
-    logError("a request to a batcher", error);
-    if (!isSent && isCallerLimit(error)) return withoutResponse("callerLimit");
-    if (isOverloaded(error)) {
-      known.batchers.noteShed(batcher);
-      return withoutResponse("batcherShed");
-    }
+    const failed = failedAttempt(error, "toBatcher");
+    const { type } = failed.result;
+    if (type === "batcherShed") known.batchers.noteShed(batcher);
+    else if (type === "declined" || (type === "batcherLost" && !deadline.isOver))
+      known.batchers.avoid(batcher.region, avoidMs.error);
     // A short timeout is weak evidence that the batcher hangs, and the end of a request's time is none.
-    const timeoutMs = avoidMs.timeout * (holdMs / maxHoldMs);
-    if (!deadline.isOver) known.batchers.avoid(batcher.region, avoidMs.error);
-    else if (holdMs >= maxDelayMs) known.batchers.avoid(batcher.region, timeoutMs);
-    return withoutResponse("batcherLost");
+    else if (type === "batcherLost" && holdMs >= maxDelayMs)
+      known.batchers.avoid(batcher.region, avoidMs.timeout * (holdMs / maxHoldMs));
+    return failed;
   } finally {
     const hasArrived = response !== null && hasResponse(response.attempt);
     if (report !== null) known.requests.endCall(report, { hasArrived });

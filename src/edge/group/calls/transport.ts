@@ -4,15 +4,8 @@
  * A call goes directly to the Durable Object, or through a _relay_, another replica, if this isolate has failed to reach
  * the object. Nothing here retries a failed call: only the caller knows whether that is safe.
  *
- * Errors are logged here, so callers may discard them. A call can fail in three ways, which callers must tell apart:
- *
- * - `RefusedCall`: the replica or its relay has responded with an error status. It has executed nothing,
- *   unless the status is 500, with which another Worker reports an exception.
- * - A limit of the caller (`isCallerLimit`): the runtime has not sent the call. This says nothing about the
- *   replica.
- * - Any other error, also the end of the deadline and the platform's error for an overloaded object: the call may have been executed.
- *
- * So an error that occurs after a call was sent must never look like one of the first two. Otherwise a client
+ * Errors are logged here, so callers may discard them. failed-call.ts tells from an error whether the call may have been executed.
+ * So an error that occurs after a call was sent must never look like a refusal or a limit of the caller. Otherwise a client
  * would be told that nothing was changed by a write that has taken effect.
  */
 import { assert } from "../../../assert.ts";
