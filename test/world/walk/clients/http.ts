@@ -5,6 +5,7 @@ import type { Dice } from "../dice.ts";
 import type { Call, Token } from "../history.ts";
 import type { Place, Scene } from "../scene.ts";
 import { show } from "../shown.ts";
+import { traceWaits } from "../waits.ts";
 
 export interface ApiRequest {
   readonly method: string;
@@ -84,9 +85,13 @@ export class Http {
       headers: { ...headers, ...this.authorization(token) },
       body: request.body ?? null,
     };
-    const reply = await (request.slowMs
-      ? this.#readSlowly(at, url, request, init)
-      : this.#ask(at, url, request, init));
+    const reply = await traceWaits(
+      (line) => scene.trace(() => `    ${id} ${line}`),
+      () =>
+        request.slowMs
+          ? this.#readSlowly(at, url, request, init)
+          : this.#ask(at, url, request, init),
+    );
     const bookmark = Number(reply.headers.get("KV-Bookmark")?.split(".")[2] ?? NaN);
     if (bookmark >= 0) scene.see(bookmark);
     const isJson = /^application\/(problem\+)?json/.test(reply.headers.get("Content-Type") ?? "");
