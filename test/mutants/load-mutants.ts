@@ -71,7 +71,7 @@ export const loadMutants: readonly PlatformMutant[] = [
   {
     name: "slow-leader-gets-copies",
     what: "the copies of late writes keep slow objects overloaded after a stall",
-    in: "GroupLoad.takeCopy",
+    in: "GroupLoad.hasHedgeBudget",
     find: "this.isLeaderSlow",
     replace: "false",
     caughtBy: "test/service/failover/slow-objects.slow.test.ts",

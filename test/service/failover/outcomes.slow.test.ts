@@ -34,19 +34,19 @@ describe("[W5] A write with a known Idempotency-Key", () => {
   const headers = { "Idempotency-Key": "order-1" };
 
   /** Sends the write over a slow link, and then restores a state without its key. */
-  function beforeRestore(body: string, degree: number, isRetrySlow = false) {
+  function beforeRestore(body: string, degree: number, { retryMs = 0, first = "first" } = {}) {
     const world = new GeographySimulation({ regions: replicas });
     return world.run(async () => {
       for (const from of ["enam", "weur", "weur"] as const)
         await world.succeed(from, "PUT", "/keys/a", { body: "1" });
       const backup = (await world.succeed("enam", "GET", "/export")).text;
-      await world.succeed("enam", "PUT", "/keys/k", { body: "first", headers });
+      await world.succeed("enam", "PUT", "/keys/k", { body: first, headers });
       await world.pause(200);
       world.degrade({ ...toLeader, kind: "latency", degree });
       let slow: unknown;
       world.observeCalls(({ path }) => {
-        if (isRetrySlow && path === "/relay")
-          slow ??= world.degrade({ ...toLeader, to: "*", kind: "latency", degree: 4000 });
+        if (retryMs > 0 && path === "/relay")
+          slow ??= world.degrade({ ...toLeader, to: "*", kind: "latency", degree: retryMs });
       });
       const { status, text } = await world.ask("weur", "PUT", "/keys/k", { body, headers });
       await world.succeed("enam", "POST", "/import?replace", { body: backup });
@@ -72,7 +72,13 @@ describe("[W5] A write with a known Idempotency-Key", () => {
 
   test("has an unknown outcome if its first attempt is refused just after a slow retry has left", async () => {
     const expected = { status: 422, outcome: "unknown", isStored: true };
-    expect(await beforeRestore("x".repeat(100_000), 2900, true)).toEqual(expected);
+    expect(await beforeRestore("x".repeat(100_000), 2900, { retryMs: 4000 })).toEqual(expected);
+  });
+
+  test("has no effect if its first attempt is replayed just after a slow retry has left", async () => {
+    const body = "x".repeat(100_000);
+    const result = await beforeRestore(body, 2900, { retryMs: 900, first: body });
+    expect(result).toMatchObject({ status: 201, isStored: false });
   });
 });
 
