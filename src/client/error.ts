@@ -92,6 +92,10 @@ export const hasCode = <Code extends ErrorCode>(
 ): error is QuorumKVError & { readonly code: Code } =>
   error instanceof QuorumKVError && codes.includes(error.code as Code);
 
+/** True for a `QuorumKVError` after which the same call can succeed. */
+export const isRetryable = (error: unknown): error is QuorumKVError =>
+  error instanceof QuorumKVError && error.retryable;
+
 /** Reports a call that cannot be sent. */
 export const invalidCall = (code: ErrorCode, message: string): QuorumKVError =>
   new QuorumKVError(message, { code });

@@ -212,12 +212,12 @@ export class Reader {
       snapshot.pin(part.revision);
       const values = part.keys.map(async (each) => {
         const bytes = bytesIn(each);
-        if (bytes !== null) {
+        if (bytes) {
           found.set(each.name, fromJsonEntry(parseValue(bytes, type, each.name), each));
         } else if (each.found) {
           // The value did not fit into the response.
           const entry = await snapshot.read((level) => this.read(each.name, { ...level, type }));
-          if (entry !== null) found.set(each.name, entry);
+          if (entry) found.set(each.name, entry);
         }
       });
       await Promise.all(values);
@@ -274,7 +274,7 @@ export class Reader {
     snapshot.pin(page.revision);
     for (const key of page.keys) {
       const bytes = bytesIn(key);
-      if (bytes !== null) {
+      if (bytes) {
         yield { ...toListKey(key), value: parseValue(bytes, type, key.name) };
         continue;
       }
@@ -282,7 +282,7 @@ export class Reader {
         this.read(key.name, { ...level, type: "arrayBuffer" }),
       );
       // It may have been replaced or deleted since it was listed.
-      if (entry === null) continue;
+      if (!entry) continue;
       const value = entry.value as ArrayBuffer;
       const listed = describeKey(key.name, value.byteLength, entry);
       yield { ...listed, value: parseValue(value, type, key.name) };
@@ -332,9 +332,8 @@ export class Reader {
  */
 class Snapshot {
   #level: LevelOptions;
-  /** The level to return to if the store no longer has the revision; none if the caller has requested it. */
+  /** The level from before `pin`. It applies again if the store no longer has the revision, unless the caller has requested the past. */
   #fallback: LevelOptions | undefined;
-  #isPinned = false;
 
   constructor(level: LevelOptions) {
     this.#level = level;
@@ -342,9 +341,8 @@ class Snapshot {
 
   /** Keeps the revision of the first response. A time like `10m ago` would move on. */
   pin(revision: number): void {
-    if (this.#isPinned) return;
-    this.#isPinned = true;
-    if (!isOfPast(this.#level)) this.#fallback = this.#level;
+    if (this.#fallback) return;
+    this.#fallback = this.#level;
     this.#level = { ...this.#level, revision, at: undefined };
   }
 
@@ -356,7 +354,8 @@ class Snapshot {
       // Only the store's own errors have details.
       const isRefused =
         error instanceof QuorumKVError && "code" in error.details && !error.retryable;
-      if (!isRefused || !this.#fallback || level === this.#fallback) throw error;
+      if (!isRefused || !this.#fallback || isOfPast(this.#fallback) || level === this.#fallback)
+        throw error;
       this.#level = this.#fallback;
       return send(this.#level);
     }
