@@ -22,6 +22,7 @@ import { type PlatformMutant, platformMutants } from "./platform-mutants.ts";
 import { restoreMutants, revocationMutants } from "./promise-mutants.ts";
 import { rareMutants } from "./rare-mutants.ts";
 import { recoveryMutants } from "./recovery-mutants.ts";
+import { safetyMutants } from "./safety-mutants.ts";
 import { snapshotMutants } from "./snapshot-mutants.ts";
 
 /** The mutants that a named test must catch. tested-mutants.test.ts runs them. */
@@ -52,4 +53,5 @@ export const testedMutants: readonly PlatformMutant[] = [
   ...idempotencyMutants,
   ...deploymentMutants,
   ...floorMutants,
+  ...safetyMutants,
 ];
