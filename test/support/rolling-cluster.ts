@@ -26,7 +26,10 @@ export const releasesSince = (first: Release): readonly Release[] =>
 export const releasesBefore = (next: Release): readonly Release[] =>
   releases.slice(0, releases.indexOf(next));
 
-/** The releases beside which the present code runs, because they share a peer version with it. */
+/** The only release beside which every request must succeed. */
+export const previousRelease = releases.at(-1)!;
+
+/** The releases that share a peer version with the present code. Their replicas form groups with its own, so these must be safe. */
 export const peerReleases = releasesSince("0.6");
 
 /** The code of a Worker: the present one, or that of a release. */

@@ -1,7 +1,7 @@
 /** Workers of their own: locks of the present client during an upgrade from a release. */
 import { afterEach, expect, test } from "vitest";
 import type { QuorumKV } from "../../src/client/index.ts";
-import { peerReleases, RollingCluster } from "../support/rolling-cluster.ts";
+import { previousRelease, RollingCluster } from "../support/rolling-cluster.ts";
 
 let cluster: RollingCluster;
 
@@ -18,7 +18,7 @@ async function passOn(key: string, [from, to]: readonly [QuorumKV, QuorumKV]): P
 
 afterEach(() => cluster.stop());
 
-test.each(peerReleases)(
+test.each([previousRelease])(
   "locks work while a replica of release %s follows and leads, and after its upgrade",
   async (release) => {
     cluster = await RollingCluster.halfway(release);

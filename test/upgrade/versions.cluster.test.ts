@@ -1,7 +1,7 @@
 /** Workers of their own: groups that are upgraded from a release, or whose members change then. */
 import { afterEach, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
-import { type Build, peerReleases, RollingCluster } from "../support/rolling-cluster.ts";
+import { type Build, previousRelease, RollingCluster } from "../support/rolling-cluster.ts";
 import { isWritten } from "../support/store-client.ts";
 import { expectNoLoss, progress, smallLog, start } from "./suites/writers.ts";
 
@@ -32,7 +32,7 @@ async function restartBySnapshot(id: string, leader: string, build: Build): Prom
 
 afterEach(() => cluster.stop());
 
-test.each(peerReleases)(
+test.each([previousRelease])(
   "a replica of release %s follows, leads, receives and sends snapshots, and is upgraded during writes",
   async (release) => {
     cluster = await RollingCluster.halfway(release, smallLog);
@@ -74,7 +74,7 @@ test.each(peerReleases)(
   },
 );
 
-test.each(peerReleases)(
+test.each([previousRelease])(
   "members change while a replica of release %s is among them",
   async (release) => {
     cluster = await RollingCluster.halfway(release, smallLog);

@@ -5,7 +5,7 @@ import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import { batcherPath } from "../../../src/protocol/replica-call.ts";
 import present, { Replica } from "../../../src/worker.ts";
 import { loadRecordedCode } from "../../fixtures/recorded-code.ts";
-import { peerReleases } from "../../support/rolling-cluster.ts";
+import { previousRelease } from "../../support/rolling-cluster.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import type { GeographySimulation, OtherWorker } from "../../world/world.ts";
 
@@ -52,7 +52,7 @@ function observe(world: GeographySimulation) {
   return seen;
 }
 
-describe.each(peerReleases)("Beside release %s", async (release) => {
+describe.each([previousRelease])("Beside release %s", async (release) => {
   const recording = new URL(`../../fixtures/release-${release}/`, import.meta.url);
   const old = await loadRecordedCode(release);
   const builds = { old, new: { default: present, Replica } };

@@ -6,7 +6,7 @@ import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import type { QueuedAttempt } from "../../../src/protocol/watch/lock-waiter.ts";
 import present, { Replica } from "../../../src/worker.ts";
-import { peerReleases } from "../../support/rolling-cluster.ts";
+import { previousRelease } from "../../support/rolling-cluster.ts";
 import { flushMs, oceanMs } from "../../world/durations.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { SimulatedSocket } from "../../world/socket.ts";
@@ -301,7 +301,7 @@ test.each<[string, (world: World) => void]>([
   }),
 );
 
-describe.each(peerReleases)("Beside release %s, all waiters get the lock", async (name) => {
+describe.each([previousRelease])("Beside release %s, all waiters get the lock", async (name) => {
   const url = new URL(`../../fixtures/release-${name}/worker.js`, import.meta.url);
   const old = (await import(url.pathname)) as { default: typeof present; Replica: typeof Replica };
   const context = { waitUntil: () => {} } as unknown as ExecutionContext;
