@@ -1,9 +1,9 @@
 /** Clients that send each request through an old or a new edge, and record what they are told. */
+import type { Region } from "../../../src/edge/group/regions.ts";
 import { checkLinearizability } from "../../../src/linearizability/checker.ts";
 import type { Operation, OperationStatus } from "../../../src/linearizability/operation.ts";
 import { checkRevisions } from "../../../src/linearizability/revisions.ts";
 import type { Build } from "../../support/rolling-cluster.ts";
-import { replicas } from "../../world/in-world.ts";
 import type { Dice } from "../../world/walk/dice.ts";
 import type { TimedResponse } from "../../world/world.ts";
 import type { Deployment } from "./releases.ts";
@@ -42,14 +42,16 @@ export class Clients {
   readonly holdings: Holding[] = [];
   readonly #store: Deployment;
   readonly #dice: Dice;
+  readonly #origins: readonly Region[];
   readonly #findings: string[] = [];
   /** The values of the acquisitions that have had no effect, and those that reads of the lock have found. */
   readonly #holders = { refused: new Set<string>(), seen: new Set<string>() };
   #count = 0;
 
-  constructor(store: Deployment, dice: Dice) {
+  constructor(store: Deployment, dice: Dice, origins: readonly Region[]) {
     this.#store = store;
     this.#dice = dice;
+    this.#origins = origins;
   }
 
   /** Sends a request from a random region, to an isolate that has served earlier requests, or to a new one. */
@@ -58,7 +60,7 @@ export class Clients {
     const isolate = this.#dice.chance(25) ? 2 + this.#count++ : Number(edge === "present");
     const sentMs = world.agenda.nowMs;
     this.#store.edge = edge;
-    const from = this.#dice.pick(replicas);
+    const from = this.#dice.pick(this.#origins);
     const response = await world.ask(from, method, `/v1/ns/${path}`, { ...init, isolate });
     const problem = response.status < 400 ? null : JSON.parse(response.text);
     const exchange = { ...response, edge, request: `${method} ${path}`, sentMs, problem };

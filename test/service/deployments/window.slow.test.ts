@@ -1,10 +1,18 @@
 /**
- * A deployment over a release that the present one cannot run beside does not replace all edges and objects at one moment.
+ * A deployment over a release before the previous one does not replace all edges and objects at one moment.
  * Until it is complete, requests may fail, but no response may be wrong. `WINDOW_SEEDS=3-30` runs other seeds.
  */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import type { Region } from "../../../src/edge/group/regions.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
-import { type Build, releasesBefore } from "../../support/rolling-cluster.ts";
+import type { SettingsVars } from "../../../src/protocol/settings.ts";
+import {
+  type Build,
+  previousRelease,
+  type Release,
+  releasesBefore,
+  releasesSince,
+} from "../../support/rolling-cluster.ts";
 import { replicas } from "../../world/in-world.ts";
 import { Dice } from "../../world/walk/dice.ts";
 import { GeographySimulation as World } from "../../world/world.ts";
@@ -17,7 +25,7 @@ beforeEach(() => {
 });
 afterEach(() => void vi.restoreAllMocks());
 
-const oldReleases = releasesBefore("0.6");
+const oldReleases = releasesBefore(previousRelease);
 const [first = 1, last = first] = (process.env["WINDOW_SEEDS"] ?? "1-2").split("-").map(Number);
 const seeds = Array.from({ length: last - first + 1 }, (_, i) => first + i);
 
@@ -140,13 +148,52 @@ const isUnexplained = ({ edge, status, problem }: Exchange): boolean =>
 const describeEach = (exchanges: readonly Exchange[]): string[] =>
   exchanges.map(({ request, text }) => `${request}: ${text}`);
 
-describe.each(oldReleases)("A deployment over release %s", (old) => {
+interface Variant {
+  readonly name: string;
+  /** The first release for which the variant makes a difference. */
+  readonly since: Release;
+  readonly vars: SettingsVars;
+  /** The regions of the clients. */
+  readonly origins: readonly Region[];
+  /** True for a failure that need not name the deployment. */
+  readonly isExcused?: (exchange: Exchange) => boolean;
+}
+
+/**
+ * An old leader refuses a time floor like any expired floor (O3). That ends an upload whose part was lost before,
+ * and a write that has no time for another trip.
+ */
+const mayBeRefusedFloor = ({ request, problem }: Exchange): boolean =>
+  request.startsWith("PUT") &&
+  (problem!.code === "overloaded" || problem!.detail.includes("could not be uploaded"));
+
+const variants: readonly Variant[] = [
+  { name: "near clients", since: "0.1", vars: {}, origins: replicas },
+  // A far write that creates its namespace does not wait for the bootstrap (B8).
+  {
+    name: "far clients",
+    since: "0.4",
+    vars: {},
+    origins: ["enam", "apac", "oc"],
+    isExcused: mayBeRefusedFloor,
+  },
+  { name: "batchers", since: "0.5", vars: { BATCHERS: "on" }, origins: replicas },
+];
+
+const deployments = variants.flatMap((variant) =>
+  releasesSince(variant.since)
+    .filter((old) => oldReleases.includes(old))
+    .map((old) => [old, variant.name, variant] as const),
+);
+
+describe.each(deployments)("A deployment over release %s with %s", (old, _, variant) => {
+  const { vars, origins, isExcused = () => false } = variant;
   test.for(seeds)("loses nothing, and ends without an operator: seed %i", (seed) =>
-    new Deployment(old).run(
+    new Deployment(old, vars).run(
       async (store) => {
         const { world } = store;
         const dice = new Dice(100 * seed + oldReleases.indexOf(old));
-        const clients = new Clients(store, dice);
+        const clients = new Clients(store, dice, origins);
         // In an empty store, the edges also compete to create the registry.
         if (seed % 4 !== 2) {
           for (const namespace of ["idle", "deleted", "busy"])
@@ -171,7 +218,8 @@ describe.each(oldReleases)("A deployment over release %s", (old) => {
         );
         await clients.useLock(() => "present", "busy");
         expect(clients.violations).toEqual([]);
-        expect(describeEach(during.filter(isUnexplained))).toEqual([]);
+        const unexplained = during.filter((each) => isUnexplained(each) && !isExcused(each));
+        expect(describeEach(unexplained)).toEqual([]);
         expect(describeEach(clients.exchanges.filter(hasFailed))).toEqual([]);
         // Release 0.1 creates namespaces without the registry.
         if (old !== "0.1") {
