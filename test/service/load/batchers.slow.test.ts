@@ -673,7 +673,6 @@ describe("Caches", () => {
             metadataOnly: false,
             changes: { after, maxKeys, maxValues },
           },
-          isFirstAttempt: true,
           sentMs: Date.now(),
           holdMs: 1900,
         };

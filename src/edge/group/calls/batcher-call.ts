@@ -53,7 +53,7 @@ export async function callBatcher(
   group: ReplicaGroupClient,
   batcher: BatcherAddress,
   request: ClientRequest | null,
-  { deadline, isFirstAttempt }: { readonly deadline: Deadline; readonly isFirstAttempt: boolean },
+  deadline: Deadline,
 ): Promise<Attempt> {
   const { known, namespace } = group;
   const report = request && known.requests.nextReport();
@@ -65,7 +65,6 @@ export async function callBatcher(
     namespace,
     batcher,
     request,
-    isFirstAttempt,
     sentMs: Date.now(),
     holdMs,
     // Under load, only a response tells a slow replica from a hanging batcher, and a lost call would block its lane.

@@ -14,8 +14,6 @@ export interface BatcherRequest {
   readonly batcher: BatcherAddress;
   /** Null only asks for the sequence number that the batcher knows. */
   readonly request: ClientRequest | null;
-  /** True if no earlier attempt of a write can have taken effect, so that a batcher of release 0.7 may refuse an old floor. */
-  readonly isFirstAttempt: boolean;
   /** The edge's wall clock, as Unix time in ms. */
   readonly sentMs: number;
   /** The time from `sentMs` after which the batcher no longer sends the request, in ms. */
