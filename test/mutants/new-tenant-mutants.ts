@@ -23,15 +23,6 @@ export const newTenantMutants: readonly PlatformMutant[] = [
     named: "overtakes the bootstrap",
   },
   {
-    name: "batch-record-for-older-replica",
-    what: "an edge relies on a replica of release 0.7 to read the record in a batch",
-    in: "reserveOnce",
-    find: "status.acceptsRecordInBatch === true",
-    replace: "true",
-    caughtBy,
-    named: "release 0.7",
-  },
-  {
     name: "creation-beside-bootstrap",
     what: "a write begins a second creation while its bootstrap is open",
     in: "createNear",

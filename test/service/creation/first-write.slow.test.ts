@@ -160,17 +160,26 @@ describe("[B8] The first write of a far client", () => {
       expect(await finalCount(world)).toBe("1");
     }));
 
-  test("waits for the bootstrap of a replica of release 0.7", async () => {
-    const old = await loadRecordedCode("0.7");
-    await inStore(async ({ world, steps, faults }) => {
-      faults.set("/bootstrap", delayed(world, 500));
-      await increment(world);
-      // That release also refuses the time floor once.
-      expect(withoutSearch(steps)).toEqual([...farSteps.slice(0, 3), "request", "request"]);
-      expect(await finalCount(world)).toBe("1");
-    }, old.Replica);
-  });
+  test.each(["0.6", "0.7"] as const)(
+    "is applied once if release %s ignores its record",
+    async (release) => {
+      const old = await loadRecordedCode(release);
+      await inStore(async ({ world, steps, faults }) => {
+        faults.set("/bootstrap", delayed(world, 500));
+        await increment(world);
+        expect(withoutSearch(steps).slice(0, farSteps.length)).toEqual(farSteps);
+        expect(await finalCount(world)).toBe("1");
+      }, old.Replica);
+    },
+  );
 });
+
+test("[B8] A reservation tells an edge of release 0.8 that a far write need not wait", () =>
+  inStore(async ({ world }) => {
+    await world.ask("enam", "GET", "/keys/n");
+    const response = await world.callObject("shop/1", "/reserve", { method: "POST" });
+    expect(fromBytes(await response.arrayBuffer())).toMatchObject({ acceptsRecordInBatch: true });
+  }));
 
 test("A guessed write without an effect creates no namespace", () =>
   inStore(async ({ world, steps }) => {
