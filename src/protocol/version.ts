@@ -1,5 +1,5 @@
-/** The kinds of bodies with versions: between replicas, and between edges and replicas. */
-export type Protocol = "peer" | "client";
+/** The kinds of bodies with versions: between replicas, between edges and replicas, and the chunks of snapshots. */
+export type Protocol = "peer" | "client" | "snapshot";
 
 /** Marks the responses of a replica that has just refused a call for its version, or whose own call was refused. */
 export const mixedReleasesHeader = "KV-Mixed-Releases";

@@ -271,7 +271,7 @@ describe("An unknown version", () => {
     };
     const newer = toBytes({ format: 9, state: null, turns: [], rows: [] });
     for (const [data, why] of [
-      [newer, "snapshot format 9; this code knows 2, 3, 4, 5, 6, 7, 8"],
+      [newer, expect.stringContaining('"detail":"unknown snapshot version 9; this code knows 8"')],
       ["text", "a chunk must be bytes"],
     ] as const) {
       const call = { ...callIn(group), messages: [{ ...chunk, data }] };

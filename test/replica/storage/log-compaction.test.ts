@@ -131,7 +131,7 @@ describe("A snapshot", () => {
     ]);
     expect(answer).toEqual([]);
     expect(bench.aborts).toMatchObject([
-      { error: { message: "snapshot format 9; this code knows 2, 3, 4, 5, 6, 7, 8" } },
+      { error: { message: "unknown snapshot version 9; this code knows 8" } },
     ]);
     expect(disk.durable.appliedIndex).toBe(0);
   });

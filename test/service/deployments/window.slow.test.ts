@@ -16,6 +16,7 @@ import {
 import { replicas } from "../../world/in-world.ts";
 import { Dice } from "../../world/walk/dice.ts";
 import { GeographySimulation as World } from "../../world/world.ts";
+import { expectIntactReplicas } from "./intact.ts";
 import { Deployment, minuteMs } from "./releases.ts";
 import { Clients, type Exchange } from "./window-clients.ts";
 
@@ -283,6 +284,33 @@ describe("A request of a new edge", () => {
           code: "no_leader",
           detail: expect.not.stringContaining(incomplete),
         });
+      }),
+  );
+
+  test.for(["0.6", "0.7"] as const)(
+    "names the deployment if a majority needs a snapshot of release %s, which loses nothing",
+    (old) =>
+      new Deployment(old).run(async (store) => {
+        const { world } = store;
+        world.strike("2", "dead");
+        await world.succeed("enam", "PUT", "/keys/a", { body: "missed" });
+        // The daily erasure removes the write from the log.
+        await world.pause(2 * 24 * 60 * minuteMs);
+        store.deploy("present", (name) => (name === "shop/1" ? old : "present"));
+        world.strike("3", "dead");
+        world.strike("2", null);
+        expect(await problemOf(store, "PUT", "/keys/b")).toMatchObject({
+          outcome: "unknown",
+          detail: expect.stringContaining(incomplete),
+        });
+        await world.pause(minuteMs);
+
+        store.deploy("present");
+        expect((await store.ask("GET", "/keys/a")).text).toBe("missed");
+        expect((await store.ask("PUT", "/keys/a", "after")).status).toBe(200);
+        world.strike("3", null);
+        await world.pause(minuteMs);
+        await expectIntactReplicas(store);
       }),
   );
 });

@@ -3,6 +3,7 @@ import { afterEach, expect, test, vi } from "vitest";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import type { RetireRequest } from "../../../src/protocol/management.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
+import { Replica } from "../../../src/worker.ts";
 import { Disk } from "../../world/disk.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import type { SimulatedObject } from "../../world/object.ts";
@@ -167,9 +168,25 @@ test("[J1] A replica whose erasure meets damage is replaced without a request", 
   }));
 
 test("[J1] A leader of release 0.7 replaces a damaged replica", () =>
+  withValue(
+    async (world) => {
+      world.replica("2").replicaClass = Replica;
+      await damageAndStart(world, "2");
+      await world.pause(minute);
+      expect(hasValue(world.replica("2"))).toBe(false);
+      expect(await members(world)).toBe("1,3,4");
+    },
+    { worker: previous },
+  ));
+
+test("[J1] An upgrade completes a replacement whose new member refuses the snapshot of release 0.7", () =>
   withValue(async (world) => {
     for (const id of ["1", "3"]) world.replica(id).replicaClass = previous.objectClass;
     await damageAndStart(world, "2");
+    await world.pause(minute);
+    expect([await read(world), hasValue(world.replica("2"))]).toEqual([200, true]);
+    for (const object of world.replicas()) object.replicaClass = Replica;
+    world.deploy();
     await world.pause(minute);
     expect(hasValue(world.replica("2"))).toBe(false);
     expect(await members(world)).toBe("1,3,4");

@@ -301,7 +301,7 @@ function describeInstall(newDisk: () => ContractDisk): void {
     const data = toBytes({ format: 9, state: state(1), turns: [], rows: [] });
     await newDisk().crash((storage) => {
       expect(() => storage.persist({ ...nothing, chunk: { place: 0, data } })).toThrow(
-        "snapshot format 9; this code knows 2, 3, 4, 5, 6, 7, 8",
+        "unknown snapshot version 9; this code knows 8",
       );
     });
   });
