@@ -100,7 +100,7 @@ export class RequestEffects {
     );
     const rest = `nothing else was changed${isForWrite ? ", and the write itself was not applied" : ""}`;
     return withEffect(
-      effects.has("created") ? withoutClaimOfAbsence(problem) : problem,
+      effects.has("created") ? withoutStatementOfAbsence(problem) : problem,
       `${sentences.join(", and ")}; ${rest}`,
       isUnknown ? "unknown" : "applied",
     );
@@ -108,7 +108,7 @@ export class RequestEffects {
 }
 
 /** Removes the claim that the namespace does not exist from the problem of a creation that has failed halfway. */
-function withoutClaimOfAbsence(problem: Problem): Problem {
+function withoutStatementOfAbsence(problem: Problem): Problem {
   const detail = problem.message.replace(
     "does not exist, and could not be created",
     "was not ready",

@@ -151,11 +151,11 @@ export interface AuditRecord {
    */
   readonly changes: number;
   /** Set while the state is a copy that no verdict has confirmed. Release 0.7 ignores it. */
-  readonly copy?: CopyRecord;
+  readonly copy?: CopiedState;
 }
 
 /** The origin of a state that a replica has not computed by itself from the beginning. */
-export interface CopyRecord {
+export interface CopiedState {
   /** The leaders that sent the snapshot or the entries, and the sources of their own states. */
   readonly sources: readonly NodeId[];
   /** The last entry that was copied. A verdict at an earlier index does not confirm the copy. */

@@ -31,7 +31,7 @@ export class QuiescenceWriter {
   /** True if the core had a deadline after the last event. A quiescent core has none. */
   #wasActive = false;
   /** False once the mark is known to be absent, which saves a read of the storage in each step. */
-  #mayHaveMark = true;
+  #mayHaveAsleepRow = true;
 
   constructor(ports: QuiescenceWriterPorts) {
     this.#ports = ports;
@@ -52,30 +52,30 @@ export class QuiescenceWriter {
     const isActive = raft.nextDeadlineMs !== null;
     const becomesQuiescent = this.#wasActive && !isActive;
     if (becomesQuiescent) onQuiescent();
-    if (!isActive && machine.hasLeases) this.#markQuiescent(becomesQuiescent);
-    if (isActive && this.#mayHaveMark) this.#maybeClearMark(hasHeardLeader);
+    if (!isActive && machine.hasLeases) this.#saveAsleepRow(becomesQuiescent);
+    if (isActive && this.#mayHaveAsleepRow) this.#maybeDeleteAsleepRow(hasHeardLeader);
     this.#flushIfDue(nowMs, becomesQuiescent);
     this.#wasActive = isActive;
   }
 
   /** A leader skips the mark after a quiescent write, because its quiescence record already shows the same. */
-  #markQuiescent(becomesQuiescent: boolean): void {
+  #saveAsleepRow(becomesQuiescent: boolean): void {
     const { isQuiescent, role } = this.#ports.raft;
     if (!isQuiescent || (role === "leader" && !becomesQuiescent)) return;
-    this.#ports.storage.markQuiescent();
-    this.#mayHaveMark = true;
+    this.#ports.storage.saveAsleepRow();
+    this.#mayHaveAsleepRow = true;
   }
 
   /**
    * Deletes the mark once the group is known to be active. Running timers alone do not show that: a follower
    * starts its timers at each boot.
    */
-  #maybeClearMark(hasHeardLeader: boolean): void {
+  #maybeDeleteAsleepRow(hasHeardLeader: boolean): void {
     const { raft, storage } = this.#ports;
     const { role, unansweredElections } = raft;
     if (role !== "leader" && !hasHeardLeader && unansweredElections === 0) return;
-    if (storage.hasQuiescenceMark) storage.clearQuiescenceMark();
-    this.#mayHaveMark = false;
+    if (storage.hasAsleepRow) storage.deleteAsleepRow();
+    this.#mayHaveAsleepRow = false;
   }
 
   /** Flushes at once when the group becomes quiescent. A group of one replica never does, so it flushes after a delay. */

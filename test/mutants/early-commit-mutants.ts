@@ -40,7 +40,7 @@ export const earlyCommitMutants: readonly Mutant[] = [
   {
     name: "outcome-of-another-write",
     what: "a follower returns the result of another write of the same entry",
-    in: "ReportWait.onApplied",
+    in: "EarlyResultWait.onApplied",
     find: "[i]",
     replace: "[0]",
   },

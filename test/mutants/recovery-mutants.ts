@@ -275,7 +275,7 @@ export const recoveryMutants: readonly PlatformMutant[] = [
     what: "an edge never tries the direct route again",
     in: "send",
     file: "src/edge/group/calls/transport.ts",
-    find: "health.takeDirectProbe(id)",
+    find: "health.takeDirectTrial(id)",
     replace: "false",
     caughtBy: relay,
     named: "direct again",

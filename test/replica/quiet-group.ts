@@ -2,7 +2,7 @@ import { env } from "cloudflare:workers";
 import { vi } from "vitest";
 import { Deadline } from "../../src/edge/deadline.ts";
 import { fetchNamespaceState } from "../../src/edge/metrics/fetch-state.ts";
-import { sendWithReport } from "../../src/edge/group/attempts/follower-report.ts";
+import { sendWithEarlyResult } from "../../src/edge/group/attempts/early-result.ts";
 import { ConfirmedRead } from "../../src/edge/group/attempts/confirmed-read.ts";
 import { execute } from "../../src/edge/group/execute.ts";
 import { ReplicaGroupClient } from "../../src/edge/group/calls/client.ts";
@@ -124,7 +124,7 @@ export class QuietGroup extends GroupUnderTest {
       deadline: new Deadline(timeoutMs),
       isFirstAttempt: true,
     };
-    checkResults(await sendWithReport(edge, puts, options));
+    checkResults(await sendWithEarlyResult(edge, puts, options));
     await this.#settle();
   }
 

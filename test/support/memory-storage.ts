@@ -193,16 +193,16 @@ export class MemoryStorage implements Storage {
     return this.#content.quiescenceRecord;
   }
 
-  get hasQuiescenceMark(): boolean {
+  get hasAsleepRow(): boolean {
     return this.#content.asleepAt === this.log.last.index;
   }
 
-  markQuiescent(): void {
+  saveAsleepRow(): void {
     const { index } = this.log.last;
     this.write((content) => (content.asleepAt = index));
   }
 
-  clearQuiescenceMark(): void {
+  deleteAsleepRow(): void {
     this.write((content) => (content.asleepAt = null));
   }
 

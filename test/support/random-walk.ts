@@ -237,9 +237,9 @@ export class RandomWalk {
       const id = this.#requests.make("proposal", replica);
       return { id, data: dataOf(id, this.#random.between(0, 12)) };
     });
-    const reportedBy = this.#chance(40) ? [this.#anyone().id] : [];
+    const awaitedAt = this.#chance(40) ? [this.#anyone().id] : [];
     const leaderCommitsFirst = this.#chance(10);
-    replica.step({ type: "propose", proposals, reportedBy, leaderCommitsFirst });
+    replica.step({ type: "propose", proposals, awaitedAt, leaderCommitsFirst });
   }
 
   #read(replica: TestReplica): void {

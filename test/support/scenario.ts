@@ -84,8 +84,8 @@ class Scenario {
         words.includes(name) ? words[words.indexOf(name) + 1] : undefined;
       const ids = words.filter((word) => word.startsWith("#")).map(number);
       const [size, awaited] = [after("size"), after("awaited")];
-      const reportedBy = awaited === undefined ? [] : [awaited];
-      this.#replica(id).propose(ids, size === undefined ? undefined : number(size), reportedBy);
+      const awaitedAt = awaited === undefined ? [] : [awaited];
+      this.#replica(id).propose(ids, size === undefined ? undefined : number(size), awaitedAt);
     },
     // advance 50: time passes, alarms fire when due. wait 50: time passes, alarms are late.
     advance: ([ms]) => this.#cluster.advance(number(ms)),

@@ -167,9 +167,9 @@ export class TestReplica implements Incarnation {
   }
 
   /** Proposes one entry per id, of `size` bytes each. */
-  propose(ids: readonly RequestId[], size?: number, reportedBy: readonly NodeId[] = []): string[] {
+  propose(ids: readonly RequestId[], size?: number, awaitedAt: readonly NodeId[] = []): string[] {
     const proposals = ids.map((each) => proposal(each, size));
-    return this.step({ type: "propose", proposals, reportedBy });
+    return this.step({ type: "propose", proposals, awaitedAt });
   }
 
   /**

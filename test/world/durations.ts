@@ -30,7 +30,7 @@ export const { heartbeatMs, contactTimeoutMs, electionMinMs } = parseSettings(de
 export const firstBackoffMs = 100;
 
 /** The pause between the first copies of a late request: `copyPauses` in src/edge/group/attempts/execution.ts. */
-export const copyPauseMs = 0.3 * contactTimeoutMs;
+export const hedgePauseMs = 0.3 * contactTimeoutMs;
 
 /** A round trip over the real distance, with the usual jitter. */
 export const tripMs = (from: Region, to: Region): number =>

@@ -240,8 +240,8 @@ export function meanMs(
     const viaFollowerMs = Math.min(
       ...toFollowersMs.map((ms, i) => (toLeaderMs + heardMs[i]! + ms) / 2 + othersMs[i]!),
     );
-    const isReported = viaFollowerMs <= viaLeaderMs - minSavingMs;
-    sumMs += writes * (diskMs + (isReported ? viaFollowerMs : viaLeaderMs));
+    const hasEarlyResult = viaFollowerMs <= viaLeaderMs - minSavingMs;
+    sumMs += writes * (diskMs + (hasEarlyResult ? viaFollowerMs : viaLeaderMs));
     // The edge asks the leader and the other voters at the same time.
     sumMs += reads * Math.max(toLeaderMs, nth(toFollowersMs, needed));
     sumMs += nearReads * Math.min(toLeaderMs, ...toFollowersMs);

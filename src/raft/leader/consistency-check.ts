@@ -89,7 +89,7 @@ export class ConsistencyCheck {
     if (report === "late") return;
     if (report === "news") this.compare();
     // The comparison may have ended this leadership.
-    if (!this.#context.audit.hasDiverged) this.#repairs.handleReport(from, diverged);
+    if (!this.#context.audit.hasDiverged) this.#repairs.handleDivergence(from, diverged);
   }
 }
 

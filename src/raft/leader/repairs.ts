@@ -36,7 +36,7 @@ export class Repairs {
   }
 
   /** Handles a follower's report of its divergence, or of none. */
-  handleReport(node: NodeId, divergedIndex: LogIndex | null): void {
+  handleDivergence(node: NodeId, divergedIndex: LogIndex | null): void {
     this.#followers.get(node)!.divergedIndex = divergedIndex;
     if (divergedIndex === null) return this.end(node);
     const { nowMs, config } = this.#context;

@@ -5,7 +5,7 @@
  * The small tables (leases, uploads, stored results) are converted when an instance begins. The
  * tables `kv`, `kv_staged` and `history` become the _legacy level_ of an LSM tree, which is read
  * below all other levels. `LegacyRows` shows their rows as versions, `LegacyIndex` their expiries
- * and leases, and `LegacyMarks` the records of replaced rows.
+ * and leases, and `LegacyReplacedRecords` the records of replaced rows.
  *
  * Each step moves about one block of entries into the trees, and stores its position in a meta row.
  * The tables are dropped after the last step.
@@ -28,7 +28,7 @@ import type { Restore } from "../../kv/staging/restores.ts";
 import { fromBytes, toBytes } from "../../protocol/codec.ts";
 import type { SqlDatabase, StateStorage } from "../ports.ts";
 import { type LegacyLevel, deployedLimits, newest, type Version } from "../storage/lsm/tree.ts";
-import { parsePosition, toMark } from "../storage/tables/history.ts";
+import { parsePosition, toReplacedRecord } from "../storage/tables/history.ts";
 import { putOutcome, putOutcomeName } from "../storage/tables/idempotency.ts";
 import {
   indexNames,
@@ -295,7 +295,7 @@ class LegacyIndex implements LegacyLevel<true> {
 }
 
 /** The records of replaced rows. Ranges are in ascending order. */
-class LegacyMarks implements LegacyLevel<Uint8Array> {
+class LegacyReplacedRecords implements LegacyLevel<Uint8Array> {
   readonly #sql: SqlDatabase;
 
   constructor(sql: SqlDatabase) {
@@ -340,7 +340,9 @@ export class LegacyTables {
 
   ofRecords(number: number): LegacyLevel<Uint8Array> | null {
     const hasHistory = this.#left.some(({ isStaged }) => !isStaged);
-    return number === legacyNumbers.records && hasHistory ? new LegacyMarks(this.#sql) : null;
+    return number === legacyNumbers.records && hasHistory
+      ? new LegacyReplacedRecords(this.#sql)
+      : null;
   }
 
   ofGeneration(number: number): LegacyGeneration | null {
@@ -570,7 +572,7 @@ const replacedRows: LegacyIndexTable = {
 
 function markOf(row: IndexedRow): Version<Uint8Array> {
   const info = { untilRevision: row.until_revision, untilMs: row.until_ms };
-  const [name, value] = toMark({ ...info, key: row.key, upload: row.large_upload });
+  const [name, value] = toReplacedRecord({ ...info, key: row.key, upload: row.large_upload });
   return { key: name, version: 0, value: toBytes(value) };
 }
 

@@ -53,11 +53,11 @@ export class DurabilityTracker {
     const isDue =
       written - this.#reportedBatch >= maxUnreportedBatches ||
       this.#unreportedBytes >= maxUnreportedBytes;
-    if (isAwaited || isDue) await this.awaitReport();
+    if (isAwaited || isDue) await this.reportWhenDurable();
   }
 
   /** Reports the last batch as soon as it is durable. Call this when something depends on it. */
-  async awaitReport(): Promise<void> {
+  async reportWhenDurable(): Promise<void> {
     this.#awaitedBatch = this.#writtenBatch;
     if (this.#isSyncing || this.#reportedBatch >= this.#awaitedBatch) return;
     this.#isSyncing = true;

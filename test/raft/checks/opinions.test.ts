@@ -271,7 +271,7 @@ test("[A16] later entries of the same source need a later verdict", () => {
   const group = new Group();
   group.add("log");
   const { audit } = group.replica("4").raft;
-  audit.recordCopy(
+  audit.recordSources(
     { from: "1", to: "4", term: group.leader.raft.term },
     asIndex(2 * digestEvery + 1),
   );
@@ -292,7 +292,7 @@ test.each([
     group.add("log", "2");
     group.compare();
     const [original, copy] = [group.replica("3").raft, group.replica("4").raft];
-    copy.audit.recordCopy({ from, to: "4", term: copy.term }, copy.appliedIndex);
+    copy.audit.recordSources({ from, to: "4", term: copy.term }, copy.appliedIndex);
     expect(needsOperator(group.leader.raft, [original, copy])).toBe(isExcused);
   },
 );

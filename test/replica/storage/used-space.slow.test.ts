@@ -264,7 +264,7 @@ test("A removed replica keeps only its hard state and its identity", () => {
   const storage = open(sql);
   sql.exec("INSERT INTO meta VALUES ('group', '{}')");
   storage.persist({ ...nothing, audit: emptyAudit, chunk: firstChunks(1)[0]! });
-  storage.markQuiescent();
+  storage.saveAsleepRow();
   fill(storage, 10);
   storage.state.table.delete("k1", 11);
   storage.state.deleteAll();

@@ -10,7 +10,7 @@ import { fromBytes } from "../../../src/protocol/codec.ts";
 import { asIndex, asTerm } from "../../../src/raft/types.ts";
 import { DriverHarness, put } from "../../support/driver-harness.ts";
 
-const awaited = { reportedBy: ["3"] };
+const awaited = { awaitedAt: ["3"] };
 
 /** The last entry that follower 3 may have committed, and shown to clients, before the leader. */
 const announced = ({ sent }: DriverHarness): number =>

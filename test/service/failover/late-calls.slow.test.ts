@@ -5,7 +5,13 @@ import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { bearer, createToken, withAccessControl } from "../../world/access-control.ts";
 import { leadershipOf } from "../../world/degraded-traffic.ts";
-import { contactTimeoutMs, copyPauseMs, silentMs, tripMs, writeMs } from "../../world/durations.ts";
+import {
+  contactTimeoutMs,
+  hedgePauseMs,
+  silentMs,
+  tripMs,
+  writeMs,
+} from "../../world/durations.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { runScenario } from "../../world/scenario.ts";
 import { GeographySimulation, type WorldOptions } from "../../world/world.ts";
@@ -99,7 +105,7 @@ test.each([increment, get])("[W2] A copy passes a cut link through a relay: %o",
     expect([first.status, second.status]).toEqual([200, 200]);
     // The first copy is direct, and the third takes the farther relay.
     const relayedMs = tripMs("weur", "wnam") + writeMs("wnam", "enam", "wnam");
-    expect(first.ms).toBeLessThan(contactTimeoutMs + 2 * copyPauseMs + relayedMs);
+    expect(first.ms).toBeLessThan(contactTimeoutMs + 2 * hedgePauseMs + relayedMs);
     expect(second.ms, "the isolate remembers the relay").toBeLessThanOrEqual(relayedMs);
   }),
 );

@@ -5,7 +5,7 @@ import { toBytes } from "../../../src/protocol/codec.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import {
   contactTimeoutMs,
-  copyPauseMs,
+  hedgePauseMs,
   firstBackoffMs,
   tripMs,
   writeMs,
@@ -31,8 +31,8 @@ function cutOff(
 }
 
 /** A late request: a leader check at the nearest follower, a direct copy, and a copy through that follower. */
-const relayedCopyMs =
-  contactTimeoutMs + copyPauseMs + 2 * tripMs("eeur", "weur") + writeMs("weur", "enam", "wnam");
+const relayedHedgeMs =
+  contactTimeoutMs + hedgePauseMs + 2 * tripMs("eeur", "weur") + writeMs("weur", "enam", "wnam");
 
 const increment = (world: GeographySimulation) =>
   world.succeed("eeur", "POST", "/txn", {
@@ -64,7 +64,7 @@ describe.each(cases)("With a fault of each %s and SLEEP_AFTER_MS=%s,", (fault, s
         await increment(world);
         for (let i = 0; i < 6; i++) {
           await world.pause(4000);
-          expect((await increment(world)).ms).toBeLessThan(relayedCopyMs);
+          expect((await increment(world)).ms).toBeLessThan(relayedHedgeMs);
         }
         expect((await read(world)).text).toBe("7");
         expect(await world.describe(world.replica("1"))).toMatchObject({ role: "leader", term: 1 });
@@ -196,7 +196,7 @@ describe.each(cases)("With a fault of each %s and SLEEP_AFTER_MS=%s,", (fault, s
 
 test("[W2] A read of the retention gets copies, since only the leader may serve it", () =>
   cutOff("response", "0", async (world) => {
-    expect((await world.succeed("eeur", "GET", "/history")).ms).toBeLessThan(relayedCopyMs);
+    expect((await world.succeed("eeur", "GET", "/history")).ms).toBeLessThan(relayedHedgeMs);
   }));
 
 test("[F1] A late direct call leaves the relay that another request has found", () =>

@@ -6,7 +6,7 @@
  */
 import { fillWindow } from "../fill-window.ts";
 import { leadershipOf } from "../scenario-run.ts";
-import { checkCopies } from "./checks/copies.ts";
+import { checkCopies } from "./checks/hedges.ts";
 import { DiskScans } from "./checks/disk-scans.ts";
 import {
   checkAlarms,

@@ -39,8 +39,8 @@ function priorityOf(
   const mayYield = voters.length > 3 && request !== null && !isClientCommand(request);
   return {
     rank: "urgent",
-    isSpare: ({ isOutlived, startMs }) =>
-      isOutlived === true ||
+    isPreemptible: ({ isOrphaned, startMs }) =>
+      isOrphaned === true ||
       (mayYield && known.load.mayBypassBatchers && Date.now() - startMs >= silentMs),
   };
 }

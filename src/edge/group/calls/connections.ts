@@ -23,7 +23,7 @@ const ranks = ["unlimited", "urgent", "usual", "low"] as const;
 export interface Priority {
   readonly rank: (typeof ranks)[number];
   /** Returns true if the open call gives way to the next one. By default, it never does. */
-  readonly isSpare?: (open: OpenCall, next: Priority) => boolean;
+  readonly isPreemptible?: (open: OpenCall, next: Priority) => boolean;
 }
 
 export interface OpenCall {
@@ -31,7 +31,7 @@ export interface OpenCall {
   /** The time of the first response to another call of the request since then; null without one. */
   overtakenMs: number | null;
   /** True once the read or write that has made the call has ended. */
-  isOutlived?: true;
+  isOrphaned?: true;
 }
 
 interface Call extends Priority, OpenCall {
@@ -60,7 +60,7 @@ export class Connections {
   follow<T>(operation: Promise<T>): Promise<T> {
     this.#operations++;
     return operation.finally(() => {
-      if (--this.#operations === 0) for (const call of this.#open) call.isOutlived = true;
+      if (--this.#operations === 0) for (const call of this.#open) call.isOrphaned = true;
     });
   }
 
@@ -70,7 +70,7 @@ export class Connections {
     priority: Priority,
     send: (signal: AbortSignal) => Promise<Response>,
   ): Promise<Response> {
-    const end = priority.isSpare && new AbortController();
+    const end = priority.isPreemptible && new AbortController();
     const call: Call = { ...priority, signal, end, startMs: 0, overtakenMs: null };
     this.#waiting.push(call);
     this.#waiting.sort((a, b) => ranks.indexOf(a.rank) - ranks.indexOf(b.rank));
@@ -100,7 +100,7 @@ export class Connections {
     if (this.#open.size < this.#limit) return true;
     for (const call of this.#open) if (call.signal.aborted) this.#open.delete(call);
     for (const call of this.#open) {
-      if (this.#open.size < this.#limit || call.isSpare?.(call, next) !== true) continue;
+      if (this.#open.size < this.#limit || call.isPreemptible?.(call, next) !== true) continue;
       this.#open.delete(call);
       call.end!.abort();
     }

@@ -11,13 +11,13 @@ export interface CallKind {
   /** True if a working replica responds at once. Only such a call can show that its replica is unreachable. */
   readonly isPrompt?: boolean;
   /** True if the call only asks a follower for the results of writes that the leader has got. */
-  readonly isReport?: boolean;
+  readonly isEarlyResult?: boolean;
   /** The voter that gets the call, and relays it unless it is the replica itself. The default is the known path. */
   readonly via?: string | undefined;
   /** True if the call asks for the status of the replica. */
   readonly isDescription?: boolean | undefined;
   /** True if the call only starts its replica, and asks it for the leader. */
-  readonly isProbe?: boolean;
+  readonly onlyAsksForLeader?: boolean;
   /** True if the call has requests of clients, unlike a probe or a confirmation. */
   readonly hasRequests?: boolean;
 }
@@ -31,11 +31,12 @@ const paths: ReadonlySet<string> = new Set([
 
 export function priorityOf(group: ReplicaGroupClient, call: CallKind): Priority {
   const { request } = group;
-  if (request.isSpare !== undefined) return { rank: "unlimited", isSpare: request.isSpare };
+  if (request.isPreemptible !== undefined)
+    return { rank: "unlimited", isPreemptible: request.isPreemptible };
   // Each other call is made once, and its timeout would pass while it waits.
   if (!paths.has(call.path) || call.isDescription === true) return { rank: "unlimited" };
   const rank = rankOf(group, call);
-  return { rank, isSpare: (open, next) => isSpare(group, call, open, next) };
+  return { rank, isPreemptible: (open, next) => isPreemptible(group, call, open, next) };
 }
 
 /** True if a replica has owed a response for longer than the start or creation of an object takes. */
@@ -46,19 +47,20 @@ function rankOf(group: ReplicaGroupClient, call: CallKind): Priority["rank"] {
   if (call.path === replicaPaths.checkLeader && isHanging(group, call.id)) return "low";
   // The request may have to create the group, which needs all connections.
   if (group.known.leader.presence !== "group") return "unlimited";
-  const isAttempt = call.hasRequests === true && call.isReport !== true && call.via === undefined;
+  const isAttempt =
+    call.hasRequests === true && call.isEarlyResult !== true && call.via === undefined;
   return isAttempt ? "urgent" : "usual";
 }
 
-function isSpare(
+function isPreemptible(
   group: ReplicaGroupClient,
-  { id, path, isPrompt, isReport, isProbe, hasRequests }: CallKind,
-  { startMs, overtakenMs, isOutlived }: OpenCall,
+  { id, path, isPrompt, isEarlyResult, onlyAsksForLeader, hasRequests }: CallKind,
+  { startMs, overtakenMs, isOrphaned }: OpenCall,
   next: Priority,
 ): boolean {
   const { health, known, voters } = group;
-  if (isPrompt !== true && isReport !== true)
-    return isOutlived === true && Date.now() - startMs >= dueMs(group, id, "silent");
+  if (isPrompt !== true && isEarlyResult !== true)
+    return isOrphaned === true && Date.now() - startMs >= dueMs(group, id, "silent");
   const overdueMs = Date.now() - startMs - dueMs(group, id, "late");
   // A search repeats its leader checks.
   if (path === replicaPaths.checkLeader)
@@ -67,11 +69,11 @@ function isSpare(
     );
   // The leader has the results too. A quiescent one may need a cold start and a slow flush before it even sends the entry.
   const mayBeQuiescent = group.settings.quiesceAfterMs > 0 && !health.isActive;
-  if (isReport === true) return overdueMs >= (mayBeQuiescent ? maxColdStartMs : 0);
+  if (isEarlyResult === true) return overdueMs >= (mayBeQuiescent ? maxColdStartMs : 0);
   if (overdueMs < 0) return false;
   const isSilent = health.isUnreachable(id);
   if (overtakenMs !== null && known.leader.presence === "group") {
-    if (isProbe === true) return true;
+    if (onlyAsksForLeader === true) return true;
     // A read may need this voter, so it gets as much extra time as the first response has needed.
     const isOverdue = Date.now() - overtakenMs >= dueMs(group, id, "late");
     return isOverdue && (hasRequests !== true || (isSilent && known.leader.id !== id));

@@ -27,14 +27,14 @@ export interface RequestOptions {
   /** Records the times of the client's own reads and writes. */
   readonly timing?: RequestTiming | null;
   /** Returns true once these calls may give way to all others of the request. By default, they never do. */
-  readonly isSpare?: () => boolean;
+  readonly isPreemptible?: () => boolean;
 }
 
 export class RequestContext {
   readonly effects: RequestEffects;
   readonly connections: Connections;
   readonly timing: RequestTiming | null;
-  readonly isSpare: RequestOptions["isSpare"];
+  readonly isPreemptible: RequestOptions["isPreemptible"];
   readonly #options: RequestOptions;
 
   constructor(options: RequestOptions) {
@@ -42,7 +42,7 @@ export class RequestContext {
     this.effects = options.effects ?? new RequestEffects();
     this.connections = options.connections ?? new Connections(Infinity);
     this.timing = options.timing ?? null;
-    this.isSpare = options.isSpare;
+    this.isPreemptible = options.isPreemptible;
   }
 
   /** The options for a part of an operation that has begun. That part does not check the token again. */

@@ -64,7 +64,7 @@ export async function send<T>(group: ReplicaGroupClient, call: Call): Promise<T>
       call,
       path === replicaPaths.client ? 1.5 * group.settings.contactTimeoutMs : deadline.leftMs,
     );
-  if (health.takeDirectProbe(id))
+  if (health.takeDirectTrial(id))
     group.request.waitUntil(
       callDirect(group, emptyBatch(id, new Deadline(maxTimeoutMs))).catch(() => null),
     );

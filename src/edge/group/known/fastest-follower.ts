@@ -3,7 +3,7 @@
  *
  * - The leader waits for the nearest followers that complete a majority, and responds.
  * - A follower gets the entry from the leader, completes the majority itself, and responds
- *   (follower-report.ts).
+ *   (early-result.ts).
  *
  * A wrong estimate costs time or requests, and never affects a result.
  */

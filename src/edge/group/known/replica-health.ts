@@ -32,10 +32,10 @@ class Events {
   shedMs = -Infinity;
   inMemoryMs = -Infinity;
   startedMs = -Infinity;
-  preloadedMs = -Infinity;
+  warmedUpMs = -Infinity;
   /** True if the last bounded read after a pause has waited for a cold start. */
   wasCold = false;
-  relay: { readonly id: string; probedMs: number } | null = null;
+  relay: { readonly id: string; triedMs: number } | null = null;
 }
 
 const isWithin = (ms: number, atMs: number): boolean => Date.now() - atMs < ms;
@@ -116,18 +116,18 @@ export class ReplicaHealth {
   }
 
   /** Returns true if the caller must now test the direct path to a relayed replica. */
-  takeDirectProbe(id: string): boolean {
+  takeDirectTrial(id: string): boolean {
     const { relay } = this.#of(id);
-    if (relay === null || isWithin(rememberedMs, relay.probedMs)) return false;
-    relay.probedMs = Date.now();
+    if (relay === null || isWithin(rememberedMs, relay.triedMs)) return false;
+    relay.triedMs = Date.now();
     return true;
   }
 
   /** Returns true unless a call is already starting the replica. The caller must then make one. */
-  takePreload(id: string): boolean {
+  takeWarmUp(id: string): boolean {
     const events = this.#of(id);
-    if (isWithin(minInMemoryMs, events.preloadedMs)) return false;
-    events.preloadedMs = Date.now();
+    if (isWithin(minInMemoryMs, events.warmedUpMs)) return false;
+    events.warmedUpMs = Date.now();
     return true;
   }
 
@@ -157,7 +157,7 @@ export class ReplicaHealth {
   noteRelayed(id: string, relay: string, startMs: number): void {
     if (this.hasRespondedSince(id, startMs) || this.relayTo(id) === relay) return;
     const changes = { waitingSinceMs: Infinity, unreachableMs: -Infinity };
-    Object.assign(this.#of(id), changes).relay = { id: relay, probedMs: Date.now() };
+    Object.assign(this.#of(id), changes).relay = { id: relay, triedMs: Date.now() };
   }
 
   /** Forgets the path on which a call has failed. A relay that another request has found meanwhile stays. */

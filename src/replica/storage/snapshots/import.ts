@@ -14,7 +14,7 @@ import type { MachineState } from "../../../kv/state-machine.ts";
 import { toBytes } from "../../../protocol/codec.ts";
 import type { EntryId } from "../../../raft/types.ts";
 import type { SqlDatabase } from "../../ports.ts";
-import { markReplaced } from "../tables/history.ts";
+import { recordReplaced } from "../tables/history.ts";
 import { addIdempotencyRecord } from "../tables/idempotency.ts";
 import type { Generation } from "../tables/generation.ts";
 import { StoredLeases } from "../tables/leases.ts";
@@ -86,7 +86,7 @@ export class SnapshotImport {
     for (const part of parts) writePart(this.#sql, incoming("parts"), records, part);
     for (const replaced of history) {
       present.addReplaced(replaced);
-      markReplaced(records, replaced);
+      recordReplaced(records, replaced);
     }
     for (const time of chunk.times ?? []) putRevisionTime(records, time);
     for (const [key, row] of rows) present.put(key, row);

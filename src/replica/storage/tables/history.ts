@@ -63,13 +63,13 @@ export class StoredHistory implements HistoryTable {
   add(row: ReplacedRow): void {
     this.#generations.keepHistoryFrom(row.untilRevision);
     this.#generations.present.addReplaced(row);
-    markReplaced(this.#records, row);
+    recordReplaced(this.#records, row);
   }
 
   addAll(untilRevision: number, untilMs: number): void {
     const { present } = this.#generations;
     for (const [key, row] of present.rowsAt(allKeys, Number.MAX_SAFE_INTEGER))
-      markReplaced(this.#records, { key, row, untilRevision, untilMs });
+      recordReplaced(this.#records, { key, row, untilRevision, untilMs });
     this.#generations.keepPresent(untilRevision);
   }
 
@@ -203,13 +203,13 @@ function* infosFrom(records: Records, from: string): Generator<ReplacedRowInfo, 
 }
 
 /** Records when a row was replaced. */
-export function markReplaced(records: Records, { row, ...info }: ReplacedRow): void {
-  const [name, mark] = toMark({ ...info, upload: row.large?.upload ?? null });
+export function recordReplaced(records: Records, { row, ...info }: ReplacedRow): void {
+  const [name, mark] = toReplacedRecord({ ...info, upload: row.large?.upload ?? null });
   records.put(name, { ...mark, bytes: storedBytesOf(row, row.value.byteLength) } satisfies Mark);
 }
 
 /** Returns the record of a replaced row. */
-export const toMark = ({
+export const toReplacedRecord = ({
   key,
   untilRevision,
   untilMs,

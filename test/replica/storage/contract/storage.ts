@@ -262,16 +262,15 @@ function describeLog(newDisk: () => ContractDisk): void {
 
   test("ends where the group fell asleep, until an entry follows or the replica finds no leader", async () => {
     const disk = await diskWith(run(1, 1, 2), [2]);
-    const hasQuiescenceMark = (): Promise<boolean> =>
-      disk.run((storage) => storage.hasQuiescenceMark);
-    expect(await hasQuiescenceMark()).toBe(false);
-    await disk.run((storage) => storage.markQuiescent());
-    expect(await hasQuiescenceMark()).toBe(true);
+    const hasAsleepRow = (): Promise<boolean> => disk.run((storage) => storage.hasAsleepRow);
+    expect(await hasAsleepRow()).toBe(false);
+    await disk.run((storage) => storage.saveAsleepRow());
+    expect(await hasAsleepRow()).toBe(true);
     await disk.run((storage) => storage.persist({ ...nothing, entries: run(2, 3, 3) }));
-    expect(await hasQuiescenceMark()).toBe(false);
-    await disk.run((storage) => storage.markQuiescent());
-    await disk.run((storage) => storage.clearQuiescenceMark());
-    expect(await hasQuiescenceMark()).toBe(false);
+    expect(await hasAsleepRow()).toBe(false);
+    await disk.run((storage) => storage.saveAsleepRow());
+    await disk.run((storage) => storage.deleteAsleepRow());
+    expect(await hasAsleepRow()).toBe(false);
   });
 
   test("is unchanged by a truncation beyond its end", async () => {

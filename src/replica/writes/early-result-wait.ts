@@ -9,7 +9,7 @@ import { type Command, isClientCommand } from "../../kv/command.ts";
 import type { DedupWindow } from "../../kv/dedup/dedup-window.ts";
 import type { CommandResult } from "../../kv/result.ts";
 
-export class ReportWait {
+export class EarlyResultWait {
   readonly #dedupWindow: DedupWindow;
   readonly #waiting = new Map<string, (result: CommandResult | null) => void>();
 

@@ -49,7 +49,7 @@ describe("A follower", () => {
 });
 
 describe("A leader", () => {
-  const awaited = { reportedBy: ["3"] };
+  const awaited = { awaitedAt: ["3"] };
   const announcements = (bench: DriverHarness): unknown[] =>
     bench.sent.flatMap((message) => ("commitWithReceiver" in message ? [message.to] : []));
 

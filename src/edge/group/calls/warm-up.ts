@@ -30,13 +30,13 @@ export async function probe(
  * @param called the replicas that this request calls anyway.
  * @param responses receives the response of each call, by replica.
  */
-export function preloadVoters(
+export function warmUpVoters(
   group: ReplicaGroupClient,
   called: readonly string[],
   responses?: Map<string, Promise<ClientBatchResult>>,
 ): void {
   for (const { id } of group.voters) {
-    const isNeeded = mayBeEvicted(group, id) && group.health.takePreload(id);
+    const isNeeded = mayBeEvicted(group, id) && group.health.takeWarmUp(id);
     if (!isNeeded || called.includes(id)) continue;
     const response = probe(group, id, new Deadline(2 * maxColdStartMs));
     responses?.set(id, response);

@@ -24,7 +24,7 @@ interface ReportOptions extends Pick<ClientBatch, "isFirstAttempt" | "findLeader
 }
 
 /** Sends writes to the leader, asks a follower for their results too, and returns those that arrive first. */
-export async function sendWithReport(
+export async function sendWithEarlyResult(
   group: ReplicaGroupClient,
   requests: readonly ClientCommand[],
   { leader, follower, deadline, ...flags }: ReportOptions,
@@ -70,7 +70,7 @@ const needsLeader = (command: ClientCommand): boolean =>
  * Returns the follower that should report writes to `leader`: one so near to the client that its response
  * arrives earlier. Null if there is none.
  */
-export function findReporter(
+export function findEarlyFollower(
   { voters, clientRegion }: ReplicaGroupClient,
   leader: string,
   requests: readonly ClientCommand[],
