@@ -68,7 +68,7 @@ export const creationMutants: readonly PlatformMutant[] = [
     find: "each.region === region",
     replace: "each.region !== region",
     caughtBy: routes,
-    named: "one probe",
+    named: "one empty batch",
   },
   {
     name: "registry-avoids-all-regions",
@@ -77,7 +77,7 @@ export const creationMutants: readonly PlatformMutant[] = [
     find: "group.health.isUnreachable(id)",
     replace: "true",
     caughtBy: routes,
-    named: "one probe",
+    named: "one empty batch",
   },
   {
     name: "registry-avoids-unknown-region",
@@ -86,7 +86,7 @@ export const creationMutants: readonly PlatformMutant[] = [
     find: "region !== anyRegion &&",
     replace: "",
     caughtBy: routes,
-    named: "one probe",
+    named: "one empty batch",
   },
   {
     name: "statuses-wait-for-late-member",

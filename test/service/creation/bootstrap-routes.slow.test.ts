@@ -70,12 +70,14 @@ test("The bootstrap record includes a slow member", () =>
 test.each([
   ["is in another region", {}],
   ["has no region", { REGIONS: "local" }],
-])("The edge finds the registry's leader with one probe if the unreachable member %s", (_, vars) =>
-  inWorld({ vars, weather: { roundTripMs: () => 20, jitter: 0 } }, async (world) => {
-    world.forget();
-    world.links.set("wnam fresh/3", "request");
-    const calls = await callsDuring(world, () => world.succeed("wnam", "PUT", "/v1/ns/fresh"));
-    const paths = calls.filter(({ to }) => to.startsWith("_quorumkv/")).map(({ path }) => path);
-    expect(new Set(paths)).toEqual(new Set([replicaPaths.client]));
-  }),
+])(
+  "The edge finds the registry's leader with one empty batch if the unreachable member %s",
+  (_, vars) =>
+    inWorld({ vars, weather: { roundTripMs: () => 20, jitter: 0 } }, async (world) => {
+      world.forget();
+      world.links.set("wnam fresh/3", "request");
+      const calls = await callsDuring(world, () => world.succeed("wnam", "PUT", "/v1/ns/fresh"));
+      const paths = calls.filter(({ to }) => to.startsWith("_quorumkv/")).map(({ path }) => path);
+      expect(new Set(paths)).toEqual(new Set([replicaPaths.client]));
+    }),
 );

@@ -50,7 +50,7 @@ class Store {
 function stepOf(url: string, { body }: RequestInit): string {
   if (!url.endsWith("/client")) return new URL(url).pathname;
   const { requests, bootstrap } = fromBytes<ClientBatch>(body as Uint8Array);
-  if (!requests?.length) return "probe";
+  if (!requests?.length) return "empty batch";
   return bootstrap === undefined ? "request" : "request with record";
 }
 
@@ -87,7 +87,7 @@ const delayed =
 const farSteps = ["request", "/reserve", "/bootstrap", "request with record"];
 /** A search can run beside a guess. */
 const withoutSearch = (steps: readonly string[]): string[] =>
-  steps.filter((step) => step !== "/poke" && step !== "probe");
+  steps.filter((step) => step !== "/poke" && step !== "empty batch");
 
 describe("[B8] The first write of a far client", () => {
   test("starts the group if it overtakes the bootstrap", () =>
@@ -191,14 +191,14 @@ describe("After replica 1 has responded without a group,", () => {
   test("a near write makes no search, and waits for its bootstrap", () =>
     inStore(async ({ world, steps }) => {
       await increment(world, "enam");
-      expect(steps).toEqual(["probe", "/reserve", "/bootstrap", "request"]);
+      expect(steps).toEqual(["empty batch", "/reserve", "/bootstrap", "request"]);
     }));
 
   test("a write whose condition fails reserves nothing", () =>
     inStore(async ({ world, steps }) => {
       const init = { body: "1", headers: { "If-Match": "*" } };
       expect((await world.ask("enam", "PUT", "/keys/n", init)).status).toBe(412);
-      expect(steps).toEqual(["probe", "request"]);
+      expect(steps).toEqual(["empty batch", "request"]);
     }));
 
   test("the second transaction of an insert begins with the reservation", () =>

@@ -219,7 +219,7 @@ describe("A cancelled request in the queue", () => {
   );
 
   test("is not confused with one that waits for a slow replica", () =>
-    // The only replica of a group gets no copies of late requests.
+    // The only replica of a group gets no hedges for late requests.
     inWorld({ weather: { jitter: 0 }, regions: ["enam"] }, async (world) => {
       for (const replica of world.replicas()) replica.disk.slowMs = 800;
       let writes = 0;

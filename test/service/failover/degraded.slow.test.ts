@@ -192,7 +192,7 @@ describe("[G8] A sleeping group", () => {
       world.replica("1").coldStartMs = 600;
       const fault = world.degrade({ ...hangs, from: "weur", to: "enam", callers: "objects" });
       const { alarmsSet } = await world.count(() => putAndPause(world));
-      // These are six probes, and a relayed copy of the write.
+      // These are six probes, and a relayed hedge of the write.
       expect([fault.hits, alarmsSet, ejections]).toEqual([7, 0, []]);
     }));
 

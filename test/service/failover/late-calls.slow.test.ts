@@ -23,7 +23,7 @@ function warm(options: Partial<WorldOptions>, work: (world: GeographySimulation)
   return world.run(async () => {
     for (const from of ["enam", "weur", "weur"] as const)
       await world.succeed(from, "PUT", "/keys/n", { body: "0" });
-    // A follower can report a write before the response of the leader is observed.
+    // A follower can return an early result before the response of the leader is observed.
     await world.pause(200);
     await work(world);
     expect(world.errors).toEqual([]);
@@ -97,13 +97,13 @@ test("[W1] An error of a later attempt does not end a request whose first attemp
     expect((await writing).status).toBe(200);
   }));
 
-test.each([increment, get])("[W2] A copy passes a cut link through a relay: %o", (send) =>
+test.each([increment, get])("[W2] A hedge passes a cut link through a relay: %o", (send) =>
   warm({}, async (world) => {
     world.degrade({ ...toLeader, kind: "loss", degree: 1 });
     const first = await send(world, 2000);
     const second = await send(world, 2000);
     expect([first.status, second.status]).toEqual([200, 200]);
-    // The first copy is direct, and the third takes the farther relay.
+    // The first hedge is direct, and the third takes the farther relay.
     const relayedMs = tripMs("weur", "wnam") + writeMs("wnam", "enam", "wnam");
     expect(first.ms).toBeLessThan(contactTimeoutMs + 2 * hedgePauseMs + relayedMs);
     expect(second.ms, "the isolate remembers the relay").toBeLessThanOrEqual(relayedMs);
@@ -115,7 +115,7 @@ test.each([
   ["PUT", "/keys/large", "x".repeat(100_000)],
   ["GET", "/export", undefined],
 ])(
-  "[W2] A request without copies passes a cut link with its second attempt: %s",
+  "[W2] A request without hedges passes a cut link with its second attempt: %s",
   (method, path, text) =>
     warm({}, async (world) => {
       await world.pause(20_000);
@@ -125,7 +125,7 @@ test.each([
     }),
 );
 
-test("[F1] A request without copies passes a cut link after it has waited at a former leader", () =>
+test("[F1] A request without hedges passes a cut link after it has waited at a former leader", () =>
   warm({}, async (world) => {
     const transfer = (replica: string) =>
       world.succeed("enam", "POST", "/cluster/leader", { body: JSON.stringify({ replica }) });
@@ -138,7 +138,7 @@ test("[F1] A request without copies passes a cut link after it has waited at a f
     await world.succeed("wnam", "GET", "/export?timeout=3000");
   }));
 
-test("[W2] A write with copies is applied once by replicas of release 0.6", () =>
+test("[W2] A write with hedges is applied once by replicas of release 0.6", () =>
   new Deployment("0.6").run(async (store) => {
     const { world } = store;
     store.edge = "present";
@@ -166,7 +166,7 @@ test("[W1] A write with an open attempt has an unknown outcome if its token expi
     const { token } = await createToken(world, { can: ["write"], ttl: "2s" });
     await world.succeed("weur", "PUT", "/keys/n", { body: "0", ...bearer(token) });
     world.degrade({ ...fromEdge, to: "enam", degree: 4000 });
-    // A range deletion gets no copies, so its first attempt stays the only one.
+    // A range deletion gets no hedges, so its first attempt stays the only one.
     const { text } = await world.ask("weur", "DELETE", "/keys?prefix=n", bearer(token));
     expect(JSON.parse(text)).toMatchObject({ outcome: "unknown" });
   }));
@@ -190,7 +190,7 @@ test.each(["before", "after"])(
     }),
 );
 
-test("[W2] A late write with an old floor gets no further copies, and so has time for a new floor", () =>
+test("[W2] A late write with an old floor gets no further hedges, and so has time for a new floor", () =>
   warm({}, async (world) => {
     await world.succeed("enam", "DELETE", "?confirm=shop");
     await world.succeed("enam", "PUT", "/keys/n", { body: "0" });
@@ -215,7 +215,7 @@ test("[W1] A late result that no replica has recorded does not count beside a re
     expect(JSON.parse((await writing).text)).toMatchObject({ outcome: "unknown" });
   }));
 
-test("[W2] A write that returns values gets no copy, which could return without them", () =>
+test("[W2] A write that returns values gets no hedge, which could return without them", () =>
   warm({}, async (world) => {
     const writes = countWrites(world);
     world.degrade({ ...fromEdge, to: "enam", degree: 1000 });
@@ -227,7 +227,7 @@ test("[W2] A write that returns values gets no copy, which could return without 
     expect([JSON.parse(text).results[0].value, writes()]).toEqual(["0", 1]);
   }));
 
-test("[F1] A request without copies leaves a relay that hangs", () =>
+test("[F1] A request without hedges leaves a relay that hangs", () =>
   warm({}, async (world) => {
     world.cut("weur", "1");
     let relay = "";
@@ -238,7 +238,7 @@ test("[F1] A request without copies leaves a relay that hangs", () =>
     await world.succeed("weur", "DELETE", "/keys?prefix=n&timeout=3000");
   }));
 
-describe("[W3] Copies", () => {
+describe("[W3] Hedges", () => {
   test.each(["wnam", "apac", "oc"] as const)(
     "are not sent by a new isolate in %s that does not know its region, if the group only has to start",
     (from) =>
@@ -441,7 +441,7 @@ test("[G7] Five replicas serve all calls beside a slow region and a lossy one", 
   expect(late.writeMs.p50).toBeLessThan(contactTimeoutMs);
 });
 
-test("[W2] A write to a deleted namespace gets no copy, whose loss would forbid the creation", () =>
+test("[W2] A write to a deleted namespace gets no hedge, whose loss would forbid the creation", () =>
   warm({}, async (world) => {
     await world.succeed("enam", "DELETE", "?confirm=shop");
     await get(world, 5000);

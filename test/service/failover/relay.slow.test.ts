@@ -30,7 +30,7 @@ function cutOff(
   });
 }
 
-/** A late request: a leader check at the nearest follower, a direct copy, and a copy through that follower. */
+/** A late request: a leader check at the nearest follower, a direct hedge, and a hedge through that follower. */
 const relayedHedgeMs =
   contactTimeoutMs + hedgePauseMs + 2 * tripMs("eeur", "weur") + writeMs("weur", "enam", "wnam");
 
@@ -46,7 +46,7 @@ async function relayed(world: GeographySimulation, work: () => Promise<unknown>)
   let calls = 0;
   world.observeCalls(({ path }) => void (path === replicaPaths.relay && calls++));
   await work();
-  // A follower can report a write before the relayed call ends.
+  // A follower can return an early result before the relayed call ends.
   await world.pause(1000);
   return calls;
 }
@@ -194,14 +194,14 @@ describe.each(cases)("With a fault of each %s and SLEEP_AFTER_MS=%s,", (fault, s
   );
 });
 
-test("[W2] A read of the retention gets copies, since only the leader may serve it", () =>
+test("[W2] A read of the retention gets hedges, since only the leader may serve it", () =>
   cutOff("response", "0", async (world) => {
     expect((await world.succeed("eeur", "GET", "/history")).ms).toBeLessThan(relayedHedgeMs);
   }));
 
 test("[F1] A late direct call leaves the relay that another request has found", () =>
   cutOff("response", "0", async (world) => {
-    // An export gets no copies.
+    // An export gets no hedges.
     const late = world.succeed("eeur", "GET", "/export?timeout=4s");
     await world.pause(300);
     await world.succeed("eeur", "GET", "/history");
@@ -220,7 +220,7 @@ test("[F2] A scrape looks for no relay, since it may have to visit many namespac
     expect(await relayed(world, () => world.succeed("eeur", "GET", "/metrics"))).toBe(0);
   }));
 
-test("[F1] A request without copies tries a relay as soon as its attempt is late", () =>
+test("[F1] A request without hedges tries a relay as soon as its attempt is late", () =>
   cutOff("request", "1000", async (world) => {
     await world.succeed("eeur", "GET", "/export?timeout=2s");
   }));

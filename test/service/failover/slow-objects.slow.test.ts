@@ -39,7 +39,7 @@ describe.each(["off", "on"])("With batchers %s, writes resume within 15 s", (BAT
   );
 });
 
-// The puts alone nearly fill the leader's thread, but are too few for a report of load.
+// The puts alone nearly fill the leader's thread, but are too few for it to report load.
 test.each([4, 5, 7])(
   "[W3] Writes resume at objects that need 30 ms for a call even afterwards (seed %d)",
   { tags: "soak" },

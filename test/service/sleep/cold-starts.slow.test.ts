@@ -83,8 +83,8 @@ describe.each(defaultSets)("With replicas in %s", (set) => {
   ])(
     "[E24] a rare %s from an edge that %s wakes nobody, and waits for one start",
     async (kind, edge) => {
-      // Such an edge preloads two replicas before it knows whether its write will call them.
-      const preloads = kind === "write" && edge === "is new" ? 2 : 0;
+      // Such an edge warms up two replicas before it knows whether its write will call them.
+      const warmUps = kind === "write" && edge === "is new" ? 2 : 0;
       await inEvictedGroup(set, async (world) => {
         for (const from of clientsOf(set)) {
           const request = async (startMs: number, loaded: string[] = []): Promise<Outcome> => {
@@ -107,7 +107,7 @@ describe.each(defaultSets)("With replicas in %s", (set) => {
             expect(alarmsSet, what).toBe(0);
             expect(ms, what).toBeLessThan(instant.ms + startMs + 2 * startingMs);
             if (loaded.length === 0)
-              expect(requests, what).toBeLessThanOrEqual(instant.requests + preloads);
+              expect(requests, what).toBeLessThanOrEqual(instant.requests + warmUps);
           }
         }
       });

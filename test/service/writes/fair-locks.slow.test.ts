@@ -67,7 +67,7 @@ async function expectNoQueue(world: World): Promise<void> {
   expect(world.replica("1").counts.starts).toBeGreaterThan(starts);
 }
 
-/** Collects the id of the waiter of each attempt that reaches a replica. The copies of a late attempt count as one. */
+/** Collects the id of the waiter of each attempt that reaches a replica. A late attempt and its hedges count as one. */
 function observeAttempts(world: World): readonly string[] {
   const ids: string[] = [];
   const requestIds = new Set<string>();

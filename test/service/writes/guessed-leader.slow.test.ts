@@ -175,7 +175,7 @@ test("[O5] A write just after a deletion succeeds although its wrong guess is st
     const link = { from: "apac", to: "enam", callers: "edges" } as const;
     const slow = world.degrade({ ...link, kind: "latency", degree: 1000 });
     world.agenda.after(200, () => world.recover(slow));
-    // The value is too large for copies, and the clock puts the time floor before the deletion.
+    // The value is too large for hedges, and the clock puts the time floor before the deletion.
     const init = { body: "x".repeat(70_000), clockLeadMs: -900 };
     const { status, text } = await world.ask("apac", "PUT", "/keys/b", init);
     expect(status, text).toBe(201);

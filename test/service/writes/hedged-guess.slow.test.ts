@@ -9,20 +9,20 @@ afterEach(() => void vi.restoreAllMocks());
 
 const { call } = Object.getOwnPropertyDescriptors(Network.prototype);
 
-test("[O6] The result of an empty replica does not count once the guess has a copy", async () => {
+test("[O6] The result of an empty replica does not count once the guess has a hedge", async () => {
   const world = new GeographySimulation({ regions: replicas });
   await world.run(async () => {
     await world.succeed("apac", "PUT", "/v1/ns/other/keys/a", { body: "1" });
-    const copied = Promise.withResolvers<void>();
+    const hedged = Promise.withResolvers<void>();
     let attempts = 0;
     vi.spyOn(Network.prototype, "call").mockImplementation(async function (this: Network, ...args) {
       const { body } = args[4];
       const batch =
         body instanceof Uint8Array ? fromBytes<{ requests?: { type: string }[] }>(body) : {};
       const attempt = batch.requests?.[0]?.type === "delete" ? ++attempts : 0;
-      if (attempt > 1) copied.resolve();
+      if (attempt > 1) hedged.resolve();
       const response = await call.value!.apply(this, args);
-      if (attempt === 1) await copied.promise.then(() => world.pause(50));
+      if (attempt === 1) await hedged.promise.then(() => world.pause(50));
       return response;
     });
     const deleting = world.ask("apac", "DELETE", "/keys/k");

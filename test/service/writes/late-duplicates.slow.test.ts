@@ -79,7 +79,7 @@ async function deliver(world: World, calls: readonly ObservedCall[]): Promise<st
 
 const clocks = { right: 0, "an hour ahead": hourMs, "an hour behind": -hourMs };
 
-describe("[O1] [O2] [O4] late copies of a write", () => {
+describe("[O1] [O2] [O4] late duplicates of a write", () => {
   for (const [sender, send] of Object.entries(senders))
     for (const [cause, forget] of Object.entries(waysToForget))
       test.for(Object.entries(clocks))(
@@ -89,24 +89,24 @@ describe("[O1] [O2] [O4] late copies of a write", () => {
           withOldNamespace({}, async (world) => {
             const calls = recordCalls(world);
             const { status, text } = await send(world, leadMs);
-            const copies = calls.filter(hasIncrement);
+            const duplicates = calls.filter(hasIncrement);
             world.observeCalls(null);
-            expect(copies.length).toBeGreaterThan(1);
+            expect(duplicates.length).toBeGreaterThan(1);
             const isTooEarly = leadMs > 0 && sender !== "a client with a sequence number";
             expect(status === 200 ? "applied" : JSON.parse(text).outcome).toBe(
               isTooEarly ? "unknown" : "applied",
             );
             if (isTooEarly) {
-              // The first copy after its time floor applies the write.
+              // The first duplicate after its time floor applies the write.
               expect(await readCounter(world)).toBe(0);
               await world.pause(2 * hourMs);
-              expect(await deliver(world, copies)).toEqual(["transaction"]);
+              expect(await deliver(world, duplicates)).toEqual(["transaction"]);
             }
             const deleted = await forget(world);
-            expect(await deliver(world, copies)).toEqual(["expired"]);
+            expect(await deliver(world, duplicates)).toEqual(["expired"]);
             await world.pause(2 * hourMs);
             expect(world.replicas().filter(({ isInMemory }) => isInMemory)).toEqual([]);
-            expect(await deliver(world, copies)).toEqual(["expired"]);
+            expect(await deliver(world, duplicates)).toEqual(["expired"]);
             expect(deleted + (await readCounter(world))).toBe(1);
           }),
       );

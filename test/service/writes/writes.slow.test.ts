@@ -51,7 +51,7 @@ test.each<[string, string, string, RequestInit]>([
   expect(served(response)).toBe("enam/leader/1 after 2");
 });
 
-test("The follower reports a write with an Idempotency-Key, and a retry at the leader gets the same result", async () => {
+test("The follower returns an early result for a write with an Idempotency-Key, and a retry at the leader gets the same result", async () => {
   const [first, retry] = await inWorld({}, async (world) => {
     const init = { body: "me", headers: { "Idempotency-Key": "1" } };
     return [
