@@ -84,7 +84,7 @@ test.each([
   expect([stdout.slice(0, sentence.length), code]).toEqual([sentence, exitCode]);
 });
 
-test("does not repeat the claim of an older store that an unreachable replica has no copy", async () => {
+test("does not repeat the statement of an older store that an unreachable replica has no copy", async () => {
   const warnings = ["2", "3"].map((id) => ({
     code: "missing_copy",
     replicas: [id],

@@ -123,7 +123,7 @@ export class DivergenceInvariants {
     const at = told.get(digest.index) ?? new Map<NodeId, Digest>();
     told.set(digest.index, at.set(from, digest));
     if (raft.role !== "leader") return;
-    // Uses the voters at the time of the reports, because the leader may have changed them since.
+    // Uses the voters at the time of the responses, because the leader may have changed them since.
     const { configuration } = before;
     for (const own of [...this.#ownOf(raft).values()].slice(-looked)) {
       const said = told.get(own.index) ?? new Map<NodeId, Digest>();

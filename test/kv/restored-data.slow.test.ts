@@ -151,7 +151,7 @@ test("A refusal is replayed, unless the restored keys contain an earlier executi
   expect(ledger.pay("p", limited)).toBe("replayed transaction");
 });
 
-test("A delayed copy of a call is not applied again", () => {
+test("A late duplicate of a write is not applied again", () => {
   const ledger = new Ledger();
   const empty = ledger.export();
   const put = ledger.machine.command("put a 1");

@@ -44,7 +44,7 @@ export const lazyExpiryPlatformMutants: readonly PlatformMutant[] = [
   },
   {
     name: "term-check-misses-the-write-in-flight",
-    what: "a quiescent leader reads before it has applied a write that a follower has reported",
+    what: "a quiescent leader reads before it has applied a write whose early result a follower has returned",
     in: "TermCheck.#askVoters",
     find: "resolve(visibleIndex)",
     replace: "resolve(this.#raft.appliedIndex)",

@@ -69,8 +69,8 @@ export const loadMutants: readonly PlatformMutant[] = [
     named: "a jump to twice the rate",
   },
   {
-    name: "slow-leader-gets-copies",
-    what: "the copies of late writes keep slow objects overloaded after a stall",
+    name: "slow-leader-gets-hedges",
+    what: "the hedges of late writes keep slow objects overloaded after a stall",
     in: "GroupLoad.hasHedgeBudget",
     find: "this.isLeaderSlow",
     replace: "false",

@@ -2,11 +2,11 @@ import type { PlatformMutant } from "./platform-mutants.ts";
 
 const caughtBy = "test/raft/checks/opinions.test.ts";
 
-/** Errors in the comparison of states of which some are copies. */
+/** Errors in the comparison of states of which some are copied. */
 export const opinionMutants: readonly PlatformMutant[] = [
   {
     name: "snapshot-is-no-copy",
-    what: "a snapshot does not mark the state as a copy",
+    what: "a snapshot does not mark the state as copied",
     in: "Follower.#handleSnapshotChunk",
     find: "audit.recordSources(request, snapshot.index);",
     replace: "",
@@ -24,16 +24,16 @@ export const opinionMutants: readonly PlatformMutant[] = [
   },
   {
     name: "sources-not-inherited",
-    what: "a copy of a copy does not name the first source",
+    what: "a state copied from a copied state does not name the first source",
     in: "Audit.recordSources",
     find: ", ...copiedFrom",
     replace: "",
     caughtBy,
-    named: "a copy of a copy",
+    named: "copied from a copied state",
   },
   {
     name: "leader-is-no-copy",
-    what: "a leader counts its own copy as an opinion",
+    what: "a leader counts its own copied state as an opinion",
     in: "ConsistencyCheck.compare",
     find: "audit.provenance.copiedFrom",
     replace: "[]",
@@ -42,12 +42,12 @@ export const opinionMutants: readonly PlatformMutant[] = [
   },
   {
     name: "copies-are-opinions",
-    what: "a copy and its source are two opinions",
+    what: "a copied state and its source are two opinions",
     in: "countOpinions",
     find: "isOneOpinion(ballot, other)",
     replace: "other === ballot",
     caughtBy,
-    named: "repairs the source and the copy",
+    named: "repairs the source and the copied state",
   },
   {
     name: "minority-overrules-copies",
@@ -69,7 +69,7 @@ export const opinionMutants: readonly PlatformMutant[] = [
   },
   {
     name: "copy-never-confirmed",
-    what: "a copy remains one after a verdict has confirmed it",
+    what: "a state still counts as copied after a verdict has confirmed it",
     in: "Audit.checkVerdict",
     find: "this.#forgetSources()",
     replace: "void 0",
@@ -78,7 +78,7 @@ export const opinionMutants: readonly PlatformMutant[] = [
   },
   {
     name: "copy-confirmed-by-old-verdict",
-    what: "a verdict from before the copy confirms it",
+    what: "a verdict confirms a state that was copied after it",
     in: "Audit.checkVerdict",
     find: "this.#record.copy?.index ?? Infinity",
     replace: "0",

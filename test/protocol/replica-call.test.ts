@@ -108,7 +108,7 @@ describe("A replica whose URL is that of this Worker", () => {
   const one = { namespace: "shop", id: "1", region: "weur" };
   const ownUrl = "https://one.example";
 
-  test("is called through the binding, with a mark", async () => {
+  test("is called through the binding, with a flag", async () => {
     const response = await callReplica(objects, settings, one, call, ownUrl);
     expect(await response.text()).toBe("from the object");
     const options = { locationHint: "weur", retry: { maxRetries: 0 } };

@@ -106,9 +106,9 @@ describe("A driver", () => {
     const digest = audit.digests.at(-1)!;
     const result = { type: "accepted", matchIndex: digest.index } as const;
     const response = { type: "appendEntriesResponse", to: "1", term, round: 0, result } as const;
-    const copy = { ...response, from: "2", digest, copiedFrom: ["1"] };
+    const copied = { ...response, from: "2", digest, copiedFrom: ["1"] };
     const other = { ...response, from: "3", digest: { ...digest, hash: "2.other" } };
-    for (const each of [copy, other, copy, other]) bench.driver.receiveResponse([each]);
+    for (const each of [copied, other, copied, other]) bench.driver.receiveResponse([each]);
     expect(bench.counters.divergences).toBe(1);
     expect(bench.driver.raft.role).toBe("leader");
   });

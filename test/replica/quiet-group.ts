@@ -79,21 +79,21 @@ export class QuietGroup extends GroupUnderTest {
   }
 
   /**
-   * Writes as an edge does, which also preloads the followers after a pause.
+   * Writes as an edge does, which also warms up the followers after a pause.
    *
    * @param knows "floor" if the edge knows the leader and a recent floor; "leader" if its floor may be old.
    */
   async putFromEdge(put: PutCommand, knows: "floor" | "leader" | "nothing"): Promise<void> {
     const { requestId: _, floor: __, ...draft } = put;
-    const preloads: Promise<unknown>[] = [];
-    const context = { waitUntil: (work: Promise<unknown>) => void preloads.push(work) };
+    const warmUps: Promise<unknown>[] = [];
+    const context = { waitUntil: (work: Promise<unknown>) => void warmUps.push(work) };
     // The edge caches the settings of an environment, and earlier groups had others.
     const edge = new ReplicaGroupClient({ ...env }, this.namespace, { context });
     if (knows === "nothing") edge.known.leader.forget("1");
     else edge.known.leader.observeServer(firstLeader);
     if (knows === "floor") edge.known.setSequence(edge.known.sequence ?? 0);
     await execute(edge, draft, { deadline: new Deadline(timeoutMs) });
-    await Promise.all(preloads);
+    await Promise.all(warmUps);
     await this.#settle();
   }
 

@@ -258,7 +258,7 @@ test("the initial state is as described", () => {
   expect([...pair.model.holdings.leases.keys()]).toEqual(["4", "6", "named.x.6"]);
 });
 
-test("the mark of a released lock outlasts a second release after its lease was revoked", () => {
+test("the marker of a released lock outlasts a second release after its lease was revoked", () => {
   const comparison = new ModelComparison();
   const lease = "a.x.1";
   const release = { type: "releaseLock", key: "a", token: 1, lock: "a", keepsOtherKeys: true };

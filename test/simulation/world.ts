@@ -543,7 +543,7 @@ export class World {
 
 /**
  * A corrupted state has spread before it was found, or removed voters have left no correct
- * majority, or that majority consists of copies (A17). A group cannot repair that,
+ * majority, or that majority consists of copied states (A17). A group cannot repair that,
  * so it is no violation, and nothing more can be checked.
  */
 export class UnrecoverableRun extends Error {}

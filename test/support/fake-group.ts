@@ -169,8 +169,8 @@ export type FakeBehavior =
   | "shows"
   /** It follows, and serves other reads as well, because its group is asleep. */
   | "sleeps"
-  /** It returns the results of writes at the leader: see `reports`. */
-  | "reports";
+  /** It returns early results of writes at the leader: see `earlyResultAt`. */
+  | "knows results";
 
 /** The state that a replica shows in its responses. By default, all show the same one. */
 export interface FakeState {
@@ -250,8 +250,8 @@ export class FakeGroup {
     | null = null;
   /** True if the next response asks for a review of the placement. */
   isPlacementDue = false;
-  /** The result that a follower reports for a write of a batch; null if it does not know it. */
-  reports: (place: number) => CommandResult | null = () => null;
+  /** The early result of a write of a batch; null if the follower does not know it. */
+  earlyResultAt: (place: number) => CommandResult | null = () => null;
   readonly #scripts = new Map<string, FakeBehavior[]>();
   readonly #states = new Map<string, FakeState>();
   #regions: readonly string[] = [];
@@ -429,10 +429,10 @@ export class FakeGroup {
         );
       case "sleeps":
         return answer(canConfirm ? apply() : all(notLeader), "follower");
-      case "reports":
+      case "knows results":
         return answer(
           requests.map(({ type }, place) =>
-            type === "outcome" ? { type, result: this.reports(place) } : notLeader,
+            type === "outcome" ? { type, result: this.earlyResultAt(place) } : notLeader,
           ),
           "follower",
         );

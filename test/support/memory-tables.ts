@@ -125,7 +125,12 @@ function lookingAt(rows: () => ReadonlyMap<string, Row>): TableAtRevision {
   };
 }
 
-export const markOf = ({ key, row, untilRevision, untilMs }: ReplacedRow): ReplacedRowInfo => ({
+export const replacedInfoOf = ({
+  key,
+  row,
+  untilRevision,
+  untilMs,
+}: ReplacedRow): ReplacedRowInfo => ({
   key,
   upload: row.large?.upload ?? null,
   untilRevision,
@@ -150,7 +155,7 @@ export function historyIn(tables: Tables, write: Write, isHeld: () => boolean): 
         .filter((old) => old.untilRevision > untilRevision)
         .toSorted(byAge)
         .slice(0, limit)
-        .map(markOf),
+        .map(replacedInfoOf),
     addTime: (time) =>
       write(({ times }) => {
         if (!times.some((each) => compareTimes(each, time) === 0)) times.push(time);

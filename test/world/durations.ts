@@ -29,7 +29,7 @@ export const { heartbeatMs, contactTimeoutMs, electionMinMs } = parseSettings(de
 /** The longest pause of an edge before its first retry: `initialBackoffMs` in src/edge/deadline.ts. */
 export const firstBackoffMs = 100;
 
-/** The pause between the first copies of a late request: `copyPauses` in src/edge/group/attempts/execution.ts. */
+/** The pause between the first hedges of a late request: `hedgePauses` in src/edge/group/attempts/next-attempt.ts. */
 export const hedgePauseMs = 0.3 * contactTimeoutMs;
 
 /** A round trip over the real distance, with the usual jitter. */

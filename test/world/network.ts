@@ -152,7 +152,7 @@ function limitError(depth: number, fault: LinkFault | undefined): Error | null {
   );
 }
 
-/** The caller gets a copy of an object's exception, with a mark. The platform's flag `overloaded` stays. */
+/** The caller gets a copy of an object's exception, with the flag `remote`. The platform's flag `overloaded` stays. */
 function remoteError(error: unknown): Error {
   const { message, overloaded } = error as Error & { readonly overloaded?: true };
   return Object.assign(new Error(message), { remote: true }, overloaded && { overloaded });

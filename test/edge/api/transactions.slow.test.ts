@@ -137,7 +137,7 @@ describe("an operation", () => {
 
   test.each([
     ["", "text"],
-    ["\u{feff}a", "text with a mark of bytes' order"],
+    ["\u{feff}a", "text with a byte order mark"],
     ["é😀\0\r\n", "text of all kinds"],
   ])("stores %j unchanged: %s", async (value) => {
     const store = new StoreUnderTest();

@@ -97,7 +97,7 @@ test("An edge that knows no leader reads on if a replica leaves its group during
 });
 
 describe("A call to a replica", () => {
-  /** After a write, the edge knows its leader and preloads no followers. */
+  /** After a write, the edge knows its leader and warms up no followers. */
   async function writeAtLeader(edge: EdgeUnderTest): Promise<void> {
     await edge.cacheLeader("1");
     edge.group.choose = () => "leads";
@@ -139,7 +139,7 @@ describe("A call to a replica", () => {
 });
 
 describe("The search for a leader", () => {
-  test("backs off from a replica that claims to lead, but refuses requests", async () => {
+  test("backs off from a replica that states that it leads, but refuses requests", async () => {
     const edge = new EdgeUnderTest();
     await edge.cacheLeader("1");
     edge.group.script("1", "refuses");

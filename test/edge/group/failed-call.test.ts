@@ -9,7 +9,7 @@ afterEach(() => vi.restoreAllMocks());
 
 const status = (code, text, isRelayBusy = false) =>
   new RefusedCall(`replica 1 returned ${code}: ${text}`, code, isRelayBusy);
-const thrown = (message, marks = {}) => Object.assign(new Error(message), marks);
+const thrown = (message, flags = {}) => Object.assign(new Error(message), flags);
 const limit = "Too many subrequests.";
 
 /** A question mark stands for the outcome `unknown`. */

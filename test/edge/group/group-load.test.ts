@@ -8,7 +8,7 @@ afterEach(() => void vi.useRealTimers());
 
 const signs = {
   "no load": () => {},
-  "a report of much work": (load) => load.noteResponse({ isLoaded: true }),
+  "reported work": (load) => load.noteResponse({ isLoaded: true }),
   "the demand of other isolates": (load) => load.noteResponse({ demand: 500 }),
   "its own demand": (load) => {
     for (let i = 0; i < 500; i++) load.noteOwnCall();
@@ -31,7 +31,7 @@ const signs = {
 test.each([
   // role, sign, mayHedge, mayMakeExtraCalls, asksFewestVoters, leavesChecksToOthers, needsBatchers
   ["edge", "no load", true, true, false, false, false],
-  ["edge", "a report of much work", false, true, false, false, false],
+  ["edge", "reported work", false, true, false, false, false],
   ["edge", "the demand of other isolates", false, false, true, true, true],
   ["edge", "its own demand", false, true, false, false, false],
   ["edge", "a demand 10 s ago", true, true, false, false, true],
@@ -52,11 +52,11 @@ test.each([
   // role, sign, the replicas that shed calls, whether that is an overload at the first one; replica 1 leads
   ["edge", "no load", ["1"], false],
   ["edge", "no load", ["1", "2"], true],
-  ["edge", "a report of much work", ["2"], true],
+  ["edge", "reported work", ["2"], true],
   ["edge", "a stalled call", ["1"], true],
   ["edge", "a demand 10 s ago", ["1"], false],
-  ["batcher", "a report of much work", ["1"], true],
-  ["batcher", "a report of much work", ["2"], false],
+  ["batcher", "reported work", ["1"], true],
+  ["batcher", "reported work", ["2"], false],
 ] as const)(
   "[N8] For the role %s after %s, shed calls at %j are an overload: %s",
   (role, sign, ids, is) => {
@@ -72,9 +72,9 @@ test.each([
 
 test.each([
   ["no load", 14, 4],
-  ["a report of much work", 0, 0],
+  ["reported work", 0, 0],
   ["the demand of other isolates", 0, 0],
-] as const)("[W3] After %s an edge has %d copies at once, and %d a second later", (sign, ...is) => {
+] as const)("[W3] After %s an edge has %d hedges at once, and %d a second later", (sign, ...is) => {
   const load = new GroupLoad("edge", new ReplicaHealth());
   signs[sign](load);
   const take = () => {

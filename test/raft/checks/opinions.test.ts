@@ -122,7 +122,7 @@ describe.each<Filling>(["snapshot", "log"])("with a new member from the leader's
     group.expectSleep();
   });
 
-  test("[A14] the copy is no opinion under every leader, and after restarts", () => {
+  test("[A14] the copied state is no opinion under every leader, and after restarts", () => {
     const group = outvoted();
     for (const id of ["4", "3", "1"]) {
       group.restart();
@@ -132,7 +132,7 @@ describe.each<Filling>(["snapshot", "log"])("with a new member from the leader's
     }
   });
 
-  test("[A14] a copy of a copy is no opinion, although the member between has left", () => {
+  test("[A14] a state copied from a copied state is no opinion, although the member between has left", () => {
     const group = outvoted();
     group.lead("4");
     group.add(filling);
@@ -153,7 +153,7 @@ describe.each<Filling>(["snapshot", "log"])("with a new member from the leader's
   });
 
   test.each(["1", "2", "4"])(
-    "[A15] a group of four under %s repairs the source and the copy",
+    "[A15] a group of four under %s repairs the source and the copied state",
     (id) => {
       const group = new Group();
       group.corrupt("1");
@@ -166,7 +166,7 @@ describe.each<Filling>(["snapshot", "log"])("with a new member from the leader's
     },
   );
 
-  test.each(["1", "4"])("[A15] %s is repaired if the source and the copy differ", (id) => {
+  test.each(["1", "4"])("[A15] %s is repaired if the source and the copied state differ", (id) => {
     const group = new Group();
     group.add(filling, "2");
     group.corrupt(id);
@@ -196,7 +196,7 @@ describe.each<Filling>(["snapshot", "log"])("with a new member from the leader's
     expectRepairs(group, ["4", "5", "6"]);
   });
 
-  test("[A12] [A16] a group that is rebuilt from the copy repairs each voter", () => {
+  test("[A12] [A16] a group that is rebuilt from the copied state repairs each voter", () => {
     const group = new Group();
     group.add(filling, "2");
     for (const id of ["1", "2", "3"]) group.replica(id).crash();
@@ -220,7 +220,7 @@ describe.each<Filling>(["snapshot", "log"])("with a new member from the leader's
     expect(group.states).toBe("1:bad 3:good 4:bad");
   });
 
-  test("[A17] two against two do not stop a group whose copy runs release 0.7", () => {
+  test("[A17] two against two do not stop a group whose new member runs release 0.7", () => {
     const group = new Group();
     group.old = ["4"];
     group.corrupt("1");
@@ -230,7 +230,7 @@ describe.each<Filling>(["snapshot", "log"])("with a new member from the leader's
     group.expectSleep();
   });
 
-  test("[A16] a leader of release 0.7 confirms the copy", () => {
+  test("[A16] a leader of release 0.7 confirms the copied state", () => {
     const group = new Group();
     group.old = ["1"];
     group.add(filling, "2");
@@ -248,7 +248,7 @@ function expectRepairs(group: Group, voters: readonly string[]): void {
   group.expectSleep();
 }
 
-test("[A14] a repaired member is a copy of its leader", () => {
+test("[A14] a repaired member has a state copied from its leader", () => {
   const group = new Group();
   group.corrupt("2");
   group.compare();
@@ -285,15 +285,15 @@ test.each([
   ["3", true],
   ["2", false],
 ])(
-  "[A17] the invariants excuse a tie with the correct voters 3 and a copy of %s: %s",
+  "[A17] the invariants excuse a tie with the correct voters 3 and one that has copied the state of %s: %s",
   (from, isExcused) => {
     const group = new Group();
     group.corrupt("1");
     group.add("log", "2");
     group.compare();
-    const [original, copy] = [group.replica("3").raft, group.replica("4").raft];
-    copy.audit.recordSources({ from, to: "4", term: copy.term }, copy.appliedIndex);
-    expect(needsOperator(group.leader.raft, [original, copy])).toBe(isExcused);
+    const [original, copier] = [group.replica("3").raft, group.replica("4").raft];
+    copier.audit.recordSources({ from, to: "4", term: copier.term }, copier.appliedIndex);
+    expect(needsOperator(group.leader.raft, [original, copier])).toBe(isExcused);
   },
 );
 

@@ -4,7 +4,7 @@ import { asIndex, type Verdict } from "../../../src/raft/types.ts";
 import { foundedBy } from "../../support/members.ts";
 import { digest } from "../../support/notation.ts";
 
-/** The verdict after reports like `n1 8=1:abc`, with these `voters`. */
+/** The verdict after digests like `n1 8=1:abc`, with these `voters`. */
 function verdictOf(voters: string, ...said: string[]): string | null {
   const digests = new DigestTally();
   for (const line of said) {
@@ -67,7 +67,7 @@ describe("[A2] no state is correct", () => {
       "8=1:none",
     ],
     [
-      "but not while a missing report could not change that",
+      "but not while a missing digest could not change that",
       five,
       ["n1 8=1:a", "n2 8=1:b", "n3 8=1:c", "n4 8=1:d"],
       null,
@@ -158,7 +158,7 @@ describe("[A2] a joint configuration needs a majority of both sets", () => {
   });
 });
 
-test("[A2] a delayed report from before a change of state does not count", () => {
+test("[A2] a delayed response from before a change of state does not count", () => {
   const digests = new DigestTally();
   const diverged = asIndex(8);
   expect(digests.recordDigestResponse("n1", { digest: digest("8=1:b") })).toBe("news");

@@ -11,7 +11,7 @@ import {
 import type { Start } from "../../support/replica-start.ts";
 
 const quiesceAfterMs = 50;
-const mark = (to: string, round = 1): string =>
+const flag = (to: string, round = 1): string =>
   `send n1->${to} appendEntriesRequest t1 prev 1/1 commit 1 round ${round} sleep`;
 const heartbeat = (to: string, round: number): string =>
   `send n1->${to} appendEntriesRequest t1 prev 1/1 commit 1 round ${round}`;
@@ -52,7 +52,7 @@ describe("a leader without client activity", () => {
       "send n1->n2 appendEntriesRequest t1 prev 1/1 commit 1",
       "send n1->n3 appendEntriesRequest t1 prev 1/1 commit 1",
     ]);
-    expect(n1.wait(10)).toEqual([mark("n2"), mark("n3")]);
+    expect(n1.wait(10)).toEqual([flag("n2"), flag("n3")]);
   });
 
   test("[Q1] sends none if quiesceAfterMs is 0 or there are no followers", () => {
@@ -120,13 +120,13 @@ describe("a leader without client activity", () => {
   test("[Q2] waits for a silent follower for peerTimeoutMs, and then sends it no flag", () => {
     const n1 = settledLeader({ quiesceAfterMs });
     pass(n1, quiesceAfterMs - 10);
-    expect(n1.wait(10)).toEqual([mark("n2"), mark("n3")]);
+    expect(n1.wait(10)).toEqual([flag("n2"), flag("n3")]);
     sleeps(n1, "n2");
     n1.unreachable("n3");
     expect(n1.raft.isQuiescent).toBe(false);
     // Then no follower gets the flag until the silent one counts as down.
     expect(pass(n1, 980, ["n2"]).join()).not.toContain("sleep");
-    expect(n1.wait(10)).toEqual([mark("n2", 3)]);
+    expect(n1.wait(10)).toEqual([flag("n2", 3)]);
     // Earlier calls to it may still fail.
     expect(n1.unreachable("n3")).toEqual([]);
     expect(sleeps(n1, "n2", 3)).toEqual(["persist #3 quiescent at 1/1"]);
@@ -239,7 +239,7 @@ describe("a leader without client activity", () => {
     expect(fail(n1)).toEqual([heartbeat("n2", 2), heartbeat("n3", 2)]);
     expect(n1.raft.isQuiescent).toBe(false);
     expect(sentTo("n2", pass(n1, quiesceAfterMs - 10)).join()).not.toContain("sleep");
-    expect(n1.wait(10)).toEqual([mark("n2", 3), mark("n3", 3)]);
+    expect(n1.wait(10)).toEqual([flag("n2", 3), flag("n3", 3)]);
   });
 });
 
@@ -325,7 +325,7 @@ describe("a quiescent leader", () => {
     n1.wait(1_000_000);
     n1.checkLeader();
     expect(pass(n1, quiesceAfterMs - 10).join()).not.toContain("sleep");
-    expect(n1.wait(10)).toEqual([mark("n2", 3), mark("n3", 3)]);
+    expect(n1.wait(10)).toEqual([flag("n2", 3), flag("n3", 3)]);
   });
 
   test("[Q5] [S1] keeps the log for quiescent followers, as if they had just responded", () => {
@@ -352,8 +352,8 @@ describe("a leader outside of the preferred region", () => {
     expect(lines.filter((line) => line === told)).toHaveLength(1);
     // The transfer failed within electionMinMs and is not tried again, so the group becomes
     // quiescent.
-    expect(lines.indexOf(told)).toBeLessThan(lines.indexOf(mark("n2")));
-    expect(lines).toContain(mark("n2"));
+    expect(lines.indexOf(told)).toBeLessThan(lines.indexOf(flag("n2")));
+    expect(lines).toContain(flag("n2"));
   });
 
   test("[Q9] does not wait for a preferred replica that is down", () => {
@@ -373,7 +373,7 @@ describe("a leader outside of the preferred region", () => {
   test("[Q9] checks no preference during quiescence, nor directly after waking", () => {
     const n1 = settledLeader({ quiesceAfterMs, leaderPreferences });
     const sent = Array.from({ length: 111 }, () => pass(n1, 10)).findLast((all) => all.length > 0);
-    expect(sent).toEqual([mark("n2"), mark("n3")]);
+    expect(sent).toEqual([flag("n2"), flag("n3")]);
     for (const from of ["n2", "n3"]) sleeps(n1, from);
     expect(n1.raft.isQuiescent).toBe(true);
     expect(n1.wait(1_000_000)).toEqual([]);
@@ -384,19 +384,19 @@ describe("a leader outside of the preferred region", () => {
 
 describe("a follower that receives the quiesce flag", () => {
   const start: Start = { log: [1], applied: 1 };
-  const marked = (round = 1, prev = "1/1", commit = 1): string =>
+  const flagged = (round = 1, prev = "1/1", commit = 1): string =>
     `n2->n1 appendEntriesRequest t1 prev ${prev} commit ${commit} round ${round} sleep`;
 
   function sleeper(): LoneReplica {
     const n1 = follower(start);
-    n1.receive(marked());
+    n1.receive(flagged());
     expect(n1.raft).toMatchObject({ isQuiescent: true, nextDeadlineMs: null });
     return n1;
   }
 
   test("[Q3] becomes quiescent, responds so, and has no timer", () => {
     const n1 = follower(start);
-    expect(n1.receive(marked())).toEqual([
+    expect(n1.receive(flagged())).toEqual([
       expect.stringContaining("term 1 vote n2"),
       "then send n1->n2 appendEntriesResponse t1 match 1 round 1 asleep",
     ]);
@@ -407,13 +407,13 @@ describe("a follower that receives the quiesce flag", () => {
 
   test("[Q13] keeps its vote for another candidate", () => {
     const n1 = follower({ ...start, vote: "n3" });
-    n1.receive(marked());
+    n1.receive(flagged());
     expect(n1.raft).toMatchObject({ isQuiescent: true, vote: "n3" });
   });
 
   test("[Q3] remains active while entries are not known to be committed", () => {
     const n1 = follower({ log: [1, 1], applied: 1 });
-    expect(n1.receive(marked())).toEqual([
+    expect(n1.receive(flagged())).toEqual([
       "then send n1->n2 appendEntriesResponse t1 match 1 round 1",
     ]);
     expect(n1.raft.isQuiescent).toBe(false);
@@ -422,17 +422,17 @@ describe("a follower that receives the quiesce flag", () => {
   test("[Q3] remains active while entries are not applied, and becomes quiescent on a later request", () => {
     const n1 = follower({ log: [1, 1], applied: 1 });
     n1.fastMachine = false;
-    n1.receive(marked(1, "1/2", 2));
+    n1.receive(flagged(1, "1/2", 2));
     expect(n1.raft).toMatchObject({ isQuiescent: false, log: { commitIndex: 2 } });
     n1.finishApplying();
-    expect(n1.receive(marked(1, "1/2", 2))).toContain(
+    expect(n1.receive(flagged(1, "1/2", 2))).toContain(
       "then send n1->n2 appendEntriesResponse t1 match 2 round 1 asleep",
     );
   });
 
   test("[Q3] remains active if it lacks entries", () => {
     const n1 = follower(start);
-    n1.receive(marked(1, "1/2", 2));
+    n1.receive(flagged(1, "1/2", 2));
     expect(n1.raft.isQuiescent).toBe(false);
   });
 
@@ -482,7 +482,7 @@ describe("a follower that receives the quiesce flag", () => {
   test("[Q7] ignores a delayed quiesce flag", () => {
     const n1 = sleeper();
     n1.receive("n2->n1 appendEntriesRequest t1 prev 1/1 commit 1 round 2");
-    expect(n1.receive(marked(1))).toEqual([
+    expect(n1.receive(flagged(1))).toEqual([
       "then send n1->n2 appendEntriesResponse t1 match 1 round 1",
     ]);
     expect(n1.raft.isQuiescent).toBe(false);

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { judge } from "./verdict.ts";
 
-const late = ["availability: a put fails", "slow: a get is late", "copies: a put has two"];
+const late = ["availability: a put fails", "slow: a get is late", "hedges: a put has two"];
 
 test("A run passes with as many unavailable walks as it allows", () => {
   expect(judge([[], late, late], 2)).toEqual({ unsafe: 0, unavailable: 2, passes: true });

@@ -1,7 +1,7 @@
 /** Decides whether a run of walks passes. */
 
-/** A request has failed, was late or has had a needless copy, and the store has recovered. Any other finding counts as one of safety. */
-const availabilityKinds = /^(availability|slow|cancelled|copies): /;
+/** A request has failed, was late or has had a needless hedge, and the store has recovered. Any other finding counts as one of safety. */
+const availabilityKinds = /^(availability|slow|cancelled|hedges): /;
 
 export const isAvailabilityFinding = (finding: string): boolean => availabilityKinds.test(finding);
 

@@ -6,7 +6,7 @@
  */
 import { fillWindow } from "../fill-window.ts";
 import { leadershipOf } from "../scenario-run.ts";
-import { checkCopies } from "./checks/hedges.ts";
+import { checkHedges } from "./checks/hedges.ts";
 import { DiskScans } from "./checks/disk-scans.ts";
 import {
   checkAlarms,
@@ -233,7 +233,7 @@ export class Walk {
     await reads.list(scene.rootPlace(), linearizable, "");
     if (plan.isSparse) await sendFirstAttempts(scene, this.#clients);
     await checkWaiters(scene, this.#clients);
-    await checkCopies(scene, this.#clients);
+    await checkHedges(scene, this.#clients);
     await watches.catchUp();
   }
 

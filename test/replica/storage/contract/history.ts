@@ -8,7 +8,7 @@ import type {
 import { type KeyRange, allKeys } from "../../../../src/kv/key-range.ts";
 import type { SortOrder, Row } from "../../../../src/kv/table.ts";
 import type { Storage } from "../../../../src/replica/ports.ts";
-import { markOf } from "../../../support/memory-tables.ts";
+import { replacedInfoOf } from "../../../support/memory-tables.ts";
 import { bare } from "../../../support/row-defaults.ts";
 import { restore } from "./restores.ts";
 import { id, install, readAll, state } from "./snapshot-transfer.ts";
@@ -37,10 +37,10 @@ export function describeHistory(newDisk: () => ContractDisk): void {
       for (const each of [all[3], all[1], all[2], all[0]]) history.add(each!);
     });
     await disk.run(({ state: { history } }) => {
-      expect(history.listAfter(0, 9)).toEqual(inOrder.map(markOf));
-      expect(history.listAfter(2, 2)).toEqual(inOrder.slice(0, 2).map(markOf));
-      expect(history.listAfter(3, 9)).toEqual(inOrder.slice(1).map(markOf));
-      expect(history.listAfter(4, 9)).toEqual(inOrder.slice(3).map(markOf));
+      expect(history.listAfter(0, 9)).toEqual(inOrder.map(replacedInfoOf));
+      expect(history.listAfter(2, 2)).toEqual(inOrder.slice(0, 2).map(replacedInfoOf));
+      expect(history.listAfter(3, 9)).toEqual(inOrder.slice(1).map(replacedInfoOf));
+      expect(history.listAfter(4, 9)).toEqual(inOrder.slice(3).map(replacedInfoOf));
       expect(history.listAfter(10, 9)).toEqual([]);
     });
   });
@@ -57,7 +57,7 @@ export function describeHistory(newDisk: () => ContractDisk): void {
     });
     await disk.run(({ state: { history } }) => all.forEach((each) => history.add(each)));
     await disk.run(({ state: { history } }) => {
-      expect(history.listAfter(0, 9)).toEqual(all.map(markOf));
+      expect(history.listAfter(0, 9)).toEqual(all.map(replacedInfoOf));
       for (const { row: each, untilRevision, untilMs } of all) {
         const found = history.atRevision(untilRevision - 1).get("k");
         expect(found).toEqual({ ...each, replacedMs: untilMs });
@@ -182,7 +182,7 @@ export function describeHistory(newDisk: () => ContractDisk): void {
     });
     await to.run(({ state: { table, history } }) => {
       expect([table.get("a"), table.get("b")]).toEqual([row(4), row(3)]);
-      expect(history.listAfter(0, 9)).toEqual([old("b", 1, 3), old("a", 2, 4)].map(markOf));
+      expect(history.listAfter(0, 9)).toEqual([old("b", 1, 3), old("a", 2, 4)].map(replacedInfoOf));
       expect([1, 2, 3, 4].map((revision) => seen(history.atRevision(revision)))).toEqual([
         ["b"],
         ["a", "b"],
@@ -206,7 +206,7 @@ export function describeHistory(newDisk: () => ContractDisk): void {
     for (const { byteLength } of chunks) expect(byteLength).toBeLessThan(1024 * 1024 + 4096);
     await to.run((storage) => install(storage, chunks, id(1, 5)));
     await to.run(({ state: { history } }) =>
-      expect(history.listAfter(0, 99)).toEqual(all.map(markOf)),
+      expect(history.listAfter(0, 99)).toEqual(all.map(replacedInfoOf)),
     );
   });
 }

@@ -1,4 +1,4 @@
-/** Checks that a request without any fault sends no copy, which would multiply its price. */
+/** Checks that a request without any fault sends no hedge, which would multiply its price. */
 import type { BatcherResponse } from "../../../../src/edge/group/calls/batcher-messages.ts";
 import type { ClientBatchResult } from "../../../../src/protocol/client.ts";
 import type { ObservedCall } from "../../network.ts";
@@ -7,14 +7,14 @@ import { edges } from "../plan.ts";
 import type { Scene } from "../scene.ts";
 import { second } from "../time.ts";
 
-/** True if an edge gets the result of a put. A copy gets it too, but a refused attempt does not. */
+/** True if an edge gets the result of a put. A hedge gets it too, but a refused attempt does not. */
 function hasResultOfPut({ from, response }: ObservedCall): boolean {
   const { results, attempt } = response as Partial<ClientBatchResult & BatcherResponse>;
   return !from.includes("/") && (results?.[0] ?? attempt?.result)?.type === "put";
 }
 
 /** Sends puts from new and known isolates, with and without a location, to a group that is awake, asleep or evicted. */
-export async function checkCopies(scene: Scene, { writes }: Clients): Promise<void> {
+export async function checkHedges(scene: Scene, { writes }: Clients): Promise<void> {
   const { dice, history, plan, world } = scene;
   // A lost packet is a fault.
   if (plan.lost > 0) return;
@@ -29,8 +29,8 @@ export async function checkCopies(scene: Scene, { writes }: Clients): Promise<vo
     const { name } = await writes.probe({ region, isolate: 0, token: null, hasLocation });
     await world.pause(900);
     scene.observeCalls(null);
-    history.count("checks of copies");
+    history.count("checks of hedges");
     if (results !== 1)
-      history.find("copies", `${name} from ${region} has had ${results} attempts with a result`);
+      history.find("hedges", `${name} from ${region} has had ${results} attempts with a result`);
   }
 }
