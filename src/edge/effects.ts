@@ -107,7 +107,7 @@ export class RequestEffects {
   }
 }
 
-/** Removes the claim that the namespace does not exist from the problem of a creation that has failed halfway. */
+/** Removes the statement that the namespace does not exist from the problem of a creation that has failed halfway. */
 function withoutStatementOfAbsence(problem: Problem): Problem {
   const detail = problem.message.replace(
     "does not exist, and could not be created",
@@ -116,7 +116,7 @@ function withoutStatementOfAbsence(problem: Problem): Problem {
   return new Problem(problem.code, detail, problem);
 }
 
-/** Returns the detail of a failed step without its claim that nothing was changed, for a request with earlier steps. */
+/** Returns the detail of a failed step without its statement that nothing was changed, for a request with earlier steps. */
 export const causeOf = ({ message }: Problem): string =>
   message.replace(/; nothing was changed(, so)?/, (_, so) => (so === undefined ? "" : ";"));
 

@@ -5,7 +5,7 @@ import { fixedLimits, idempotencyTtlMs } from "../../kv/dedup/idempotency.ts";
 import type { ReplicaLoad } from "../../protocol/load.ts";
 import type { ReplicaStatus } from "../../protocol/management.ts";
 
-type Reports = readonly Pick<ReplicaStatus, "id" | "load">[];
+type Statuses = readonly Pick<ReplicaStatus, "id" | "load">[];
 type Rate = Exclude<keyof ReplicaLoad, "batchers" | "idempotencyWindowSeconds">;
 
 /**
@@ -58,9 +58,9 @@ const writeWindows: readonly WriteWindow[] = [
 ];
 
 /** Counts the batchers that call any replica, by region. Returns null if no replica reports its load. */
-export function countBatchers(reports: Reports): Readonly<Record<string, number>> | null {
-  if (reports.every(({ load }) => load === undefined)) return null;
-  const ids = new Set(reports.flatMap(({ load }) => load?.batchers ?? []));
+export function countBatchers(statuses: Statuses): Readonly<Record<string, number>> | null {
+  if (statuses.every(({ load }) => load === undefined)) return null;
+  const ids = new Set(statuses.flatMap(({ load }) => load?.batchers ?? []));
   const byRegion = Map.groupBy([...ids].toSorted(), (id) => id.replace(/^batcher-|-\d+$/g, ""));
   return Object.fromEntries(Array.from(byRegion, ([region, { length }]) => [region, length]));
 }
@@ -73,24 +73,24 @@ interface MeasuredWindow extends WriteWindow {
 }
 
 /** Returns how long each window lasts at the present rate of writes. Leaves out a window that gets no writes. */
-export const measureWindows = (reports: Reports): readonly MeasuredWindow[] =>
+export const measureWindows = (statuses: Statuses): readonly MeasuredWindow[] =>
   writeWindows.flatMap((window) => {
-    const { replica, perSecond } = findHighest(reports, window.rate);
+    const { replica, perSecond } = findHighest(statuses, window.rate);
     if (perSecond === 0) return [];
-    const { load } = reports.find(({ id }) => id === replica)!;
+    const { load } = statuses.find(({ id }) => id === replica)!;
     const reported = window.name === "idempotency" ? load?.idempotencyWindowSeconds : undefined;
     const seconds = reported ?? Math.floor(window.size / perSecond);
     return [{ ...window, replica, perSecond, seconds }];
   });
 
-export const warnAboutLoad = (reports: Reports): readonly ClusterWarning[] => [
-  ...warnAboutDirectCalls(reports),
-  ...warnAboutCapacity(reports),
-  ...warnAboutWindows(reports),
+export const warnAboutLoad = (statuses: Statuses): readonly ClusterWarning[] => [
+  ...warnAboutDirectCalls(statuses),
+  ...warnAboutCapacity(statuses),
+  ...warnAboutWindows(statuses),
 ];
 
-const warnAboutDirectCalls = (reports: Reports): readonly ClusterWarning[] =>
-  reports.flatMap(({ id, load }) => {
+const warnAboutDirectCalls = (statuses: Statuses): readonly ClusterWarning[] =>
+  statuses.flatMap(({ id, load }) => {
     const calls = load?.directCallsPerSecond ?? 0;
     if (calls < highRates.directCalls) return [];
     const detail =
@@ -99,9 +99,9 @@ const warnAboutDirectCalls = (reports: Reports): readonly ClusterWarning[] =>
     return [{ code: "many_direct_calls", replicas: [id], detail }];
   });
 
-function warnAboutCapacity(reports: Reports): readonly ClusterWarning[] {
-  const requests = findHighest(reports, "requestsPerSecond");
-  const writes = findHighest(reports, "writesPerSecond");
+function warnAboutCapacity(statuses: Statuses): readonly ClusterWarning[] {
+  const requests = findHighest(statuses, "requestsPerSecond");
+  const writes = findHighest(statuses, "writesPerSecond");
   const warn = (replica: string, text: string): readonly ClusterWarning[] => [
     { code: "near_capacity", replicas: [replica], detail: `replica ${replica} gets ${text}` },
   ];
@@ -118,8 +118,8 @@ function warnAboutCapacity(reports: Reports): readonly ClusterWarning[] {
   );
 }
 
-const warnAboutWindows = (reports: Reports): readonly ClusterWarning[] =>
-  measureWindows(reports)
+const warnAboutWindows = (statuses: Statuses): readonly ClusterWarning[] =>
+  measureWindows(statuses)
     .filter(({ seconds, neededSeconds }) => seconds < neededSeconds)
     .map(({ name, rate, replica, perSecond, seconds, explain }) => {
       const writes = rate === "writesPerSecond" ? "writes" : "writes with an idempotency key";
@@ -131,9 +131,12 @@ const warnAboutWindows = (reports: Reports): readonly ClusterWarning[] =>
     });
 
 /** Rates are not added up, because a write that a follower redirects counts at the leader too. */
-function findHighest(reports: Reports, rate: Rate): Pick<MeasuredWindow, "replica" | "perSecond"> {
+function findHighest(
+  statuses: Statuses,
+  rate: Rate,
+): Pick<MeasuredWindow, "replica" | "perSecond"> {
   let highest = { replica: "", perSecond: 0 };
-  for (const { id, load } of reports) {
+  for (const { id, load } of statuses) {
     const perSecond = load?.[rate] ?? 0;
     if (perSecond > highest.perSecond) highest = { replica: id, perSecond };
   }

@@ -1,6 +1,6 @@
 /**
  * Compares the state hashes that replicas report (docs/internals/raft-rules.md, I2). The comparison blames no replica,
- * because a majority can consist of one wrong replica and its copies.
+ * because a majority can consist of one wrong replica and those that have copied its state.
  */
 import type { CheckedReplica, CheckProgress } from "../../protocol/check.ts";
 import type { ClusterWarning } from "../../protocol/cluster-status.ts";

@@ -229,7 +229,7 @@ export function meanMs(
   const needed = Math.floor(placement.length / 2);
   const heardMs = followers.map((region) => roundTrips(leader!, region));
   const majorityMs = nth(heardMs, needed);
-  // A follower that reports a write completes the majority itself.
+  // A follower that returns an early result completes the majority itself.
   const othersMs = followers.map((_, i) => nth(heardMs.toSpliced(i, 1), needed - 1));
   let sumMs = 0;
   let count = 0;

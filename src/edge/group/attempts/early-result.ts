@@ -1,11 +1,11 @@
 /**
  * Gets the results of writes from a follower near the client, which can know them before the leader's
- * response arrives. The follower _reports_ a write once it has applied it. The rules C7 to C9 in
- * docs/internals/raft-rules.md prove that it reports only committed writes.
+ * response arrives. The follower returns an _early result_ once it has applied the write. The rules C7 to C9 in
+ * docs/internals/raft-rules.md prove that only committed writes have early results.
  *
- * A report can only make a call succeed sooner. It counts if it has the results of all writes and is not from
- * an older epoch. If the call to the leader fails first, the whole call fails, so that the search for the
- * next leader begins at once.
+ * Early results can only make a call succeed sooner. The follower's response counts if it has the results of all
+ * writes and is not from an older epoch. If the call to the leader fails first, the whole call fails, so that the
+ * search for the next leader begins at once.
  */
 import { affectsAdmission, type ClientCommand } from "../../../kv/command.ts";
 import type { CommandResult } from "../../../kv/result.ts";
@@ -16,9 +16,9 @@ import { findFastestFollower } from "../known/fastest-follower.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { sendClientBatch } from "../calls/client-batch.ts";
 
-interface ReportOptions extends Pick<ClientBatch, "isFirstAttempt" | "findLeader"> {
+interface EarlyResultOptions extends Pick<ClientBatch, "isFirstAttempt" | "findLeader"> {
   readonly leader: string;
-  /** The follower that reports the results too. */
+  /** The follower that is asked for early results. */
   readonly follower: string;
   readonly deadline: Deadline;
 }
@@ -27,7 +27,7 @@ interface ReportOptions extends Pick<ClientBatch, "isFirstAttempt" | "findLeader
 export async function sendWithEarlyResult(
   group: ReplicaGroupClient,
   requests: readonly ClientCommand[],
-  { leader, follower, deadline, ...flags }: ReportOptions,
+  { leader, follower, deadline, ...flags }: EarlyResultOptions,
 ): Promise<ClientBatchResult> {
   const decided = new AbortController();
   const fromLeader = sendClientBatch(group, leader, requests, deadline, {
@@ -44,14 +44,14 @@ export async function sendWithEarlyResult(
     deadline.until(decided.signal),
   ).then((batch) => ({ ...batch, results: batch.results.map(resultIn) }));
   const { promise, resolve, reject } = Promise.withResolvers<ClientBatchResult>();
-  // If the leader fails, the follower may wait for long, so its report is not awaited.
+  // If the leader fails, the follower may wait for long, so its response is not awaited.
   fromLeader.then(resolve, reject);
   const { epoch } = group.known;
   fromFollower.then(({ results, ...batch }) => {
     // After a rebuild, a lost replica may return with results that no longer count.
     if (results.every((result) => result !== null) && batch.servedBy.epoch >= epoch)
       resolve({ ...batch, results });
-  }, logErrorOf("the report of a follower"));
+  }, logErrorOf("the early result of a follower"));
   return promise.finally(() => decided.abort());
 }
 
@@ -67,8 +67,8 @@ const needsLeader = (command: ClientCommand): boolean =>
   command.type === "acquireLock" || command.type === "lock" || affectsAdmission(command);
 
 /**
- * Returns the follower that should report writes to `leader`: one so near to the client that its response
- * arrives earlier. Null if there is none.
+ * Returns the follower to ask for early results of writes to `leader`: one so near to the client that its
+ * response arrives earlier. Null if there is none.
  */
 export function findEarlyFollower(
   { voters, clientRegion }: ReplicaGroupClient,

@@ -25,8 +25,8 @@
  * - Each arriving request removes the requests and calls whose time is over. So a cancelled request is neither
  *   sent nor counted as load after its timeout.
  *
- * A batch has only first attempts, and is marked so. A replica without a group relies on that mark to respond
- * to a write without recording its result.
+ * A batch has only first attempts, and says so with `isFirstAttempt`. A replica without a group relies on that flag
+ * to respond to a write without recording its result.
  *
  * A replica of an earlier release refuses a whole batch if it does not know one of the operations. It has then
  * executed nothing, so each request is sent alone, still as a first attempt.

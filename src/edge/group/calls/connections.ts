@@ -3,15 +3,15 @@
  *
  * Cloudflare lets six calls of a request wait for a response, and queues the others
  * (developers.cloudflare.com/workers/platform/limits, 2026). Calls that hang keep their connections, so the call to a new
- * leader would wait behind those to the old one. A request therefore ends its oldest _spare_ call (priority.ts) if another call
- * needs the connection.
+ * leader would wait behind those to the old one. A request therefore ends its oldest _preemptible_ call (priority.ts) if
+ * another call needs the connection.
  */
 import type { Context } from "hono";
 
 /** The sixth connection remains for the application, which shares them with the store. */
 const maxOpenCalls = 5;
 
-/** A waiting call looks for a spare call this often, in ms. */
+/** A waiting call looks for a preemptible call this often, in ms. */
 const checkMs = 20;
 
 /**
@@ -56,7 +56,7 @@ export class Connections {
     return Math.floor(this.#open.size / (this.#limit + 1));
   }
 
-  /** Follows a read or write. A request can run several at once, so their calls are outlived when the last one ends. */
+  /** Follows a read or write. A request can run several at once, so their calls are orphaned when the last one ends. */
   follow<T>(operation: Promise<T>): Promise<T> {
     this.#operations++;
     return operation.finally(() => {
@@ -95,7 +95,7 @@ export class Connections {
     }
   }
 
-  /** Ends spare calls until a connection is free. Returns false if the next call has to wait. */
+  /** Ends preemptible calls until a connection is free. Returns false if the next call has to wait. */
   #makeRoom(next: Priority): boolean {
     if (this.#open.size < this.#limit) return true;
     for (const call of this.#open) if (call.signal.aborted) this.#open.delete(call);

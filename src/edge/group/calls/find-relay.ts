@@ -1,13 +1,16 @@
 /**
  * Tests whether only the direct link to a replica is at fault. This serves callers whose own calls get no hedges: status calls
- * and the batches of a batcher. The probes are empty batches, which wake nobody.
+ * and the batches of a batcher. It sends empty batches, which wake nobody.
  */
 import type { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "./client.ts";
 import { isLate, maxDelayMs } from "./lateness.ts";
 import { emptyBatch, send } from "./transport.ts";
 
-/** Probes a replica directly and through each other voter. Returns true if a relay is much faster, so that later calls take it. */
+/**
+ * Sends a replica an empty batch directly and through each other voter. Returns true if a relay is much faster, so that
+ * later calls take it.
+ */
 export async function findRelay(
   group: ReplicaGroupClient,
   id: string,
@@ -18,12 +21,12 @@ export async function findRelay(
   // Further calls would add to an overload.
   if (known.load.explainsDelays || health.isShedding(id)) return false;
   const ended = { direct: new AbortController(), relayed: new AbortController() };
-  const probe = (via: string, { signal }: AbortController): Promise<unknown> =>
+  const tryPath = (via: string, { signal }: AbortController): Promise<unknown> =>
     send(group, { ...emptyBatch(id, deadline.until(signal)), via });
   const relays = voters.filter((voter) => voter.id !== id && !health.isUnreachable(voter.id));
-  const direct = probe(id, ended.direct);
+  const direct = tryPath(id, ended.direct);
   // The transport has logged each error.
-  await Promise.any([direct, ...relays.map((via) => probe(via.id, ended.relayed))]).catch(
+  await Promise.any([direct, ...relays.map((via) => tryPath(via.id, ended.relayed))]).catch(
     () => null,
   );
   ended.relayed.abort();

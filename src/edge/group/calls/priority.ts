@@ -18,7 +18,7 @@ export interface CallKind {
   readonly isDescription?: boolean | undefined;
   /** True if the call only starts its replica, and asks it for the leader. */
   readonly onlyAsksForLeader?: boolean;
-  /** True if the call has requests of clients, unlike a probe or a confirmation. */
+  /** True if the call has requests of clients, unlike a confirmation or another empty batch. */
   readonly hasRequests?: boolean;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Starts the evicted replicas of a quiescent group all at once. Otherwise a follower would start only when
- * its leader has started and calls it, and a write would wait for two cold starts in sequence. The calls are
+ * A _warm-up_ starts the evicted replicas of a quiescent group all at once. Otherwise a follower would start only
+ * when its leader has started and calls it, and a write would wait for two cold starts in sequence. The calls are
  * empty batches, which do not wake the group, and nothing depends on their success.
  */
 import type { ClientBatchResult } from "../../../protocol/client.ts";
@@ -14,7 +14,7 @@ import { mayBeEvicted } from "./lateness.ts";
  * Sends an empty batch, which loads a replica into memory and does not wake its group. The response
  * names the leader, and shows whether the group is active.
  */
-export async function probe(
+export async function askWhoLeads(
   group: ReplicaGroupClient,
   id: string,
   deadline: Deadline,
@@ -25,7 +25,7 @@ export async function probe(
 }
 
 /**
- * Loads the voters that may have been evicted.
+ * Warms up the voters that may have been evicted.
  *
  * @param called the replicas that this request calls anyway.
  * @param responses receives the response of each call, by replica.
@@ -38,7 +38,7 @@ export function warmUpVoters(
   for (const { id } of group.voters) {
     const isNeeded = mayBeEvicted(group, id) && group.health.takeWarmUp(id);
     if (!isNeeded || called.includes(id)) continue;
-    const response = probe(group, id, new Deadline(2 * maxColdStartMs));
+    const response = askWhoLeads(group, id, new Deadline(2 * maxColdStartMs));
     responses?.set(id, response);
     group.request.waitUntil(response.catch(() => null));
   }

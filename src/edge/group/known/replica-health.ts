@@ -1,6 +1,6 @@
 /**
  * The one record in which an isolate judges each replica of a group. The transport reports how each direct call begins and
- * ends. The only other inputs are the reports of other replicas, and a hedge that has overtaken a late call.
+ * ends. The only other inputs are what other replicas say, and a hedge that has overtaken a late call.
  *
  * | A replica is | after | until | and then |
  * |---|---|---|---|
@@ -165,7 +165,7 @@ export class ReplicaHealth {
     if (this.relayTo(id) === failed) this.#of(id).relay = null;
   }
 
-  /** Besides `noteFailure`, only reports from elsewhere call this. */
+  /** Apart from `noteFailure`, this is called only for what other replicas say, or calls to another group show. */
   noteUnreachable(id: string): void {
     this.#of(id).unreachableMs = Date.now();
   }
