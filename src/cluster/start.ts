@@ -97,7 +97,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     proxy.forwardTo(Number((await miniflare.unsafeGetDirectURL()).port));
     const runtime = findRuntime();
     if (runtime !== null) guardRuntime(runtime);
-    await state.claim(runtime);
+    await state.recordOwner(runtime);
     return new MiniflareCluster(proxy.url, replicas, token, stop);
   } catch (error) {
     await stop().catch(() => {});

@@ -10,7 +10,7 @@ import { isSystemFile } from "./system-files.ts";
 export interface StateFolder {
   readonly folder: string;
   /** Records which process uses the directory, so that a second cluster cannot. */
-  claim(runtime: number | null): Promise<void>;
+  recordOwner(runtime: number | null): Promise<void>;
   /** Ends the use of the directory; deletes it if it is temporary. */
   release(): Promise<void>;
 }
@@ -74,7 +74,7 @@ export async function openStateFolder(
   ownFolders.add(folder);
   return {
     folder,
-    claim: (runtime) => write({ process: process.pid, runtime }),
+    recordOwner: (runtime) => write({ process: process.pid, runtime }),
     release: async () => {
       ownFolders.delete(folder);
       // On a full disk the file stays as it is. The next cluster then finds that these processes have ended.
@@ -93,7 +93,7 @@ async function openTemporaryFolder(): Promise<StateFolder> {
     temporaryFolders.delete(folder);
     if (temporaryFolders.size === 0) process.off("exit", removeTemporaryFolders);
   };
-  return { folder, claim: async () => {}, release };
+  return { folder, recordOwner: async () => {}, release };
 }
 
 function removeTemporaryFolders(): void {

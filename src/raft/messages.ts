@@ -35,7 +35,7 @@ interface Header {
 
 /** The header of the messages that pass on a state or its digest. */
 export interface StateHeader extends Header {
-  /** The sources of the sender's state, while it is a copy (A14). Release 0.7 ignores them. */
+  /** The sources of the sender's state, while it counts as copied (A14). Release 0.7 ignores them. */
   readonly copiedFrom?: readonly NodeId[];
 }
 

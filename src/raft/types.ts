@@ -146,11 +146,11 @@ export interface AuditRecord {
    */
   readonly divergedIndex: LogIndex | null;
   /**
-   * The number of times that the state was found to have diverged or was replaced. Reports with a
+   * The number of times that the state was found to have diverged or was replaced. Responses with a
    * lower number are outdated.
    */
   readonly changes: number;
-  /** Set while the state is a copy that no verdict has confirmed. Release 0.7 ignores it. */
+  /** Set for a copied state until a verdict confirms it. Release 0.7 ignores it. */
   readonly copy?: CopiedState;
 }
 
@@ -158,7 +158,7 @@ export interface AuditRecord {
 export interface CopiedState {
   /** The leaders that sent the snapshot or the entries, and the sources of their own states. */
   readonly sources: readonly NodeId[];
-  /** The last entry that was copied. A verdict at an earlier index does not confirm the copy. */
+  /** The last entry that was copied. A verdict at an earlier index does not confirm the copied state. */
   readonly index: LogIndex;
 }
 

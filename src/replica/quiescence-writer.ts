@@ -3,11 +3,11 @@
  *
  * When the core drops its last timer, this class does two things:
  * - It flushes the state that is only in memory, so that later instances need not replay it.
- * - If leases exist, it stores the quiescence mark. Without the mark, the next instance would take the
+ * - If leases exist, it stores the _asleep row_. Without that row, the next instance would take the
  *   pause for an outage, and would prolong the leases of dead owners (see LeaderGap).
  *
- * Invariant: the mark is stored only while the group is quiescent. A mark that outlived the quiescence
- * would hide an outage, and leases would expire although their owners could not renew them.
+ * Invariant: the asleep row is stored only while the group is quiescent. A row that outlived the
+ * quiescence would hide an outage, and leases would expire although their owners could not renew them.
  */
 
 import type { StateMachine } from "../kv/state-machine.ts";
@@ -30,7 +30,7 @@ export class QuiescenceWriter {
   #flushAtMs: number | null = null;
   /** True if the core had a deadline after the last event. A quiescent core has none. */
   #wasActive = false;
-  /** False once the mark is known to be absent, which saves a read of the storage in each step. */
+  /** False once the asleep row is known to be absent, which saves a read of the storage in each step. */
   #mayHaveAsleepRow = true;
 
   constructor(ports: QuiescenceWriterPorts) {
@@ -58,7 +58,7 @@ export class QuiescenceWriter {
     this.#wasActive = isActive;
   }
 
-  /** A leader skips the mark after a quiescent write, because its quiescence record already shows the same. */
+  /** A leader skips the asleep row after a quiescent write, because its quiescence record already shows the same. */
   #saveAsleepRow(becomesQuiescent: boolean): void {
     const { isQuiescent, role } = this.#ports.raft;
     if (!isQuiescent || (role === "leader" && !becomesQuiescent)) return;
@@ -67,7 +67,7 @@ export class QuiescenceWriter {
   }
 
   /**
-   * Deletes the mark once the group is known to be active. Running timers alone do not show that: a follower
+   * Deletes the asleep row once the group is known to be active. Running timers alone do not show that: a follower
    * starts its timers at each boot.
    */
   #maybeDeleteAsleepRow(hasHeardLeader: boolean): void {

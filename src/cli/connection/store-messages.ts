@@ -72,7 +72,7 @@ const adviceFor = (namespace: string): readonly (readonly [http: RegExp, cli: st
   [/send ("\w+") as the region, or only replaces/, "give --region $1, or only --replaces"],
 ];
 
-/** Removes the claim that nothing was changed. It is about one request, and would mislead after earlier ones. */
+/** Removes the statement that nothing was changed. It is about one request, and would mislead after earlier ones. */
 export const withoutNoChange = (message: string): string =>
   message.replace(/[;,] nothing was changed.*$/, "");
 

@@ -1,7 +1,7 @@
 /**
- * Decides between the states of voters of which some are copies (docs/internals/raft-rules.md, A15).
- * A copy of a wrong state is wrong too. So voters that agree are separate opinions only if none is
- * a copy of another one, and no two are copies of the same replica.
+ * Decides between the states of voters if some of those states are copied (docs/internals/raft-rules.md, A15).
+ * A state copied from a wrong one is wrong too. So voters that agree are separate opinions only if none has
+ * copied its state from another one, and no two have copied theirs from the same replica.
  */
 
 import { majority } from "../quorum.ts";
@@ -36,7 +36,7 @@ export function prevails(digest: Digest, ballots: readonly Ballot[], size: numbe
 /** A voter that has not reported counts as an opinion, since it may differ from all others. */
 function countOpinions(ballots: readonly Ballot[]): number {
   const counted: Ballot[] = [];
-  // Sources come first, so that a copy of two of them does not take the place of both.
+  // Sources come first, so that a state copied from two of them does not take the place of both.
   for (const ballot of ballots.toSorted((a, b) => a.origins.length - b.origins.length))
     if (!counted.some((other) => isOneOpinion(ballot, other))) counted.push(ballot);
   return counted.length;

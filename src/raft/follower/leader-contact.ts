@@ -4,8 +4,8 @@
  * client would wait for a whole election timeout.
  *
  * A lost contact shows a hanging leader only if the host reports the loss between one and two
- * `contactTimeoutMs` after the call. An earlier loss is no timeout, and a later report may mean
- * that this machine was suspended.
+ * `contactTimeoutMs` after the call. An earlier loss is no timeout, and a later notification may
+ * mean that this machine was suspended.
  */
 
 import type { Context } from "../context.ts";
@@ -58,7 +58,7 @@ export class LeaderContact {
     this.#sentMs = context.nowMs;
   }
 
-  /** True if the host has had ample time for its report. This machine may have been suspended, and the response may be waiting. */
+  /** True if the host has had ample time for its notification. This machine may have been suspended, and the response may be waiting. */
   get isOutdated(): boolean {
     const { nowMs, config } = this.#context;
     return nowMs - this.#sentMs >= 2 * config.contactTimeoutMs;

@@ -9,7 +9,7 @@
  *
  * The digests of a voter that has reported its divergence do not count, because two diverged voters
  * could otherwise form a majority. Only hashes of the same formula are compared (A3). While a
- * voter's state is a copy, checks/opinions.ts decides in place of the quorum (A15, A17).
+ * voter's state counts as copied, checks/opinions.ts decides in place of the quorum (A15, A17).
  */
 
 import { type Ballot, isSame, prevails } from "../checks/opinions.ts";
@@ -21,7 +21,7 @@ import { isQuorum } from "../quorum.ts";
 import type { AuditRecord, Configuration, Digest, LogIndex, NodeId, Verdict } from "../types.ts";
 import type { Repairs } from "./repairs.ts";
 
-/** Turns the digests of a term into verdicts, and passes reports of divergence to `Repairs`. */
+/** Turns the digests of a term into verdicts, and tells `Repairs` which followers have diverged. */
 export class ConsistencyCheck {
   readonly #context: Context;
   readonly #repairs: Repairs;
@@ -82,12 +82,12 @@ export class ConsistencyCheck {
     for (const verdict of verdicts) if (verdict.hash !== null) this.#context.handleVerdict(verdict);
   }
 
-  /** Handles the report in a follower's response. */
+  /** Handles the digest and the divergence in a follower's response. */
   handleResponse(response: AppendEntriesResponse): void {
     const { from, diverged = null } = response;
-    const report = this.#digests.recordDigestResponse(from, response);
-    if (report === "late") return;
-    if (report === "news") this.compare();
+    const recorded = this.#digests.recordDigestResponse(from, response);
+    if (recorded === "late") return;
+    if (recorded === "news") this.compare();
     // The comparison may have ended this leadership.
     if (!this.#context.audit.hasDiverged) this.#repairs.handleDivergence(from, diverged);
   }
@@ -107,25 +107,25 @@ export class DigestTally {
   readonly #byIndex = new Map<LogIndex, Map<NodeId, Digest>>();
   /** Voters that have reported their own divergence. Their digests do not count. */
   readonly #diverged = new Set<NodeId>();
-  /** The `changes` of each voter's last report. */
+  /** The `changes` of each voter's last response. */
   readonly #changes = new Map<NodeId, number>();
-  /** The sources of each replica's state; empty unless the state is a copy. */
+  /** The sources of each replica's state; empty unless the state counts as copied. */
   readonly #sources = new Map<NodeId, readonly NodeId[]>();
 
-  /** Adds the report of a voter. */
+  /** Adds the response of a voter. */
   recordDigestResponse(
     node: NodeId,
     { digest, diverged, changes = 0, copiedFrom }: DigestResponse,
   ): "late" | "news" | "known" {
     const known = this.#changes.get(node) ?? 0;
-    // The report was delayed: the voter has replaced its state since, or has found that it has
+    // The response was delayed: the voter has replaced its state since, or has found that it has
     // diverged.
     if (changes < known) return "late";
     this.#changes.set(node, changes);
     const isExcluded = (changes > known || diverged !== undefined) && this.exclude(node);
     if (diverged === undefined) this.admit(node);
     const isAdded = diverged === undefined && digest !== undefined && this.add(node, digest);
-    // A response without a digest may be older than the copy, or be a contact without any report.
+    // A response without a digest may be older than the copied state, or be a contact that says nothing of the state.
     const hasOtherSources = digest !== undefined && this.setSources(node, copiedFrom);
     return isExcluded || isAdded || hasOtherSources ? "news" : "known";
   }
@@ -213,7 +213,7 @@ export class DigestTally {
       isQuorum(configuration, (voter) => isSame(digest, byVoter.get(voter))),
     );
     if (shared !== undefined) return shared;
-    // One half may consist of a wrong replica and of copies that are not known as such (A17).
+    // One half may consist of a wrong replica and of others that are not known to have copied its state (A17).
     const isHalf = (digest: Digest): boolean =>
       2 * digests.filter((each) => isSame(digest, each)).length === voters.length;
     if (!this.#isSplit(index, configuration) || digests.some(isHalf)) return null;

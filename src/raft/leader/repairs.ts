@@ -35,7 +35,7 @@ export class Repairs {
     return this.#transfers.get(node);
   }
 
-  /** Handles a follower's report of its divergence, or of none. */
+  /** Handles a follower's response, which says whether its state has diverged. */
   handleDivergence(node: NodeId, divergedIndex: LogIndex | null): void {
     this.#followers.get(node)!.divergedIndex = divergedIndex;
     if (divergedIndex === null) return this.end(node);

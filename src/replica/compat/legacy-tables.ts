@@ -309,7 +309,7 @@ class LegacyReplacedRecords implements LegacyLevel<Uint8Array> {
     const end = parsePosition(to ?? "")?.untilRevision || Number.MAX_SAFE_INTEGER;
     for (const row of indexedRows(this.#sql, replacedRows, [start.untilRevision, start.key])) {
       if (row.until_revision >= end) return;
-      yield markOf(row);
+      yield replacedRecordOf(row);
     }
   }
 }
@@ -567,10 +567,10 @@ const replacedRows: LegacyIndexTable = {
   table: "history",
   column: "until_revision",
   selected: `key, until_revision, until_ms, large_upload, length(value) + ${rowBytes} AS bytes`,
-  write: ({ records }, rows) => records.tree.addConverted(rows.map(markOf)),
+  write: ({ records }, rows) => records.tree.addConverted(rows.map(replacedRecordOf)),
 };
 
-function markOf(row: IndexedRow): Version<Uint8Array> {
+function replacedRecordOf(row: IndexedRow): Version<Uint8Array> {
   const info = { untilRevision: row.until_revision, untilMs: row.until_ms };
   const [name, value] = toReplacedRecord({ ...info, key: row.key, upload: row.large_upload });
   return { key: name, version: 0, value: toBytes(value) };

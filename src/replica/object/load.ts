@@ -89,7 +89,7 @@ export class LoadMeter {
     return this.#batchers.size > 0;
   }
 
-  report(records?: { windowSecondsAt(writesPerSecond: number): number }): ReplicaLoad {
+  describe(records?: { windowSecondsAt(writesPerSecond: number): number }): ReplicaLoad {
     this.#forgetIdleBatchers();
     const idempotentWritesPerSecond = Math.round(10 * this.#idempotentWrites.perSecond) / 10;
     return {

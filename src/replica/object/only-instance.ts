@@ -4,7 +4,7 @@
  */
 import { deploymentReset } from "../../protocol/platform-errors.ts";
 
-/** A mark on the state, because a reload also renews the variables of this module. */
+/** A flag on the state, because a reload also renews the variables of this module. */
 const hasInstance = Symbol.for("quorumkv.hasInstance");
 
 /** Restarts the object if it has an instance already. Its callers retry, as after a deployment. */

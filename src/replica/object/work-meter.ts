@@ -56,7 +56,7 @@ export class WorkMeter {
 
   /**
    * An object that has shown that it can do much more is not saturated below `loadedWork`. Its calls are rather delayed on
-   * their way, and a report of load would postpone its replacement.
+   * their way, and reported load would postpone its replacement.
    *
    * @param isPaced true if batchers are in use.
    */

@@ -4,7 +4,7 @@
  * next flush covers all later ones.
  *
  * Batches that nothing waits for are reported together, which saves flushes. After a failed flush
- * nothing more is reported: a report covers all earlier batches, so it would include the lost one.
+ * nothing more is reported: a notification covers all earlier batches, so it would include the lost one.
  */
 
 import type { PersistBatch } from "../../raft/io.ts";
@@ -43,7 +43,7 @@ export class DurabilityTracker {
     this.#listener = listener;
   }
 
-  /** @param isAwaited true if anything depends on the report of this batch. */
+  /** @param isAwaited true if anything depends on the notification that this batch is durable. */
   async recordWrite(
     { batch: written, entries }: Pick<PersistBatch, "batch" | "entries">,
     isAwaited: boolean,

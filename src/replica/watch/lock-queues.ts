@@ -87,7 +87,7 @@ const expires = (row: Row | null): boolean => (row?.lease ?? row?.expiresMs ?? n
 
 /**
  * Returns a renewal with a token that no lock has, which fails with a mismatch in each release. It takes the place of
- * the attempt in the log, so all copies of the request get one result, and a deposed leader cannot refuse it.
+ * the attempt in the log, so the request and its duplicates get one result, and a deposed leader cannot refuse it.
  */
 const toFailingCommand = ({
   key,

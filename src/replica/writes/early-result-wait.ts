@@ -2,8 +2,8 @@
  * Lets edges wait at this replica for the results of writes. The leader executes the writes, but this replica
  * may be nearer to the client and apply them earlier (docs/internals/raft-rules.md, C7).
  *
- * A result is reported only once its write is applied here. Null says nothing about the write: the edge then
- * relies on the response of the leader.
+ * An early result is returned only once its write is applied here. Null says nothing about the write: the edge
+ * then relies on the response of the leader.
  */
 import { type Command, isClientCommand } from "../../kv/command.ts";
 import type { DedupWindow } from "../../kv/dedup/dedup-window.ts";

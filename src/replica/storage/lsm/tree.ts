@@ -266,7 +266,7 @@ export class LsmTree<Value> {
    */
   putEarlier(key: string, version: number, value: Value | null): void {
     const present = this.#memtable.changesOf(key)?.findLast((each) => each.version <= version);
-    // Callers mark the end of an older version by a tombstone. A value with that version replaces the mark.
+    // Callers mark the end of an older version by a tombstone. A value with that version replaces the tombstone.
     const isKnown = present?.version === version && (value === null || present.value !== null);
     if (!isKnown) this.#addToMemtable(key, { version, value });
   }

@@ -33,7 +33,7 @@ const replaced = "replaced/";
 /** The most records that one call deletes, which is more than a tick needs. */
 const maxDeletedRecords = 4000;
 
-interface Mark {
+interface ReplacedRecord {
   readonly untilMs: number;
   readonly upload: string | null;
   /** The stored size of the row. Left out by releases up to 0.3. */
@@ -138,7 +138,7 @@ export class StoredHistory implements HistoryTable {
   #deleteSome(untilRevision: number): boolean {
     let left = maxDeletedRecords;
     const range = { from: replaced, to: replaced + sortable(untilRevision + 1) };
-    for (const [name, { bytes = assumedRowBytes }] of this.#records.within<Mark>(range)) {
+    for (const [name, { bytes = assumedRowBytes }] of this.#records.within<ReplacedRecord>(range)) {
       if (left-- === 0) return false;
       this.#records.delete(name);
       const { key, untilRevision: until } = parsePosition(name)!;
@@ -195,7 +195,7 @@ export const replacedInfosAfter = (
 
 function* infosFrom(records: Records, from: string): Generator<ReplacedRowInfo, void, undefined> {
   const range = { from, to: `${replaced}:` };
-  for (const [name, { untilMs, upload }] of records.within<Mark>(range)) {
+  for (const [name, { untilMs, upload }] of records.within<ReplacedRecord>(range)) {
     const slash = name.indexOf("/", replaced.length);
     const until = Number(name.slice(replaced.length, slash));
     yield { key: name.slice(slash + 1), upload, untilRevision: until, untilMs };
@@ -204,8 +204,11 @@ function* infosFrom(records: Records, from: string): Generator<ReplacedRowInfo, 
 
 /** Records when a row was replaced. */
 export function recordReplaced(records: Records, { row, ...info }: ReplacedRow): void {
-  const [name, mark] = toReplacedRecord({ ...info, upload: row.large?.upload ?? null });
-  records.put(name, { ...mark, bytes: storedBytesOf(row, row.value.byteLength) } satisfies Mark);
+  const [name, record] = toReplacedRecord({ ...info, upload: row.large?.upload ?? null });
+  records.put(name, {
+    ...record,
+    bytes: storedBytesOf(row, row.value.byteLength),
+  } satisfies ReplacedRecord);
 }
 
 /** Returns the record of a replaced row. */
@@ -214,7 +217,7 @@ export const toReplacedRecord = ({
   untilRevision,
   untilMs,
   upload,
-}: ReplacedRowInfo): readonly [name: string, mark: Mark] => [
+}: ReplacedRowInfo): readonly [name: string, record: ReplacedRecord] => [
   `${replaced}${sortable(untilRevision)}/${key}`,
   { untilMs, upload },
 ];
