@@ -9,7 +9,7 @@
  *      '------------------'------------------'--removal or abort--> stopped
  *
  * The phase describes the instance, not its group. A running instance has timers while its group is _active_, and
- * none while the group is _quiescent_. The core has _started_ (`Raft.hasStarted`) once it has got an input that may
+ * none while the group is _quiescent_. The core has started (`Raft.hasStarted`) once it has got an input that may
  * need timers; a follower that has booted without timers is running before that.
  *
  * `Instance` (instance.ts) asks for the decision at an alarm, `ActiveMember` for a batch, and `Replica` for a peer.

@@ -2,7 +2,7 @@
  * The summary of the store for a scrape without names.
  *
  * One request cannot call the replicas of thousands of namespaces. So each scrape examines one page, and continues the
- * _pass_ over all namespaces that earlier scrapes have begun. A note in the registry has the position and the tallies. A
+ * pass over all namespaces that earlier scrapes have begun. A note in the registry has the position and the tallies. A
  * store that fits into one page needs no note. Nothing runs between scrapes, so a store without them pays nothing.
  */
 import { nextKey } from "../../kv/key-range.ts";

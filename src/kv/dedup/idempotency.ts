@@ -2,7 +2,7 @@
  * Gives a client that retries a request under the same Idempotency-Key the first result, for a day. The
  * edge's own retries have a shorter and cheaper mechanism: see dedup-window.ts.
  *
- * Records form a queue. Each has an ordinal and the running total of the bytes before it. A record is _valid_
+ * Records form a queue. Each has an ordinal and the running total of the bytes before it. A record is valid
  * until it expires or falls behind the _horizon_ of the newest record. Each new record deletes a few invalid ones.
  *
  * The leader chooses the limits from its free storage (replica/writes/record-quota.ts), and adds them to each command.

@@ -3,8 +3,8 @@
  * all keys, but leaves the recorded results. Without this check, a retry would confirm a write that
  * the restore has removed.
  *
- * The state keeps the _source_ of each recent restore: the revision of this namespace that the restored
- * export shows. The keys then contain the writes since that restore, and all that the source contained.
+ * The state keeps a _restore source_ for each recent restore: the revision of this namespace that the
+ * restored export shows. The keys then contain the writes since that restore, and all that the source contained.
  * The source can itself follow an earlier restore.
  *
  * Invariants:

@@ -3,8 +3,8 @@
  * ones, which stay in use until the end. The client sends its export in _pieces_, one request each, and the
  * edge turns a piece into these commands:
  *
- * 1. `openPiece` makes the request's _session_ the only one that may add to the piece. It returns the
- *    progress of earlier attempts, so that a retry continues after them.
+ * 1. `openPiece` makes the request's _restore session_ the only one that may add to the piece. It returns
+ *    the progress of earlier attempts, so that a retry continues after them.
  * 2. `stageKeys` adds keys, as often as needed.
  * 3. `endPiece` completes the piece. After the last one, the staged keys replace the present ones if their
  *    number is the announced total. Otherwise the restore is discarded.

@@ -2,8 +2,8 @@
  * Bounds the cost of a replica that wakes itself in a loop by mistake. Every alarm is billed, and so is the
  * work it starts, in thousands of namespaces and without anyone noticing.
  *
- * A replica with too many alarms in a minute is _throttled_ for an hour, in which the interval between its
- * alarms keeps doubling. The start of that hour is stored, so that an eviction does not end it. The replica
+ * A replica with too many alarms in a minute becomes a _throttled replica_ for an hour, in which the interval
+ * between its alarms keeps doubling. The start of that hour is stored, so that an eviction does not end it. The replica
  * still serves requests, and each of them also brings its timers up to date.
  */
 import type { Clock, SqlDatabase } from "../ports.ts";

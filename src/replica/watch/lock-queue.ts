@@ -2,7 +2,7 @@
  * The waiters of one lock, in their order of arrival. A waiter alternates between an attempt and a watch, and is
  * woken by the end of that watch.
  *
- * A waiter is _present_ during an attempt or a watch, and for a short time between the two. Only present waiters
+ * A waiter is "present" during an attempt or a watch, and for a short time between the two. Only present waiters
  * make others wait. An absent one keeps its place a little longer, since its client may send another request.
  *
  * Invariant: a place has an attempt in flight, a watch that ends when it is the place's turn, or a timer that leads to its

@@ -2,7 +2,7 @@
  * Decides when a follower must make its leader expire something. Only the leader can propose a tick, but it does not
  * know the follower's watches, and it may be gone without anybody having noticed.
  *
- * - A follower with a watch _asks_ its leader for a tick as soon as anything has expired. The group stays quiescent.
+ * - A follower with a watch asks its leader for a tick as soon as anything has expired. The group stays quiescent.
  * - A quiescent follower has no election timer, so it _wakes_ its leader when a lease, an upload, a watched value or
  *   a cleanup is overdue. If the leader is gone, that starts an election.
  *

@@ -4,11 +4,11 @@
  *
  * An isolate has two queues for each replica, one of them for bounded reads. A request in a queue is in one of these states:
  *
- * - _collecting_: it is the first in the queue, and waits up to `batchDelayMs` for more requests. It skips
+ * - "collecting": it is the first in the queue, and waits up to `batchDelayMs` for more requests. It skips
  *   this state if no call is pending and there was no recent concurrency, so a single client never waits.
- * - _waiting_: it is behind the first, until it is sent, is woken to send the next batch, or its time is
+ * - "waiting": it is behind the first, until it is sent, is woken to send the next batch, or its time is
  *   over.
- * - _sent_: it is part of a call, and waits for the response.
+ * - "sent": it is part of a call, and waits for the response.
  *
  * A Worker's request may not use I/O objects of another request. So the queue has no task or timer of its
  * own:

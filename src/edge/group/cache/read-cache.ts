@@ -2,7 +2,7 @@
  * Serves the bounded reads of one namespace, from the memory of the isolate if possible (docs/internals/raft-rules.md, "Edge
  * cache", has the proof).
  *
- * The cache has results of one revision (cached-state.ts), and a time at which that revision was _current_: it includes
+ * The cache has results of one revision (cached-state.ts), and a time at which that revision was current: it includes
  * every write that was acknowledged by then. A read takes one of three routes:
  *
  * - A _hit_: that time is within the bound, and the result is in memory.

@@ -1,7 +1,7 @@
 /**
  * Stores the blocks of one LSM tree as rows of the table `blocks`, and caches them. A row has the
  * number of its tree, its level, the name at which it begins, and sorted entries in up to eight
- * _parts_. Each part is a column, so a lookup reads only one, while a write is one billed row.
+ * _block parts_. Each part is a column, so a lookup reads only one, while a write is one billed row.
  *
  * Invariants: a block covers all names of its level from its `first` up to the `first` of the next
  * block, so blocks of a level never overlap. No stored block is empty. Each write updates or drops

@@ -3,7 +3,7 @@
  *
  * Packed entries are their number (4 bytes), the end offset of each (4 bytes each), and the
  * entries. An entry is the length of its name (2 bytes), the name, a byte that is 1 for a
- * tombstone, and the value. The highest bit of the number marks _plain_ entries, which a merge can
+ * tombstone, and the value. The highest bit of the number marks "plain" entries, which a merge can
  * copy without looking at each. The offsets let a lookup search and copy entries without decoding
  * the others.
  *

@@ -4,7 +4,7 @@
  * brought an old version back (docs/internals/raft-rules.md, V2). A checksum cannot show that, because a faulty merge gives
  * its wrong result a valid one.
  *
- * The sum is _unknown_ if an earlier release has written the last checkpoint. The first complete scan then sets it.
+ * The sum is unknown if an earlier release has written the last checkpoint. The first complete scan then sets it.
  */
 import { compareKeys, type KeyRange, nextKey } from "../../../kv/key-range.ts";
 import { checksumOfText } from "../checksum.ts";

@@ -3,7 +3,7 @@
  * row contains the number of its generation, so a generation's values can be deleted as a range.
  *
  * A replaced value leaves its row to a later one, because a deletion is billed like another write.
- * Until then the row is _free_, and still has the value. The list of free rows is a meta row, which
+ * Until then the row is free, and still has the value. The list of free rows is a meta row, which
  * must be saved in each transaction that changes it. Otherwise a restart could lose track of a row,
  * or of deleted data in it.
  */
