@@ -13,8 +13,8 @@ export interface ReplicaTarget {
   /** Returns the result of an attempt that ends after that time; null without one. The default is `ifCompleted`. */
   readonly complete?: (attempt: Attempt) => Completed | null;
   /** True if the replica is meant to lead, so that hedges may go to whichever replica does. */
-  readonly isHedged?: boolean;
-  /** Only for a hedge: see `Call`. */
+  readonly mayBeHedged?: boolean;
+  /** Set for each hedge: the voter that gets the call, which is `replica` itself for a direct one. */
   readonly via?: string;
   /** Lets a follower serve a read at this consistency level. */
   readonly level?: ConsistencyLevel | undefined;

@@ -53,7 +53,7 @@ export class AttemptSchedule {
     const group = this.#group;
     const { contactTimeoutMs } = group.settings;
     const sentMs = Date.now();
-    const hedged = "isHedged" in target && target.isHedged ? target : null;
+    const hedged = "mayBeHedged" in target && target.mayBeHedged ? target : null;
     const untilLateMs = hedged && timeUntilLate(group, hedged.replica);
     const coldStartMs =
       hedged && mayNeedStart ? hedgeDelayMs(group, hedged.replica, sentMs - this.#beganMs) : 0;
