@@ -11,7 +11,7 @@ test.each([
 ])(
   "[W5] The refusal %s waits for an open attempt of %i ms, for half of the time",
   async (type, ms, expected) => {
-    const { result: first } = await inVirtualTime(() => {
+    const { value: first } = await inVirtualTime(() => {
       const open = new OpenAttempts({ deadline: new Deadline(1000), noteResult() {} });
       open.add(
         pause(ms).then(() => ({ result: { type: "pieceBegun" } })),
