@@ -329,6 +329,18 @@ describe("Writes", () => {
       expect(await valueOf(world, "hits")).toBe(404);
     }));
 
+  test("[O4] A write with only a request id gets a floor through a new batcher, and survives a lost response", () =>
+    withBatchers(async (world) => {
+      await raiseSequence(world);
+      world.observeCalls(({ path, request }) => {
+        const isWrite = path === replicaPaths.client && writesIn([request]).length > 0;
+        if (isWrite) world.links.set("oc shop/batcher-oc-0", "response");
+      });
+      const headers = { "KV-Request-Id": "abcdefghabcdefghabcd" };
+      expect((await increment(world, "oc", { headers })).status).toBe(200);
+      expect(await valueOf(world, "hits")).toBe("1");
+    }));
+
   test("[N2] The first write of an isolate survives a failed batcher", () =>
     withBatchers(async (world) => {
       await raiseSequence(world);
