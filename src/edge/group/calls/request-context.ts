@@ -1,4 +1,5 @@
 /** What the calls of one client request share, whichever namespace they go to. */
+import type { ClientBatchResult } from "../../../protocol/client.ts";
 import type { Deadline } from "../../deadline.ts";
 import { RequestEffects } from "../../effects.ts";
 import type { RequestTiming } from "../../timing.ts";
@@ -35,6 +36,8 @@ export class RequestContext {
   readonly connections: Connections;
   readonly timing: RequestTiming | null;
   readonly isPreemptible: RequestOptions["isPreemptible"];
+  /** The calls that have asked for a view. Hedged and late calls can each open one, which `closeUnusedViews` closes. */
+  readonly viewCalls: Promise<ClientBatchResult>[] = [];
   readonly #options: RequestOptions;
 
   constructor(options: RequestOptions) {
