@@ -3,6 +3,7 @@
  * longest, so that it holds with every seed.
  */
 import { deployedTimers } from "../../src/cluster/vars.ts";
+import { maxHoldMs } from "../../src/edge/group/calls/batcher-call.ts";
 import { maxDelayMs } from "../../src/edge/group/calls/lateness.ts";
 import { type Region, roundTripMs } from "../../src/edge/group/regions.ts";
 import { maxColdStartMs } from "../../src/protocol/cold-starts.ts";
@@ -63,3 +64,15 @@ export const failoverWriteMs =
   tripMs("enam", "weur") +
   electionMs("weur", "wnam") +
   writeMs("enam", "weur", "wnam");
+
+/** The longest wait of a call in the queue of an object: the default of `maxQueueMs` in capacity.ts. */
+const maxQueueMs = 1000;
+
+/** The time for which a lane can refuse requests after a delayed call: `congestedMs` in src/batcher/pace.ts. */
+const congestedMs = 2000;
+
+/** The longest time for which an isolate throttles after a refusal: `lastingThrottle` in src/edge/group/known/throttle.ts. */
+const maxThrottleMs = 1500;
+
+/** The time from the end of an overload to its last refusal. The last request waits in a batcher, and then at the leader. */
+export const refusalsEndMs = maxHoldMs + maxQueueMs + congestedMs + maxThrottleMs;

@@ -1,5 +1,6 @@
 /** Scattered traffic at objects that take 250 calls a second. `npm run bench -- load` has the runs at full size. */
 import { describe, expect, test } from "vitest";
+import { refusalsEndMs } from "../../world/durations.ts";
 import type { Load } from "../../world/traffic-loads.ts";
 import { sum } from "../../world/traffic-results.ts";
 import { type PhaseResult, runTraffic, type Traffic } from "../../world/traffic.ts";
@@ -133,16 +134,21 @@ test(
   async () => {
     const burst = { perSecond: 2000, seconds: 1.5 };
     const calm = { perSecond: 200, seconds: 1.5 };
+    const drain = { ...calm, seconds: 3 };
+    const endSeconds = Math.ceil(refusalsEndMs / 250) / 4;
+    const rest = { ...calm, seconds: endSeconds - drain.seconds - calm.seconds };
     const phases = await run({
       load: "puts",
       slowdown: 5,
       hasRetries: false,
-      phases: [{ perSecond: 500, seconds: 1 }, burst, burst, { ...calm, seconds: 3 }, calm],
+      phases: [{ perSecond: 500, seconds: 1 }, burst, burst, drain, calm, rest, calm],
     });
-    const [, , overload, , after] = phases;
+    const [, , overload, , soon, , after] = phases;
     expect(overload!.codes["overloaded"]).toBeGreaterThan(0);
     expect(overload!.goodput).toBeGreaterThan(700);
     expect(sum(phases.map(({ replicas, newTerms }) => replicas["1"]!.refused + newTerms))).toBe(0);
+    // The lanes are still congested. In docs/reference/load.md, four puts in five succeed from 3 s after a burst.
+    expect(soon!.failedShare).toBeLessThan(1 / 5);
     expect(after!.failedShare).toBe(0);
   },
 );
