@@ -1,6 +1,7 @@
 /** Requests of different kinds and costs beside each other. `npm run bench -- load` has the runs at full size. */
 import { beforeAll, describe, expect, test } from "vitest";
 import { QuorumKV } from "../../../src/client/index.ts";
+import { maxHoldMs } from "../../../src/edge/group/calls/batcher-call.ts";
 import type { ClientBatch, ClientBatchResult } from "../../../src/protocol/client.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { coldStartMs, oceanMs } from "../../world/durations.ts";
@@ -118,11 +119,18 @@ test("A few long lists start the batchers, which refuse them and let the gets pa
     { perSecond: 60, seconds: 4 },
     { perSecond: 60, seconds: 2 },
   ];
-  // With about one seed in three, a congested lane also refuses a few gets.
-  const results = await run({ load: "long-lists", gets: 30, phases, hasRetries: false, seed: 3 });
-  const overload = results[2]!;
-  expect(overload.codes["overloaded"]).toBeGreaterThan(40);
-  expect(overload.gets.failedShare).toBe(0);
+  // Five batchers with two batches of two lists each queue a second of work, at which the platform would refuse whole
+  // batches with their gets (N7). Here the platform refuses only calls that would outlast the hold time.
+  const maxQueueMs = maxHoldMs;
+  const results = await run({
+    load: "long-lists",
+    gets: 30,
+    phases,
+    hasRetries: false,
+    maxQueueMs,
+  });
+  expect(results[2]!.codes["overloaded"]).toBeGreaterThan(40);
+  expect(results.map(({ gets }) => gets.failedShare)).toEqual([0, 0, 0]);
   expect(sum(results.map(({ newTerms }) => newTerms))).toBe(0);
 });
 
