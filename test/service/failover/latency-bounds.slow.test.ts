@@ -35,20 +35,25 @@ test("A follower serves most bounded reads during writes without the leader", ()
   inWorld(nearby, async (world) => {
     const maxStalenessMs = 150;
     const path = `/replicas/2/keys/n?consistency=bounded&max_staleness=${maxStalenessMs}ms`;
-    const ages: number[] = [];
+    const reads = 40;
+    /** The start of each read for which the follower has asked the leader. */
+    const confirmedMs: number[] = [];
     await duringWrites(world, async (writtenMs) => {
-      for (let i = 0; i < 40; i++) {
+      for (let i = 0; i < reads; i++) {
         const sentMs = Date.now();
         const { text, headers } = await world.succeed("wnam", "GET", path);
         const ageMs = Number(headers.get("KV-Staleness-Ms"));
         const least = writtenMs.findLastIndex((ms) => ms < sentMs - ageMs);
         expect(Number(text)).toBeGreaterThanOrEqual(least);
-        ages.push(ageMs);
+        expect(ageMs).toBeLessThanOrEqual(maxStalenessMs);
+        if (ageMs === 0) confirmedMs.push(sentMs);
         await world.pause(10);
       }
     });
-    expect(Math.max(...ages)).toBeLessThanOrEqual(maxStalenessMs);
-    expect(ages.filter((ageMs) => ageMs > 0).length).toBeGreaterThan(30);
+    // A confirmation lasts for the whole bound, counted from its request. So a slow one leaves time for fewer reads.
+    const gapsMs = confirmedMs.slice(1).map((ms, i) => ms - confirmedMs[i]!);
+    expect(Math.min(...gapsMs)).toBeGreaterThanOrEqual(maxStalenessMs);
+    expect(confirmedMs.length).toBeLessThan(reads / 2);
   }));
 
 test("Writes pause only briefly while every replica is replaced", () =>
