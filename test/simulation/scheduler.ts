@@ -66,6 +66,11 @@ export class Scheduler {
     this.#nowMs = Math.max(this.#nowMs, ms);
   }
 
+  /** Drops all planned events. */
+  clear(): void {
+    this.#heap.length = 0;
+  }
+
   #push(event: Event): void {
     const heap = this.#heap;
     let at = heap.push(event) - 1;

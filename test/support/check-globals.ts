@@ -1,8 +1,9 @@
 /**
  * Runs with each test file in Node, and fails a file that leaves a simulated timer or clock behind. The files share
- * their threads, so the tests of a later file would hang.
+ * their threads, so the tests of a later file would hang. It also stops the world of a test that times out.
  */
-import { afterAll, expect, vi } from "vitest";
+import { afterAll, beforeEach, expect, vi } from "vitest";
+import { abandonWorlds } from "../world/running.ts";
 
 const shared: readonly (readonly [owner: object, name: string])[] = [
   [globalThis, "setTimeout"],
@@ -17,6 +18,9 @@ const shared: readonly (readonly [owner: object, name: string])[] = [
   [performance, "now"],
 ];
 const originals = shared.map(([owner, name]): unknown => Reflect.get(owner, name));
+
+// The signal precedes the `afterEach` hooks, which may restore spies that the world has replaced.
+beforeEach(({ signal }) => signal.addEventListener("abort", abandonWorlds));
 
 afterAll(() => {
   // Vitest does this after each file, also for spies that are restored already. A spy that was created in a

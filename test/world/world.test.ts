@@ -1,5 +1,5 @@
 /** The simulated platform itself: the costs, limits and faults on which the other tests rely. */
-import { afterEach, expect, test, vi } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import { replicaOrigin, replicaPaths } from "../../src/protocol/replica-call.ts";
 import { Replica } from "../../src/replica/replica.ts";
 import { inWorld, replicas } from "./in-world.ts";
@@ -149,5 +149,24 @@ test("A watch survives the eviction of its replica", async () => {
     while (!text.includes('"key":"b"'))
       text += new TextDecoder().decode((await reader.read()).value);
     expect(world.errors).toEqual([]);
+  });
+});
+
+describe("A test that times out", () => {
+  const realNow = Date.now;
+  let steps = 0;
+
+  test.fails("has an endless world", { timeout: 50 }, () => {
+    const world = new GeographySimulation({ regions: replicas });
+    return world.run(async () => {
+      for (; ; steps++) await world.pause(1);
+    });
+  });
+
+  test("leaves the real clock, and no world that runs beside the next one", async () => {
+    expect(Date.now).toBe(realNow);
+    const before = steps;
+    await inWorld(sleeping, (world) => world.pause(1000));
+    expect(steps).toBe(before);
   });
 });
