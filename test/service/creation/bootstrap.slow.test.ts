@@ -113,6 +113,23 @@ describe.each(outages)("While %s is %s, in a %s store,", (region, fate, store) =
     }));
 });
 
+test("[B5] An isolate that has found the registry missing uses its batchers only once it exists", () =>
+  inNewWorld(async (world) => {
+    world.strikeRegion("enam", "silent");
+    expect(await get(world, "a")).toBe(404);
+    // The calls of the first read end meanwhile.
+    await world.pause(5000);
+    let batcherCalls = 0;
+    world.observeCalls(({ from, to }) => {
+      if (from === "sam" && to.startsWith("_quorumkv/batcher")) batcherCalls++;
+    });
+    expect([await get(world, "a"), batcherCalls]).toEqual([404, 0]);
+    await world.succeed("weur", "PUT", "/v1/ns/other");
+    // The first of these reads finds the group of the registry.
+    expect([await get(world, "a"), await get(world, "a")]).toEqual([404, 404]);
+    expect(batcherCalls).toBeGreaterThan(0);
+  }));
+
 test("[B5] Replica 1 serves no empty state after the others have created the group without it", () =>
   inNewWorld(async (world) => {
     await createRegistry(world);
