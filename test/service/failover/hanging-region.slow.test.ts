@@ -1,6 +1,6 @@
 /** Requests of new isolates beside a region that is down, usually long after the failover. */
 import { expect, test } from "vitest";
-import { startingMs } from "../../../src/edge/group/calls/lateness.ts";
+import { maxDelayMs, startingMs } from "../../../src/edge/group/calls/lateness.ts";
 import { statusTimeoutMs } from "../../../src/edge/group/discovery/members.ts";
 import { maxCreationMs } from "../../../src/protocol/cold-starts.ts";
 import { MemoryBucket } from "../../support/memory-bucket.ts";
@@ -15,6 +15,7 @@ import {
   coldStartMs,
   commitMs,
   electionMs,
+  hangNoticeMs,
   lateMs,
   silentMs,
   tripMs,
@@ -144,7 +145,17 @@ test.each(["apac", "oc", "afr"] as const)(
         await world.pause(150_000);
         world.strikeRegion("enam", "silent");
         const { ms } = await world.succeed(from, "PUT", "/v1/ns/new/keys/a", root);
-        expect(ms).toBeLessThanOrEqual(4600);
+        const trips = [tripMs(from, "wnam"), tripMs(from, "weur")];
+        const [nearMs, farMs] = [Math.min(...trips), Math.max(...trips)];
+        // The search for the new namespace begins after one call. Once it is late, a follower names the registry's leader.
+        const hintMs = coldStartMs + farMs + 2 * maxDelayMs + coldStartMs + nearMs;
+        // A leader check starts the registry's election. That hides the wait for replica 1 of the new namespace.
+        const electedMs = farMs + hangNoticeMs + electionMs("wnam", "weur");
+        // The reservation, and the record at either successor.
+        const recordMs = 2 * farMs + commitMs("wnam", "weur");
+        // The write travels beside the bootstrap, and awaits the vote and the leader's first entry.
+        const firstWriteMs = 2 * commitMs("wnam", "weur") + writeMs(from, "wnam", "weur");
+        expect(ms).toBeLessThanOrEqual(hintMs + electedMs + recordMs + firstWriteMs);
       },
       { vars },
     ),
