@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import type { PeerRequest } from "../../../src/protocol/peer.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
+import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { whileWorking } from "../../world/clients.ts";
 import type { DegradationOptions } from "../../world/degradation.ts";
@@ -352,17 +353,31 @@ describe("The leader stays", () => {
       expect(await leadershipOf(world)).toEqual(first);
     }));
 
-  test("[G3] under its own overload", async () => {
+  // An ejection would take about as long as this overload, so the terms may not show it. But it needs probes, which the
+  // first leader check would start.
+  test("[G3] under its own overload, and no follower probes it", async () => {
+    let [leaderChecks, probes] = [0, 0];
+    const countCalls = (world: GeographySimulation): void =>
+      world.observeCalls(({ to, path, request }) => {
+        if (path === replicaPaths.checkLeader && /^shop\/[23]$/.test(to)) leaderChecks++;
+        if (to === "shop/1" && (request as PeerRequest | null)?.probe !== undefined) probes++;
+      });
     const { phases } = await runTraffic({
       load: "puts",
       isolates: 100,
       slowdown: 5,
       vars: { BATCHERS: "off" },
       hasRetries: false,
-      phases: [{ perSecond: 300, seconds: 8 }],
+      phases: [
+        // The leader serves at most 200 calls a second, so this phase fills its queue of one second, and it reports its load.
+        { perSecond: 300, seconds: 2 },
+        { perSecond: 300, seconds: 6, event: countCalls },
+      ],
     });
-    expect(phases[0]!.failedShare).toBeGreaterThan(0.1);
-    expect(phases[0]!.newTerms).toBe(0);
+    expect(phases[1]!.failedShare).toBeGreaterThan(0.1);
+    expect(leaderChecks).toBeGreaterThan(0);
+    expect(probes).toBe(0);
+    expect(phases.map(({ newTerms }) => newTerms)).toEqual([0, 0]);
   });
 
   test("with rare requests and cold starts of 700 ms", () =>
