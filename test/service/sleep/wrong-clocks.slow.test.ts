@@ -1,9 +1,16 @@
 /** One replica of an evicted group has a wrong clock, and the edges have the right one: docs/internals/raft-rules.md, X6. */
 import { describe, expect, test } from "vitest";
+import { coldStartMs, commitMs, firstBackoffMs } from "../../world/durations.ts";
 import { inWorld } from "../../world/in-world.ts";
 import type { GeographySimulation } from "../../world/world.ts";
 
 const hourMs = 3_600_000;
+
+/**
+ * Delays replica 3 until the leader has heard replica 2 and the edge has retried its write. The leader then knows two
+ * clocks that contradict each other, and only the clock in the request shows which one is wrong.
+ */
+const pastRetryMs = coldStartMs + commitMs("enam", "wnam") + firstBackoffMs;
 
 const withClock = (
   id: string,
@@ -19,8 +26,12 @@ const withClock = (
 describe.each(
   ["1", "3"].flatMap((id) => [-hourMs, -90_000, hourMs].map((ms) => [id, ms] as const)),
 )("[X6] While the clock of replica %s leads by %i ms", (id, leadMs) => {
-  test("a lock is held for its time", () =>
+  test.each([
+    ["a lock is held for its time", 0],
+    ["a lock is held for its time if replica 3 responds late", pastRetryMs],
+  ])("%s", (_, slowMs) =>
     withClock(id, leadMs, async (world) => {
+      world.replica("3").disk.slowMs = slowMs;
       const lock = async (body: string) =>
         (await world.ask("enam", "POST", "/locks/job?ttl=60s", { body })).status;
       expect(await lock("first")).toBe(200);
@@ -28,7 +39,8 @@ describe.each(
       expect(await lock("second")).toBe(409);
       await world.pause(50_000);
       expect(await lock("second")).toBe(409);
-    }));
+    }),
+  );
 
   test("a value lives for its time, and no longer", () =>
     withClock(id, leadMs, async (world) => {
