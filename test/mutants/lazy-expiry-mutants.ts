@@ -88,6 +88,15 @@ export const lazyExpiryPlatformMutants: readonly PlatformMutant[] = [
     named: "[X3]",
   },
   {
+    name: "follower-asks-only-its-vote",
+    what: "an evicted follower that has voted for a loser does not ask the other voters for a tick",
+    in: "FollowerReads.#askLeader",
+    find: "voters.filter((id) => id !== hint)",
+    replace: "[]",
+    caughtBy: lazyExpiry,
+    named: "has to find its leader",
+  },
+  {
     name: "watched-leader-never-checks",
     what: "an evicted leader with a watch does not notice that it is cut off",
     in: "decideBoot",

@@ -213,6 +213,17 @@ describe("[X3] A read at a weaker level", () => {
     }, realistic);
   });
 
+  test("misses it at a follower that has to find its leader among the other voters", async () => {
+    await expired(async (world) => {
+      world.replica("3").disk.exec("UPDATE raft SET vote = '2'");
+      // Otherwise the edge hedges the read, and the leader removes the value before the follower asks for that.
+      for (const id of ["1", "2"]) world.cut("weur", id);
+      const read = async () =>
+        expect((await world.ask("weur", "GET", "/keys/b?consistency=any")).status).toBe(404);
+      expect(await wakes(world, read)).toBe(false);
+    }, realistic);
+  });
+
   test("shows a value for at most 2 s after its expiry", async () => {
     await evicted(async (world) => {
       await putSession(world);
