@@ -153,8 +153,12 @@ export class FollowerReads {
       if (!raft.hasStarted) this.#wakeIfLate(response, call);
       return response;
     };
+    const isGuess = raft.leader === null;
     const hint = raft.leader ?? (this.#mustGuessLeader ? probableLeader(raft) : null);
     const confirmed = hint === null ? null : await askAny([hint]);
+    // The leader may have sent a message while the wrong voter was asked.
+    if (confirmed === null && isGuess && raft.leader !== null && raft.leader !== hint)
+      return askAny([raft.leader]);
     if (confirmed !== null || !this.#mustGuessLeader) return confirmed;
     const voters = votersOf(raft.log.configuration).map(({ id }) => id);
     return askAny(voters.filter((id) => id !== hint));
