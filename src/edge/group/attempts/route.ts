@@ -1,4 +1,4 @@
-/** What a _route_ tells `Execution`: the target of each attempt. The routes are in ../routes. */
+/** A _route_ tells `Execution` the target of each attempt. The routes are in ../routes. */
 import type { AcceptedState, ConsistencyLevel } from "../../../protocol/client.ts";
 import type { Attempt } from "../attempt.ts";
 import type { BatcherAddress } from "../known/batcher-address.ts";

@@ -1,4 +1,4 @@
-/** What the calls of one client request share, whichever namespace they go to. */
+/** The state that the calls of one client request share, whichever namespace they go to. */
 import type { ClientBatchResult } from "../../../protocol/client.ts";
 import type { Deadline } from "../../deadline.ts";
 import { RequestEffects } from "../../effects.ts";
