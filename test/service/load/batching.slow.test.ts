@@ -29,9 +29,12 @@ const together = <T>(count: number, send: (i: number) => Promise<T>): Promise<T[
 /** Collects the number of requests in each call of the edge to the leader. */
 function batchSizesIn(world: GeographySimulation): number[] {
   const sizes: number[] = [];
+  const startMs = Date.now();
   world.observeCalls(({ from, to, path, request }) => {
-    if (from === "enam" && to === "shop/1" && path === replicaPaths.client)
-      sizes.push((request as ClientBatch).requests.length);
+    if (from !== "enam" || to !== "shop/1" || path !== replicaPaths.client) return;
+    // The hedge of an earlier request can end after that request.
+    const { requests, wallMs = startMs } = request as ClientBatch;
+    if (wallMs >= startMs) sizes.push(requests.length);
   });
   return sizes;
 }
