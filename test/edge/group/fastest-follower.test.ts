@@ -1,7 +1,10 @@
 /** The replica that can tell a client the result of a write first. */
 import { describe, expect, test } from "vitest";
-import { findFastestFollower } from "../../../src/edge/group/known/fastest-follower.ts";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import {
+  findFastestFollower,
+  writeMsViaLeader,
+} from "../../../src/edge/group/known/fastest-follower.ts";
+import { type Region, roundTripMs } from "../../../src/edge/group/regions.ts";
 
 const voters = (...regions: readonly string[]) =>
   regions.map((region, i) => ({ id: String(i + 1), region }));
@@ -38,4 +41,15 @@ test.each([
   ["there is one replica", voters("enam"), "1", "weur"],
 ] as const)("No follower is asked if %s", (_, group, leader, from) => {
   expect(findFastestFollower(group, leader, from)).toBeNull();
+});
+
+test("expects a write to wait for a far follower while the near one is starting", () => {
+  const group = voters("apac-se", "apac-se", "enam");
+  const writeMs = (ready: string[]) =>
+    writeMsViaLeader(group, "1", "apac-se", (id) => ready.includes(id));
+
+  expect(writeMs(["3"]) - writeMs(["2", "3"])).toBe(
+    roundTripMs("apac-se", "enam") - roundTripMs("apac-se", "apac-se"),
+  );
+  expect(writeMs([])).toBe(writeMs(["2", "3"]));
 });

@@ -43,16 +43,24 @@ export function findFastestFollower(
   return fastest!.ms <= viaLeaderMs - minSavingMs ? fastest!.id : null;
 }
 
-/** Estimates the time until the leader's response to a write arrives, in ms. Unknown distances count as 0. */
+/**
+ * Estimates the time until the leader's response to a write arrives, in ms. Unknown distances count as 0.
+ *
+ * @param isReady selects the followers that respond at once. The others count only if a majority needs them.
+ */
 export function writeMsViaLeader(
   voters: readonly Member[],
   leader: string,
   from: Region | null,
+  isReady: (id: string) => boolean = () => true,
 ): number {
   const home = voters.find(({ id }) => id === leader)?.region;
   if (home === undefined) return 0;
   const followers = voters.filter(({ id }) => id !== leader);
-  return roundTripMs(from ?? home, home) + heardMs(home, followers, Math.floor(voters.length / 2));
+  const ready = followers.filter(({ id }) => isReady(id));
+  const needed = Math.floor(voters.length / 2);
+  const among = ready.length >= needed ? ready : followers;
+  return roundTripMs(from ?? home, home) + heardMs(home, among, needed);
 }
 
 /** The time until a leader in `home` has heard from `count` of these followers. */
