@@ -2,7 +2,7 @@
 import { anyRegion, type SettingsVars } from "../../src/protocol/settings.ts";
 import type { Region } from "../../src/edge/group/regions.ts";
 import { membersOf } from "../../src/raft/membership.ts";
-import type { Configuration } from "../../src/raft/types.ts";
+import type { Configuration, Learner } from "../../src/raft/types.ts";
 import type { SimulatedObject } from "./object.ts";
 import { homeNear } from "./platform.ts";
 
@@ -12,18 +12,33 @@ export function findMisplacedMembers(
   vars: SettingsVars,
 ): string[] {
   const findings = new Set<string>();
-  for (const object of objects.values()) {
+  const reports = [...objects.values()].flatMap((object) => {
     const configuration = newestConfigurationOf(object);
-    for (const { id, region, isRegionUncertain } of configuration ? membersOf(configuration) : []) {
-      const name = object.name.replace(/\/.*/, `/${id}`);
-      const member = objects.get(name);
-      // An object that has not joined may belong to an uncommitted configuration with another region.
-      if (member?.hasMeta("group") !== true || region === anyRegion || isRegionUncertain) continue;
-      // Among separate Workers, the edge reports each region beyond those of the settings as uncertain.
-      if (vars.REPLICA_URLS !== undefined && Number(id) > Number(vars.REPLICAS)) continue;
-      if (member.region !== homeNear(region as Region))
-        findings.add(`${name} is reported in ${region}, but is in ${member.region}`);
-    }
+    return (configuration ? membersOf(configuration) : []).map((member) => ({
+      ...member,
+      name: object.name.replace(/\/.*/, `/${member.id}`),
+      isLearner: configuration!.learners.includes(member as Learner),
+    }));
+  });
+  for (const { id, name, region, isRegionUncertain, isLearner } of reports) {
+    const member = objects.get(name);
+    // An object that has not joined may belong to an uncommitted configuration with another region.
+    if (member?.hasMeta("group") !== true || region === anyRegion || isRegionUncertain) continue;
+    // A deposed leader can still have such a configuration after the next leader has assigned the id (M3).
+    if (
+      isLearner &&
+      reports.some(
+        (each) =>
+          each.name === name &&
+          each.region !== region &&
+          homeNear(each.region as Region) === member.region,
+      )
+    )
+      continue;
+    // Among separate Workers, the edge reports each region beyond those of the settings as uncertain.
+    if (vars.REPLICA_URLS !== undefined && Number(id) > Number(vars.REPLICAS)) continue;
+    if (member.region !== homeNear(region as Region))
+      findings.add(`${name} is reported in ${region}, but is in ${member.region}`);
   }
   return [...findings];
 }
