@@ -22,8 +22,8 @@ export interface ReplicaTarget {
   readonly accepts?: AcceptedState;
   /** True if no other replica may return the result. */
   readonly isForOne?: boolean;
-  /** True if the edge has found that the namespace has no group, so that any replica can serve it as empty. */
-  readonly isMissing?: boolean;
+  /** Lets a replica without a group execute the request on the empty state. Its result counts only if this resolves to true. */
+  readonly isMissing?: Promise<boolean>;
   /** Set if the replica is only guessed to lead. Resolves if the route has found another target, beside which the attempt stays open. */
   readonly refuted?: Promise<void>;
 }

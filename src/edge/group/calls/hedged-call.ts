@@ -4,6 +4,7 @@
  * has overtaken, and asks it last.
  */
 import type { ReplicaGroupClient } from "./client.ts";
+import { wasJustEmpty } from "../known/seen-empty.ts";
 import { type Region, sortByLatency } from "../regions.ts";
 import { reaches } from "./lateness.ts";
 
@@ -21,6 +22,12 @@ export function nearestVoters(
 ): string[] {
   return health.healthyFirst(sortByLatency(voters, from, known.leader.server));
 }
+
+/** The nearest replica that has just responded without a group; null without one. */
+export const nearestEmpty = (group: ReplicaGroupClient): string | null =>
+  group.known.leader.presence === "unknown"
+    ? (nearestVoters(group, group.clientRegion).find((id) => wasJustEmpty(group.known, id)) ?? null)
+    : null;
 
 /** Waits for a call that other replicas have overtaken, until it is late. Returns false then, and at once if its replica is avoided. */
 export async function waitUnlessLate(

@@ -5,10 +5,27 @@
  */
 import type { ClientBatchResult } from "../../../protocol/client.ts";
 import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
+import { systemNamespace } from "../../../protocol/limits.ts";
 import { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "./client.ts";
 import { sendClientBatch } from "./client-batch.ts";
+import type { Connections } from "./connections.ts";
 import { mayBeEvicted } from "./lateness.ts";
+
+/** The responses to empty batches, by replica. They name the leader. */
+export type WarmUps = Map<string, Promise<ClientBatchResult>>;
+
+const registryWarmUps = new WeakMap<Connections, WarmUps>();
+
+/** The empty batches to the registry that have had no response yet. The steps of a request share them, to save connections. */
+export function openWarmUpsOf({
+  namespace,
+  request: { connections },
+}: ReplicaGroupClient): WarmUps {
+  if (namespace !== systemNamespace) return new Map();
+  if (!registryWarmUps.has(connections)) registryWarmUps.set(connections, new Map());
+  return registryWarmUps.get(connections)!;
+}
 
 /**
  * Sends an empty batch, which loads a replica into memory and does not wake its group. The response
@@ -19,7 +36,9 @@ export async function askWhoLeads(
   id: string,
   deadline: Deadline,
 ): Promise<ClientBatchResult> {
-  const batch = await sendClientBatch(group, id, [], deadline, { findLeader: true });
+  const calling = sendClientBatch(group, id, [], deadline, { findLeader: true });
+  const open = openWarmUpsOf(group).set(id, calling);
+  const batch = await calling.finally(() => open.delete(id));
   if (batch.last === undefined && batch.servedBy.role !== "none") group.health.noteActive();
   return batch;
 }
@@ -33,7 +52,7 @@ export async function askWhoLeads(
 export function warmUpVoters(
   group: ReplicaGroupClient,
   called: readonly string[],
-  responses?: Map<string, Promise<ClientBatchResult>>,
+  responses?: WarmUps,
 ): void {
   for (const { id } of group.voters) {
     const isNeeded = mayBeEvicted(group, id) && group.health.takeWarmUp(id);

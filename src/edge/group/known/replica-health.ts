@@ -6,6 +6,7 @@
  * |---|---|---|---|
  * | _unreachable_ | a call is silent (calls/lateness.ts), or calls have failed for `maxRestartMs` | it responds | no step waits for it |
  * | _avoided_ | it is unreachable, or another voter has overtaken it | `rememberedMs` have passed | it is asked last |
+ * | _left out_ | it has missed the time for a response without a group | `rememberedMs` have passed | it is avoided, and no creation waits for it |
  * | _shedding_ | the platform has shed a call | `rememberedMs` have passed | it is asked last |
  * | _relayed_ | it has responded through a relay, and not directly | it responds directly | calls take that relay |
  * | _in memory_ | a response, a write, or a sign of an active group | `minInMemoryMs` have passed | it needs no cold start |
@@ -29,6 +30,7 @@ class Events {
   failures = { firstMs: -Infinity, lastMs: -Infinity };
   unreachableMs = -Infinity;
   overtakenMs = -Infinity;
+  leftOutMs = -Infinity;
   shedMs = -Infinity;
   inMemoryMs = -Infinity;
   startedMs = -Infinity;
@@ -51,6 +53,10 @@ export class ReplicaHealth {
 
   isAvoided(id: string): boolean {
     return this.isUnreachable(id) || isWithin(rememberedMs, this.#of(id).overtakenMs);
+  }
+
+  isLeftOut(id: string): boolean {
+    return isWithin(rememberedMs, this.#of(id).leftOutMs);
   }
 
   isShedding(id: string): boolean {
@@ -165,7 +171,7 @@ export class ReplicaHealth {
     if (this.relayTo(id) === failed) this.#of(id).relay = null;
   }
 
-  /** Apart from `noteFailure`, this is called only for what other replicas say, or calls to another group show. */
+  /** Apart from `noteFailure`, this is called only for what calls to another group show. */
   noteUnreachable(id: string): void {
     this.#of(id).unreachableMs = Date.now();
   }
@@ -173,6 +179,11 @@ export class ReplicaHealth {
   /** Records that another voter has overtaken a late replica. The replica's response does not undo that. */
   noteLate(id: string): void {
     this.#of(id).overtakenMs = Date.now();
+  }
+
+  leaveOut(id: string): void {
+    this.noteLate(id);
+    this.#of(id).leftOutMs = Date.now();
   }
 
   noteShed(id: string): void {

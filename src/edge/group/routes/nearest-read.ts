@@ -8,7 +8,7 @@
  */
 import type { AcceptedState, ConsistencyLevel } from "../../../protocol/client.ts";
 import { ifCompleted } from "../attempt.ts";
-import { askNearest, nearestVoters } from "../calls/hedged-call.ts";
+import { askNearest, nearestEmpty, nearestVoters } from "../calls/hedged-call.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { bypassLostEntries } from "../discovery/signposts.ts";
 import { type Attempts, onlyTo } from "../attempts/route.ts";
@@ -58,8 +58,8 @@ export async function readBoundedAtNearest(
   accepts: AcceptedState,
   from: Region | null,
 ): Promise<Completed | null> {
-  // Only one replica serves a namespace that does not exist.
-  if (group.known.leader.presence === "missing") return null;
+  // The other replicas may not have joined a new group yet.
+  if (group.known.leader.presence === "new" || nearestEmpty(group) !== null) return null;
   const replica = nearestVoters(group, from)[0]!;
   const attempt = await execution.run(onlyTo({ replica, accepts, waitMs: waitMsOf(execution) }));
   execution.progress.throwIfFatal(attempt);

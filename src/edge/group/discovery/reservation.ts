@@ -1,0 +1,149 @@
+/**
+ * Asks the replicas of a namespace whether they know a group, and lets the members of a new one reserve their storage
+ * (docs/internals/raft-rules.md, B1). The first response that shows a group ends the calls. So does a majority without one, once
+ * the others are left out.
+ */
+import { maxCreationMs } from "../../../protocol/cold-starts.ts";
+import type { ReserveRequest } from "../../../protocol/management.ts";
+import type { StorageId } from "../../../protocol/peer.ts";
+import { replicaPaths } from "../../../protocol/replica-call.ts";
+import { isWithoutGroup } from "../../../protocol/signposts.ts";
+import type { Member } from "../../../raft/types.ts";
+import { isUnknownPath } from "../../compat/refusals.ts";
+import type { Deadline } from "../../deadline.ts";
+import { canReplicasRun } from "../calls/account-limit.ts";
+import type { ReplicaGroupClient } from "../calls/client.ts";
+import { isLate, maxDelayMs, untilLeftOutMs } from "../calls/lateness.ts";
+import { callForStatus } from "../calls/status.ts";
+import { emptyResponseOf, wasJustEmpty } from "../known/seen-empty.ts";
+import { membersIn } from "./members.ts";
+import { Survey } from "./survey.ts";
+
+/** The time in which a replica must respond, in ms. It covers the creation of its object. */
+export const callTimeoutMs = maxCreationMs + maxDelayMs;
+
+/** The longest pause between two attempts, in ms. */
+export const maxBackoffMs = 250;
+
+/** A failure that the caller cannot correct in its time, or a reason why no bootstrap is needed. */
+export type BootstrapObstacle =
+  /** A replica belongs to a group, or did until it was removed. */
+  | "exists"
+  /** Too few replicas have responded. */
+  | "unreachable"
+  /** A deployment is not complete: a replica knows no reservations, or no placed ids. */
+  | "older";
+
+export interface Reservation {
+  /** The storage id of each member that has responded. Those members are a majority. */
+  readonly storages: ReadonlyMap<string, StorageId>;
+  /** True if all members, and all replicas of the settings, have reported that they know no group. */
+  readonly isComplete: boolean;
+  /** The highest id that a lost group or a failed creation of this name may have used; 0 without one. */
+  readonly lastUsedId: number;
+}
+
+interface Options {
+  /**
+   * True if the registry is about to record placed ids. An entry replica must then show by a reservation that it can
+   * store their referral, because an edge that a deployment has not reached can complete a recorded creation without referrals.
+   */
+  readonly needsReferral?: boolean;
+  /** True if the registry cannot speak for a late replica. The calls then wait until it is unreachable. */
+  readonly isPatient?: boolean;
+  /** Set if the replicas only show their status, and store nothing: further replicas that must respond. */
+  readonly onlyAsks?: readonly Member[];
+}
+
+/** Lets the members store their storage ids. Also asks the other replicas that an existing group could have. */
+export async function reserveMembers(
+  group: ReplicaGroupClient,
+  members: readonly Member[],
+  deadline: Deadline,
+  options: Options = {},
+): Promise<Reservation | BootstrapObstacle> {
+  for await (const _ of deadline.attempts(maxBackoffMs)) {
+    const reservation = await reserveOnce(group, members, options, deadline.within(callTimeoutMs));
+    if (reservation !== "unreachable" || !canReplicasRun(group)) return reservation;
+  }
+  return "unreachable";
+}
+
+async function reserveOnce(
+  group: ReplicaGroupClient,
+  members: readonly Member[],
+  { needsReferral = false, isPatient = false, onlyAsks }: Options,
+  limit: Deadline,
+): Promise<Reservation | BootstrapObstacle> {
+  const { known, health } = group;
+  const usual = [...members, ...group.members, ...(onlyAsks ?? [])];
+  const remoteIds = group.settings.remoteReplicas?.urls.keys() ?? [];
+  const pending = new Set([...usual.map(({ id }) => id), ...remoteIds]);
+  const ended = new AbortController();
+  const deadline = limit.until(ended.signal);
+  const storages = new Map<string, StorageId>();
+  const survey = new Survey(group);
+  const { promise, resolve } = Promise.withResolvers<BootstrapObstacle | null>();
+  const asked = new Set<string>();
+  const startMs = Date.now();
+  // Even a call that fails can place the object of a further member (B7).
+  const hasFurtherIds = !needsReferral && members.length > group.members.length;
+  const body: ReserveRequest | undefined = hasFurtherIds
+    ? { lastUsedId: members.length }
+    : undefined;
+  let acceptsPlacedIds = false;
+  let canRefer = !needsReferral;
+  let lastUsedId = 0;
+  const ask = async (id: string): Promise<void> => {
+    if (asked.has(id)) return;
+    asked.add(id);
+    pending.add(id);
+    try {
+      const isMember = members.some((member) => member.id === id);
+      const isEntry = group.members.some((member) => member.id === id);
+      const isReserved = onlyAsks === undefined && (isMember || (needsReferral && isEntry));
+      const call = isReserved
+        ? { path: replicaPaths.reserve, body }
+        : { path: replicaPaths.status };
+      const status = await callForStatus(group, { ...call, id, deadline });
+      if (status.type === "status" || !isWithoutGroup(status)) return resolve("exists");
+      survey.add(id, status);
+      for (const voter of membersIn(status)) void ask(voter.id);
+      acceptsPlacedIds ||= isMember && status.acceptsPlacedIds === true;
+      canRefer ||= isEntry && status.acceptsPlacedIds === true;
+      if (status.type === "uninitialised")
+        lastUsedId = Math.max(lastUsedId, status.lastUsedId ?? 0);
+      if (isMember) storages.set(id, status.storage!);
+    } catch (error) {
+      if (isUnknownPath(error)) return resolve("older");
+    }
+    pending.delete(id);
+    const hasMajority = survey.isProbablyMissing(members);
+    const canSkip = hasMajority && canRefer;
+    // A replica that has just been too late would be so again.
+    const isSkipped = (each: string): boolean =>
+      canSkip && (isPatient ? health.isUnreachable(each) : health.isLeftOut(each));
+    if ([...pending].every(isSkipped)) return resolve(hasMajority ? null : "unreachable");
+    if (!canSkip || isPatient) return;
+    const own = { id, atMs: Date.now(), tookMs: Date.now() - startMs };
+    const waitFor = async (each: string): Promise<void> => {
+      // The replica has usually missed the first calls of the request too.
+      const first = wasJustEmpty(known, each) ? null : emptyResponseOf(known, id);
+      const isOverdue = await isLate(promise, untilLeftOutMs(group, each, first ?? own));
+      if (isOverdue && pending.has(each)) health.leaveOut(each);
+    };
+    await Promise.all([...pending].map(waitFor));
+    resolve(null);
+  };
+  // Calls that hang, such as a guess, may have left only enough connections for the reachable replicas.
+  const reachable = [...pending].filter((id) => !health.isUnreachable(id));
+  const started = reachable.filter((id) => wasJustEmpty(known, id));
+  for (const id of [...started, ...reachable, ...pending]) void ask(id);
+  const obstacle = await promise;
+  const isComplete = survey.verdict(usual) === "allEmpty";
+  const reservation = { storages: new Map(storages), isComplete, lastUsedId };
+  ended.abort();
+  if (obstacle !== null || !needsReferral || (acceptsPlacedIds && canRefer))
+    return obstacle ?? reservation;
+  return isComplete || !acceptsPlacedIds ? "older" : "unreachable";
+}
