@@ -12,7 +12,7 @@ import type { CommandResult } from "../../../kv/result.ts";
 import type { ClientBatch, ClientBatchResult, ClientResult } from "../../../protocol/client.ts";
 import { logErrorOf } from "../../../protocol/error-log.ts";
 import type { Deadline } from "../../deadline.ts";
-import { findFastestFollower } from "../known/fastest-follower.ts";
+import { earlyFollowerOf } from "../discovery/leader-hint.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { sendClientBatch } from "../calls/client-batch.ts";
 
@@ -71,10 +71,10 @@ const needsLeader = (command: ClientCommand): boolean =>
  * response arrives earlier. Null if there is none.
  */
 export function findEarlyFollower(
-  { voters, clientRegion }: ReplicaGroupClient,
+  group: ReplicaGroupClient,
   leader: string,
   requests: readonly ClientCommand[],
 ): string | null {
   if (requests.some(needsLeader)) return null;
-  return findFastestFollower(voters, leader, clientRegion);
+  return earlyFollowerOf(group, leader);
 }
