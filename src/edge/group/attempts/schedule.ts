@@ -7,6 +7,7 @@ import {
   hedgeDelayMs,
   isWithinStart,
   mayBeStarting,
+  mayTakeOverFrom,
   timeUntilLate,
 } from "../discovery/late-calls.ts";
 import { type HedgeFacts, timeNextAttempt, type Step } from "./next-attempt.ts";
@@ -114,7 +115,8 @@ export class AttemptSchedule {
     // A hint may have named the leader of a write. A read can begin at any voter.
     const leader = known.leader.id ?? (this.#isWrite ? target.replica : null);
     const isStarting = (id: string): boolean =>
-      mayBeStarting(group, id) || (this.#isWrite && isWithinStart(group, id, sentMs, isGuess));
+      mayBeStarting(group, id) ||
+      (this.#isWrite && (mayTakeOverFrom(group, id) || isWithinStart(group, id, sentMs, isGuess)));
     return {
       isLate,
       isWriteToDeleted: this.#isWrite && known.leader.isDeleted,
