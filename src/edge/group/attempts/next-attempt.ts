@@ -27,7 +27,7 @@ interface JustSent {
   readonly stage: "sent";
   /** The time for which the route waits for this target, in ms. */
   readonly leftMs: number;
-  /** The time until the attempt is late, in ms; null if it gets no hedges. */
+  /** The time until the attempt is late, in ms; null if nothing depends on that. */
   readonly untilLateMs: number | null;
   /** The time that voters may need to start, in ms. */
   readonly coldStartMs: number;
@@ -54,6 +54,8 @@ export interface HedgeFacts {
   readonly relays: readonly string[];
   /** True while a cold start of the leader, or of the followers of a write, explains the delay. */
   readonly mayBeStarting: boolean;
+  /** Null unless a follower takes over when the time for this target is over. See `relayBeforeTakeover`. */
+  readonly takeover: { readonly relay: string | null } | null;
   /** True once an attempt has had a refusal that a hedge would get too. */
   readonly isRefused: boolean;
   /** See `RequestProgress.hasTime`. */
@@ -74,6 +76,7 @@ export type WaitReason =
   | "leader unknown"
   | "no other voter responds"
   | "refused"
+  | "takeover is next"
   | "all hedges sent"
   | "no time"
   | "too many open hedges"
@@ -105,6 +108,14 @@ export function timeNextAttempt(situation: Situation): Step {
   const reason = reasonAgainstHedge(hedging);
   if (reason !== null) return { waitMs, reason };
 
+  // One relayed hedge passes a lost call and a bad link, so that neither moves the leader. It must not delay the takeover.
+  if (hedging.takeover !== null) {
+    const { relay } = hedging.takeover;
+    if (waitMs === null || relay === null || hedging.hedges.sent > 0)
+      return { waitMs, reason: "takeover is next" };
+    if (!hedging.hasBudget) return { waitMs, reason: "no budget" };
+    return { hedge: { leader: hedging.leader!, via: relay }, waitMs, reason: "just hedged" };
+  }
   // While hedges reach the leader's group, the route waits beyond its time: a search would only disturb the replacement of that leader.
   const { sent, open, late } = hedging.hedges;
   const excess = sent < firstHedges ? 0 : Math.max(0, open + 1 - maxOpenHedges);

@@ -8,6 +8,7 @@ import {
   isWithinStart,
   mayBeStarting,
   mayTakeOverFrom,
+  relayBeforeTakeover,
   timeUntilLate,
 } from "../discovery/late-calls.ts";
 import { type HedgeFacts, timeNextAttempt, type Step } from "./next-attempt.ts";
@@ -55,7 +56,8 @@ export class AttemptSchedule {
     const { contactTimeoutMs } = group.settings;
     const sentMs = Date.now();
     const hedged = "mayBeHedged" in target && target.mayBeHedged ? target : null;
-    const untilLateMs = hedged && timeUntilLate(group, hedged.replica);
+    const watched = "whileLate" in target ? target : hedged;
+    const untilLateMs = watched && timeUntilLate(group, watched.replica);
     const coldStartMs =
       hedged && mayNeedStart ? hedgeDelayMs(group, hedged.replica, sentMs - this.#beganMs) : 0;
     let leftMs = Math.min(waitMs, this.#progress.deadline.leftMs);
@@ -115,8 +117,7 @@ export class AttemptSchedule {
     // A hint may have named the leader of a write. A read can begin at any voter.
     const leader = known.leader.id ?? (this.#isWrite ? target.replica : null);
     const isStarting = (id: string): boolean =>
-      mayBeStarting(group, id) ||
-      (this.#isWrite && (mayTakeOverFrom(group, id) || isWithinStart(group, id, sentMs, isGuess)));
+      mayBeStarting(group, id) || (this.#isWrite && isWithinStart(group, id, sentMs, isGuess));
     return {
       isLate,
       isWriteToDeleted: this.#isWrite && known.leader.isDeleted,
@@ -126,6 +127,10 @@ export class AttemptSchedule {
         (id) => id !== leader && health.hasRespondedSince(id, sentMs) && !health.isUnreachable(id),
       ),
       mayBeStarting: leader !== null && isStarting(leader),
+      takeover:
+        this.#isWrite && mayTakeOverFrom(group, leader!)
+          ? { relay: relayBeforeTakeover(group, leader!) }
+          : null,
       isRefused: this.#isRefused,
       hasTime: this.#progress.hasTime(),
       hasBudget: known.load.hasHedgeBudget,

@@ -4,7 +4,7 @@
  * the others are left out.
  */
 import { maxCreationMs } from "../../../protocol/cold-starts.ts";
-import type { ReserveRequest } from "../../../protocol/management.ts";
+import type { ReserveRequest, StatusResult } from "../../../protocol/management.ts";
 import type { StorageId } from "../../../protocol/peer.ts";
 import { replicaPaths } from "../../../protocol/replica-call.ts";
 import { isWithoutGroup } from "../../../protocol/signposts.ts";
@@ -13,9 +13,9 @@ import { isUnknownPath } from "../../compat/refusals.ts";
 import type { Deadline } from "../../deadline.ts";
 import { canReplicasRun } from "../calls/account-limit.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
-import { isLate, maxDelayMs, untilLeftOutMs } from "../calls/lateness.ts";
+import { maxDelayMs, waitOrLeaveOut } from "../calls/lateness.ts";
 import { callForStatus } from "../calls/status.ts";
-import { emptyResponseOf, wasJustEmpty } from "../known/seen-empty.ts";
+import { wasJustEmpty } from "../known/seen-empty.ts";
 import { membersIn } from "./members.ts";
 import { Survey } from "./survey.ts";
 
@@ -84,7 +84,7 @@ async function reserveOnce(
   const storages = new Map<string, StorageId>();
   const survey = new Survey(group);
   const { promise, resolve } = Promise.withResolvers<BootstrapObstacle | null>();
-  const asked = new Set<string>();
+  const calls = new Map<string, Promise<StatusResult>>();
   const startMs = Date.now();
   // Even a call that fails can place the object of a further member (B7).
   const hasFurtherIds = !needsReferral && members.length > group.members.length;
@@ -95,8 +95,7 @@ async function reserveOnce(
   let canRefer = !needsReferral;
   let lastUsedId = 0;
   const ask = async (id: string): Promise<void> => {
-    if (asked.has(id)) return;
-    asked.add(id);
+    if (calls.has(id)) return;
     pending.add(id);
     try {
       const isMember = members.some((member) => member.id === id);
@@ -105,7 +104,8 @@ async function reserveOnce(
       const call = isReserved
         ? { path: replicaPaths.reserve, body }
         : { path: replicaPaths.status };
-      const status = await callForStatus(group, { ...call, id, deadline });
+      calls.set(id, callForStatus(group, { ...call, id, deadline }));
+      const status = await calls.get(id)!;
       if (status.type === "status" || !isWithoutGroup(status)) return resolve("exists");
       survey.add(id, status);
       for (const voter of membersIn(status)) void ask(voter.id);
@@ -126,14 +126,12 @@ async function reserveOnce(
     if ([...pending].every(isSkipped)) return resolve(hasMajority ? null : "unreachable");
     if (!canSkip || isPatient) return;
     const own = { id, atMs: Date.now(), tookMs: Date.now() - startMs };
-    const waitFor = async (each: string): Promise<void> => {
-      // The replica has usually missed the first calls of the request too.
-      const first = wasJustEmpty(known, each) ? null : emptyResponseOf(known, id);
-      const isOverdue = await isLate(promise, untilLeftOutMs(group, each, first ?? own));
-      if (isOverdue && pending.has(each)) health.leaveOut(each);
-    };
-    await Promise.all([...pending].map(waitFor));
-    resolve(null);
+    await Promise.all(
+      [...pending].map((each) =>
+        waitOrLeaveOut(group, each, Promise.race([promise, calls.get(each)]), own),
+      ),
+    );
+    if ([...pending].every(isSkipped)) resolve(null);
   };
   // Calls that hang, such as a guess, may have left only enough connections for the reachable replicas.
   const reachable = [...pending].filter((id) => !health.isUnreachable(id));

@@ -2,8 +2,8 @@
  * Hands a write to the nearest follower if a sleeping leader has had no response after a cold start. That follower _takes over_: it
  * campaigns, and executes the write (docs/internals/raft-rules.md, G10). So the write waits where the election ends.
  *
- * One lost call must not move a leader. So another follower, the _witness_, probes a late leader first. If the leader responds,
- * the isolate knows that it is in memory, and the write gets hedges instead.
+ * One lost call, or a bad link, must not move a leader. So another follower first relays one call to it: a hedge of the write
+ * (attempts/next-attempt.ts), or an empty batch if the write gets none. The leader's response rules the takeover out.
  */
 import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
 import { systemNamespace } from "../../../protocol/limits.ts";
@@ -12,19 +12,15 @@ import type { ReplicaTarget } from "../attempts/route.ts";
 import { sendClientBatch } from "../calls/client-batch.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { nearestVoters } from "../calls/hedged-call.ts";
-import { mayBeEvicted } from "../calls/lateness.ts";
-import { mayTakeOverFrom } from "../discovery/late-calls.ts";
+import { mayTakeOverFrom, relayBeforeTakeover } from "../discovery/late-calls.ts";
 
 /** After this time, the entry of a leader that has only been starting has reached the followers, in ms. */
 const takeoverAfterMs = maxColdStartMs + 140;
 
-/** A healthy write ends within this time after the response of a follower that has started as fast as the leader, in ms. */
-const headStartMs = 150;
-
 export class Takeover {
   readonly #group: ReplicaGroupClient;
   readonly #progress: RequestProgress;
-  #hasWitness = false;
+  #hasAsked = false;
   #isUsed = false;
 
   constructor(group: ReplicaGroupClient, progress: RequestProgress) {
@@ -41,25 +37,22 @@ export class Takeover {
       : Math.min(takeoverAfterMs, 1.2 * this.#progress.attemptMs);
   }
 
-  /** To be called while an attempt at a replica is late. */
-  askWitness(leader: string): void {
+  /** To be called while a write without hedges is late. */
+  askThroughRelay(leader: string): void {
     const group = this.#group;
-    if (this.#hasWitness || group.known.leader.id !== leader || !this.#appliesTo(leader)) return;
-    const followers = this.#followersOf(leader);
-    // A follower that has called its leader does not take over.
-    const [first, witness = first] = followers;
-    const hasHeadStart = (id: string): boolean =>
-      !mayBeEvicted(group, id) && Date.now() - group.health.startedMs(id) >= headStartMs;
-    if (witness === undefined || !followers.some(hasHeadStart)) return;
-    this.#hasWitness = true;
-    const limit = this.#progress.deadline.within(takeoverAfterMs);
-    const flags = { findLeader: true, probeLeader: true };
-    group.request.waitUntil(sendClientBatch(group, witness, [], limit, flags).catch(() => null));
+    if (this.#hasAsked || group.known.leader.id !== leader || !this.#appliesTo(leader)) return;
+    const via = relayBeforeTakeover(group, leader);
+    if (via === null) return;
+    this.#hasAsked = true;
+    const asking = sendClientBatch(group, leader, [], this.#progress.deadline, { via });
+    group.request.waitUntil(asking.catch(() => null));
   }
 
   /** Returns the follower that takes over after a failed attempt at a replica; null if the route must search. */
   targetAfter(leader: string, wasLate: boolean): ReplicaTarget | null {
-    const [replica] = this.#followersOf(leader);
+    const replica = nearestVoters(this.#group, this.#group.clientRegion).find(
+      (id) => id !== leader,
+    );
     const isOverdue = wasLate || this.#isInLateRegion(leader);
     const isDue = isOverdue && this.#group.known.leader.id === leader && this.#appliesTo(leader);
     if (!isDue || replica === undefined) return null;
@@ -74,9 +67,5 @@ export class Takeover {
   /** True for a replica of the registry in a region where a new namespace has already waited in vain (`registryOf`). */
   #isInLateRegion(id: string): boolean {
     return this.#group.namespace === systemNamespace && this.#group.health.isUnreachable(id);
-  }
-
-  #followersOf(leader: string): string[] {
-    return nearestVoters(this.#group, this.#group.clientRegion).filter((id) => id !== leader);
   }
 }
