@@ -15,7 +15,6 @@ import { canReplicasRun } from "../calls/account-limit.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { maxDelayMs, waitOrLeaveOut } from "../calls/lateness.ts";
 import { callForStatus } from "../calls/status.ts";
-import { wasJustEmpty } from "../known/seen-empty.ts";
 import { membersIn } from "./members.ts";
 import { Survey } from "./survey.ts";
 
@@ -75,7 +74,7 @@ async function reserveOnce(
   { needsReferral = false, isPatient = false, onlyAsks }: Options,
   limit: Deadline,
 ): Promise<Reservation | BootstrapObstacle> {
-  const { known, health } = group;
+  const { health } = group;
   const usual = [...members, ...group.members, ...(onlyAsks ?? [])];
   const remoteIds = group.settings.remoteReplicas?.urls.keys() ?? [];
   const pending = new Set([...usual.map(({ id }) => id), ...remoteIds]);
@@ -135,7 +134,7 @@ async function reserveOnce(
   };
   // Calls that hang, such as a guess, may have left only enough connections for the reachable replicas.
   const reachable = [...pending].filter((id) => !health.isUnreachable(id));
-  const started = reachable.filter((id) => wasJustEmpty(known, id));
+  const started = reachable.filter((id) => health.hasRespondedSince(id, startMs - callTimeoutMs));
   for (const id of [...started, ...reachable, ...pending]) void ask(id);
   const obstacle = await promise;
   const isComplete = survey.verdict(usual) === "allEmpty";
