@@ -43,7 +43,7 @@ interface Unanswered {
 }
 
 export interface HedgeFacts {
-  /** See `timeUntilLate`. */
+  /** See `lateAfterMs`. */
   readonly isLate: boolean;
   /** True for a write to a namespace that is known to be deleted. */
   readonly isWriteToDeleted: boolean;

@@ -6,10 +6,10 @@ import { dueMs } from "../calls/lateness.ts";
 import {
   hedgeDelayMs,
   isWithinStart,
+  lateAfterMs,
   mayBeStarting,
   mayTakeOverFrom,
   relayBeforeTakeover,
-  timeUntilLate,
 } from "../discovery/late-calls.ts";
 import { type HedgeFacts, timeNextAttempt, type Step } from "./next-attempt.ts";
 import type { RequestProgress } from "./progress.ts";
@@ -57,20 +57,20 @@ export class AttemptSchedule {
     const sentMs = Date.now();
     const hedged = "mayBeHedged" in target && target.mayBeHedged ? target : null;
     const watched = "whileLate" in target ? target : hedged;
-    const untilLateMs = watched && timeUntilLate(group, watched.replica);
+    const untilLateMs = watched && lateAfterMs(group, watched.replica);
     const coldStartMs =
       hedged && mayNeedStart ? hedgeDelayMs(group, hedged.replica, sentMs - this.#beganMs) : 0;
     let leftMs = Math.min(waitMs, this.#progress.deadline.leftMs);
     let step = timeNextAttempt({
       stage: "sent",
       leftMs,
-      untilLateMs: untilLateMs?.() ?? null,
+      untilLateMs,
       coldStartMs,
     });
     for (;;) {
       yield step;
       leftMs = Math.max(0, leftMs - step.waitMs!);
-      const hedging = hedged && this.#factsOf(hedged, sentMs, untilLateMs!() === 0);
+      const hedging = hedged && this.#factsOf(hedged, sentMs, Date.now() - sentMs >= untilLateMs!);
       step = timeNextAttempt({ stage: "unanswered", leftMs, contactTimeoutMs, hedging });
       for (const { end } of this.#lateHedges.slice(0, step.cancels ?? 0)) end.abort();
       if (step.hedge !== undefined || step.reason === "no budget") this.#lateTarget = target;
