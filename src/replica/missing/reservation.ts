@@ -106,14 +106,6 @@ export function discardReferral(sql: SqlDatabase): void {
   for (const name of ["referral", "left"] as const) deleteMeta(sql, name);
 }
 
-export const loadLastUsedId = (sql: SqlDatabase): number | null =>
-  hasTables(sql) ? readMeta(sql, "last_used_id") : null;
-
-/** Records that calls may have placed the objects of all ids up to this one (B7). */
-export function raiseLastUsedId(sql: SqlDatabase, id: number): void {
-  if (id > (loadLastUsedId(sql) ?? 0)) writeMeta(sql, "last_used_id", id);
-}
-
 /** Discards the referral of a lost group. Only an entry replica keeps its ids, since a creation asks no signpost. */
 export function forgetGroup(
   sql: SqlDatabase,
