@@ -12,11 +12,13 @@ import { ActiveMember, type MemberHost } from "../../src/replica/membership-stat
 export function activeMember(driver: Driver, host: Partial<MemberHost> = {}): ActiveMember {
   const identity = { namespace: "test", id: driver.raft.config.id, members: [] };
   const storages = { all: [[identity.id, 1]] };
-  return new ActiveMember({ identity, driver, storages } as unknown as ReplicaRuntime, {
+  const peers = { mayBeEvicted: () => true };
+  return new ActiveMember({ identity, driver, storages, peers } as unknown as ReplicaRuntime, {
     mayWrite: () => true,
     boot: () => {},
     adoptAlarm: () => Promise.resolve(),
     hasActiveGroup: () => Promise.resolve(true),
+    lastUsedId: () => null,
     counts: createUsageCounts(),
     assumedVoters: Infinity,
     wallMs: () => 0,
