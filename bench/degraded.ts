@@ -27,7 +27,7 @@ Kinds of faults of one region, each at four degrees: ${degradationKinds.join(", 
 
 Cases; "cases" names all that are not slow:
 ${Object.entries(cases)
-  .map(([name, { about, isSlow }]) => `  ${name.padEnd(23)}${about}${isSlow ? " (slow)" : ""}`)
+  .map(([name, { about, isSlow }]) => `  ${name.padEnd(28)}${about}${isSlow ? " (slow)" : ""}`)
   .join("\n")}`;
 
 function refuse(message: string): never {

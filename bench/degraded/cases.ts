@@ -42,6 +42,8 @@ const cold = { coldStartMs: [200, 1000] } as const;
 /** Each tenant gets about one call a minute, so it is usually asleep and evicted. */
 const tenants = { tenants: 50, perSecond: 0.75, seconds: 180 } as const;
 
+const newTenants = { hasNewTenants: true, perSecond: 2 } as const;
+
 const onlyWrites = { perSecond: 2, writeShare: 1, timeout: "5s" } as const;
 
 /** The followers do not replace a leader for this delay. */
@@ -130,12 +132,32 @@ export const cases: Readonly<Record<string, Case>> = {
     about: "50 tenants; enam is silent, varying cold starts",
     faults: [silentLeader],
   },
+  "tenants-outgoing-hang-cold": {
+    ...cold,
+    about: "25 tenants; calls from enam's objects hang, varying cold starts",
+    tenants: 25,
+    perSecond: 0.4,
+    seconds: 180,
+    faults: [outgoing("loss", 1)],
+  },
   "tenants-200": {
     about: "200 tenants; enam is 1.4 s slow",
     tenants: 200,
     perSecond: 3,
     seconds: 120,
     faults: [slowLeader],
+  },
+
+  "new-tenants": { ...newTenants, about: "new tenants; no fault" },
+  "new-tenants-slow": {
+    ...newTenants,
+    about: "new tenants; enam is 500 ms slow",
+    faults: [{ ...slowLeader, degree: 500 }],
+  },
+  "new-tenants-silent": {
+    ...newTenants,
+    about: "new tenants; enam is silent",
+    faults: [silentLeader],
   },
 
   "undetected-transact": {

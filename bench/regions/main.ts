@@ -2,8 +2,8 @@
  * Measures latency and faults on workerd with delayed links between regions, beside etcd: `npm run bench -- regions`.
  * Updates docs/reference/performance.md, which describes the method. Fails if an increment is lost or doubled.
  *
- * With scenarios as arguments (busy, rare, first, kill, freeze, slow, cut, distant), or with `--seconds S` for each scenario,
- * it only prints.
+ * With scenarios as arguments (busy, rare, first, new, sleeping, kill, freeze, slow, cut, distant), or with `--seconds S`
+ * for each scenario, it only prints.
  */
 import { fork } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -13,12 +13,13 @@ import { parseArgs } from "node:util";
 import { writeMeasured } from "../markdown.ts";
 import { etcdVersion } from "../peers/etcd.ts";
 import { type Result, describeFailures, describeResults } from "./report.ts";
-import { scenarios } from "./scenarios.ts";
-import type { Measurement } from "./traffic.ts";
+import { type Scenario, scenarios } from "./scenarios.ts";
+import { type Measurement, existingNamespacesOf } from "./traffic.ts";
 
 const maxSeconds = 600;
 /** A scenario is ended if it takes this much longer than its measurement. */
-const maxOverheadMs = 90_000;
+const maxOverheadMs = (scenario: Scenario): number =>
+  90_000 + 1000 * existingNamespacesOf(scenario).length;
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -37,14 +38,15 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"])
   process.on(signal, () => interruption.abort());
 
 /** Resolves when all processes of the scenario have ended; with null after an error or a signal. */
-async function runScenario(name: string, seconds: number): Promise<Measurement[] | null> {
+async function runScenario(name: string, scenario: Scenario): Promise<Measurement[] | null> {
+  const { seconds } = scenario;
   const folder = mkdtempSync(join(tmpdir(), "quorumkv-bench-regions-"));
   const child = fork(
     join(import.meta.dirname, "run-scenario.ts"),
     [name, String(seconds), folder],
     {
       signal: interruption.signal,
-      timeout: Math.ceil(seconds * 1000) + maxOverheadMs,
+      timeout: Math.ceil(seconds * 1000) + maxOverheadMs(scenario),
     },
   );
   let measurements: Measurement[] | null = null;
@@ -63,7 +65,7 @@ let isComplete = true;
 for (const name of names) {
   const scenario = { ...scenarios[name]!, seconds: givenSeconds ?? scenarios[name]!.seconds };
   console.log(`${name}: ${scenario.title}, ${scenario.seconds} s`);
-  const measurements = await runScenario(name, scenario.seconds);
+  const measurements = await runScenario(name, scenario);
   if (measurements === null) {
     console.error(`${name} did not finish`);
     isComplete = false;

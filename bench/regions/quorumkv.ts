@@ -25,8 +25,8 @@ import {
 
 const secret = "only-for-this-benchmark";
 const ids = replicaRegions.map((_, i) => String(i + 1));
-/** More simultaneous creations could stall the processes, and cause elections. */
-const createdAtOnce = 6;
+/** More simultaneous creations could stall the processes, so that replica 1 is late and another one leads. */
+const createdAtOnce = 3;
 
 /** A client with a binding of its own shares no sequence number with other clients. */
 const bindToNewIsolates = (edgeUrl: string): Binding => ({

@@ -52,7 +52,7 @@ function latencyTable(results: readonly Result[]): string {
     failedShare(measured(calls)),
   ];
   const head = columns.map(({ region, method }) => `${region} ${method}`);
-  return table(["rate of a namespace", "store", ...head, "failed"], results.map(rowOf));
+  return table(["scenario", "store", ...head, "failed"], results.map(rowOf));
 }
 
 function faultTable(results: readonly Result[]): string {

@@ -10,7 +10,13 @@ import { Network } from "./network.ts";
 import { QuorumKVStore } from "./quorumkv.ts";
 import { scenarios } from "./scenarios.ts";
 import type { Store } from "./store.ts";
-import { type Measurement, checkIncrements, namespacesOf, sendCalls, warmUpMs } from "./traffic.ts";
+import {
+  type Measurement,
+  checkIncrements,
+  existingNamespacesOf,
+  sendCalls,
+  warmUpMs,
+} from "./traffic.ts";
 
 const [name, seconds, folder] = process.argv.slice(2) as [string, string, string];
 const scenario = { ...scenarios[name]!, seconds: Number(seconds) };
@@ -19,22 +25,26 @@ const options = {
   folder,
   network,
   clientRegions: scenario.clientRegions,
-  namespaces: namespacesOf(scenario),
+  namespaces: existingNamespacesOf(scenario),
 };
 const stores: Store[] = [
   new QuorumKVStore(options),
   ...(hasEtcd() ? [new EtcdStore(options)] : []),
 ];
 
+/** Only the table of faults shows terms. Asking a frozen replica for them takes a second for each namespace. */
+const termsOf = async (store: Store): Promise<number> =>
+  scenario.write === "increment" ? store.terms() : 0;
+
 async function measure(): Promise<Measurement[]> {
   // One after the other, so that no store takes a port that the other one has found free.
   for (const store of stores) await store.start();
-  const terms = await Promise.all(stores.map((store) => store.terms()));
+  const terms = await Promise.all(stores.map(termsOf));
   const zeroMs = performance.now() + warmUpMs;
   const measurements = stores.map(async (store, i) => {
     const calls = await sendCalls(store, scenario, zeroMs);
     const [endTerms, violations] = await Promise.all([
-      store.terms(),
+      termsOf(store),
       checkIncrements(store, scenario, calls),
     ]);
     return { store: store.name, calls, newTerms: endTerms - terms[i]!, violations };

@@ -10,7 +10,8 @@ export interface Scenario {
   readonly seconds: number;
   /** The calls of all clients to all namespaces. */
   readonly perSecond: number;
-  readonly namespaces: number;
+  /** With "new" or "sleeping", each call has a namespace of its own, which does not exist yet or is asleep. */
+  readonly namespaces: number | "new" | "sleeping";
   readonly timeoutMs: number;
   readonly clientRegions: readonly Region[];
   /** True if each call of quorumkv has a client and an isolate that know nothing of its namespace. */
@@ -28,7 +29,17 @@ const usual = {
   clientRegions: replicaRegions,
 } as const;
 
-/** With up to 15 s around each scenario, a full run must stay below 6 minutes. */
+const freezeLeader: Scenario["fault"] = (_, stores) =>
+  stores.forEach((store) => store.freezeLeader());
+
+const firstPuts = {
+  ...usual,
+  write: "put",
+  clientRegions: ["enam", "weur", "apac"],
+  isAlwaysNew: true,
+} as const;
+
+/** With the time to start each scenario and create its namespaces, a full run must stay below 9 minutes. */
 export const scenarios: Readonly<Record<string, Scenario>> = {
   busy: { ...usual, title: "12 calls a second", write: "put", seconds: 35 },
   // A group sleeps between its calls. Many groups give enough samples in a short time.
@@ -41,25 +52,32 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
     namespaces: 30,
   },
   first: {
-    ...usual,
+    ...firstPuts,
     title: "a call every 5 s, each from a new isolate",
-    write: "put",
     seconds: 25,
     perSecond: 6,
     namespaces: 30,
-    clientRegions: ["enam", "weur", "apac"],
-    isAlwaysNew: true,
+  },
+  new: {
+    ...firstPuts,
+    title: `first call to a new namespace, ${leaderRegion} frozen`,
+    perSecond: 3,
+    namespaces: "new",
+    fault: freezeLeader,
+  },
+  sleeping: {
+    ...firstPuts,
+    title: `first call to a sleeping namespace, ${leaderRegion} frozen`,
+    perSecond: 3,
+    namespaces: "sleeping",
+    fault: freezeLeader,
   },
   kill: {
     ...usual,
     title: "leader killed",
     fault: (_, stores) => stores.forEach((store) => store.killLeader()),
   },
-  freeze: {
-    ...usual,
-    title: "leader frozen",
-    fault: (_, stores) => stores.forEach((store) => store.freezeLeader()),
-  },
+  freeze: { ...usual, title: "leader frozen", fault: freezeLeader },
   slow: {
     ...usual,
     title: `links of ${leaderRegion} 0.7 s slow`,

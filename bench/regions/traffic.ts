@@ -28,8 +28,19 @@ export interface Measurement {
 /** Calls run for this long before the measurement. */
 export const warmUpMs = 4000;
 
-export const namespacesOf = ({ namespaces }: Scenario): string[] =>
-  Array.from({ length: namespaces }, (_, i) => `bench-${i + 1}`);
+const countCalls = ({ seconds, perSecond }: Scenario): number =>
+  Math.floor((warmUpMs / 1000 + seconds) * perSecond);
+
+/** The namespaces that get the calls. */
+function namespacesOf(scenario: Scenario): string[] {
+  const { namespaces } = scenario;
+  const length = typeof namespaces === "number" ? namespaces : countCalls(scenario);
+  return Array.from({ length }, (_, i) => `bench-${i + 1}`);
+}
+
+/** The namespaces that exist before the first call. There is always one, so that the registry exists too. */
+export const existingNamespacesOf = (scenario: Scenario): string[] =>
+  scenario.namespaces === "new" ? ["other"] : namespacesOf(scenario);
 
 /**
  * Sends the calls of a scenario at its rate, whether or not earlier calls have ended.
@@ -37,7 +48,7 @@ export const namespacesOf = ({ namespaces }: Scenario): string[] =>
  * @param zeroMs the start of the measurement, by `performance.now()`.
  */
 export async function sendCalls(store: Store, scenario: Scenario, zeroMs: number): Promise<Call[]> {
-  const { clientRegions, perSecond, seconds, timeoutMs, write } = scenario;
+  const { clientRegions, perSecond, timeoutMs, write } = scenario;
   const clients = clientRegions.map((_, i) => store.client(i, timeoutMs, scenario.isAlwaysNew));
   const namespaces = namespacesOf(scenario);
   const nowMs = (): number => performance.now() - zeroMs;
@@ -65,7 +76,7 @@ export async function sendCalls(store: Store, scenario: Scenario, zeroMs: number
   }
 
   const calls: Promise<Call>[] = [];
-  const count = Math.floor((warmUpMs / 1000 + seconds) * perSecond);
+  const count = countCalls(scenario);
   for (let number = 0; number < count; number++) {
     // A random time within the call's slot keeps the calls out of step with heartbeats.
     const dueMs = ((number + Math.random()) * 1000) / perSecond - warmUpMs;

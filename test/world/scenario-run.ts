@@ -61,7 +61,7 @@ export interface ScenarioResult {
   /** The calls from 15 s on. */
   readonly late: CallSummary;
   readonly calls: readonly ScenarioCall[];
-  /** The rise of the Raft terms of all tenants together. */
+  /** The rise of the Raft terms of all tenants together, other than those that a call has created. */
   readonly newTerms: number;
   /** The leader of each tenant after the last call. */
   readonly leaders: readonly (string | null)[];
@@ -171,7 +171,8 @@ export class ScenarioRun {
       // Writes with an unknown outcome can still arrive, and a job that has lost its consumer waits for another.
       await world.pause(hasJobs ? 90_000 : 20_000);
       ended.abort();
-      if (this.#isStore) await Promise.all(this.namespaces.map((name) => this.#checkTotal(name)));
+      const used = [...new Set([...this.namespaces, ...calls.map(({ namespace }) => namespace)])];
+      if (this.#isStore) await Promise.all(used.map((name) => this.#checkTotal(name)));
       const [early, late] = [summarize(calls, "early"), summarize(calls, "late")];
       return {
         early,
@@ -180,7 +181,7 @@ export class ScenarioRun {
         newTerms: sum(after.map(({ term }, i) => term - before[i]!.term)),
         leaders: after.map(({ leader }) => leader),
         billedPerCall: billed / (early.count + late.count),
-        batchers: sum(this.namespaces.map((name) => world.batchers(name).length)),
+        batchers: sum(used.map((name) => world.batchers(name).length)),
         jobMs: quantilesOf(this.#jobTimesMs),
         errors: world.errors,
       };

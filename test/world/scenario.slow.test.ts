@@ -27,6 +27,21 @@ test.each(["100", "-100"])("A run fails if its counter is set to %s", async (bod
   await expect(runScenario({ ...short, seconds: 2, onFault })).rejects.toThrow(/shop has applied/);
 });
 
+test("Each call of a new tenant has a namespace of its own", async () => {
+  const { calls, early } = await runScenario({ ...short, seconds: 5, hasNewTenants: true });
+  expect(calls.length).toBeGreaterThan(1);
+  expect(calls.map(({ namespace }) => namespace)).toEqual(calls.map((_, i) => `new-${i}`));
+  expect(early.failures).toEqual([]);
+});
+
+test("A run fails if the counter of a new tenant is wrong", async () => {
+  const onFault = (world: GeographySimulation): void =>
+    void world.succeed("enam", "PUT", "/v1/ns/new-0/keys/n", { body: "-100" });
+  await expect(runScenario({ ...short, seconds: 5, hasNewTenants: true, onFault })).rejects.toThrow(
+    /new-0 has applied/,
+  );
+});
+
 test("A run fails if a degradation meets no call", async () => {
   const faults = [{ from: "oc", to: "enam", kind: "loss", degree: 1 }] as const;
   await expect(runScenario({ ...short, seconds: 2, faults })).rejects.toThrow(/met no call/);

@@ -26,6 +26,8 @@ export interface Scenario extends Setting {
   readonly isolates?: number;
   /** True if each isolate has used `shop` before the first call. The default is true for a single tenant. */
   readonly isWarm?: boolean;
+  /** True if each call comes from a new isolate, and goes to a namespace that does not exist. The registry exists. */
+  readonly hasNewTenants?: boolean;
 }
 
 /** The duration of the calls before the faults. */
@@ -37,6 +39,7 @@ class RandomArrivals {
   readonly #run: ScenarioRun;
   readonly #isolates: number;
   readonly #draw: Draw;
+  #newTenants = 0;
 
   constructor(scenario: Scenario, run: ScenarioRun) {
     this.#scenario = scenario;
@@ -47,7 +50,8 @@ class RandomArrivals {
 
   async beforeFaults(): Promise<void> {
     const { world, namespaces } = this.#run;
-    const { isWarm = namespaces.length === 1, capacity = {} } = this.#scenario;
+    const { hasNewTenants, capacity = {} } = this.#scenario;
+    const { isWarm = namespaces.length === 1 && !hasNewTenants } = this.#scenario;
     // The speed is unlimited at first, so that the isolates learn of a high load before it overloads the objects.
     world.setCapacity(null);
     if (isWarm) await this.#warmIsolates();
@@ -75,7 +79,7 @@ class RandomArrivals {
   }
 
   async #offer(seconds: number, phase: ScenarioCall["phase"]): Promise<void> {
-    const { perSecond = 4, writeShare = 0.5 } = this.#scenario;
+    const { perSecond = 4, writeShare = 0.5, hasNewTenants } = this.#scenario;
     const { world, namespaces } = this.#run;
     const below = (count: number): number => Math.floor(count * this.#draw());
     const gapMs = (): number => (-1000 * Math.log(this.#draw())) / perSecond;
@@ -83,10 +87,17 @@ class RandomArrivals {
     for (let atMs = world.agenda.nowMs + gapMs(); atMs < endMs; atMs += gapMs()) {
       const waitMs = Math.floor(atMs) - world.agenda.nowMs;
       if (waitMs > 0) await world.pause(waitMs);
-      const sender = this.#sender(below(this.#isolates), namespaces[below(namespaces.length)]!);
+      const sender = hasNewTenants
+        ? this.#newTenant()
+        : this.#sender(below(this.#isolates), namespaces[below(namespaces.length)]!);
       this.#run.send(sender, this.#draw() < writeShare, phase);
     }
     await world.pause(endMs - world.agenda.nowMs);
+  }
+
+  #newTenant(): Sender {
+    const number = this.#newTenants++;
+    return this.#sender(this.#isolates + number, `new-${number}`);
   }
 
   #sender(isolate: number, namespace: string): Sender {
