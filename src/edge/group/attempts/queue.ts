@@ -41,6 +41,7 @@ import { maxBatch } from "./limits.ts";
 import { requestBytes } from "../calls/batchable.ts";
 import { failedAttempt } from "../calls/failed-call.ts";
 import { deliver, sendAlone } from "./deliver.ts";
+import { wereAllJustEmpty } from "../calls/hedged-call.ts";
 import { Pulse, PulseMonitor } from "../calls/pulse.ts";
 
 /**
@@ -49,6 +50,9 @@ import { Pulse, PulseMonitor } from "../calls/pulse.ts";
  * response before they send the next request add no more.
  */
 const batchDelayMs = 5;
+
+/** The same time for a missing namespace, where each batch takes six calls (confirmed-read.ts). */
+const missingDelayMs = 100;
 
 /** Other requests do what a request has not done this long after it was due, in ms. */
 const graceMs = 20;
@@ -172,10 +176,11 @@ class RequestQueue {
     this.#removeOverdue();
     const isStalled = this.#isStalled;
     if (!isStalled && this.#admission.isOverloaded) return withoutResponse("overloaded");
-    const queued = this.#enqueue(request, options);
+    const delayMs = wereAllJustEmpty(group) ? missingDelayMs : batchDelayMs;
+    const queued = this.#enqueue(request, options, delayMs);
     const isFirst = this.#queue.length === 1;
     if (isStalled) this.#sendBatch(group, id, queued);
-    if (queued.isCollecting) await waitForWake(queued, batchDelayMs);
+    if (queued.isCollecting) await waitForWake(queued, delayMs);
     else if (!isFirst) await this.#waitForOthers(group, id, queued);
     if (queued.call === null && queued.result === undefined) {
       if (isFirst || limit.leftMs > 0) this.#sendBatch(group, id, queued);
@@ -195,7 +200,11 @@ class RequestQueue {
     return sendAlone(group, id, request, { deadline, isFirstAttempt: true });
   }
 
-  #enqueue(request: ClientRequest, { limit, deadline, isGuess }: SendOptions): QueuedRequest {
+  #enqueue(
+    request: ClientRequest,
+    { limit, deadline, isGuess }: SendOptions,
+    delayMs: number,
+  ): QueuedRequest {
     const isFirst = this.#queue.length === 0;
     const queued: QueuedRequest = {
       request,
@@ -209,7 +218,7 @@ class RequestQueue {
       wake: () => {},
     };
     this.#queue.push(queued);
-    if (isFirst) this.#turn = new Deadline(batchDelayMs);
+    if (isFirst) this.#turn = new Deadline(delayMs);
     else if (this.#isBatchComplete) this.#wakeFirst();
     return queued;
   }

@@ -24,10 +24,10 @@ export interface ReplicaTarget {
   readonly isForOne?: boolean;
   /** Lets a replica without a group execute the request on the empty state. Its result counts only if this resolves to true. */
   readonly isMissing?: Promise<boolean>;
-  /** True if the replica is a follower that should replace its leader, and then execute the write. */
-  readonly takeOver?: boolean;
-  /** Is called again and again while the attempt is late. */
-  readonly whileLate?: () => void;
+  /** The leader that the replica should replace, before it executes the write. */
+  readonly takeOverFrom?: string;
+  /** Set if the route waits only for `afterMs`, as long as nothing rules a takeover out. It wants to hear of a late attempt meanwhile. */
+  readonly takeover?: { readonly afterMs: number; readonly whileLate: () => void };
   /** Set if the replica is only guessed to lead. Resolves if the route has found another target, beside which the attempt stays open. */
   readonly refuted?: Promise<void>;
 }

@@ -56,22 +56,33 @@ export class AttemptSchedule {
     const { contactTimeoutMs } = group.settings;
     const sentMs = Date.now();
     const hedged = "mayBeHedged" in target && target.mayBeHedged ? target : null;
-    const watched = "whileLate" in target ? target : hedged;
-    const untilLateMs = watched && lateAfterMs(group, watched.replica);
+    const { takeover, replica } =
+      "replica" in target ? target : { takeover: undefined, replica: "" };
+    const untilLateMs = hedged || takeover ? lateAfterMs(group, replica) : null;
+    const awaitsTakeover = (): boolean => takeover !== undefined && mayTakeOverFrom(group, replica);
+    const untilTakeoverMs = (): number =>
+      awaitsTakeover() ? Math.max(0, sentMs + takeover!.afterMs - Date.now()) : Infinity;
     const coldStartMs =
       hedged && mayNeedStart ? hedgeDelayMs(group, hedged.replica, sentMs - this.#beganMs) : 0;
     let leftMs = Math.min(waitMs, this.#progress.deadline.leftMs);
     let step = timeNextAttempt({
       stage: "sent",
-      leftMs,
+      leftMs: Math.min(leftMs, untilTakeoverMs()),
       untilLateMs,
       coldStartMs,
     });
     for (;;) {
       yield step;
       leftMs = Math.max(0, leftMs - step.waitMs!);
-      const hedging = hedged && this.#factsOf(hedged, sentMs, Date.now() - sentMs >= untilLateMs!);
-      step = timeNextAttempt({ stage: "unanswered", leftMs, contactTimeoutMs, hedging });
+      const hedging =
+        hedged &&
+        this.#factsOf(hedged, sentMs, Date.now() - sentMs >= untilLateMs!, awaitsTakeover());
+      step = timeNextAttempt({
+        stage: "unanswered",
+        leftMs: Math.min(leftMs, untilTakeoverMs()),
+        contactTimeoutMs,
+        hedging,
+      });
       for (const { end } of this.#lateHedges.slice(0, step.cancels ?? 0)) end.abort();
       if (step.hedge !== undefined || step.reason === "no budget") this.#lateTarget = target;
     }
@@ -110,7 +121,12 @@ export class AttemptSchedule {
     return [...this.#open].filter(({ kept }) => kept.isOver);
   }
 
-  #factsOf(target: ReplicaTarget, sentMs: number, isLate: boolean): HedgeFacts {
+  #factsOf(
+    target: ReplicaTarget,
+    sentMs: number,
+    isLate: boolean,
+    awaitsTakeover: boolean,
+  ): HedgeFacts {
     const group = this.#group;
     const { known, health, clientRegion } = group;
     const isGuess = "refuted" in target;
@@ -127,10 +143,7 @@ export class AttemptSchedule {
         (id) => id !== leader && health.hasRespondedSince(id, sentMs) && !health.isUnreachable(id),
       ),
       mayBeStarting: leader !== null && isStarting(leader),
-      takeover:
-        this.#isWrite && mayTakeOverFrom(group, leader!)
-          ? { relay: relayBeforeTakeover(group, leader!) }
-          : null,
+      takeover: awaitsTakeover ? { relay: relayBeforeTakeover(group, leader!) } : null,
       isRefused: this.#isRefused,
       hasTime: this.#progress.hasTime(),
       hasBudget: known.load.hasHedgeBudget,

@@ -29,6 +29,9 @@ export const nearestEmpty = (group: ReplicaGroupClient): string | null =>
     ? (nearestVoters(group, group.clientRegion).find((id) => wasJustEmpty(group.known, id)) ?? null)
     : null;
 
+export const wereAllJustEmpty = ({ members, known }: ReplicaGroupClient): boolean =>
+  members.every(({ id }) => wasJustEmpty(known, id));
+
 /** Waits for a call that other replicas have overtaken, until it is late. Returns false then, and at once if its replica is avoided. */
 export async function waitUnlessLate(
   group: ReplicaGroupClient,

@@ -4,8 +4,7 @@
  * empty batches, which do not wake the group, and nothing depends on their success.
  */
 import type { ClientBatchResult } from "../../../protocol/client.ts";
-import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
-import { systemNamespace } from "../../../protocol/limits.ts";
+import { maxColdStartMs, maxCreationMs } from "../../../protocol/cold-starts.ts";
 import { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "./client.ts";
 import { sendClientBatch } from "./client-batch.ts";
@@ -15,30 +14,30 @@ import { mayBeEvicted } from "./lateness.ts";
 /** The responses to empty batches, by replica. They name the leader. */
 export type WarmUps = Map<string, Promise<ClientBatchResult>>;
 
-const registryWarmUps = new WeakMap<Connections, WarmUps>();
-
-/** The empty batches to the registry that have had no response yet. The steps of a request share them, to save connections. */
-export function openWarmUpsOf({
-  namespace,
-  request: { connections },
-}: ReplicaGroupClient): WarmUps {
-  if (namespace !== systemNamespace) return new Map();
-  if (!registryWarmUps.has(connections)) registryWarmUps.set(connections, new Map());
-  return registryWarmUps.get(connections)!;
-}
+/** The empty batches of each request that have had no response yet, by namespace and replica. */
+const openQuestions = new WeakMap<Connections, WarmUps>();
 
 /**
  * Sends an empty batch, which loads a replica into memory and does not wake its group. The response
- * names the leader, and shows whether the group is active.
+ * names the leader, and shows whether the group is active. The steps of a request share an open call, to save connections.
  */
 export async function askWhoLeads(
   group: ReplicaGroupClient,
   id: string,
   deadline: Deadline,
 ): Promise<ClientBatchResult> {
-  const calling = sendClientBatch(group, id, [], deadline, { findLeader: true });
-  const open = openWarmUpsOf(group).set(id, calling);
-  const batch = await calling.finally(() => open.delete(id));
+  const { connections } = group.request;
+  const open =
+    openQuestions.get(connections) ?? openQuestions.set(connections, new Map()).get(connections)!;
+  const name = `${group.namespace}/${id}`;
+  if (!open.has(name))
+    open.set(
+      name,
+      sendClientBatch(group, id, [], deadline, { findLeader: true }).finally(() =>
+        open.delete(name),
+      ),
+    );
+  const batch = await open.get(name)!;
   if (batch.last === undefined && batch.servedBy.role !== "none") group.health.noteActive();
   return batch;
 }
@@ -57,7 +56,7 @@ export function warmUpVoters(
   for (const { id } of group.voters) {
     const isNeeded = mayBeEvicted(group, id) && group.health.takeWarmUp(id);
     if (!isNeeded || called.includes(id)) continue;
-    const response = askWhoLeads(group, id, new Deadline(2 * maxColdStartMs));
+    const response = askWhoLeads(group, id, new Deadline(maxColdStartMs + maxCreationMs));
     responses?.set(id, response);
     group.request.waitUntil(response.catch(() => null));
   }

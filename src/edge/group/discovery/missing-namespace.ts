@@ -12,6 +12,7 @@ import type { Member } from "../../../raft/types.ts";
 import type { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { isLate, maxDelayMs } from "../calls/lateness.ts";
+import { noteEmpty } from "../known/seen-empty.ts";
 import { membersIn } from "./members.ts";
 import { reserveMembers } from "./reservation.ts";
 import { askSignposts } from "./signposts.ts";
@@ -23,47 +24,43 @@ interface Registry {
   readonly isNeededSoon: boolean;
 }
 
-/** True if the namespace has had no group at some time after this call. */
-export async function confirmMissing(
+/**
+ * True if the namespace has had no group at some time after this call.
+ *
+ * @param registry null if only the first proof counts, and no late replica is waited for.
+ */
+export function confirmMissing(
   group: ReplicaGroupClient,
-  registry: Registry,
+  registry: Registry | null,
   limit: Deadline,
 ): Promise<boolean> {
   const ended = new AbortController();
-  const deadline = limit.until(ended.signal);
-  const confirming =
-    group.namespace === systemNamespace
-      ? isRegistryMissing(group, deadline)
-      : isNamespaceMissing(group, registry, deadline);
-  return confirming.finally(() => ended.abort());
+  return confirm(group, registry, limit.until(ended.signal)).finally(() => ended.abort());
 }
 
-async function isRegistryMissing(group: ReplicaGroupClient, deadline: Deadline): Promise<boolean> {
-  const referring = findReferred(group, "all", deadline);
-  if ((await findEmpty(group, [], true, deadline)) === "few") return false;
-  return areAllEmpty(group, await referring, deadline);
-}
-
-async function isNamespaceMissing(
+async function confirm(
   group: ReplicaGroupClient,
-  { isUnregistered, isNeededSoon }: Registry,
+  registry: Registry | null,
   deadline: Deadline,
 ): Promise<boolean> {
-  let asking = isNeededSoon ? isUnregistered() : null;
+  const isRegistry = group.namespace === systemNamespace;
+  const asking = registry?.isNeededSoon === true && !isRegistry ? registry.isUnregistered() : null;
   // An early return does not wait for it.
   asking?.catch(() => {});
-  const referring = isNeededSoon ? null : findReferred(group, "main", deadline);
-  const empty = await findEmpty(group, [], false, deadline);
+  let referring = asking === null ? findReferred(group, "main", deadline) : null;
+  const empty = await findEmpty(group, [], isRegistry, deadline);
   if (empty === "few") return false;
-  if (empty === "most") asking ??= isUnregistered();
-  const confirmByAll = async (): Promise<boolean> => {
-    if (asking !== null && !(await isLate(asking, 2 * maxDelayMs)) && (await asking)) return true;
-    if (empty === "most" && (await findEmpty(group, [], true, deadline)) !== "all") return false;
-    const referred = await (referring ?? findReferred(group, "main", deadline));
-    if (referred === null) return (asking ??= isUnregistered());
-    return areAllEmpty(group, referred, deadline);
-  };
-  const proofs = [confirmByAll(), ...(asking === null ? [] : [asking])];
+  if (asking !== null && !(await isLate(asking, 2 * maxDelayMs)) && (await asking)) return true;
+  if (isRegistry && empty === "most") referring = findReferred(group, "all", deadline);
+  referring ??= findReferred(group, "main", deadline);
+  if (isRegistry || (empty === "all" && (await referring) !== null))
+    return areAllEmpty(group, await referring, deadline);
+  if (registry === null) return false;
+  // The registry may be slower than the late replica.
+  const byAll = findEmpty(group, [], true, deadline).then(
+    async (each) => each === "all" && areAllEmpty(group, await referring, deadline),
+  );
+  const proofs = [byAll, asking ?? registry.isUnregistered()];
   return (await Promise.race(proofs)) || (await Promise.all(proofs)).includes(true);
 }
 
@@ -75,9 +72,11 @@ async function findEmpty(
   deadline: Deadline,
 ): Promise<"all" | "most" | "few"> {
   const { members, known } = group;
+  const startMs = Date.now();
   const onlyAsks = [...known.voters, ...referred];
   const found = await reserveMembers(group, members, deadline, { onlyAsks, isPatient });
   if (typeof found === "string") return "few";
+  for (const { id } of found.isComplete ? members : []) noteEmpty(known, id, startMs);
   // An isolate that has seen a group needs the response of every member.
   return found.isComplete ? "all" : known.configuration[0] === 0 ? "most" : "few";
 }

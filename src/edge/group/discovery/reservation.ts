@@ -4,7 +4,7 @@
  * the others are left out.
  */
 import { maxCreationMs } from "../../../protocol/cold-starts.ts";
-import type { ReserveRequest, StatusResult } from "../../../protocol/management.ts";
+import type { ReserveRequest } from "../../../protocol/management.ts";
 import type { StorageId } from "../../../protocol/peer.ts";
 import { replicaPaths } from "../../../protocol/replica-call.ts";
 import { isWithoutGroup } from "../../../protocol/signposts.ts";
@@ -13,9 +13,11 @@ import { isUnknownPath } from "../../compat/refusals.ts";
 import type { Deadline } from "../../deadline.ts";
 import { canReplicasRun } from "../calls/account-limit.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
-import { maxDelayMs, waitOrLeaveOut } from "../calls/lateness.ts";
+import { isLate, maxDelayMs, waitOrLeaveOut } from "../calls/lateness.ts";
 import { callForStatus } from "../calls/status.ts";
+import { maxRestartMs } from "../known/replica-health.ts";
 import { membersIn } from "./members.ts";
+import { hasReferral } from "./signposts.ts";
 import { Survey } from "./survey.ts";
 
 /** The time in which a replica must respond, in ms. It covers the creation of its object. */
@@ -61,8 +63,21 @@ export async function reserveMembers(
   deadline: Deadline,
   options: Options = {},
 ): Promise<Reservation | BootstrapObstacle> {
+  // The group may have left the entry replicas, of which the only one that responds has lost its referral (H8).
+  const { voters } = group.known;
+  let referring: Promise<boolean | null> | undefined;
+  const isReferred = async (): Promise<boolean> =>
+    voters.length === 0 &&
+    (group.known.voters.length > 0 ||
+      (await (referring ??= hasReferral(group, "main", deadline))) === true);
   for await (const _ of deadline.attempts(maxBackoffMs)) {
-    const reservation = await reserveOnce(group, members, options, deadline.within(callTimeoutMs));
+    const reservation = await reserveOnce(
+      group,
+      members,
+      options,
+      isReferred,
+      deadline.within(callTimeoutMs),
+    );
     if (reservation !== "unreachable" || !canReplicasRun(group)) return reservation;
   }
   return "unreachable";
@@ -72,6 +87,7 @@ async function reserveOnce(
   group: ReplicaGroupClient,
   members: readonly Member[],
   { needsReferral = false, isPatient = false, onlyAsks }: Options,
+  isReferred: () => Promise<boolean>,
   limit: Deadline,
 ): Promise<Reservation | BootstrapObstacle> {
   const { health } = group;
@@ -83,7 +99,7 @@ async function reserveOnce(
   const storages = new Map<string, StorageId>();
   const survey = new Survey(group);
   const { promise, resolve } = Promise.withResolvers<BootstrapObstacle | null>();
-  const calls = new Map<string, Promise<StatusResult>>();
+  const calls = new Map<string, Promise<unknown>>();
   const startMs = Date.now();
   // Even a call that fails can place the object of a further member (B7).
   const hasFurtherIds = !needsReferral && members.length > group.members.length;
@@ -93,6 +109,9 @@ async function reserveOnce(
   let acceptsPlacedIds = false;
   let canRefer = !needsReferral;
   let lastUsedId = 0;
+  const followSignposts = async (): Promise<void> => {
+    if (!survey.isProbablyMissing(members) && (await isReferred())) resolve("exists");
+  };
   const ask = async (id: string): Promise<void> => {
     if (calls.has(id)) return;
     pending.add(id);
@@ -103,8 +122,12 @@ async function reserveOnce(
       const call = isReserved
         ? { path: replicaPaths.reserve, body }
         : { path: replicaPaths.status };
-      calls.set(id, callForStatus(group, { ...call, id, deadline }));
-      const status = await calls.get(id)!;
+      const calling = callForStatus(group, { ...call, id, deadline });
+      calls.set(
+        id,
+        calling.catch(() => null),
+      );
+      const status = await calling;
       if (status.type === "status" || !isWithoutGroup(status)) return resolve("exists");
       survey.add(id, status);
       for (const voter of membersIn(status)) void ask(voter.id);
@@ -121,9 +144,11 @@ async function reserveOnce(
     const canSkip = hasMajority && canRefer;
     // A replica that has just been too late would be so again.
     const isSkipped = (each: string): boolean =>
-      canSkip && (isPatient ? health.isUnreachable(each) : health.isLeftOut(each));
-    if ([...pending].every(isSkipped)) return resolve(hasMajority ? null : "unreachable");
-    if (!canSkip || isPatient) return;
+      canSkip && health.isLeftOut(each) && (!isPatient || health.isUnreachable(each));
+    if (pending.size === 0 && !hasMajority)
+      return followSignposts().then(() => resolve("unreachable"));
+    if ([...pending].every(isSkipped)) return resolve(null);
+    if (!canSkip) return;
     const own = { id, atMs: Date.now(), tookMs: Date.now() - startMs };
     await Promise.all(
       [...pending].map((each) =>
@@ -136,6 +161,7 @@ async function reserveOnce(
   const reachable = [...pending].filter((id) => !health.isUnreachable(id));
   const started = reachable.filter((id) => health.hasRespondedSince(id, startMs - callTimeoutMs));
   for (const id of [...started, ...reachable, ...pending]) void ask(id);
+  if (await isLate(promise, maxRestartMs)) void followSignposts();
   const obstacle = await promise;
   const isComplete = survey.verdict(usual) === "allEmpty";
   const reservation = { storages: new Map(storages), isComplete, lastUsedId };

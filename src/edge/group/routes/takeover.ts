@@ -5,21 +5,25 @@
  * One lost call, or a bad link, must not move a leader. So another follower first relays one call to it: a hedge of the write
  * (attempts/next-attempt.ts), or an empty batch if the write gets none. The leader's response rules the takeover out.
  */
-import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
 import { systemNamespace } from "../../../protocol/limits.ts";
 import type { RequestProgress } from "../attempts/progress.ts";
 import type { ReplicaTarget } from "../attempts/route.ts";
 import { sendClientBatch } from "../calls/client-batch.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
-import { nearestVoters } from "../calls/hedged-call.ts";
-import { mayTakeOverFrom, relayBeforeTakeover } from "../discovery/late-calls.ts";
-
-/** After this time, the entry of a leader that has only been starting has reached the followers, in ms. */
-const takeoverAfterMs = maxColdStartMs + 140;
+import { mayBeEvicted } from "../calls/lateness.ts";
+import {
+  hasTimeForTakeover,
+  mayTakeOverFrom,
+  relayBeforeTakeover,
+  takeoverAfterMs,
+  workingFollowers,
+} from "../discovery/late-calls.ts";
 
 export class Takeover {
   readonly #group: ReplicaGroupClient;
   readonly #progress: RequestProgress;
+  /** The replica of the last attempt, if a takeover may follow it; otherwise null. */
+  #awaited: string | null = null;
   #hasAsked = false;
   #isUsed = false;
 
@@ -28,19 +32,40 @@ export class Takeover {
     this.#progress = progress;
   }
 
-  /** Returns the time for which the route waits for a target, in ms; null if no takeover decides that. */
-  waitMsFor({ replica, takeOver }: ReplicaTarget): number | null {
-    if (takeOver === true) return maxColdStartMs;
-    if (!this.#appliesTo(replica)) return null;
-    return this.#isInLateRegion(replica)
-      ? 0
-      : Math.min(takeoverAfterMs, 1.2 * this.#progress.attemptMs);
+  /** Adds the time of a takeover to a target, if one may follow. */
+  prepare(target: ReplicaTarget): ReplicaTarget {
+    const { replica, waitMs, mayBeHedged } = target;
+    const { isWrite, deadline } = this.#progress;
+    const isAtOnce = this.#isInLateRegion(replica);
+    const mayFollow =
+      isWrite &&
+      !this.#isUsed &&
+      (isAtOnce || hasTimeForTakeover(deadline)) &&
+      mayTakeOverFrom(this.#group, replica);
+    this.#awaited = mayFollow ? replica : null;
+    if (!mayFollow) return target;
+    const afterMs = isAtOnce ? 0 : takeoverAfterMs;
+    const whileLate = (): void => void (mayBeHedged || this.#askThroughRelay(replica));
+    return { ...target, waitMs: Math.max(waitMs!, afterMs), takeover: { afterMs, whileLate } };
   }
 
-  /** To be called while a write without hedges is late. */
-  askThroughRelay(leader: string): void {
+  /** Returns the follower that takes over after a failed attempt; null if the route must search. */
+  targetAfter(wasLate: boolean): ReplicaTarget | null {
     const group = this.#group;
-    if (this.#hasAsked || group.known.leader.id !== leader || !this.#appliesTo(leader)) return;
+    const leader = this.#awaited;
+    if (leader === null || group.known.leader.id !== leader || !mayTakeOverFrom(group, leader))
+      return null;
+    if (!wasLate && !this.#isInLateRegion(leader)) return null;
+    this.#isUsed = true;
+    const followers = workingFollowers(group, leader);
+    const replica = followers.find((id) => !mayBeEvicted(group, id)) ?? followers[0]!;
+    return { replica, takeOverFrom: leader };
+  }
+
+  #askThroughRelay(leader: string): void {
+    const group = this.#group;
+    if (this.#hasAsked || group.known.leader.id !== leader || !mayTakeOverFrom(group, leader))
+      return;
     const via = relayBeforeTakeover(group, leader);
     if (via === null) return;
     this.#hasAsked = true;
@@ -48,24 +73,8 @@ export class Takeover {
     group.request.waitUntil(asking.catch(() => null));
   }
 
-  /** Returns the follower that takes over after a failed attempt at a replica; null if the route must search. */
-  targetAfter(leader: string, wasLate: boolean): ReplicaTarget | null {
-    const replica = nearestVoters(this.#group, this.#group.clientRegion).find(
-      (id) => id !== leader,
-    );
-    const isOverdue = wasLate || this.#isInLateRegion(leader);
-    const isDue = isOverdue && this.#group.known.leader.id === leader && this.#appliesTo(leader);
-    if (!isDue || replica === undefined) return null;
-    this.#isUsed = true;
-    return { replica, takeOver: true };
-  }
-
-  #appliesTo(leader: string): boolean {
-    return this.#progress.isWrite && !this.#isUsed && mayTakeOverFrom(this.#group, leader);
-  }
-
   /** True for a replica of the registry in a region where a new namespace has already waited in vain (`registryOf`). */
   #isInLateRegion(id: string): boolean {
-    return this.#group.namespace === systemNamespace && this.#group.health.isUnreachable(id);
+    return this.#group.namespace === systemNamespace && this.#group.health.isLeftOut(id);
   }
 }
