@@ -58,8 +58,10 @@ export class Takeover {
     if (!wasLate && !this.#isInLateRegion(leader)) return null;
     this.#isUsed = true;
     const followers = workingFollowers(group, leader);
-    const replica = followers.find((id) => !mayBeEvicted(group, id)) ?? followers[0]!;
-    return { replica, takeOverFrom: leader };
+    const started = followers.filter((id) => !mayBeEvicted(group, id));
+    // A follower without a response may hang, so it is chosen only if the election needs it anyway.
+    const [replica] = started.length > group.voters.length / 2 ? started : followers;
+    return { replica: replica!, takeOverFrom: leader };
   }
 
   #askThroughRelay(leader: string): void {
