@@ -1,6 +1,5 @@
 /**
- * Remembers that a read has found the registry without a group. While replica 1 is down, `KnownLeader` does not learn that.
- * No batcher serves such a registry, and a new one needs seconds to find that out beside a hanging replica.
+ * Remembers that a read has found the registry without a group. Beside a hanging replica, no batcher serves such a registry.
  * A wrong belief costs one direct read, which finds the group.
  */
 import type { ServedBy } from "../../../protocol/client.ts";
