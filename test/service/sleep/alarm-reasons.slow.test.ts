@@ -68,7 +68,8 @@ const holders = (world: World): string[] =>
   world
     .replicas()
     .filter((object) => findInRows(object, /a secret/g).size > 0)
-    .map(({ name }) => name);
+    .map(({ name }) => name)
+    .toSorted();
 
 /** The replicas that send entries or heartbeats in the next 15 s. */
 async function leaders(world: World): Promise<string[]> {
