@@ -1,10 +1,8 @@
 /** The highest id whose object a lost group or a failed creation of this name may have placed (docs/internals/raft-rules.md, B7). */
 import type { SqlDatabase } from "../ports.ts";
-import { hasTables } from "../storage/tables/schema.ts";
 import { readMeta, writeMeta } from "./meta.ts";
 
-export const loadLastUsedId = (sql: SqlDatabase): number | null =>
-  hasTables(sql) ? readMeta(sql, "last_used_id") : null;
+export const loadLastUsedId = (sql: SqlDatabase): number | null => readMeta(sql, "last_used_id");
 
 export function raiseLastUsedId(sql: SqlDatabase, id: number): void {
   if (id > (loadLastUsedId(sql) ?? 0)) writeMeta(sql, "last_used_id", id);
