@@ -1,11 +1,14 @@
 /** Replicas with the production transport, alarm and storage code, connected in memory. */
-import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { ClientBatch, ClientRequest, ClientResult } from "../../src/protocol/client.ts";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
-import type { PeerRequest } from "../../src/protocol/peer.ts";
+import type { PeerRequest, PeerResponse } from "../../src/protocol/peer.ts";
 import { replicaPaths, type ReplicaCall } from "../../src/protocol/replica-call.ts";
 import { parseSettings } from "../../src/protocol/settings.ts";
-import { executeBatch } from "../support/active-member.ts";
+import { contactWith } from "../../src/raft/follower/leader-contact.ts";
+import type { Message } from "../../src/raft/messages.ts";
+import { asTerm } from "../../src/raft/types.ts";
+import { executeBatch, memberOf } from "../support/active-member.ts";
 import { MonotonicClock } from "../../src/replica/time/clock.ts";
 import { createDriverCounters } from "../../src/replica/object/counters.ts";
 import { saveIdentity } from "../../src/replica/object/identity.ts";
@@ -106,4 +109,45 @@ test.each([
   expect(calls - before).toBeGreaterThanOrEqual(least);
   expect([openCalls, vi.getTimerCount()]).toEqual([0, 0]);
   expect(timeouts).not.toHaveBeenCalled();
+});
+
+describe("[E28] A contact", () => {
+  /** Sends a contact of replica 2, which follows replica 1. */
+  function hasSteppedDown(to: string, changes: Partial<Message> = {}): boolean {
+    const message = { ...contactWith(to, replicas.get("2")!.driver.raft), ...changes } as Message;
+    const { members } = settings;
+    const request = { version: 9, namespace: "test", from: "2", to, members, messages: [message] };
+    const response = memberOf(replicas.get(to)!).receive(request as PeerRequest) as PeerResponse;
+    expect(response.messages).toBeDefined();
+    return response.hasSteppedDown === true;
+  }
+
+  function stepDown(): void {
+    const { driver } = replicas.get("1")!;
+    for (const id of ["2", "3"]) driver.peerUnreachable(id, [], true);
+    expect(driver.raft).toMatchObject({ role: "follower", term: 1, leader: null });
+  }
+
+  afterEach(() => settle());
+
+  test("shows that the leader has stepped down, and not before", () => {
+    expect(hasSteppedDown("1")).toBe(false);
+    stepDown();
+    expect(hasSteppedDown("1")).toBe(true);
+  });
+
+  test("of an earlier term does not show it, and neither does a campaign", () => {
+    stepDown();
+    const { last } = replicas.get("2")!.driver.raft.log;
+    const term = asTerm(0);
+    expect(hasSteppedDown("1", { term, last: { ...last, term } })).toBe(false);
+    expect(hasSteppedDown("1", { term: asTerm(2) })).toBe(false);
+  });
+
+  test("does not show it at a replica that knows no leader, but has voted for another", () => {
+    const { driver } = replicas.get("3")!;
+    driver.campaign();
+    expect(driver.raft).toMatchObject({ term: 1, vote: "1", leader: null });
+    expect(hasSteppedDown("3")).toBe(false);
+  });
 });

@@ -141,13 +141,18 @@ function throwAsViolation(error: unknown): never {
   throw asViolation(error);
 }
 
-async function live(world: World, { clients, batchClients, edges, ms }: RunPlan): Promise<void> {
+async function live(
+  world: World,
+  { seed, clients, batchClients, edges, ms }: RunPlan,
+): Promise<void> {
   const allEdges = names("e", edges).map((name) => new SimulatedEdge(world, name));
   const allClients = names("c", clients).map((name) => new SimulatedClient(world, name, allEdges));
   const batches = names("b", batchClients).map((name) => new BatchClient(world, name));
   for (const { life } of world.hosts.values()) life.checkLeader(() => {});
-  // The founder need not wait for an election timeout.
-  world.host(world.initialMembers[0]!).life.driver.campaign();
+  // The founder need not wait for an election timeout. After a takeover, the first writes repeat its probes (L8).
+  const { driver } = world.host(world.initialMembers[0]!).life;
+  if (seed % 4 === 0) driver.takeOver();
+  else driver.campaign();
   for (const client of [...allClients, ...batches]) client.begin();
   const reviewers = [allEdges[0]!, allEdges.at(-1)!].map(
     (edge, i) => new PlacementReviewer(world, `reviewer ${i + 1}`, edge),

@@ -38,6 +38,7 @@ export class RandomWalk {
   #actions: readonly (readonly [number, () => unknown])[] = [];
   #lossPercent = 0;
   #boots = 0;
+  #campaigns = 0;
   #hasCorrupted = false;
 
   constructor(seed: number, size: number) {
@@ -75,7 +76,7 @@ export class RandomWalk {
   }
 
   run(actions: number): void {
-    this.#anyone().campaign();
+    this.#campaign();
     for (let i = 0; i < actions; i++) {
       if (i % phase === 0) this.#changeWeather();
       this.#act();
@@ -179,7 +180,7 @@ export class RandomWalk {
       [1, () => void this.#anyone().checkLeader()],
       [2, () => void this.#anyone().step({ type: "round" })],
       [this.#among(0, 1), () => void this.#someone().transfer(this.#anyone().id)],
-      [this.#among(0, 1), () => void this.#anyone().campaign()],
+      [this.#among(0, 1), () => this.#campaign()],
       [1, () => void this.#anyone().time()],
     ];
   }
@@ -230,6 +231,11 @@ export class RandomWalk {
       const isDue = (replica.raft.nextDeadlineMs ?? Infinity) <= cluster.nowMs;
       if (isDue && this.#chance(70)) replica.time();
     }
+  }
+
+  /** Every second campaign is a takeover. A random choice would change the actions of each seed. */
+  #campaign(): void {
+    this.#anyone().campaign(this.#campaigns++ % 2 === 1);
   }
 
   #propose(replica: TestReplica): void {

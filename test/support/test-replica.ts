@@ -158,8 +158,8 @@ export class TestReplica implements Incarnation {
     return this.step({ type: "time" });
   }
 
-  campaign(): string[] {
-    return this.step({ type: "campaign" });
+  campaign(isTakeover = false): string[] {
+    return this.step({ type: "campaign", isTakeover });
   }
 
   read(requestId: RequestId): string[] {

@@ -8,6 +8,7 @@ const due = {
   leader: "1",
   relays: ["3", "2"],
   mayBeStarting: false,
+  takeover: null,
   isRefused: false,
   hasTime: true,
   hasBudget: true,
@@ -69,4 +70,31 @@ test.each([
   [{ sent: 4, open: 2, late: 0 }, 0, "too many open hedges"],
 ])("[W2] With the hedges %j, %i are cancelled: %s", (hedges, cancels, reason) => {
   expect(stepWith({ hedges })).toMatchObject({ cancels, reason });
+});
+
+test("[G10] Before a takeover, one hedge goes through the relay, and does not delay the takeover", () => {
+  const steps = [1000, 20].map((leftMs) => stepWith({ takeover: { relay: "2" } }, leftMs));
+  const hedge = { leader: "1", via: "2" };
+  expect(steps).toEqual([50, 20].map((waitMs) => ({ hedge, waitMs, reason: "just hedged" })));
+  expect(stepWith({ takeover: { relay: "2" } }, 0)).toEqual({
+    waitMs: null,
+    reason: "takeover is next",
+  });
+});
+
+test("[W3] The hedge before a takeover needs the budget too", () => {
+  const step = stepWith({ takeover: { relay: "2" }, hasBudget: false });
+  expect(step).toEqual({ waitMs: 50, reason: "no budget" });
+});
+
+test.each([
+  ["takeover is next", { takeover: { relay: null } }],
+  ["takeover is next", { hedges: { sent: 1, open: 1, late: 1 } }],
+  ["takeover is next", { hedges: { sent: 4, open: 3, late: 0 } }],
+  ["not late", { isLate: false }],
+  ["cold start", { mayBeStarting: true }],
+  ["deleted namespace", { isWriteToDeleted: true }],
+])("[G10] Without a hedge (%s: %j), the takeover begins on time", (reason, facts) => {
+  const steps = [1000, 20, 0].map((ms) => stepWith({ takeover: { relay: "2" }, ...facts }, ms));
+  expect(steps).toEqual([50, 20, null].map((waitMs) => ({ waitMs, reason })));
 });

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { grantsVote } from "../../../src/raft/follower/candidate.ts";
 import type { PreVoteRequest, RequestVoteRequest } from "../../../src/raft/messages.ts";
 import { asTerm } from "../../../src/raft/types.ts";
-import { candidate, preCandidate } from "../../support/roles.ts";
+import { candidate, leader, preCandidate } from "../../support/roles.ts";
 import { LoneReplica } from "../../support/lone-replica.ts";
 import { id as entryId, message } from "../../support/notation.ts";
 
@@ -16,6 +16,17 @@ test("[E17] the bootstrap replica of a group requests votes without pre-votes, b
   expect(new LoneReplica("n1", { term: 1 }).step(found)).toContain(
     "send n1->n2 preVoteRequest t2 last 0/0",
   );
+});
+
+test("[E17] a takeover begins with pre-votes in any term, and has no effect on a leader", () => {
+  for (const term of [0, 4])
+    expect(new LoneReplica("n1", { term }).campaign(true)).toEqual([
+      `send n1->n2 preVoteRequest t${term + 1} last 0/0`,
+      `send n1->n3 preVoteRequest t${term + 1} last 0/0`,
+    ]);
+  const n1 = leader();
+  expect(n1.campaign(true)).toEqual([]);
+  expect(n1.raft).toMatchObject({ role: "leader", hasWaitingWrite: false });
 });
 
 describe("a pre-candidate", () => {

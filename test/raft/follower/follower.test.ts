@@ -336,6 +336,19 @@ describe("a follower whose leader has ended", () => {
     expect(n1.raft.role).toBe("preCandidate");
   });
 
+  test.each([
+    [true, "follower"],
+    [false, "preCandidate"],
+  ])(
+    "[E17] [E27] ends a campaign for an earlier voter if it is a takeover: %s",
+    (isTakeover, role) => {
+      const n1 = follower({ voters: ["n3", "n2", "n1"] });
+      expect(n1.campaign(isTakeover)).toContain("send n1->n3 preVoteRequest t2 last 0/0");
+      n1.receive("n3->n1 preVoteRequest t2 last 0/0");
+      expect(n1.raft.role).toBe(role);
+    },
+  );
+
   test("[E20] [E8] protects the leader again as soon as it hears from it", () => {
     const n1 = follower({ voters: ["n3", "n2", "n1"] });
     n1.isDown("n2");

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import { LoneReplica } from "../../support/lone-replica.ts";
 import { acceptAll, leader, progressOf, sentTo, settledLeader } from "../../support/roles.ts";
 
 describe("the inflight limit of a follower", () => {
@@ -108,6 +109,46 @@ describe("lost messages", () => {
 
   test("[E16] an unknown unreachable replica has no effect", () => {
     expect(settledLeader().unreachable("n9")).toEqual([]);
+  });
+});
+
+describe("a leader whose first entry is not committed", () => {
+  function elect(n1: LoneReplica): LoneReplica {
+    if (n1.raft.role === "preCandidate")
+      n1.receive(`n2->n1 preVoteResponse t${n1.raft.term + 1} granted`);
+    n1.receive(`n2->n1 requestVoteResponse t${n1.raft.term} granted`);
+    expect(n1.raft.role).toBe("leader");
+    return n1;
+  }
+
+  function leaderBy(flag: "isBootstrap" | "isTakeover"): LoneReplica {
+    const n1 = new LoneReplica("n1");
+    n1.step({ type: "campaign", [flag]: true });
+    return elect(n1);
+  }
+
+  test.each(["isBootstrap", "isTakeover"] as const)(
+    "[L8] probes again with each proposal after a campaign with %s, until that entry is committed",
+    (flag) => {
+      const n1 = leaderBy(flag);
+      for (const id of [1, 2]) {
+        const lines = n1.propose([id]);
+        for (const to of ["n2", "n3"])
+          expect(sentTo(to, lines)).toEqual([
+            `send n1->${to} appendEntriesRequest t1 prev 0/0 entries 1/1..1/${id + 1} commit 0`,
+          ]);
+      }
+      acceptAll(n1, 1, ["n2"]);
+      expect(sentTo("n3", n1.propose([3]))).toEqual([]);
+    },
+  );
+
+  test("[L8] waits for its probe if it has been a follower since its takeover", () => {
+    const n1 = new LoneReplica("n1");
+    n1.campaign(true);
+    n1.receive("n3->n1 appendEntriesRequest t1 prev 0/0 commit 0");
+    n1.isDown("n3");
+    expect(sentTo("n2", elect(n1).propose([1]))).toEqual([]);
   });
 });
 

@@ -1,0 +1,28 @@
+/** Optional fields that an edge of an earlier release leaves out. validate.workerd.test.ts sends invalid calls to real replicas. */
+import { describe, expect, test } from "vitest";
+import { MalformedBody } from "../../src/protocol/codec.ts";
+import { parseClientBatch, parseReserveRequest } from "../../src/replica/validate.ts";
+
+describe("takeOverFrom in a batch", () => {
+  const batch = { version: 2, requests: [] };
+
+  test("is a string, or left out", () => {
+    expect(parseClientBatch({ ...batch, takeOverFrom: "1" }).takeOverFrom).toBe("1");
+    expect(parseClientBatch(batch).takeOverFrom).toBeUndefined();
+  });
+
+  test.each([1, true, null, {}])("is refused if it is %j", (takeOverFrom) => {
+    expect(() => parseClientBatch({ ...batch, takeOverFrom })).toThrow(MalformedBody);
+  });
+});
+
+describe("lastUsedId in a reservation", () => {
+  test("is a count, or left out", () => {
+    expect(parseReserveRequest({ lastUsedId: 5 })).toEqual({ lastUsedId: 5 });
+    expect(parseReserveRequest({}).lastUsedId).toBeUndefined();
+  });
+
+  test.each(["5", -1, 1.5, Infinity, null])("is refused if it is %o", (lastUsedId) => {
+    expect(() => parseReserveRequest({ lastUsedId })).toThrow(MalformedBody);
+  });
+});
