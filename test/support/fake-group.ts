@@ -3,6 +3,7 @@ import type { DeleteCommand, PutCommand } from "../../src/kv/command.ts";
 import { dedupWindowSize } from "../../src/kv/dedup/dedup-window.ts";
 import type { CommandResult } from "../../src/kv/result.ts";
 import { executeOnEmptyState } from "../../src/replica/missing/empty-state.ts";
+import { type EmptyReplicaHost, WithoutGroup } from "../../src/replica/membership-state.ts";
 import { asIndex, asTerm, type Member } from "../../src/raft/types.ts";
 import {
   type ClientBatch,
@@ -150,6 +151,8 @@ export type FakeBehavior =
   | `follows ${string}`
   | "is dead"
   | "hangs"
+  /** It responds like a real replica that has never had a group, also to a call for its status. */
+  | "has no group"
   | "drops"
   | "is unsure"
   | "expires"
@@ -213,6 +216,8 @@ export class FakeGroup {
   readonly calls: FakeCall[] = [];
   /** The calls with requests: their number, their bytes, and the time. */
   readonly batches: { readonly size: number; readonly bytes: number; readonly atMs: number }[] = [];
+  /** The number of requests in each batch that a replica has executed on the empty state. */
+  readonly emptyStateBatches: number[] = [];
   /** The reports of an edge about the requests that it has served. */
   readonly counts: EdgeMetrics[] = [];
   readonly pokes: string[] = [];
@@ -366,11 +371,8 @@ export class FakeGroup {
     }
   }
 
-  async #client(
-    id: string,
-    { version, requests, canConfirm = false }: ClientBatch,
-    signal: AbortSignal,
-  ): Promise<Response> {
+  async #client(id: string, sent: ClientBatch, signal: AbortSignal): Promise<Response> {
+    const { version, requests, canConfirm = false } = sent;
     for (const request of requests) this.calls.push({ replica: id, request });
     if (this.calls.length > maxCalls) return hang(signal);
     const {
@@ -440,6 +442,12 @@ export class FakeGroup {
         throw new Error(`replica ${id} is dead`);
       case "hangs":
         return hang(signal);
+      case "has no group": {
+        if (sent.isMissing === true) this.emptyStateBatches.push(requests.length);
+        const host = { referredVoters: () => null, region: this.#regionOf(id) } as EmptyReplicaHost;
+        const served = await new WithoutGroup(id, host).execute(sent);
+        return new Response(toBytes({ version, ...served }));
+      }
       case "drops":
         return answer(all({ type: "dropped" }));
       case "is unsure":
@@ -493,6 +501,7 @@ export class FakeGroup {
       throw new Error(`replica ${id} cannot be reached`);
     }
     if (/hangs/.test(act)) return hang(signal);
+    if (act === "has no group") return new Response(toBytes({ type: "uninitialised" }));
     const leads = /^(?:leads|drops|expires|is at it|is full)$/.test(act);
     const leader = leads ? id : (/^follows (.+)$/.exec(act)?.[1] ?? null);
     return new Response(toBytes(statusOf(id, leads ? "leader" : "follower", leader)));
@@ -511,6 +520,8 @@ export class FakeGroup {
   async #statusOf(id: string, signal: AbortSignal): Promise<StatusResult> {
     await passed(this.latencyMs, signal);
     const status = this.statuses.get(id);
+    if (status === undefined && this.#scripts.get(id)?.[0] === "has no group")
+      return { type: "uninitialised" };
     if (status === undefined) throw new Error(`replica ${id} is dead`);
     return status === "hangs" ? hang(signal) : status;
   }

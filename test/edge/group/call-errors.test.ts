@@ -1,5 +1,5 @@
 /** The conclusions and log lines of an edge after failed calls. */
-import { Deadline } from "../../../src/edge/deadline.ts";
+import { Deadline, pause } from "../../../src/edge/deadline.ts";
 import { afterEach, expect, test, vi } from "vitest";
 import type { EdgeBindings } from "../../../src/edge/env.ts";
 import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
@@ -15,26 +15,26 @@ import { inVirtualTime } from "../virtual-time.ts";
 afterEach(() => vi.restoreAllMocks());
 
 test("A creation that turns out to be needless does not mark the registry as unreachable", async () => {
-  const reserving = Promise.withResolvers<void>();
-  const abandoned = Promise.withResolvers<void>();
+  const started: string[] = [];
   const get = (name: string) => ({
-    async fetch(url: string, { signal }: Request): Promise<Response> {
-      if (!url.endsWith("/reserve")) throw new Error("unreachable");
-      if (name.startsWith("shop/")) {
-        await reserving.promise;
-        return new Response(toBytes({ type: "left", id: "1", members: [] }));
-      }
-      reserving.resolve();
-      await new Promise((resolve) => signal.addEventListener("abort", resolve));
-      setTimeout(abandoned.resolve);
-      throw signal.reason;
+    async fetch(_: string, { signal }: Request): Promise<Response> {
+      const [namespace, replica] = name.split("/");
+      const isRegistry = namespace === systemNamespace;
+      if (isRegistry) started.push(replica!);
+      // The registry is still starting when the creation ends.
+      await pause(isRegistry ? 800 : 10, signal);
+      signal.throwIfAborted();
+      const servedBy = { replica, region: "local", role: "none", term: 0, epoch: 1 };
+      const empty = { version: 2, results: [], servedBy, sequence: 0, revision: 0 };
+      return new Response(toBytes(isRegistry ? empty : { type: "left", id: "1", members: [] }));
     },
   });
   const env = { REGIONS: "local", REPLICA: { idFromName: String, get } };
   const group = new ReplicaGroupClient(env as unknown as EdgeBindings, "shop");
-  await inVirtualTime(() =>
-    Promise.all([createForWrite(group, false, new Deadline(5000)), abandoned.promise]),
+  const { value, tookMs } = await inVirtualTime(() =>
+    createForWrite(group, false, new Deadline(5000)),
   );
+  expect([value, tookMs, started]).toEqual([null, 10, ["1", "2", "3"]]);
   const { health } = group.ofNamespace(systemNamespace);
   expect(["1", "2", "3"].filter((id) => health.isUnreachable(id))).toEqual([]);
 });

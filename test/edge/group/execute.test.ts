@@ -150,14 +150,14 @@ describe("The search for a leader", () => {
     expect(edge.group.calls.length).toBeLessThan(200);
   });
 
-  test("asks the bootstrap replica again as long as there is no group", async () => {
+  test("asks a replica again as long as there is no group", async () => {
     const edge = new EdgeUnderTest();
     for (const id of ["1", "2", "3"]) edge.group.statuses.set(id, { type: "uninitialised" });
-    edge.group.script("1", "is dead", "leads");
-    // A put would create the namespace first.
-    const { value } = await inVirtualTime(() => edge.send("DELETE", "/keys/a"));
-    expect(value.status).toBe(204);
-    expect(edge.group.asked).toBe("1 1");
+    edge.group.script("1", "is dead", "is dead", "has no group");
+    // A write would have to create the namespace after a lost attempt.
+    const { value } = await inVirtualTime(() => edge.get("a"));
+    expect(await gist(value)).toBe("404 key_not_found not_applied");
+    expect(edge.group.asked).toBe("1 2 3 1 1");
   });
 });
 
@@ -188,18 +188,27 @@ describe("An edge without a known leader", () => {
     }
   });
 
-  test.each([
-    ["dead", null],
-    ["hanging", "hangs"],
-  ] as const)(
-    "changes nothing if replica 1 is %s and the registry is silent",
-    async (_, status) => {
-      const edge = new EdgeUnderTest({ electionMs: [2000, 3000] });
-      for (const id of ["2", "3"]) edge.group.statuses.set(id, { type: "uninitialised" });
-      if (status !== null) edge.group.statuses.set("1", status);
-      const { value } = await inVirtualTime(() => edge.put("a"));
-      expect(await gist(value)).toBe("503 unavailable not_applied");
-      expect(edge.group.asked).toBe("");
+  describe.each(["is dead", "hangs"] as const)(
+    "if replica 1 %s and the registry is silent",
+    (act) => {
+      async function send(method: string, electionMs: readonly [number, number]) {
+        const edge = new EdgeUnderTest({ electionMs });
+        edge.group.script("1", act).script("2", "has no group").script("3", "has no group");
+        if (act === "hangs") edge.group.statuses.set("1", act);
+        const { value } = await inVirtualTime(() => edge.send(method, "/keys/a"));
+        return [await gist(value), edge.group.asked];
+      }
+
+      test("changes nothing by a write that does not guess", async () => {
+        const unavailable = "503 unavailable not_applied";
+        expect(await send("DELETE", [2000, 3000])).toEqual([unavailable, "2 2"]);
+        // In a local cluster, the response of another replica comes before the guess.
+        expect(await send("PUT", [150, 300])).toEqual([unavailable, ""]);
+      });
+
+      test("[O6] sends nothing after a lost guess, whose outcome is unknown", async () => {
+        expect(await send("PUT", [2000, 3000])).toEqual(["500 outcome_unknown unknown", "1"]);
+      });
     },
   );
 
@@ -215,24 +224,23 @@ describe("An edge without a known leader", () => {
       });
       for (const id of missing) edge.group.statuses.set(id, { type: "uninitialised" });
       for (const id of known) edge.group.statuses.set(id, statusOf(id, "follower", null));
-      const { value, tookMs } = await inVirtualTime(() => edge.put("a"));
+      // A put would guess that replica 1 leads, and become ambiguous (O6).
+      const { value, tookMs } = await inVirtualTime(() => edge.send("DELETE", "/keys/a"));
       expect(await gist(value)).toBe("503 no_leader not_applied");
       expect(tookMs).toBeGreaterThan(4500);
     },
   );
 
-  test("asks the bootstrap replica once it is reachable", async () => {
+  test("finds a namespace missing without the registry once replica 1 is reachable", async () => {
     const edge = new EdgeUnderTest();
-    for (const id of ["2", "3"]) edge.group.statuses.set(id, { type: "uninitialised" });
-    const { value } = await inVirtualTime(async () => {
-      setTimeout(() => {
-        edge.group.statuses.set("1", { type: "uninitialised" });
-        edge.group.script("1", "leads");
-      }, 300);
+    for (const id of ["2", "3"]) edge.group.script(id, "has no group");
+    const { value, tookMs } = await inVirtualTime(async () => {
+      setTimeout(() => edge.group.script("1", "has no group"), 300);
       return edge.send("DELETE", "/keys/a");
     });
     expect(value.status).toBe(204);
-    expect(edge.group.asked).toBe("1");
+    expect(tookMs).toBeGreaterThanOrEqual(300);
+    expect(edge.group.asked).toBe("2 2");
   });
 });
 
