@@ -3,7 +3,12 @@ import { env } from "cloudflare:workers";
 import { beforeAll, onTestFinished } from "vitest";
 import type { RevisionChanges } from "../../src/kv/changes.ts";
 import type { DeleteCommand, PutCommand } from "../../src/kv/command.ts";
-import type { ClientBatchResult, ClientRequest, ClientResult } from "../../src/protocol/client.ts";
+import type {
+  ClientBatch,
+  ClientBatchResult,
+  ClientRequest,
+  ClientResult,
+} from "../../src/protocol/client.ts";
 import {
   type BootstrapResult,
   clientProtocolVersion,
@@ -78,9 +83,13 @@ export class GroupUnderTest {
     return this.stub(id).fetch(`https://replica${path}`, init);
   }
 
-  /** Sends one batch to one replica. */
-  async ask(id: string, batch: readonly ClientRequest[]): Promise<ClientBatchResult> {
-    const response = await this.fetch(id, "POST", replicaPaths.client, toBatch(batch));
+  /** Sends one batch to one replica. With `isMissing`, a replica without a group executes it on the empty state. */
+  async ask(
+    id: string,
+    batch: readonly ClientRequest[],
+    options: Pick<ClientBatch, "isMissing"> = {},
+  ): Promise<ClientBatchResult> {
+    const response = await this.fetch(id, "POST", replicaPaths.client, toBatch(batch, options));
     return fromBytes<ClientBatchResult>(await response.arrayBuffer());
   }
 
@@ -105,7 +114,7 @@ export class GroupUnderTest {
         asked.add(id);
         // Like the edge: a replica that does not respond in time may have crashed, and a request to
         // another one makes that check its deadlines.
-        const { results } = await within(timeoutMs, this.ask(id, open));
+        const { results } = await within(timeoutMs, this.#askLikeEdge(id, open));
         const needsGroup = results.some(({ type }) => type === "missing");
         if (needsGroup) {
           await this.found();
@@ -126,6 +135,15 @@ export class GroupUnderTest {
       { everyMs: 5 },
     );
     return batch.map((request) => final.get(request)!);
+  }
+
+  /** Lets a replica without a group use the empty state only if no other replica has a group (B5). */
+  async #askLikeEdge(id: string, batch: readonly ClientRequest[]): Promise<ClientBatchResult> {
+    const response = await this.ask(id, batch);
+    if (response.isEmpty !== true) return response;
+    const statuses = await Promise.all(this.ids.map((each) => this.status(each)));
+    const isMissing = statuses.every((status) => status === null);
+    return isMissing ? this.ask(id, batch, { isMissing }) : response;
   }
 
   async put(key: string, value: string): Promise<ClientResult> {
@@ -278,8 +296,8 @@ export class GroupUnderTest {
 }
 
 /** Encodes requests as an edge does. */
-export const toBatch = (batch: readonly unknown[]): Uint8Array<ArrayBuffer> =>
-  toBytes({ version: 2, requests: batch, edgeBootstraps: true });
+export const toBatch = (batch: readonly unknown[], fields: object = {}): Uint8Array<ArrayBuffer> =>
+  toBytes({ version: 2, requests: batch, edgeBootstraps: true, ...fields });
 
 export function putRequest(key: string, value: string, floor = 0): PutCommand {
   return {

@@ -19,13 +19,14 @@ const deletion = (floor = 0) => command("deleteNamespace", floor) as never;
 const creation = (floor = 0) => command("createNamespace", floor) as never;
 
 /** Sends a batch that must not create the namespace. */
-async function askExisting(group: GroupUnderTest, id: string, batch: object[]) {
+async function askExisting(group: GroupUnderTest, id: string, batch: object[], isMissing = false) {
   const body = {
     version: 2,
     requests: batch,
     isFirstAttempt: true,
     mustExist: true,
     edgeBootstraps: true,
+    isMissing,
   };
   const response = await group.fetch(id, "POST", replicaPaths.client, toBytes(body));
   return fromBytes<{ results: { type: string }[]; servedBy: object; sequence: number }>(
@@ -74,7 +75,7 @@ describe("A batch that must not create the namespace", () => {
   test("gets a result for reads and writes without effect, and creates none", async () => {
     const group = new GroupUnderTest();
     const batch = [get(), putRequest("a", "x"), { ...command("delete"), key: "a" }, deletion()];
-    const { results, servedBy } = await askExisting(group, "1", batch);
+    const { results, servedBy } = await askExisting(group, "1", batch, true);
     expect(results).toMatchObject([
       { type: "absent" },
       { type: "missing" },

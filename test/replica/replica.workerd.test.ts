@@ -23,7 +23,8 @@ describe("A new group", () => {
       expect(await group.status(id)).toBeNull();
       expect(await group.alarm(id)).toBeNull();
     }
-    expect((await group.ask("1", [putRequest("a", "x")])).results).toEqual([{ type: "missing" }]);
+    const { results } = await group.ask("1", [putRequest("a", "x")], { isMissing: true });
+    expect(results).toEqual([{ type: "missing" }]);
     expect(await group.status("1")).toBeNull();
     expect(await group.status("1", true)).toBeNull();
     expect(await group.alarm("1")).toBeNull();

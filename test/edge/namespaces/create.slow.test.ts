@@ -36,8 +36,8 @@ const completed = (result: object): object => ({ result });
 /** In a new store. The first call to each group asks for its leader. */
 const callsOfFirstWrite = (name: string): string[] => [
   `${name} /client`,
-  "_quorumkv /client",
   `${name} /reserve`,
+  "_quorumkv /client",
   "_quorumkv /reserve",
   "_quorumkv /bootstrap",
   "_quorumkv /client",

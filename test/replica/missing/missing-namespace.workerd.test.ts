@@ -263,6 +263,7 @@ test("A bootstrap replica that has lost its storage refers reads to the group th
 test("A write that may have been sent before needs a group, which records its result", async () => {
   const group = new GroupUnderTest();
   const deletion = { type: "delete", requestId: "twice", floor: 0, key: "a" } as const;
-  expect((await group.ask("1", [deletion])).results).toEqual([{ type: "missing" }]);
+  const { results } = await group.ask("1", [deletion], { isMissing: true });
+  expect(results).toEqual([{ type: "missing" }]);
   expect(await stored(group)).toEqual(nothing);
 });
