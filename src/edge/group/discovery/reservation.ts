@@ -112,6 +112,11 @@ async function reserveOnce(
   const followSignposts = async (): Promise<void> => {
     if (!survey.isProbablyMissing(members) && (await isReferred())) resolve("exists");
   };
+  // A replica that has just been too late would be so again.
+  const isSkipped = (id: string): boolean =>
+    health.isLeftOut(id) && (!isPatient || health.isUnreachable(id));
+  const isOver = (): boolean =>
+    survey.isProbablyMissing(members) && canRefer && [...pending].every(isSkipped);
   const ask = async (id: string): Promise<void> => {
     if (calls.has(id)) return;
     pending.add(id);
@@ -140,22 +145,18 @@ async function reserveOnce(
       if (isUnknownPath(error)) return resolve("older");
     }
     pending.delete(id);
+    if (isOver()) return resolve(null);
     const hasMajority = survey.isProbablyMissing(members);
-    const canSkip = hasMajority && canRefer;
-    // A replica that has just been too late would be so again.
-    const isSkipped = (each: string): boolean =>
-      canSkip && health.isLeftOut(each) && (!isPatient || health.isUnreachable(each));
-    if (pending.size === 0 && !hasMajority)
-      return followSignposts().then(() => resolve("unreachable"));
-    if ([...pending].every(isSkipped)) return resolve(null);
-    if (!canSkip) return;
+    if (pending.size === 0)
+      return hasMajority ? resolve(null) : followSignposts().then(() => resolve("unreachable"));
+    if (!hasMajority || !canRefer) return;
     const own = { id, atMs: Date.now(), tookMs: Date.now() - startMs };
     await Promise.all(
       [...pending].map((each) =>
         waitOrLeaveOut(group, each, Promise.race([promise, calls.get(each)]), own),
       ),
     );
-    if ([...pending].every(isSkipped)) resolve(null);
+    if (isOver()) resolve(null);
   };
   // Calls that hang, such as a guess, may have left only enough connections for the reachable replicas.
   const reachable = [...pending].filter((id) => !health.isUnreachable(id));
