@@ -8,22 +8,31 @@ import { Tenants } from "../../world/tenants.ts";
 import { GeographySimulation } from "../../world/world.ts";
 
 test.each([
-  [3, "silent"],
-  [3, "slow"],
-  [5, "silent"],
+  [3, "silent", "and evicted"],
+  [3, "slow", "and evicted"],
+  [5, "silent", "and evicted"],
+  [3, "silent", "in memory"],
+  [3, "slow", "in memory"],
+  [5, "silent", "in memory"],
 ] as const)(
-  "[W4] The first write replaces the sleeping leader of %d replicas within 2 s if it is %s",
-  (replicas, fault) => {
+  "[W4] The first write replaces the sleeping leader of %d replicas within 2 s if it is %s %s",
+  (replicas, fault, state) => {
     const vars = { SLEEP_AFTER_MS: "1000" };
     const world = new GeographySimulation({ regions: regions.slice(0, replicas), vars });
     return world.run(async () => {
       await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
       await world.pause(70_000);
+      if (state === "in memory") {
+        await world.succeed("weur", "PUT", "/keys/a", { body: "1" });
+        await world.pause(2000);
+      }
       if (fault === "silent") world.strikeRegion("enam", "silent");
       else world.degrade({ region: "enam", kind: "latency", degree: 3000 });
       world.mostOpenCalls = 0;
       await world.succeed("weur", "PUT", "/keys/a?timeout=1950", { body: "2" });
-      expect(world.mostOpenCalls, "one connection remains for the application").toBe(5);
+      // A takeover (G10) needs fewer calls than hedges and leader checks do.
+      const most = replicas === 3 && state === "and evicted" ? 4 : 5;
+      expect(world.mostOpenCalls, "one connection remains for the application").toBe(most);
     });
   },
 );

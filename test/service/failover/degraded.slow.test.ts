@@ -63,7 +63,11 @@ async function checkLeader(
 
 describe("[G1] [G2] [G4] A degraded leader is replaced, and no call fails afterwards", () => {
   test.each(
-    faults.flatMap((fault) => [4, 0.2].map((perSecond) => Object.assign({ perSecond }, fault))),
+    faults.flatMap(({ kind, degree }) => [
+      { kind, degree, perSecond: 4 },
+      // A sleeping leader may be as late as a cold start (G10).
+      { kind, degree: kind === "latency" ? 1400 : degree, perSecond: 0.2 },
+    ]),
   )("$kind of $degree, $perSecond calls a second", async ({ perSecond, ...fault }) => {
     const calls = perSecond > 1 ? 60 : 12;
     const result = await runDegraded({
@@ -77,6 +81,11 @@ describe("[G1] [G2] [G4] A degraded leader is replaced, and no call fails afterw
     });
     // A failed call looks like a crash, so the degraded replica can win an election before its ejection.
     expect(result.newTerms).toBeLessThanOrEqual(fault.kind === "errors" ? 3 : 1);
+  });
+
+  test("[G10] or stays without failed calls, if calls are rare and only as late as a cold start", async () => {
+    const result = await runDegraded({ faults: [slowLeader], perSecond: 0.2, calls: 12 });
+    expect(result.failures).toEqual([]);
   });
 
   test("among five replicas", async () => {
@@ -99,28 +108,38 @@ describe("[G1] [G2] [G4] A degraded leader is replaced, and no call fails afterw
 
 describe("[G8] A sleeping group", () => {
   /** Only puts are sent, since a read would show a slow call. */
-  async function putAndPause(world: GeographySimulation, from: Region = "enam"): Promise<void> {
-    await world.succeed(from, "PUT", "/keys/a?timeout=1950", { body: "2" });
+  async function putAndPause(
+    world: GeographySimulation,
+    from: Region = "enam",
+    timeoutMs = 1950,
+  ): Promise<void> {
+    await world.succeed(from, "PUT", `/keys/a?timeout=${timeoutMs}`, { body: "2" });
     await world.pause(30_000);
   }
 
+  /** This timeout is too short for a takeover (G10), so a late put causes leader checks. */
+  const shortMs = 1450;
+
   const replaced = { term: 2, leader: expect.stringMatching(/[23]/) };
   const hangs = { kind: "loss", degree: 1 } as const;
+  const leaderFaults: [string, DegradationOptions][] = [
+    ["hangs", { ...hangs, region: "enam" }],
+    ["is slow", { kind: "latency", degree: 1400, region: "enam" }],
+    ["has a slow disk", { kind: "flush", degree: 2500, region: "enam" }],
+    ["reaches no follower", { ...hangs, from: "enam", to: "*", callers: "objects" }],
+  ];
 
   describe.each(replicas)("with a client in %s", (from) => {
-    test.each<[string, DegradationOptions]>([
-      ["hangs", { ...hangs, region: "enam" }],
-      ["is slow", { kind: "latency", degree: 1400, region: "enam" }],
-      ["has a slow disk", { kind: "flush", degree: 2500, region: "enam" }],
-      ["reaches no follower", { ...hangs, from: "enam", to: "*", callers: "objects" }],
-    ])("replaces a leader that %s within one put of a new isolate", (_, fault) =>
-      asleep({}, async (world) => {
-        world.degrade(fault);
-        world.forget();
-        await putAndPause(world, from);
-        world.heal();
-        expect(await leadershipOf(world)).toEqual(replaced);
-      }),
+    test.each(leaderFaults)(
+      "replaces a leader that %s within one put of a new isolate",
+      (_, fault) =>
+        asleep({}, async (world) => {
+          world.degrade(fault);
+          world.forget();
+          await putAndPause(world, from);
+          world.heal();
+          expect(await leadershipOf(world)).toEqual(replaced);
+        }),
     );
 
     test("replaces a leader that hangs within one put of an isolate that knows it", () =>
@@ -139,6 +158,8 @@ describe("[G8] A sleeping group", () => {
         world.replica("1").coldStartMs = ms;
         world.forget();
         await putAndPause(world, from);
+        world.forget();
+        await putAndPause(world, from, shortMs);
         expect(await leadershipOf(world)).toEqual({ term: 1, leader: "1" });
       }),
     );
@@ -151,6 +172,17 @@ describe("[G8] A sleeping group", () => {
         expect(ejections).toEqual([]);
       }));
   });
+
+  test.each(leaderFaults)("replaces a leader that %s by probes, without a takeover", (_, fault) =>
+    asleep({}, async (world) => {
+      world.degrade(fault);
+      world.forget();
+      await world.ask("enam", "PUT", `/keys/a?timeout=${shortMs}`, { body: "2" });
+      await world.pause(500);
+      world.heal();
+      expect(await leadershipOf(world)).toEqual(replaced);
+    }),
+  );
 
   // The leader's entry arrives before the probes have failed, before a pre-vote, or between the pre-votes of the followers.
   test.each([
@@ -167,7 +199,7 @@ describe("[G8] A sleeping group", () => {
       asleep({}, async (world) => {
         await putAndPause(world, from);
         world.degrade({ kind, degree, region: "enam" });
-        await putAndPause(world, from);
+        await putAndPause(world, from, shortMs);
         world.heal();
         expect(await leadershipOf(world)).toEqual(replaced);
         expect(ejections).toHaveLength(2);
@@ -179,7 +211,7 @@ describe("[G8] A sleeping group", () => {
       await putAndPause(world);
       world.replica("1").coldStartMs = 600;
       const fault = world.degrade({ ...hangs, from: "*", to: "enam", callers: "objects" });
-      await world.succeed("enam", "PUT", "/keys/a", { body: "2" });
+      await world.succeed("enam", "PUT", `/keys/a?timeout=${shortMs}`, { body: "2" });
       world.heal();
       const { alarmsSet } = await world.count(() => world.pause(30_000));
       expect(fault.hits).toBeGreaterThanOrEqual(2);
@@ -192,7 +224,7 @@ describe("[G8] A sleeping group", () => {
       await putAndPause(world);
       world.replica("1").coldStartMs = 600;
       const fault = world.degrade({ ...hangs, from: "weur", to: "enam", callers: "objects" });
-      const { alarmsSet } = await world.count(() => putAndPause(world));
+      const { alarmsSet } = await world.count(() => putAndPause(world, "enam", shortMs));
       // These are six probes, and a relayed hedge of the write.
       expect([fault.hits, alarmsSet, ejections]).toEqual([7, 0, []]);
     }));
@@ -202,7 +234,7 @@ describe("[G8] A sleeping group", () => {
       await putAndPause(world);
       const { requests } = await world.count(() => putAndPause(world));
       world.replica("1").coldStartMs = 800;
-      const slow = await world.count(() => putAndPause(world));
+      const slow = await world.count(() => putAndPause(world, "enam", shortMs));
       expect(slow.requests).toBeGreaterThan(requests);
       expect(slow.alarmsSet).toBe(0);
     }));
@@ -210,13 +242,13 @@ describe("[G8] A sleeping group", () => {
   test("keeps a slow leader if the other voters are no majority", () =>
     asleep({}, async (world) => {
       world.strike("3", "silent");
-      world.degrade({ kind: "latency", degree: 1200, region: "enam" });
+      world.degrade({ kind: "latency", degree: 1100, region: "enam" });
       const sent: string[] = [];
       world.observeCalls(({ from, to, request }) => {
         for (const { type, term } of (request as PeerRequest | null)?.messages ?? [])
           sent.push(`${from} ${to} ${type} ${term}`);
       });
-      await putAndPause(world);
+      await putAndPause(world, "enam", shortMs);
       // A follower that has ejected its leader does not contact it (E24).
       expect(sent).toContain("shop/2 shop/1 preVoteRequest 1");
       expect(ejections).toEqual([]);

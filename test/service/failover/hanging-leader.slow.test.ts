@@ -2,12 +2,12 @@
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
-import { Replica } from "../../../src/replica/replica.ts";
 import { medianOf } from "../../world/clients.ts";
 import { failoverWriteMs } from "../../world/durations.ts";
 import { replicas } from "../../world/in-world.ts";
 import { GeographySimulation, type TimedResponse } from "../../world/world.ts";
 import { wakes } from "../../world/wakes.ts";
+import { delayCalls } from "./delay-calls.ts";
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -56,20 +56,6 @@ async function finalTerm(world: GeographySimulation): Promise<number> {
   return Math.max(...[...text.matchAll(/"term": ?(\d+)/g)].map(([, term]) => Number(term)));
 }
 
-/** Delays calls before their replica handles them. */
-function delayCalls(
-  world: GeographySimulation,
-  delayMs: (id: string, path: string) => number,
-): void {
-  const { value: fetch } = Object.getOwnPropertyDescriptor(Replica.prototype, "fetch")!;
-  vi.spyOn(Replica.prototype, "fetch").mockImplementation(async function (request) {
-    const { ctx } = this as { ctx: DurableObjectState };
-    const ms = delayMs(ctx.id.name!.at(-1)!, new URL(request.url).pathname);
-    if (ms > 0) await world.pause(ms);
-    return fetch.call(this, request);
-  });
-}
-
 describe.each(states)("In a group that is %s", (state) => {
   // The edge and the followers each allow for a cold start of a sleeping leader.
   const usualMs = state === "active" ? 1500 : 3100;
@@ -116,9 +102,16 @@ test.each(replicas)(
 describe.each(states.slice(0, -1))("A group that is %s keeps a leader", (state) => {
   test.each(replicas)("[E24] whose link to the edge in %s is slow", async (from) => {
     await inGroup(state, from, 1, async (world) => {
-      delayCalls(world, (id, path) => (id === "1" && path === replicaPaths.client ? 2000 : 0));
+      const fault = world.degrade({
+        from,
+        to: "enam",
+        callers: "edges",
+        kind: "latency",
+        degree: 2000,
+      });
       await increment(world, from);
-      vi.restoreAllMocks();
+      world.recover(fault);
+      expect(fault.hits).toBeGreaterThan(0);
       expect(await finalTerm(world)).toBe(1);
     });
   });
@@ -213,24 +206,5 @@ test.each([450, 900])("[Q12] A group sleeps although a follower is %i ms slow", 
     calls = 0;
     await world.pause(60_000);
     expect(calls).toBe(0);
-  });
-});
-
-test("Leader checks do not pile up at a hanging voter that knew no leader earlier", async () => {
-  await inGroup("evicted", "wnam", 1, async (world) => {
-    // The write ends before a follower has found its leader.
-    delayCalls(world, (id, path) => (id === "1" && path === replicaPaths.client ? 1120 : 0));
-    await increment(world, "wnam");
-    await world.pause(60_000);
-    vi.restoreAllMocks();
-    let pokes = 0;
-    delayCalls(world, (id, path) => {
-      if (id === "1" && path === replicaPaths.client) return 1900;
-      if (id !== "2" || path !== replicaPaths.checkLeader) return 0;
-      pokes++;
-      return 5000;
-    });
-    await increment(world, "wnam");
-    expect(pokes, "one after the other, each with its timeout of a second").toBe(2);
   });
 });

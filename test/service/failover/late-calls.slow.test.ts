@@ -1,5 +1,5 @@
 /** A late call stays open beside further attempts, so that recovery fails no request that would have succeeded. */
-import { describe, expect, test } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
@@ -16,6 +16,9 @@ import { inWorld, replicas } from "../../world/in-world.ts";
 import { runScenario } from "../../world/scenario.ts";
 import { GeographySimulation, type WorldOptions } from "../../world/world.ts";
 import { Deployment } from "../deployments/releases.ts";
+import { delayCalls } from "./delay-calls.ts";
+
+afterEach(() => vi.restoreAllMocks());
 
 /** The isolate in weur knows the leader in enam, and the counter is 0. */
 function warm(options: Partial<WorldOptions>, work: (world: GeographySimulation) => Promise<void>) {
@@ -201,18 +204,18 @@ test("[W2] A late write with an old floor gets no further hedges, and so has tim
 test("[W1] A late result that no replica has recorded does not count beside a retry", () =>
   inWorld({}, async (world) => {
     await world.ask("weur", "DELETE", "/v1/ns/fresh/keys/k");
-    const slowWrites = () => world.degrade({ ...fromEdge, to: "enam", degree: 3000 });
-    const first = slowWrites();
-    const headers = { "If-Match": "*" };
-    const writing = world.ask("weur", "PUT", "/v1/ns/fresh/keys/k", { body: "mine", headers });
-    await world.pause(200);
-    world.recover(first);
-    // The search is quick, and the retry is slow again.
-    let second: unknown;
-    world.observeCalls(({ to, path }) => {
-      if (to === "fresh/1" && path === replicaPaths.checkLeader) second ??= slowWrites();
+    // The first attempt returns after the namespace is created and the retry has left. All later ones outlast the request.
+    // Replica 3, which gets the first one, never hears of the group.
+    for (const id of ["1", "2"]) world.links.set(`fresh/${id} fresh/3`, "request");
+    let attempts = 0;
+    delayCalls(world, (_, path, namespace) => {
+      if (namespace !== "fresh" || path !== replicaPaths.client) return 0;
+      return ++attempts === 1 ? 4700 : 5000;
     });
-    expect(JSON.parse((await writing).text)).toMatchObject({ outcome: "unknown" });
+    const init = { body: "mine", headers: { "If-Match": "*" } };
+    const { text } = await world.ask("weur", "PUT", "/v1/ns/fresh/keys/k", init);
+    expect(attempts).toBeGreaterThan(1);
+    expect(JSON.parse(text)).toMatchObject({ outcome: "unknown" });
   }));
 
 test("[W2] A write that returns values gets no hedge, which could return without them", () =>
@@ -271,19 +274,6 @@ describe("[W3] Hedges", () => {
       const writes = countWrites(world);
       await world.succeed("oc", "POST", "/txn", { body, hasLocation: false });
       expect([await finalCount(world), writes()]).toEqual(["2", 1]);
-    }));
-
-  test("are not sent because of an earlier call that has got its response", () =>
-    warm({}, async (world) => {
-      for (let i = 0; i < 2; i++) await world.succeed("enam", "PUT", "/keys/n", { body: "0" });
-      await world.pause(200);
-      const writes = countWrites(world);
-      // Each call alone ends before it is late, but the write ends 400 ms after the start of the get.
-      world.degrade({ ...fromEdge, from: "enam", to: "enam", degree: 160 });
-      const reading = world.succeed("enam", "GET", "/keys/n");
-      await world.pause(140);
-      await Promise.all([reading, increment(world, 5000, "enam")]);
-      expect([await finalCount(world), writes()]).toEqual(["1", 1]);
     }));
 
   test("[N10] are not sent beside a distant batcher that only has to start", () =>

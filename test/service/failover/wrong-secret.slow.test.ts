@@ -50,8 +50,12 @@ function refuseMajority(world: GeographySimulation, others: Set<string>): void {
 test("The first write of a new store names the secret", () =>
   withGateways(async (world, others) => {
     others.add("1").add("2").add("3");
-    const { status, text } = await put(world);
-    expect([status, JSON.parse(text).detail]).toEqual([503, expect.stringContaining(remedy)]);
+    // The refused guess counts as a lost call (O6).
+    expect(JSON.parse((await put(world)).text)).toMatchObject({
+      status: 500,
+      code: "outcome_unknown",
+      detail: expect.stringContaining(remedy),
+    });
   }));
 
 test("Requests without a majority name the secret, and keep their code", () =>

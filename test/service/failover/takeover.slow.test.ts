@@ -1,0 +1,260 @@
+/** A follower takes over from a sleeping leader that does not serve a write, and from no other (G10). */
+import { describe, expect, test } from "vitest";
+import { takeoverAfterMs } from "../../../src/edge/group/discovery/late-calls.ts";
+import type { Region } from "../../../src/edge/group/regions.ts";
+import type { ClientBatch } from "../../../src/protocol/client.ts";
+import { maxColdStartMs } from "../../../src/protocol/cold-starts.ts";
+import type { PeerRequest, PeerResponse } from "../../../src/protocol/peer.ts";
+import { contactTimeoutMs, electionMs, writeMs } from "../../world/durations.ts";
+import { replicas } from "../../world/in-world.ts";
+import { leadershipOf } from "../../world/scenario-run.ts";
+import { wakes } from "../../world/wakes.ts";
+import { GeographySimulation as World, type WorldOptions } from "../../world/world.ts";
+import { Deployment } from "../deployments/releases.ts";
+
+const first = { term: 1, leader: "1" };
+const replaced = { term: 2, leader: expect.stringMatching(/[2-5]/) };
+const hangs = { kind: "loss", degree: 1 } as const;
+
+/** The replicas that were asked to take over in the present world, with the leader that the edge has named. */
+let takeovers: string[];
+
+/** Runs a test with an evicted group that replica 1 in enam leads. The isolate in `from` knows that. */
+function asleep(
+  from: Region,
+  work: (world: World) => Promise<void>,
+  options: Partial<WorldOptions> = {},
+): Promise<void> {
+  const world = new World({ regions: replicas, vars: { SLEEP_AFTER_MS: "1000" }, ...options });
+  return world.run(async () => {
+    for (const region of ["enam", from] as const)
+      await world.succeed(region, "PUT", "/keys/n", { body: "0" });
+    await world.pause(60_000);
+    takeovers = [];
+    world.observeCalls(({ to, request }) => {
+      const leader = (request as ClientBatch | null)?.takeOverFrom;
+      if (leader !== undefined) takeovers.push(`${to} from ${leader}`);
+    });
+    await work(world);
+    expect(world.errors).toEqual([]);
+  });
+}
+
+/** A write that returns values gets no hedges (W2). */
+function increment(world: World, from: Region, { timeoutMs = 2000, hasHedges = true } = {}) {
+  const then = (hasHedges ? ["increment"] : ["increment", "get"]).map((op) => ({ op, key: "n" }));
+  return world.succeed(from, "POST", `/txn?timeout=${timeoutMs}`, {
+    body: JSON.stringify({ then }),
+  });
+}
+
+/** Returns the leadership and the counter after all late calls have arrived. */
+async function outcome(world: World) {
+  await world.pause(10_000);
+  world.heal();
+  const leadership = await leadershipOf(world);
+  return { ...leadership, count: Number((await world.succeed("enam", "GET", "/keys/n")).text) };
+}
+
+function slowDownStarts(world: World): void {
+  for (const object of world.replicas()) object.coldStartMs = maxColdStartMs;
+}
+
+describe.each(replicas)("[G10] A write from %s", (from) => {
+  test.each<[string, (world: World) => unknown]>([
+    ["is silent", (world) => world.strikeRegion("enam", "silent")],
+    ["is slow", (world) => world.degrade({ region: "enam", kind: "latency", degree: 1400 })],
+    [
+      "reaches no follower",
+      (world) => world.degrade({ ...hangs, from: "enam", to: "*", callers: "objects" }),
+    ],
+  ])("succeeds once within 2 s after slow cold starts, if the leader %s", async (_, begin) => {
+    for (const isNewIsolate of [false, true])
+      await asleep(from, async (world) => {
+        if (isNewIsolate) world.forget();
+        slowDownStarts(world);
+        begin(world);
+        await increment(world, from);
+        expect(takeovers).toEqual([`shop/${from === "weur" ? 3 : 2} from 1`]);
+        expect(await outcome(world)).toEqual({ ...replaced, count: 1 });
+      });
+  });
+
+  describe.each([true, false])("(hedges: %s) moves no leader", (hasHedges) => {
+    const fromEdge = { ...hangs, from, to: "enam", callers: "edges" } as const;
+
+    test.each([
+      ["one lost call", fromEdge],
+      ["a cut link of its edge", fromEdge],
+      // The leader's own region has no such link.
+      ...(from === "enam"
+        ? []
+        : ([
+            ["a cut link of its region", { ...hangs, from, to: "enam", isTwoWay: true }],
+          ] as const)),
+    ] as const)("after %s", (about, link) =>
+      asleep(from, async (world) => {
+        const fault = world.degrade(link);
+        if (about === "one lost call") world.agenda.after(100, () => world.recover(fault));
+        await increment(world, from, { hasHedges });
+        expect(fault.hits).toBeGreaterThan(0);
+        expect(takeovers).toEqual([]);
+        expect(await outcome(world)).toEqual({ ...first, count: 1 });
+      }),
+    );
+  });
+
+  test.each([600, maxColdStartMs])("wakes no group whose leader alone needs %d ms to start", (ms) =>
+    asleep(from, async (world) => {
+      world.replica("1").coldStartMs = ms;
+      expect(await wakes(world, () => increment(world, from))).toBe(false);
+      expect(await outcome(world)).toEqual({ ...first, count: 1 });
+    }),
+  );
+});
+
+test.each([
+  ["latency", 600, "weur"],
+  ["latency", 750, "enam"],
+  ["latency", 900, "weur"],
+  ["flush", 800, "weur"],
+] as const)(
+  "[G10] A %s of %d ms passes for a cold start in one write from %s, and a second write replaces that leader",
+  (kind, degree, from) =>
+    asleep(from, async (world) => {
+      world.degrade({ kind, degree, region: "enam" });
+      await increment(world, from);
+      await world.pause(1000);
+      await increment(world, from);
+      expect(await outcome(world)).toEqual({ ...replaced, count: 2 });
+    }),
+);
+
+describe("[G10] No follower takes over", () => {
+  test("for a write with too little time for an election", () =>
+    asleep("wnam", async (world) => {
+      world.strikeRegion("enam", "silent");
+      await world.ask("wnam", "PUT", "/keys/n?timeout=1450", { body: "1" });
+      await world.pause(10_000);
+      expect(takeovers).toEqual([]);
+    }));
+
+  test("if the other follower is dead", () =>
+    asleep("wnam", async (world) => {
+      world.strikeRegion("weur", "dead");
+      world.replica("1").coldStartMs = takeoverAfterMs + 200;
+      await increment(world, "wnam");
+      expect(takeovers).toEqual([]);
+      expect(await outcome(world)).toEqual({ ...first, count: 1 });
+    }));
+
+  test("in a group of one replica", () =>
+    asleep(
+      "wnam",
+      async (world) => {
+        world.replica("1").coldStartMs = takeoverAfterMs + 200;
+        await increment(world, "wnam");
+        expect(takeovers).toEqual([]);
+      },
+      { regions: ["enam"] },
+    ));
+
+  test("from another leader than the one that the edge has waited for", () =>
+    asleep("weur", async (world) => {
+      await world.succeed("enam", "POST", "/cluster/leader", { body: '{"replica":"2"}' });
+      await world.pause(60_000);
+      // The edge hears of the new leader only from the follower that it asks to take over.
+      world.strikeRegion("enam", "silent");
+      for (const id of ["2", "3"]) world.replica(id).coldStartMs = takeoverAfterMs + 60;
+      await increment(world, "weur");
+      expect(takeovers).toEqual(["shop/3 from 1"]);
+      expect(await outcome(world)).toEqual({ term: 2, leader: "2", count: 1 });
+    }));
+});
+
+test("[G10] Among five replicas, a follower that has responded takes over instead of the silent nearest one", () =>
+  asleep(
+    "wnam",
+    async (world) => {
+      for (const region of ["enam", "wnam"] as const) world.strikeRegion(region, "silent");
+      await increment(world, "wnam", { timeoutMs: 5000 });
+      expect(takeovers).toEqual([expect.stringMatching(/^shop\/[345] from 1$/)]);
+      expect(await outcome(world)).toEqual({ ...replaced, count: 1 });
+    },
+    { regions: [...replicas, "eeur", "apac"] },
+  ));
+
+test("[G10] A granted pre-vote holds against the late entry of the old leader", () =>
+  asleep("wnam", async (world) => {
+    // The entry reaches replica 3 between the pre-vote and the vote of replica 2, and never reaches replica 2.
+    slowDownStarts(world);
+    const fromLeader = { from: "enam", callers: "objects" } as const;
+    world.degrade({ ...fromLeader, to: "wnam", ...hangs });
+    world.degrade({ ...fromLeader, to: "weur", kind: "latency", degree: 230 });
+    const arrived: string[] = [];
+    world.observeCalls(({ from, to, request }) => {
+      for (const { type } of (to === "shop/3" && (request as PeerRequest | null)?.messages) || [])
+        arrived.push(`${from} ${type}`);
+    });
+    await increment(world, "wnam");
+    expect(arrived.slice(0, 3)).toEqual([
+      "shop/2 preVoteRequest",
+      "shop/1 appendEntriesRequest",
+      "shop/2 requestVoteRequest",
+    ]);
+    expect(await outcome(world)).toEqual({ term: 2, leader: "2", count: 1 });
+  }));
+
+test("[G10] [L8] A takeover adds only an election and one write to the wait", () =>
+  asleep("wnam", async (world) => {
+    world.strikeRegion("enam", "silent");
+    const { ms } = await increment(world, "wnam");
+    expect(ms).toBeLessThanOrEqual(
+      takeoverAfterMs + electionMs("wnam", "weur") + writeMs("wnam", "wnam", "weur"),
+    );
+  }));
+
+test("[G10] [Q2] A group sleeps again after a takeover", () =>
+  asleep("wnam", async (world) => {
+    world.degrade({ region: "enam", kind: "latency", degree: 1400 });
+    await increment(world, "wnam");
+    world.heal();
+    await world.pause(30_000);
+    expect(takeovers).toHaveLength(1);
+    expect(world.alarms).toEqual([]);
+    expect(await world.count(() => world.pause(60_000))).toMatchObject({ requests: 0, rows: 0 });
+  }));
+
+test("[G10] Replicas of release 0.8 ignore the request for a takeover, and the write succeeds", () =>
+  new Deployment("0.8").run(
+    async (store) => {
+      const { world } = store;
+      store.edge = "present";
+      await world.succeed("wnam", "PUT", "/keys/n", { body: "0" });
+      await world.pause(60_000);
+      world.strikeRegion("enam", "silent");
+      await increment(world, "wnam", { timeoutMs: 5000 });
+      expect(takeovers).toEqual(["shop/2 from 1"]);
+      expect(await outcome(world)).toEqual({ ...replaced, count: 1 });
+    },
+    (options, work) => asleep("wnam", work, options),
+  ));
+
+test("[E28] The followers replace a leader that has stepped down because its own calls fail", () =>
+  asleep(
+    "wnam",
+    async (world) => {
+      let notices = 0;
+      world.observeCalls(({ response }) => {
+        if ((response as PeerResponse | null)?.hasSteppedDown === true) notices++;
+      });
+      world.degrade({ from: "enam", to: "*", callers: "objects", kind: "errors", degree: 1 });
+      const { ms } = await increment(world, "wnam", { timeoutMs: 5000 });
+      expect(ms).toBeLessThanOrEqual(
+        contactTimeoutMs + electionMs("wnam", "weur") + 2 * writeMs("wnam", "weur", "wnam"),
+      );
+      expect(notices).toBeGreaterThan(0);
+      expect(await outcome(world)).toMatchObject({ leader: replaced.leader, count: 1 });
+    },
+    { vars: { SLEEP_AFTER_MS: "0" } },
+  ));
