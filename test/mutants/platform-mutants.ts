@@ -25,7 +25,7 @@ export const platformMutants: readonly PlatformMutant[] = [
   {
     name: "active-leader-may-be-starting",
     what: "an edge allows for a cold start although the followers are in memory",
-    in: "mayBeStarting",
+    in: "isPastStart",
     find: "!mayBeEvicted(group, id) &&",
     replace: "false &&",
     caughtBy: coldStarts,

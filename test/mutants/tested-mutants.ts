@@ -24,6 +24,7 @@ import { rareMutants } from "./rare-mutants.ts";
 import { recoveryMutants } from "./recovery-mutants.ts";
 import { safetyMutants } from "./safety-mutants.ts";
 import { snapshotMutants } from "./snapshot-mutants.ts";
+import { takeoverMutants } from "./takeover-mutants.ts";
 
 /** The mutants that a named test must catch. tested-mutants.test.ts runs them. */
 export const testedMutants: readonly PlatformMutant[] = [
@@ -45,6 +46,7 @@ export const testedMutants: readonly PlatformMutant[] = [
   ...loadMutants,
   ...failoverMutants,
   ...degradedMutants,
+  ...takeoverMutants,
   ...creationMutants,
   ...checkMutants,
   ...newTenantMutants,
