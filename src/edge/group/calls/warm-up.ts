@@ -5,6 +5,7 @@
  */
 import type { ClientBatchResult } from "../../../protocol/client.ts";
 import { maxColdStartMs, maxCreationMs } from "../../../protocol/cold-starts.ts";
+import { systemNamespace } from "../../../protocol/limits.ts";
 import { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "./client.ts";
 import { sendClientBatch } from "./client-batch.ts";
@@ -53,8 +54,10 @@ export function warmUpVoters(
   called: readonly string[],
   responses?: WarmUps,
 ): void {
+  // The objects of a new store have to be created, even if no group sleeps.
+  const mayBeNew = group.namespace === systemNamespace && group.known.leader.presence === "unknown";
   for (const { id } of group.voters) {
-    const isNeeded = mayBeEvicted(group, id) && group.health.takeWarmUp(id);
+    const isNeeded = (mayBeNew || mayBeEvicted(group, id)) && group.health.takeWarmUp(id);
     if (!isNeeded || called.includes(id)) continue;
     const response = askWhoLeads(group, id, new Deadline(maxColdStartMs + maxCreationMs));
     responses?.set(id, response);
