@@ -1,5 +1,6 @@
 /** The replicas that an edge avoids while and after it creates a group. The edge is in wnam, beside replica 2. */
 import { expect, test } from "vitest";
+import { maxDelayMs } from "../../../src/edge/group/calls/lateness.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { inWorld, trips } from "../../world/in-world.ts";
 import type { ObservedCall } from "../../world/network.ts";
@@ -58,14 +59,20 @@ test("A creation waits only once for the region of the registry's leader", () =>
     expect(calls.map(({ path }) => path)).toContain(replicaPaths.bootstrap);
   }));
 
-test("The bootstrap record includes a slow member", () =>
+test.each([
+  ["includes a slow member", maxDelayMs - 50, 3],
+  ["leaves out a late member, which joins afterwards", 2 * maxDelayMs, 2],
+])("[B1] The bootstrap record %s", (_, slowMs, count) =>
   inWorld({}, async (world) => {
     await world.ask("wnam", "GET", key);
-    world.replica("3", "fresh").disk.slowMs = 500;
+    world.replica("3", "fresh").disk.slowMs = slowMs;
     const calls = await callsDuring(world, () => create(world));
     const bootstrap = calls.find(({ path }) => path === replicaPaths.bootstrap);
-    expect(bootstrap?.request).toHaveProperty("storages.length", 3);
-  }));
+    expect(bootstrap?.request).toHaveProperty("storages.length", count);
+    await world.pause(5000);
+    expect((await world.describe(world.replica("3", "fresh"))).type).toBe("status");
+  }),
+);
 
 test.each([
   ["is in another region", {}],

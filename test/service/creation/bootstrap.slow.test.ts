@@ -37,8 +37,8 @@ async function createRegistry(world: GeographySimulation): Promise<void> {
   world.forget();
 }
 
-const states = (world: GeographySimulation) =>
-  Promise.all(["1", "2", "3"].map(async (id) => (await world.describe(world.replica(id))).type));
+const states = (world: GeographySimulation, ids = ["1", "2", "3"]) =>
+  Promise.all(ids.map(async (id) => (await world.describe(world.replica(id))).type));
 
 async function call(world: GeographySimulation, name: string, path: string, body: object = {}) {
   const init = { method: "POST", body: toBytes(body) };
@@ -391,7 +391,9 @@ describe("[B4] A namespace with one replica that an earlier release has deleted"
       expect(await put(world, "a")).toBe(201);
       await world.succeed("enam", "DELETE", "?confirm=shop");
       world.strike("1", "dead");
-      expect(await put(world, "a", "weur")).toBe(503);
+      // The put has guessed a dead replica, so its outcome is unknown.
+      expect(await put(world, "a", "weur")).toBe(500);
+      expect(await states(world, ["2", "3"])).not.toContain("status");
       world.heal();
       expect(await put(world, "a", "weur")).toBe(201);
     }));

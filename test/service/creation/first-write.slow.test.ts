@@ -181,24 +181,26 @@ test("[B8] A reservation tells an edge of release 0.8 that a far write need not 
     expect(fromBytes(await response.arrayBuffer())).toMatchObject({ acceptsRecordInBatch: true });
   }));
 
-test("A guessed write without an effect creates no namespace", () =>
+test("A write without an effect creates no namespace", () =>
   inStore(async ({ world, steps }) => {
     await world.succeed("apac", "DELETE", "/keys/n");
-    expect(withoutSearch(steps)).toEqual(["request"]);
+    // The nearest replica executes the write, and replica 1 only confirms that the namespace is missing.
+    expect(withoutSearch(steps)).toEqual(["/status"]);
+    expect((await world.ask("apac", "GET", "")).status).toBe(404);
   }));
 
 describe("After replica 1 has responded without a group,", () => {
   test("a near write makes no search, and waits for its bootstrap", () =>
     inStore(async ({ world, steps }) => {
       await increment(world, "enam");
-      expect(steps).toEqual(["empty batch", "/reserve", "/bootstrap", "request"]);
+      expect(steps).toEqual(["request", "/reserve", "/bootstrap", "request"]);
     }));
 
   test("a write whose condition fails reserves nothing", () =>
     inStore(async ({ world, steps }) => {
       const init = { body: "1", headers: { "If-Match": "*" } };
       expect((await world.ask("enam", "PUT", "/keys/n", init)).status).toBe(412);
-      expect(steps).toEqual(["empty batch", "request"]);
+      expect(steps).toEqual(["empty batch", "/status", "request"]);
     }));
 
   test("the second transaction of an insert begins with the reservation", () =>
@@ -209,17 +211,30 @@ describe("After replica 1 has responded without a group,", () => {
       };
       expect(await sendIf({ value: "complete" })).toBe(412);
       expect(steps).not.toContain("/reserve");
+      steps.length = 0;
       expect(await sendIf({ revision: 0 })).toBe(200);
-      expect(withoutSearch(steps)).toEqual(farSteps);
+      expect(steps).toEqual(farSteps.slice(1));
     }));
 
   test("a write reserves nothing during the first election", () =>
     inStore(async ({ world, steps }) => {
       const first = increment(world, "enam");
-      while (!steps.includes("request")) await world.pause(10);
+      while (!steps.includes("/bootstrap") || steps.at(-1) !== "request") await world.pause(10);
       steps.length = 0;
       await Promise.all([first, increment(world, "enam")]);
       expect(steps).toEqual(["request"]);
+    }));
+
+  test("a write reserves nothing before the response to the bootstrap", () =>
+    inStore(async ({ world, steps, faults }) => {
+      faults.set("/bootstrap", async (send) => {
+        const response = await send();
+        await increment(world, "enam");
+        return response;
+      });
+      await increment(world, "enam");
+      expect(steps.filter((step) => step === "/reserve")).toHaveLength(1);
+      expect(await finalCount(world)).toBe("2");
     }));
 
   test.each([

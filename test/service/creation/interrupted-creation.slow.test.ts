@@ -1,7 +1,7 @@
 /** A write whose namespace is created during a fault. */
 import { expect, test } from "vitest";
 import { QuorumKV } from "../../../src/client/quorumkv.ts";
-import type { ClientBatch } from "../../../src/protocol/client.ts";
+import type { ClientBatch, ClientBatchResult } from "../../../src/protocol/client.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { durableObjectName } from "../../../src/protocol/replica-call.ts";
 import { inWorld } from "../../world/in-world.ts";
@@ -111,18 +111,21 @@ test.each([
 test("A large conditional put fails its condition if its namespace appears during the upload", () =>
   inWorld({}, async (world) => {
     const seen = { hasPart: false };
-    world.observeCalls(({ from, request }) => {
-      const { requests = [] } = (request ?? {}) as { requests?: { type: string }[] };
-      if (seen.hasPart || from !== "weur" || requests[0]?.type !== "stage") return;
-      // The put arrives only after the key has got a value.
-      world.degrade({ from: "weur", to: "enam", callers: "edges", kind: "latency", degree: 3000 });
-      seen.hasPart = true;
+    world.observeCalls(({ request, response }) => {
+      const { requests } = (request ?? {}) as Partial<ClientBatch>;
+      if (requests?.[0]?.type !== "stage") return;
+      seen.hasPart ||= (response as ClientBatchResult).results[0]!.type !== "notLeader";
     });
-    const init = { body: "x".repeat(1_100_000), headers: { "If-Match": "*" } };
+    const upload = new TransformStream<Uint8Array, Uint8Array>();
+    const writer = upload.writable.getWriter();
+    const init = { body: upload.readable, duplex: "half", headers: { "If-Match": "*" } };
     const writing = world.ask("weur", "PUT", `${ns}/keys/a`, init);
-    while (!seen.hasPart) await world.pause(10);
-    await world.pause(200);
+    await writer.write(new Uint8Array(1_100_000));
+    // The empty state accepts the first parts, and the body ends only after the key has got a value.
+    await world.pause(2000);
+    expect(seen.hasPart).toBe(true);
     await world.succeed("enam", "PUT", `${ns}/keys/a`, { body: "1" });
+    await writer.close();
     expect(JSON.parse((await writing).text)).toMatchObject({ code: "precondition_failed" });
     expect((await world.succeed("enam", "GET", `${ns}/keys/a`)).text).toBe("1");
   }));

@@ -337,8 +337,17 @@ test("[H7] A namespace does not look missing if entry replicas lose their storag
     await world.pause(minuteMs);
     expect(world.alarms).toEqual([]);
     for (const id of ["8", "9", "10"]) world.strike(id, "dead");
-    for (const method of ["GET", "PUT"]) {
+    // The put has guessed a dead replica, so its outcome is unknown.
+    for (const [method, status] of [
+      ["GET", 503],
+      ["PUT", 500],
+    ] as const) {
       world.forget();
-      expect((await world.ask("enam", method, "/keys/a")).status).toBe(503);
+      expect((await world.ask("enam", method, "/keys/a")).status).toBe(status);
     }
+    for (const id of entries)
+      expect((await world.describe(world.replica(id))).type).not.toBe("status");
+    world.heal();
+    await world.pause(minuteMs);
+    expect((await world.succeed("enam", "GET", "/keys/a")).text).toBe("1");
   }));

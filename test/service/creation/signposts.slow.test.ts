@@ -333,9 +333,13 @@ describe("[B6] [H8] Objects that are no members begin no second group", () => {
       await world.pause(minuteMs);
       world.deploy({ REPLICAS: "3", REGIONS: "wnam,enam,weur" });
       world.strikeRegion("wnam", "dead");
-      for (const method of ["GET", "PUT"])
-        expect((await ask(world, method, "/keys/a")).status).toBe(503);
+      expect((await ask(world, "GET", "/keys/a")).status).toBe(503);
+      // The put has guessed a dead replica, so its outcome is unknown.
+      expect((await ask(world, "PUT", "/keys/b")).status).toBe(500);
       expect((await ask(world, "PUT", "/v1/ns/other")).status).toBe(503);
+      for (const namespace of both)
+        for (const id of ["2", "3"])
+          expect((await world.describe(world.replica(id, namespace))).type).not.toBe("status");
       world.heal();
       await expectService(world);
     }));
@@ -363,7 +367,8 @@ describe("[H7] Signposts cost", () => {
   test("a missing namespace no rows", () =>
     inStore({}, async (world) => {
       const counts = await world.count(() => ask(world, "GET", "/v1/ns/missing/keys/a"), "missing");
-      expect(counts).toMatchObject({ requests: 7, rows: 0 });
+      // Three reads find no group. A fourth reads the empty state, while three replicas and two signposts confirm it (B5).
+      expect(counts).toMatchObject({ requests: 9, rows: 0 });
     }));
 
   test("a missing namespace no outage if both main signposts are down", () =>

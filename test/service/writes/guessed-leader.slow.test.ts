@@ -1,4 +1,4 @@
-/** The first write of a far isolate goes to replica 1, while the isolate asks another replica for the leader. */
+/** The first write of an isolate goes to replica 1, while the isolate asks another replica for the leader. */
 import { describe, expect, test } from "vitest";
 import { QuorumKV } from "../../../src/client/index.ts";
 import type { ClientBatchResult } from "../../../src/protocol/client.ts";
@@ -97,21 +97,17 @@ describe("[O6] if replica 3 leads", () => {
     });
 
   test.for([
-    ["a far isolate guesses", { from: "apac" }, ["shop/1 notLeader"]],
-    [
-      "an isolate without a location guesses",
-      { from: "wnam", hasLocation: false },
-      ["shop/1 notLeader"],
-    ],
-    ["an isolate near replica 1 does not guess", { from: "enam" }, []],
-    ["an isolate near replica 2 does not guess", { from: "wnam" }, []],
-    ["an isolate near the leader does not guess", { from: "eeur" }, []],
-  ] as const)("%s", ([, place, guesses]) =>
+    ["a far isolate", { from: "apac" }],
+    ["an isolate without a location", { from: "wnam", hasLocation: false }],
+    ["an isolate near replica 1", { from: "enam" }],
+    ["an isolate near replica 2", { from: "wnam" }],
+    ["an isolate near the leader", { from: "eeur" }],
+  ] as const)("%s guesses once", ([, place]) =>
     withMovedLeader(async (world) => {
       const calls = recordCalls(world);
       expect(await increment(world, place)).toMatchObject({ status: 200 });
       await world.pause(5000);
-      expect(attemptsIn(calls)).toEqual([...guesses, "shop/3 transaction"]);
+      expect(attemptsIn(calls)).toEqual(["shop/1 notLeader", "shop/3 transaction"]);
     }),
   );
 
