@@ -81,7 +81,7 @@ export const loadMutants: readonly PlatformMutant[] = [
     name: "slow-leader-is-checked-often",
     what: "the leader checks of late writes fill the queues of slow followers",
     in: "LateCalls.checkLeader",
-    find: "isLeaderSlow ? 3 : 1",
+    find: "group.known.load.isLeaderSlow ? 3 : 1",
     replace: "1",
     caughtBy: "test/service/failover/late-calls.slow.test.ts",
     named: "keeps responding late",
