@@ -10,7 +10,7 @@ import type { RequestProgress } from "../attempts/progress.ts";
 import type { ReplicaTarget } from "../attempts/route.ts";
 import { sendClientBatch } from "../calls/client-batch.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
-import { mayBeEvicted } from "../calls/lateness.ts";
+import { maxDelayMs, mayBeEvicted } from "../calls/lateness.ts";
 import {
   hasTimeForTakeover,
   mayTakeOverFrom,
@@ -42,9 +42,12 @@ export class Takeover {
       !this.#isUsed &&
       (isAtOnce || hasTimeForTakeover(deadline)) &&
       mayTakeOverFrom(this.#group, replica);
+    // The objects that a referral names all start only now, and the write has missed a short timeout anyway.
+    const isReferred =
+      this.#awaited !== null && this.#group.voters.every(({ id }) => mayBeEvicted(this.#group, id));
     this.#awaited = mayFollow ? replica : null;
     if (!mayFollow) return target;
-    const afterMs = isAtOnce ? 0 : takeoverAfterMs;
+    const afterMs = isAtOnce ? 0 : takeoverAfterMs + (isReferred ? maxDelayMs : 0);
     const whileLate = (): void => void (mayBeHedged || this.#askThroughRelay(replica));
     return { ...target, waitMs: Math.max(waitMs!, afterMs), takeover: { afterMs, whileLate } };
   }
