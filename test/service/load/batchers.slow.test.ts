@@ -816,7 +816,6 @@ describe("[N7] The platform's error for an overloaded object", () => {
   };
 
   const read = { code: "overloaded" };
-  const unsent = { code: "overloaded", outcome: "not_applied" };
   const write = { code: "outcome_unknown", outcome: "unknown" };
 
   // A linearizable read begins with concurrent calls to several voters.
@@ -869,9 +868,9 @@ describe("[N7] The platform's error for an overloaded object", () => {
         });
         const body = method === "PUT" ? "2" : null;
         const response = await world.ask("enam", method, `/keys/a${query}`, { body, isolate });
-        // A new isolate looks for the leader before it sends a write. Its batcher knows the leader.
-        const isUnsent = method === "PUT" && isolate === 1 && setup !== "behind a batcher";
-        expect(problemOf(response)).toMatchObject(isUnsent ? unsent : problem);
+        // A new isolate guesses the leader. Its batcher knows the leader.
+        const isGuess = method === "PUT" && isolate === 1 && setup !== "behind a batcher";
+        expect(problemOf(response)).toMatchObject(problem);
         expect(Number(response.headers.get("Retry-After"))).toBeGreaterThan(0);
         await world.pause(500);
         expect(called.length + checked.length).toBeGreaterThan(0);
@@ -879,7 +878,7 @@ describe("[N7] The platform's error for an overloaded object", () => {
         for (const names of [called, checked]) expect(names).toEqual([...new Set(names)]);
         // The leader is beside the edge, so a write that waits for any other replica takes longer.
         // A new isolate knows of no load, so it needs the refusal of a second replica (N8).
-        const maxMs = isUnsent ? startingMs + oceanMs + firstBackoffMs : 3 * flushMs;
+        const maxMs = isGuess ? startingMs + oceanMs + firstBackoffMs : 3 * flushMs;
         if (method === "PUT") expect(response.ms).toBeLessThan(maxMs);
       }),
     );
