@@ -5,12 +5,13 @@
  * One lost call, or a bad link, must not move a leader. So another follower first relays one call to it: a hedge of the write
  * (attempts/next-attempt.ts), or an empty batch if the write gets none. The leader's response rules the takeover out.
  */
+import { maxColdStartMs } from "../../../protocol/cold-starts.ts";
 import { systemNamespace } from "../../../protocol/limits.ts";
 import type { RequestProgress } from "../attempts/progress.ts";
 import type { ReplicaTarget } from "../attempts/route.ts";
 import { sendClientBatch } from "../calls/client-batch.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
-import { maxDelayMs, mayBeEvicted } from "../calls/lateness.ts";
+import { maxDelayMs, mayBeEvicted, roundTripTo, startingMs } from "../calls/lateness.ts";
 import {
   hasTimeForTakeover,
   mayTakeOverFrom,
@@ -18,6 +19,7 @@ import {
   takeoverAfterMs,
   workingFollowers,
 } from "../discovery/late-calls.ts";
+import { roundTripMs } from "../regions.ts";
 
 export class Takeover {
   readonly #group: ReplicaGroupClient;
@@ -47,7 +49,7 @@ export class Takeover {
       this.#awaited !== null && this.#group.voters.every(({ id }) => mayBeEvicted(this.#group, id));
     this.#awaited = mayFollow ? replica : null;
     if (!mayFollow) return target;
-    const afterMs = isAtOnce ? 0 : takeoverAfterMs + (isReferred ? maxDelayMs : 0);
+    const afterMs = isAtOnce ? 0 : this.#entryDueMs(replica) + (isReferred ? maxDelayMs : 0);
     const whileLate = (): void => void (mayBeHedged || this.#askThroughRelay(replica));
     return { ...target, waitMs: Math.max(waitMs!, afterMs), takeover: { afterMs, whileLate } };
   }
@@ -65,6 +67,18 @@ export class Takeover {
     // A follower without a response may hang, so it is chosen only if the election needs it anyway.
     const [replica] = started.length > group.voters.length / 2 ? started : followers;
     return { replica: replica!, takeOverFrom: leader };
+  }
+
+  /** The time after which a takeover would reach the nearest follower behind the entry of a leader that has only been starting, in ms. */
+  #entryDueMs(leader: string): number {
+    const group = this.#group;
+    const [follower] = workingFollowers(group, leader);
+    const regionOf = (id?: string): string =>
+      group.voters.find((each) => each.id === id)?.region ?? "";
+    const viaLeaderMs =
+      roundTripTo(group, leader) + roundTripMs(regionOf(leader), regionOf(follower));
+    const detourMs = (viaLeaderMs - roundTripTo(group, follower!)) / 2;
+    return Math.max(takeoverAfterMs, maxColdStartMs + startingMs + detourMs);
   }
 
   #askThroughRelay(leader: string): void {
