@@ -25,15 +25,15 @@ test("A large download continues at a new member if the first replicas are gone"
 
 test("The page of a missing namespace is served while the other replicas are down", async () => {
   await inWorld({}, async (world) => {
-    const send = async (request: object) => {
+    const send = async (request: object, flags = {}) => {
       const init = {
         method: "POST",
-        body: toBytes({ version: 2, requests: [request], edgeBootstraps: true }),
+        body: toBytes({ version: 2, requests: [request], edgeBootstraps: true, ...flags }),
       };
       const response = await world.callObject("other/1", replicaPaths.client, init);
       return fromBytes<ClientBatchResult>(await response.arrayBuffer()).results[0]!;
     };
-    const { view } = (await send({ type: "openView" })) as { view: string };
+    const { view } = (await send({ type: "openView" }, { isMissing: true })) as { view: string };
     for (const region of ["wnam", "weur"] as const) world.strikeRegion(region, "dead");
     await world.pause(2000);
     const page = await send({ type: "page", view, range: { from: "", to: null }, values: true });

@@ -94,6 +94,8 @@ test("[I2] A check and the metrics show keys that were lost before a rollback", 
     for (const replicaClass of [previous.objectClass, present]) {
       for (const object of world.replicas()) object.replicaClass = replicaClass;
       world.deploy();
+      // The first call to the old release fails, and that release could not retry a lost guess (O3).
+      await world.ask("enam", "GET", "/cluster");
       await world.succeed("enam", "PUT", "/keys/b", { body: "1" });
       await world.pause(2 * dayMs);
     }
