@@ -17,7 +17,7 @@ export const takeoverMutants: readonly PlatformMutant[] = [
     name: "takeover-during-cold-start",
     what: "a follower takes over from a leader that is still starting",
     in: "Takeover.prepare",
-    find: "0 : takeoverAfterMs",
+    find: "0 : this.#entryDueMs(replica)",
     replace: "0 : 500",
     caughtBy,
     named: "from wnam > wakes no group",

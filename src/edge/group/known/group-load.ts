@@ -49,6 +49,8 @@ export class GroupLoad {
   #loadedAtMs = -Infinity;
   /** The time of the first call since the last response; null without one. */
   #waitingSinceMs: number | null = null;
+  /** True until the request of that call has shown that it still waits. */
+  #mayBeCancelled = false;
   /** The times of the last series of results that were late although no hedge has overtaken them. */
   #lateResults = { firstMs: -Infinity, lastMs: -Infinity };
   /** The time up to which the budget of hedges is spent. */
@@ -144,11 +146,21 @@ export class GroupLoad {
     this.#lateResults = { firstMs, lastMs: Date.now() };
   }
 
-  /** Counts a call that adds to the demand at a replica. */
-  noteOwnCall(hasWrites = false): void {
+  /**
+   * Counts a call that adds to the demand at a replica.
+   *
+   * @param call shows a stall only if its request still runs then. A cancelled request never reports its response.
+   */
+  noteOwnCall(hasWrites = false, call?: Promise<unknown>): void {
     if (this.#isEdge) this.ownDemand.add(1);
-    if (Date.now() - (this.#waitingSinceMs ?? 0) >= stalledMs.max)
-      this.#waitingSinceMs = Date.now() + (hasWrites ? commitMs : 0);
+    if (Date.now() - (this.#waitingSinceMs ?? 0) < stalledMs.max) return;
+    const extraMs = hasWrites ? commitMs : 0;
+    this.#waitingSinceMs = Date.now() + extraMs;
+    this.#mayBeCancelled = call !== undefined;
+    if (call === undefined) return;
+    const timer = setTimeout(() => (this.#mayBeCancelled = false), extraMs + stalledMs.min - 1);
+    const end = (): void => clearTimeout(timer);
+    call.then(end, end);
   }
 
   /** Adds expensive requests to this isolate's part of the demand, as the replica adds them to the whole. */
@@ -207,7 +219,7 @@ export class GroupLoad {
 
   get #isStalled(): boolean {
     const waitedMs = Date.now() - (this.#waitingSinceMs ?? Infinity);
-    return waitedMs >= stalledMs.min && waitedMs < stalledMs.max;
+    return !this.#mayBeCancelled && waitedMs >= stalledMs.min && waitedMs < stalledMs.max;
   }
 
   #isLargePartOf(demand: number): boolean {
