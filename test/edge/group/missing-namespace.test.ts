@@ -29,7 +29,7 @@ function statusIn(state: State, id: string): StatusResult {
 
 interface Options {
   readonly namespace?: string;
-  /** What the registry knows of the namespace. With null, the caller cannot ask it. */
+  /** The state of the namespace in the registry. With null, the caller cannot ask it. */
   readonly registry?: "nothing" | "a record" | "hangs" | null;
   readonly isNeededSoon?: boolean;
   /** True if the isolate has seen a group. */

@@ -24,7 +24,7 @@ export interface Scenario {
   /** The ids of the members that each creator wants: one or three. */
   readonly creators: readonly (readonly string[])[];
   readonly lostDisks: number;
-  /** What an earlier release has left: an entry, a group with a write at replicas 1 and 3, or both. */
+  /** The remains of an earlier release: an entry, a group with a write at replicas 1 and 3, or both. */
   readonly earlier?: { readonly hasEntry: boolean; readonly hasGroup: boolean };
   /** True if no creator leaves out a member, so that each record has all storage ids. */
   readonly waitsForAll?: boolean;
