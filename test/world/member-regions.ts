@@ -15,12 +15,16 @@ export function findMisplacedMembers(
   const reports = [...objects.values()].flatMap((object) => {
     const configuration = newestConfigurationOf(object);
     return (configuration ? membersOf(configuration) : []).map((member) => ({
-      ...member,
+      member,
       name: object.name.replace(/\/.*/, `/${member.id}`),
       isLearner: configuration!.learners.includes(member as Learner),
     }));
   });
-  for (const { id, name, region, isRegionUncertain, isLearner } of reports) {
+  for (const {
+    member: { id, region, isRegionUncertain },
+    name,
+    isLearner,
+  } of reports) {
     const member = objects.get(name);
     // An object that has not joined may belong to an uncommitted configuration with another region.
     if (member?.hasMeta("group") !== true || region === anyRegion || isRegionUncertain) continue;
@@ -30,8 +34,8 @@ export function findMisplacedMembers(
       reports.some(
         (each) =>
           each.name === name &&
-          each.region !== region &&
-          homeNear(each.region as Region) === member.region,
+          each.member.region !== region &&
+          homeNear(each.member.region as Region) === member.region,
       )
     )
       continue;
