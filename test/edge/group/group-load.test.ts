@@ -103,13 +103,10 @@ test.each([
   expect([load.isLeaderSlow, load.hasHedgeBudget]).toEqual([isSlow, !isSlow]);
 });
 
-test.each([
-  ["still waits", true, () => vi.advanceTimersByTime(300)],
-  // The timers of a cancelled request never fire.
-  ["was cancelled", false, () => vi.setSystemTime(Date.now() + 300)],
-])("A call whose request %s leads to batchers: %s", (_, isStalled, wait) => {
+test("A call shows no stall unless its request still waits", () => {
   const load = new GroupLoad("edge", new ReplicaHealth());
-  load.noteOwnCall(false, new Promise(() => {}));
-  wait();
-  expect(load.needsBatchers(true)).toBe(isStalled);
+  vi.advanceTimersByTime(load.noteOwnCall(false, true)! + 1);
+  expect(load.needsBatchers(true)).toBe(false);
+  load.noteStillWaiting();
+  expect(load.needsBatchers(true)).toBe(true);
 });

@@ -166,7 +166,8 @@ test("[W2] A write with an open attempt has an unknown outcome, whatever later a
 
 test("[W1] A write with an open attempt has an unknown outcome if its token expires", () =>
   withAccessControl(async (world) => {
-    const { token } = await createToken(world, { can: ["write"], ttl: "2s" });
+    // The expiry is rounded up to a second, and must come before the retry after half of the timeout.
+    const { token } = await createToken(world, { can: ["write"], ttl: "1s" });
     await world.succeed("weur", "PUT", "/keys/n", { body: "0", ...bearer(token) });
     world.degrade({ ...fromEdge, to: "enam", degree: 4000 });
     // A range deletion gets no hedges, so its first attempt stays the only one.

@@ -149,18 +149,20 @@ export class GroupLoad {
   /**
    * Counts a call that adds to the demand at a replica.
    *
-   * @param call shows a stall only if its request still runs then. A cancelled request never reports its response.
+   * @param mayBeCancelled true if the call shows a stall only after `noteStillWaiting`. A cancelled request never reports its response.
+   * @returns the time at which that is due, in ms from now; null if an earlier call is still waiting.
    */
-  noteOwnCall(hasWrites = false, call?: Promise<unknown>): void {
+  noteOwnCall(hasWrites = false, mayBeCancelled = false): number | null {
     if (this.#isEdge) this.ownDemand.add(1);
-    if (Date.now() - (this.#waitingSinceMs ?? 0) < stalledMs.max) return;
+    if (Date.now() - (this.#waitingSinceMs ?? 0) < stalledMs.max) return null;
     const extraMs = hasWrites ? commitMs : 0;
     this.#waitingSinceMs = Date.now() + extraMs;
-    this.#mayBeCancelled = call !== undefined;
-    if (call === undefined) return;
-    const timer = setTimeout(() => (this.#mayBeCancelled = false), extraMs + stalledMs.min - 1);
-    const end = (): void => clearTimeout(timer);
-    call.then(end, end);
+    this.#mayBeCancelled = mayBeCancelled;
+    return extraMs + stalledMs.min - 1;
+  }
+
+  noteStillWaiting(): void {
+    this.#mayBeCancelled = false;
   }
 
   /** Adds expensive requests to this isolate's part of the demand, as the replica adds them to the whole. */
