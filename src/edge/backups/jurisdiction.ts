@@ -1,5 +1,10 @@
 import { jurisdictionOf } from "../../protocol/limits.ts";
-import { backupWriterId, backupWriterPath, callReplica } from "../../protocol/replica-call.ts";
+import {
+  backupWriterId,
+  backupWriterPath,
+  callReplica,
+  type ReplicaCall,
+} from "../../protocol/replica-call.ts";
 import { anyRegion } from "../../protocol/settings.ts";
 import type { EdgeBindings } from "../env.ts";
 import { Problem, type ProblemCode, type RequestOutcome } from "../problem.ts";
@@ -32,7 +37,7 @@ export async function writePart(
   if (jurisdictionOf(group.namespace) === null) return writeHere(group, bucket, part, limits);
   const { namespace } = group;
   const call = { namespace, part, limits } satisfies WriterCall;
-  const response = await callWriter(group, JSON.stringify(call));
+  const response = await callWriter(group, { path: backupWriterPath, body: JSON.stringify(call) });
   const text = await response.text();
   if (response.ok) {
     const { step, code, detail, outcome = "not_applied" } = JSON.parse(text) as WriterResult;
@@ -44,18 +49,17 @@ export async function writePart(
 }
 
 /** Calls the object of this Worker that writes the backups of the namespace in its jurisdiction. */
-function callWriter(
+export function callWriter(
   { env, namespace, hasOwnObjects }: ReplicaGroupClient,
-  body: string,
+  call: Pick<ReplicaCall, "path" | "body">,
 ): Promise<Response> {
   if (!hasOwnObjects) {
     const detail = `there is no Durable Object binding REPLICA, which the backups of ${namespace} need`;
     throw new Problem("misconfigured", detail);
   }
   const address = { namespace, id: backupWriterId, region: anyRegion };
-  const call = { path: backupWriterPath, method: "POST", body } as const;
   // The bucket is a binding of this Worker, wherever the replicas are.
-  return callReplica(env.REPLICA, { remoteReplicas: null }, address, call);
+  return callReplica(env.REPLICA, { remoteReplicas: null }, address, { ...call, method: "POST" });
 }
 
 function writeHere(

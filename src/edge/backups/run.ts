@@ -1,11 +1,13 @@
 import { accountLimitIn, reportsSubrequestLimit } from "../../protocol/platform-errors.ts";
-import { logError } from "../../protocol/error-log.ts";
+import { logError, logErrorOf } from "../../protocol/error-log.ts";
 import { jurisdictionOf } from "../../protocol/limits.ts";
+import { backupCleanupPath } from "../../protocol/replica-call.ts";
 import { Problem, type RequestOutcome } from "../problem.ts";
 import { accountLimitOf } from "../group/calls/account-limit.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import type { Manifest } from "./catalog.ts";
-import { writePart } from "./jurisdiction.ts";
+import { deleteBackup, type Manifest, readCatalog } from "./catalog.ts";
+import { cleanUpAfter, deleteAbandoned } from "./cleanup.ts";
+import { callWriter, writePart } from "./jurisdiction.ts";
 import { type BackupOrigin, type BackupStep, type WriteLimits, writeLimits } from "./writer.ts";
 
 /** For what a backup writes in the first invocation, which may have several to make. */
@@ -30,6 +32,18 @@ type StoreFactory = (options: { readonly props: object }) => Pick<Fetcher, "fetc
  */
 export const stoppingLimitIn = (error: unknown, group: ReplicaGroupClient): string | null =>
   group.settings.remoteReplicas === null ? accountLimitIn(error) : accountLimitOf(group);
+
+/** Does for a backup on request what no cron trigger may do: deletes abandoned backups now, and this one later (cleanup.ts). */
+export async function planCleanup(group: ReplicaGroupClient, bucket: R2Bucket): Promise<void> {
+  const { namespace, hasOwnObjects } = group;
+  const steps = [
+    readCatalog(bucket, namespace).then((catalog) => deleteAbandoned(bucket, namespace, catalog)),
+    ...(hasOwnObjects
+      ? [callWriter(group, { path: backupCleanupPath }).then((response) => response.text())]
+      : []),
+  ];
+  await Promise.all(steps.map((step) => step.catch(logErrorOf("the cleanup of a backup"))));
+}
 
 /**
  * Makes the backups of one event: a request or a cron trigger. The rest of a large one is written by other
@@ -69,8 +83,13 @@ export class BackupRunner {
       try {
         let step = await this.begin(group, bucket, origin);
         while (step.type === "incomplete") {
+          // The files stay if the time runs out: they make the next event try this namespace last.
           this.checkTime();
-          step = await this.#continue(group, bucket, step.id);
+          const { id } = step;
+          step = await this.#continue(group, bucket, id).catch(async (error: unknown) => {
+            await cleanUpAfter(error, () => deleteBackup(bucket, group.namespace, id));
+            throw error;
+          });
         }
         return step.manifest;
       } catch (error) {

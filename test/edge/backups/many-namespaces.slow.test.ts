@@ -116,7 +116,7 @@ test("The error of an event names ten failed namespaces, also at a limit", async
   const { store, run } = await largeStore();
   const list = store.bucket.list.bind(store.bucket);
   vi.spyOn(store.bucket, "list").mockImplementation((options) =>
-    options.prefix.startsWith("n02") ? Promise.resolve({}) : list(options),
+    options.prefix?.startsWith("n02") === true ? Promise.resolve({}) : list(options),
   );
   const { env } = store.store;
   const registry = new ReplicaGroupClient(env, systemNamespace, { context: lifetime });

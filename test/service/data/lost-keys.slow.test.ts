@@ -55,8 +55,9 @@ test("[V6] A backup begins again at another replica", () =>
     expect(status, text).toBe(201);
     expect(ms).toBeLessThan(10_000);
     const { id, files } = JSON.parse(text) as Manifest;
-    const stored = bucket.keys.filter((key) => key.endsWith(".gz"));
-    expect(stored.length, "with the files of the first attempt").toBeGreaterThan(files.length);
+    const written = bucket.calls.filter((call) => /^put .*\.gz$/.test(call));
+    expect(written.length, "with the files of the first attempt").toBeGreaterThan(files.length);
+    expect(bucket.keys.filter((key) => key.endsWith(".gz"))).toHaveLength(files.length);
     const texts = files.map(({ name }) =>
       gunzipSync(bucket.objects.get(fileKey("shop", id, name))!.data),
     );
