@@ -1,4 +1,5 @@
 import { Decoder, type DecoderOptions, Encoder } from "@msgpack/msgpack";
+import { isMemoryLimit } from "./platform-errors.ts";
 
 /**
  * Encodes plain values as MessagePack, which carries byte strings as they are; JSON would need
@@ -99,6 +100,7 @@ export function fromBytes<T>(bytes: Uint8Array | ArrayBuffer): T {
   try {
     return decoder.decode(bytes) as T;
   } catch (error) {
+    if (isMemoryLimit(error)) throw error;
     throw new MalformedBody(`not a MessagePack body: ${String(error)}`);
   }
 }

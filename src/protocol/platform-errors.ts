@@ -68,6 +68,12 @@ export const isCorruptDatabase = (error: unknown): boolean =>
 export const missingTableIn = (error: unknown): string | null =>
   /^no such table: (\w+)/.exec(localMessageOf(error))?.[1] ?? null;
 
+/** True if the JavaScript engine has refused memory or stack space, which says nothing about the data at hand. */
+export const isMemoryLimit = (error: unknown): boolean =>
+  /allocation failed|out of memory|memory limit|call stack size|Invalid string length/i.test(
+    localMessageOf(error),
+  );
+
 /** True if the class of the called object was declared without SQL storage. */
 export const isMissingSql = (error: unknown): boolean =>
   String(error).includes("SQL is not enabled");

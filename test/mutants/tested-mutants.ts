@@ -1,5 +1,6 @@
 import { batcherMutants } from "./batcher-mutants.ts";
 import { cacheMutants } from "./cache-mutants.ts";
+import { cleanupMutants } from "./cleanup-mutants.ts";
 import { clientFloorMutants } from "./client-floor-mutants.ts";
 import { checksumMutants } from "./checksum-mutants.ts";
 import { compactionMutants } from "./compaction-mutants.ts";
@@ -31,6 +32,7 @@ export const testedMutants: readonly PlatformMutant[] = [
   ...platformMutants,
   ...recoveryMutants,
   ...checksumMutants,
+  ...cleanupMutants,
   ...compactionMutants,
   ...snapshotMutants,
   ...lazyExpiryPlatformMutants,

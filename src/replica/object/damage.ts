@@ -4,7 +4,11 @@
  * never do, because they hit healthy replicas too.
  */
 import { storedDecoder } from "../../protocol/codec.ts";
-import { isCorruptDatabase, missingTableIn } from "../../protocol/platform-errors.ts";
+import {
+  isCorruptDatabase,
+  isMemoryLimit,
+  missingTableIn,
+} from "../../protocol/platform-errors.ts";
 
 /** The tables that a replica creates together, and never lacks afterwards. */
 const permanentTables = /^(?:meta|raft|log|membership|machine|blocks|long_values|parts)$/;
@@ -38,6 +42,8 @@ export function fromStored<Value>(bytes: Uint8Array | ArrayBuffer): Value {
   try {
     return storedDecoder.decode(bytes) as Value;
   } catch (cause) {
+    // The type of the error does not tell: truncated data causes a RangeError too.
+    if (isMemoryLimit(cause)) throw cause;
     throw new DamagedStorage("a stored row is not valid MessagePack", { cause });
   }
 }
@@ -45,7 +51,8 @@ export function fromStored<Value>(bytes: Uint8Array | ArrayBuffer): Value {
 export function fromStoredJson<Value>(text: string): Value {
   try {
     return JSON.parse(text) as Value;
-  } catch {
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
     // The parser's error quotes the text, which can contain a key.
     throw new DamagedStorage("a stored row is not valid JSON");
   }

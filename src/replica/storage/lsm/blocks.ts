@@ -81,7 +81,7 @@ export class Blocks {
    * one.
    */
   static create(sql: SqlDatabase): void {
-    sql.exec(`CREATE TABLE blocks (
+    sql.exec(`CREATE TABLE IF NOT EXISTS blocks (
       id INTEGER PRIMARY KEY,
       map INTEGER NOT NULL,
       level INTEGER NOT NULL,
@@ -89,7 +89,7 @@ export class Blocks {
       starts BLOB NOT NULL,
       ${partColumns.map((column) => `${column} BLOB`).join(", ")}
     )`);
-    sql.exec("CREATE UNIQUE INDEX block_of ON blocks (map, level, first)");
+    sql.exec("CREATE UNIQUE INDEX IF NOT EXISTS block_of ON blocks (map, level, first)");
   }
 
   /** Returns the deepest level that has a block; 0 for an empty tree. */

@@ -43,7 +43,7 @@ export class LongValues {
   }
 
   static create(sql: SqlDatabase): void {
-    sql.exec("CREATE TABLE long_values (id INTEGER PRIMARY KEY, data BLOB NOT NULL)");
+    sql.exec("CREATE TABLE IF NOT EXISTS long_values (id INTEGER PRIMARY KEY, data BLOB NOT NULL)");
   }
 
   get hasFreeRows(): boolean {

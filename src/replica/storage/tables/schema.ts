@@ -7,6 +7,7 @@
  * such tables.
  */
 
+import { missingTableIn } from "../../../protocol/platform-errors.ts";
 import type { SqlDatabase } from "../../ports.ts";
 import { expectIntact } from "../../object/damage.ts";
 import { Blocks } from "../lsm/blocks.ts";
@@ -85,26 +86,31 @@ export function listTables(sql: SqlDatabase): ReadonlySet<string> {
   return new Set(stored.toArray().map(({ name }) => name));
 }
 
-function create(sql: SqlDatabase): void {
-  sql.exec("CREATE TABLE meta (name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID");
+/** Creates the tables that are missing. A statement that fails, for example on a full disk, leaves the earlier ones in effect. */
+function create(sql: SqlDatabase, existing: ReadonlySet<string> = new Set()): void {
+  sql.exec(
+    "CREATE TABLE IF NOT EXISTS meta (name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID",
+  );
   writeMeta(sql, "schema_version", schemaVersion);
 
   // Raft's hard state and the base of the log: one row, rewritten at each election and compaction.
-  sql.exec(`CREATE TABLE raft (
+  sql.exec(`CREATE TABLE IF NOT EXISTS raft (
     id INTEGER PRIMARY KEY CHECK (id = 1),
     term INTEGER NOT NULL,
     vote TEXT,
     base_term INTEGER NOT NULL,
     base_index INTEGER NOT NULL
   )`);
-  sql.exec("INSERT INTO raft VALUES (1, 0, NULL, 0, 0)");
+  sql.exec("INSERT OR IGNORE INTO raft VALUES (1, 0, NULL, 0, 0)");
 
-  createLogTable(sql, "log");
+  if (!existing.has("log")) createLogTable(sql, "log");
 
   // The configuration at the base of the log, and those of its entries.
-  sql.exec("CREATE TABLE membership (log_index INTEGER PRIMARY KEY, configuration TEXT NOT NULL)");
+  sql.exec(
+    "CREATE TABLE IF NOT EXISTS membership (log_index INTEGER PRIMARY KEY, configuration TEXT NOT NULL)",
+  );
 
-  for (const table of stateTables) createStateTable(sql, table, table);
+  for (const table of stateTables) if (!existing.has(table)) createStateTable(sql, table, table);
   createBlocks(sql);
 }
 
@@ -132,8 +138,27 @@ export const hasTables = (sql: SqlDatabase): boolean =>
   sql.exec("SELECT 1 FROM sqlite_master WHERE name IN ('meta', 'raft') LIMIT 1").toArray().length >
   0;
 
+/** True if the table exists that is created last. Unlike a query of `sqlite_master`, this reads no billed row. */
+function hasLastTable(sql: SqlDatabase): boolean {
+  try {
+    sql.exec("SELECT 1 FROM long_values LIMIT 0").toArray();
+    return true;
+  } catch (error) {
+    if (missingTableIn(error) === null) throw error;
+    return false;
+  }
+}
+
+/** True if the object has neither an identity nor a term, so that the tables it lacks cannot have held anything (V4). */
+function isUnused(sql: SqlDatabase, tables: ReadonlySet<string>): boolean {
+  if (readMeta(sql, "group") !== null) return false;
+  // The log is created after the row with the term.
+  if (!tables.has("log")) return !tables.has("machine");
+  return sql.exec("SELECT 1 FROM raft WHERE term = 0").toArray().length > 0;
+}
+
 /**
- * Creates the tables, beside those of an earlier release.
+ * Creates the tables, beside those of an earlier release. Completes a creation that has failed halfway.
  *
  * @throws when the version is unknown.
  */
@@ -143,6 +168,10 @@ export function prepareTables(sql: SqlDatabase): void {
     return;
   }
   const version = readMeta<number>(sql, "schema_version");
+  if ((version ?? schemaVersion) === schemaVersion && !hasLastTable(sql)) {
+    const tables = listTables(sql);
+    if (isUnused(sql, tables)) return create(sql, tables);
+  }
   expectIntact(version !== null, "the schema version is missing");
   if (version === schemaVersion) return;
   if (!legacyVersions.includes(version)) {
