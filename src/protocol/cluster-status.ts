@@ -44,8 +44,17 @@ export interface ClusterReplica {
   /** The operations of the replica since its last start. */
   readonly counts: UsageCounts | null;
   readonly load?: ReplicaLoad | null;
+  /** The members that the replica has timed as a leader since its last start. Left out if it does not respond. */
+  readonly roundTrips?: readonly RoundTrip[];
   /** Present if a call to the replica has failed in the last minute. `time` is Unix time. */
   readonly lastError?: { readonly message: string; readonly time: number };
+}
+
+export interface RoundTrip {
+  readonly to: string;
+  readonly shortestMs: number;
+  /** The usual time between the regions of both replicas; null if one has no location hint. */
+  readonly expectedMs: number | null;
 }
 
 export interface ClusterWarning {

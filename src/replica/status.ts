@@ -9,7 +9,7 @@ import type { Configuration, Member } from "../raft/types.ts";
 
 export function describeStatus(
   id: string,
-  { raft, machine, storage, maxStorageBytes, nextMemberId }: Driver,
+  { raft, machine, storage, maxStorageBytes, nextMemberId, roundTripsMs }: Driver,
   counts: UsageCounts | null = null,
   absent: readonly string[] = [],
 ): StatusResult {
@@ -41,6 +41,7 @@ export function describeStatus(
     counts,
     storageBytes: storage.usedBytes,
     maxStorageBytes,
+    ...(roundTripsMs && { roundTripsMs }),
     ...(absent.length > 0 ? { absent } : {}),
     ...(role === "leader" && degraded.length > 0 ? { degraded } : {}),
   };

@@ -2,6 +2,7 @@ import packageJson from "../../../package.json" with { type: "json" };
 import { exitCodes } from "../failure.ts";
 import { formatTable } from "../terminal/format.ts";
 import { assumed } from "./assumptions.ts";
+import type { Distance } from "./distances.ts";
 import type { Check } from "./features.ts";
 import type { HistoryVerdict } from "./history.ts";
 import { latenciesOf } from "./latency.ts";
@@ -50,6 +51,7 @@ export function describeVerification(verification: Verification): object {
     history: { result: history.type, ...("reason" in history && { reason: history.reason }) },
     replicas: { result: type, count: replicas.count, ...compared },
     ...checks,
+    distances: verification.distances,
     latency_ms: Object.fromEntries(latenciesOf(recording.timings)),
     assumed,
     calculated_dollars: dollars,
@@ -78,8 +80,27 @@ export function formatVerification(verification: Verification): string {
     "",
     ...Object.entries(checks).map(([name, check]) => name.padEnd(10) + formatCheck(check)),
     "",
+    ...formatDistances(verification.distances),
     formatAssumptions(verification),
   ].join("\n");
+}
+
+const remarks: Readonly<Record<Distance["result"], string>> = {
+  apart: "apart",
+  together: "WARNING: they seem to share a place, and can fail together",
+  same_region: "in one region, as configured",
+  unknown: "not measured: a replica is down, has not led, or runs an older release",
+};
+
+function formatDistances(distances: readonly Distance[]): string[] {
+  if (distances.length === 0) return [];
+  const rows = distances.map(({ replicas, regions, shortest_ms, expected_ms, result }) => [
+    replicas.map((id, i) => `${id} (${regions[i]})`).join(" to "),
+    formatMs(shortest_ms),
+    formatMs(expected_ms),
+    remarks[result],
+  ]);
+  return [formatTable([["round trip", "shortest", "expected", ""], ...rows]), ""];
 }
 
 function formatAssumptions({ startup, recording }: Verification): string {

@@ -3,6 +3,7 @@ import type { UsageCounts } from "../../protocol/management.ts";
 import { dollarsOf, workerDollars } from "../../protocol/prices.ts";
 import type { Context } from "../context.ts";
 import { Progress } from "../terminal/progress.ts";
+import { type Distance, measureDistances } from "./distances.ts";
 import {
   type Check,
   checkLock,
@@ -31,6 +32,8 @@ export interface Verification {
   readonly history: HistoryVerdict;
   readonly replicas: ReplicaCheck;
   readonly checks: Readonly<Record<"watch" | "lock" | "transfer", Check>>;
+  /** Each pair of replicas; empty with one replica, or without a status. */
+  readonly distances: readonly Distance[];
   /** The calculated price; null if a replica does not report its operations. */
   readonly dollars: number | null;
 }
@@ -61,10 +64,14 @@ export function verifyStore(context: Context, limits: LoadLimits): Promise<Verif
             replicas.count === 1 ? "the namespace has one replica" : "the replicas are unknown",
           )
         : await check(() => checkTransfer(kv, connection));
+    const distances =
+      replicas.count < 2
+        ? []
+        : await measureDistances(connection, transfer.result === "passed", signal);
     signal.throwIfAborted();
     const checks = { watch, lock, transfer };
     const dollars = priceOf(recording, replicas);
-    return { startup, recording, seconds, history, replicas, checks, dollars };
+    return { startup, recording, seconds, history, replicas, checks, distances, dollars };
   });
 }
 
@@ -119,7 +126,7 @@ function priceOf(recording: Recording, { counts, statusRequests }: ReplicaCheck)
   if (counts === null) return null;
   const all = [unreported, ...counts].map(dollarsOf);
   const objects = all.reduce((sum, { requests, rows, time }) => sum + requests + rows + time, 0);
-  // Three more requests wait for the store, and create and delete the namespace. The checks send 13.
-  const requests = recording.size + statusRequests + 16;
+  // Three more requests wait for the store, and create and delete the namespace. The checks send 14.
+  const requests = recording.size + statusRequests + 17;
   return (objects + workerDollars * requests) / 1e6;
 }

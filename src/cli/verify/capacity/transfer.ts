@@ -52,11 +52,14 @@ export async function measureTransfer(
   return typeof changed === "string" ? undecided(changed) : judge(rate, phase, changed);
 }
 
-/** Returns the reason if the store has not confirmed a new leader. */
-export async function changeLeader(connection: Connection): Promise<LeaderChange | string> {
+/** Makes `target`, or else any follower, the leader. Returns the reason if the store has not confirmed that. */
+export async function changeLeader(
+  connection: Connection,
+  target?: string,
+): Promise<LeaderChange | string> {
   const { leader: from = null, term = null, replicas = [] } = (await readStatus(connection)) ?? {};
   if (from === null || term === null) return "the store reported no leader";
-  const to = replicas.find(({ role }) => role === "follower")?.id;
+  const to = target ?? replicas.find(({ role }) => role === "follower")?.id;
   if (to === undefined) return "the namespace has no follower that could lead";
   const body = JSON.stringify({ replica: to });
   const startMs = performance.now();
