@@ -15,11 +15,12 @@ const maxDepth = 16;
 /**
  * A fault of the calls in one direction.
  * - "request": calls are lost.
+ * - "large": calls are lost if they take time at the rate of their link, and begin during the fault.
  * - "response": calls arrive, and their responses are lost.
  * - "error": calls fail without arriving.
  * - "limit": the caller's runtime refuses them with `Too many subrequests`.
  */
-export type LinkFault = "request" | "response" | "error" | "limit";
+export type LinkFault = "request" | "large" | "response" | "error" | "limit";
 
 /** An edge or an object that makes calls. */
 export interface Caller {
@@ -72,6 +73,7 @@ export class Network {
     depth: number,
     url: string,
     init: RequestInit,
+    signal: AbortSignal | null = null,
   ): Promise<Response> {
     const observe = (outcome: Reply | Error): void =>
       this.onCall?.({
@@ -90,6 +92,11 @@ export class Network {
     }
 
     caller.instance?.object.thread?.spend(costsMs.outgoingCall);
+    const requestBytes = init.body instanceof Uint8Array ? init.body.byteLength : 0;
+    const wayThere = this.#links.bandwidthFor(caller.region, object.region, requestBytes);
+    if (wayThere !== null) {
+      if (fault() === "large" || !(await wayThere.carry(requestBytes, signal))) return never();
+    }
     await this.#links.travel(caller.region, object.region);
     if (fault() === "request") return never();
     const ends = { from: caller.region, isFromEdge: caller.instance === null, to: object.region };
@@ -117,7 +124,16 @@ export class Network {
     if (outcome instanceof Error) throw outcome;
     const { response, body } = outcome;
     const { status, headers } = response;
-    return socket === null ? new Response(body, { status, headers }) : response;
+    if (socket !== null) return response;
+    const wayBack = this.#links.bandwidthFor(object.region, caller.region, body?.byteLength ?? 0);
+    if (wayBack === null) return new Response(body, { status, headers });
+    // The headers arrive first.
+    const start = async (stream: ReadableStreamDefaultController): Promise<void> => {
+      if (!(await wayBack.carry(body!.byteLength, signal))) return stream.error(signal!.reason);
+      stream.enqueue(new Uint8Array(body!));
+      stream.close();
+    };
+    return new Response(new ReadableStream({ start }), { status, headers });
   }
 
   async #deliver(

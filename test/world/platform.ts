@@ -103,7 +103,7 @@ export class Platform {
           const call = async (): Promise<Response> => {
             await leaves;
             const object = this.#objectAt(name, locationHint);
-            const response = await network.call(caller, object, depth, url, init);
+            const response = await network.call(caller, object, depth, url, init, signal);
             // The abort of a call ends its connection.
             if (signal?.aborted === true) socketOf(response)?.close();
             void request?.ended.then(() => socketOf(response)?.close());

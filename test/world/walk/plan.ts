@@ -1,5 +1,6 @@
 import type { Region } from "../../../src/edge/group/regions.ts";
 import type { SettingsVars } from "../../../src/protocol/settings.ts";
+import { drawsFor } from "../draws.ts";
 import type { Dice } from "./dice.ts";
 import { second } from "./time.ts";
 
@@ -38,6 +39,8 @@ export interface Plan {
   readonly vars: Partial<SettingsVars>;
   /** See `NetworkConditions.lost`. */
   readonly lost: number;
+  /** See `NetworkConditions.bytesPerSecond`. */
+  readonly bytesPerSecond: number;
   /** The number of isolates in each region. */
   readonly isolates: number;
   /** The TTLs of values and leases in ms, from the shortest. */
@@ -80,6 +83,12 @@ export const batcherModeOf = (seed: number): BatcherMode => (seed % 3 === 2 ? "o
 /** Tests and CI name the seeds up to this one, so further kinds of faults leave their random numbers alone. */
 const lastNamedSeed = 100;
 
+/** Two of three walks have links of 1.5 to 48 MB/s. The draw shifts no other one. */
+function drawBytesPerSecond(seed: number): number {
+  const draw = drawsFor(`rate ${seed}`);
+  return seed > lastNamedSeed && draw() < 2 / 3 ? Math.round(1.5e6 * 32 ** draw()) : Infinity;
+}
+
 export function drawPlan(dice: Dice, seed: number, batchers: BatcherMode): Plan {
   const isSparse = dice.chance(40);
   const regions = homes.slice(0, dice.chance(18) ? 5 : 3);
@@ -105,6 +114,7 @@ export function drawPlan(dice: Dice, seed: number, batchers: BatcherMode): Plan 
       ...(dice.chance(10) && { LEADER_REGIONS: dice.pick(regions) }),
     },
     lost: isSparse ? 0 : dice.pick([0, 0, 10]),
+    bytesPerSecond: drawBytesPerSecond(seed),
     isolates: dice.pick([1, 1, 2, 4]),
     ttls: dice
       .pick(isSparse ? shortTtls : [...shortTtls, ...longTtls])

@@ -59,7 +59,7 @@ export class Scene {
       seed,
       coldStartMs: hasVaryingColdStarts ? [200, coldStartMs] : coldStartMs,
       vars: { ...vars, ...(hasTokens && { KV_ROOT_TOKEN: rootToken }) },
-      weather: { lost },
+      weather: { lost, bytesPerSecond: this.plan.bytesPerSecond },
       backups: this.bucket.binding,
     });
     this.group = new GroupView(this.world);
