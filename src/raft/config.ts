@@ -38,6 +38,8 @@ export interface RaftConfig {
   readonly leaderPreferences: ReadonlyMap<string, number>;
   /** The most bytes of entry data in one AppendEntries. A larger entry is sent alone. */
   readonly maxMessageBytes: number;
+  /** An AppendEntries with more bytes is _large_: later messages may overtake it on a healthy link. */
+  readonly maxSmallBytes: number;
   /** The most AppendEntries with entries in flight to one follower, by number and by bytes. */
   readonly maxInflightMessages: number;
   readonly maxInflightBytes: number;
@@ -67,6 +69,7 @@ export interface RaftConfig {
  */
 export const defaultSizes = {
   maxMessageBytes: 1024 * 1024,
+  maxSmallBytes: 64 * 1024,
   maxInflightMessages: 2,
   maxInflightBytes: 2 * 1024 * 1024,
   maxDeferredEntries: 16,

@@ -92,6 +92,11 @@ export interface AppendEntriesRequest extends StateHeader {
    * `leaderCommit`. It is of the sender's term. Replicas of release 0.1 ignore it.
    */
   readonly commitWithReceiver?: LogIndex;
+  /**
+   * A large message is in flight before these entries. If they arrive first, the receiver keeps them until it has
+   * that message. Replicas of release 0.8 ignore it.
+   */
+  readonly mayOvertake?: true;
   /** The leader's newest ReadIndex round, which the response repeats. Unique within a term. */
   readonly round: number;
   /** The newest verdict of the consistency check. */
@@ -224,3 +229,10 @@ export function staleTermResponse(message: Message, term: Term): Message | null 
 
 export const hasQuiesceFlag = (message: Message): boolean =>
   message.type === "appendEntriesRequest" && message.sleep === true;
+
+/** The size of the entries or the snapshot chunk in a message, in bytes. */
+export function dataBytesOf(message: Message): number {
+  if (message.type === "installSnapshotRequest") return message.data.byteLength;
+  if (message.type !== "appendEntriesRequest") return 0;
+  return message.entries.reduce((bytes, { data }) => bytes + data.byteLength, 0);
+}

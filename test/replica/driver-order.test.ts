@@ -23,6 +23,22 @@ describe("A leader", () => {
     ]);
   });
 
+  test.each([
+    [100, 1, 0],
+    [100_000, 0, 1],
+  ])("[L18] puts an entry of %i bytes into %i responses and %i calls", async (bytes, ...counts) => {
+    const bench = new DriverHarness();
+    await bench.lead();
+    void bench.driver.writes.write([{ ...put("a"), value: new Uint8Array(bytes) }]);
+    bench.driver.peerUnreachable("2", bench.sent.splice(0));
+    const { term, log } = bench.driver.raft;
+    const result = { type: "accepted", matchIndex: log.commitIndex } as const;
+    const response = bench.driver.receiveRequest("2", [
+      { type: "appendEntriesResponse", from: "2", to: "1", term, round: 0, result },
+    ]);
+    expect([response.length, bench.sent.filter(({ to }) => to === "2").length]).toEqual(counts);
+  });
+
   test("does not count its own copy before that is durable", async () => {
     const bench = new DriverHarness({ voters: ["1"] });
     bench.storage.hold();

@@ -1,4 +1,4 @@
-import type { defaultSizes } from "../../src/raft/config.ts";
+import { defaultSizes } from "../../src/raft/config.ts";
 import type { Random } from "../../src/raft/random.ts";
 import { type LogLimits, logLimits } from "../../src/replica/storage/log-compaction.ts";
 
@@ -21,6 +21,7 @@ export function drawLogLimits(random: Random): LogLimits {
 /** Limits that a few small entries reach. */
 export function drawSizes(random: Random): Sizes {
   return {
+    maxSmallBytes: defaultSizes.maxSmallBytes,
     maxMessageBytes: random.between(1, 400),
     maxInflightMessages: random.between(1, 4),
     maxInflightBytes: random.between(1, 800),
@@ -30,6 +31,15 @@ export function drawSizes(random: Random): Sizes {
     maxDeferredEntries: random.between(1, 5),
     maxDeferredBytes: random.between(1, 800),
   };
+}
+
+/** Tests and mutants name the seeds up to this one, whose messages are all small. */
+const lastNamedSeed = 2000;
+
+/** In two of three later seeds, a few small entries are a large message, which others may overtake. */
+export function withLargeMessages(sizes: Sizes, seed: number, random: Random): Sizes {
+  if (seed <= lastNamedSeed || random.between(0, 2) === 0) return sizes;
+  return { ...sizes, maxSmallBytes: random.between(1, 200) };
 }
 
 /**

@@ -22,7 +22,13 @@ import type { SimulatedIncarnation } from "./incarnation.ts";
 import { type MessageKind, Links } from "./links.ts";
 import { ReadWaitChecker } from "./read-wait-checker.ts";
 import { ProposalChecker } from "./proposal-checker.ts";
-import { type Sizes, drawLogLimits, drawSizes, sizesForVerdicts } from "./limits.ts";
+import {
+  type Sizes,
+  drawLogLimits,
+  drawSizes,
+  sizesForVerdicts,
+  withLargeMessages,
+} from "./limits.ts";
 import { Coverage } from "./coverage.ts";
 import { CounterChecker } from "./counter-checker.ts";
 import { type Timing, drawTiming } from "./timing.ts";
@@ -169,7 +175,8 @@ export class World {
     const awake = isAwake ? { quiesceAfterMs: 0 } : {};
     this.timing = { ...timing, core: { ...timing.core, ...awake, ...core } };
     this.logLimits = drawLogLimits(this.setup("log"));
-    const sizes = faults.smallSizes > 0 ? drawSizes(this.setup("sizes")) : defaultSizes;
+    const drawn = faults.smallSizes > 0 ? drawSizes(this.setup("sizes")) : defaultSizes;
+    const sizes = withLargeMessages(drawn, seed, this.setup("large messages"));
     this.sizes = faults.corruptEveryMs > 0 ? sizesForVerdicts(sizes, this.logLimits) : sizes;
     this.chunkBytes = [50, 100, 100, 300, usualChunkBytes][this.setup("chunks").between(0, 4)]!;
     this.virtual = new VirtualHost(this.scheduler, this.random("edges"));

@@ -82,6 +82,7 @@ export function message(text: string): Message {
         round: Number(words.maybeAfter("round") ?? 0),
         ...optional("verdict", words.maybeAfter("verdict"), verdict),
         ...(words.maybe("sleep") ? { sleep: true } : {}),
+        ...(words.maybe("mayOvertake") ? { mayOvertake: true } : {}),
       });
     case "appendEntriesResponse":
       return words.end({

@@ -54,3 +54,27 @@ test("A call whose request was cancelled does not count as owed for ever", () =>
   vi.advanceTimersByTime(1);
   expect(health.waitingMs("1")).toBe(0);
 });
+
+test.each([
+  ["is arriving", 0, 3499, true],
+  ["has taken too long, or its request was cancelled", 0, 3500, false],
+  ["has begun after a cold start", 1500, 1, true],
+  ["has begun too late to be its own", 1501, 1, false],
+  ["has begun late, and the call has taken too long", 1500, 2000, false],
+])("[W6] A call is excused or not if a response body %s", (_, untilBodyMs, ms, isExcused) => {
+  const health = new ReplicaHealth();
+  const startMs = Date.now();
+  vi.advanceTimersByTime(untilBodyMs);
+  health.noteBody("1");
+  vi.advanceTimersByTime(ms);
+  expect([health.isSending("1", startMs), health.isSending("2", startMs)]).toEqual([
+    isExcused,
+    false,
+  ]);
+});
+
+test("[W6] A replica is sending until the last of its bodies has ended", () => {
+  const health = new ReplicaHealth();
+  const ends = [health.noteBody("1"), health.noteBody("1")];
+  expect(ends.map((end) => (end(), health.isSending("1", Date.now())))).toEqual([true, false]);
+});

@@ -41,6 +41,19 @@ describe("The writes of clients", () => {
     ]);
   });
 
+  test("[L19] share the result of an earlier attempt while that is large and pending", async () => {
+    const { driver, entries, catchUp } = await slowLeader(9);
+    const write = (key: string) => driver.writes.write([{ ...put(key), value: valueOf(65 * kib) }]);
+    const written = ["a", "b", "a"].map(write);
+    expect(entries()).toEqual(["a", "b"]);
+    await catchUp();
+    expect((await Promise.all(written)).flat()).toMatchObject(
+      [1, 2, 1].map((revision) => ({ revision })),
+    );
+    void write("a");
+    expect(entries()).toEqual(["a", "b", "a"]);
+  });
+
   test("of one call share an entry, as far as they fit", async () => {
     const { driver, entries, catchUp } = await slowLeader(1);
     const large = { value: valueOf(400 * kib) };

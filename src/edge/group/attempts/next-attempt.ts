@@ -38,6 +38,8 @@ interface Unanswered {
   /** The time for which the route still waits for this target, in ms. */
   readonly leftMs: number;
   readonly contactTimeoutMs: number;
+  /** True for a read whose replica is sending a large response. A second copy would only slow it. */
+  readonly isArriving?: boolean;
   /** Null if the attempt gets no hedges. */
   readonly hedging: HedgeFacts | null;
 }
@@ -70,6 +72,7 @@ export interface HedgeFacts {
 export type WaitReason =
   | "gets no hedges"
   | "not late"
+  | "response is arriving"
   | "cold start"
   | "deleted namespace"
   | "group unknown"
@@ -103,6 +106,7 @@ export function timeNextAttempt(situation: Situation): Step {
   }
   const { hedging, contactTimeoutMs } = situation;
   const pauseMs = retryPause * contactTimeoutMs;
+  if (situation.isArriving === true) return { waitMs: pauseMs, reason: "response is arriving" };
   const waitMs = leftMs > 0 ? Math.min(leftMs, pauseMs) : null;
   if (hedging === null) return { waitMs, reason: "gets no hedges" };
   const reason = reasonAgainstHedge(hedging);

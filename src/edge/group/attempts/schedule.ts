@@ -81,6 +81,7 @@ export class AttemptSchedule {
         stage: "unanswered",
         leftMs: Math.min(leftMs, untilTakeoverMs()),
         contactTimeoutMs,
+        isArriving: !this.#isWrite && group.health.isSending(replica, sentMs),
         hedging,
       });
       for (const { end } of this.#lateHedges.slice(0, step.cancels ?? 0)) end.abort();

@@ -120,12 +120,15 @@ async function callDirect<T>(group: ReplicaGroupClient, call: Call): Promise<T> 
       return fetching;
     },
   );
+  const endBody = group.health.noteBody(id);
   // The body is read also after an error status, because an unread body keeps its connection.
   const bytes = await response.arrayBuffer().catch((cause: unknown) => {
+    endBody();
     noteError(group, id, cause);
     // The call was sent, so this error must not count as a limit of the caller.
     throw new ExpectedError(`the response of replica ${id} was lost`, { cause });
   });
+  endBody();
   group.health.noteResponse(id);
   if (response.headers.has(mixedReleasesHeader)) group.errors.noteMixedReleases();
   if (response.ok) return interpret(group, id, () => fromBytes<T>(bytes));

@@ -9,17 +9,24 @@
  * | _left out_ | it has missed the time for a response without a group | `rememberedMs` have passed | it is avoided, and no creation waits for it |
  * | _shedding_ | the platform has shed a call | `rememberedMs` have passed | it is asked last |
  * | _relayed_ | it has responded through a relay, and not directly | it responds directly | calls take that relay |
+ * | _sending_ | the headers of a response have arrived | its body has, or for `maxSendingMs` | a call to it is not late |
  * | _in memory_ | a response, a write, or a sign of an active group | `minInMemoryMs` have passed | it needs no cold start |
  *
  * A wrong judgement costs time or a call, and never affects a result.
  */
-import { minInMemoryMs } from "../../../protocol/cold-starts.ts";
+import { maxColdStartMs, minInMemoryMs } from "../../../protocol/cold-starts.ts";
 
 /** A failure counts for this long, in ms. A relayed replica gets a direct call as often. */
 const rememberedMs = 10_000;
 
 /** A restart makes the calls to a replica fail for less than this time, in ms. */
 export const maxRestartMs = 500;
+
+/** A response body excuses a call for this long, in ms. If that body hangs, the default timeout leaves time for another call. */
+const maxSendingMs = 3500;
+
+/** A body that begins later than this after a call belongs to another one, in ms. */
+const maxHeadersMs = maxColdStartMs + 500;
 
 /** The times of the last events at one replica. */
 class Events {
@@ -28,6 +35,8 @@ class Events {
   waitingSinceMs = Infinity;
   /** The start of the first failed call since the last response, and the end of the last one. */
   failures = { firstMs: -Infinity, lastMs: -Infinity };
+  /** The start of each response body that is arriving. A cancelled request never reports its end. */
+  bodiesMs: readonly number[] = [];
   unreachableMs = -Infinity;
   overtakenMs = -Infinity;
   leftOutMs = -Infinity;
@@ -61,6 +70,24 @@ export class ReplicaHealth {
 
   isShedding(id: string): boolean {
     return isWithin(rememberedMs, this.#of(id).shedMs);
+  }
+
+  /** True if a call that began at `startMs` may only be waiting for the rest of a large response. */
+  isSending(id: string, startMs: number): boolean {
+    return this.#of(id).bodiesMs.some(
+      (ms) => ms <= startMs + maxHeadersMs && isWithin(maxSendingMs, Math.min(ms, startMs)),
+    );
+  }
+
+  /** Records that the headers of a response have arrived. The result must be called when its body has ended. */
+  noteBody(id: string): () => void {
+    const events = this.#of(id);
+    const startMs = Date.now();
+    events.bodiesMs = [...events.bodiesMs.filter((ms) => isWithin(maxSendingMs, ms)), startMs];
+    return () => {
+      const own = events.bodiesMs.indexOf(startMs);
+      events.bodiesMs = events.bodiesMs.filter((_, i) => i !== own);
+    };
   }
 
   get sheddingCount(): number {
