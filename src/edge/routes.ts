@@ -5,7 +5,7 @@
 import type { Context, Handler, Next } from "hono";
 import { keyOperations } from "./api/keys.ts";
 import type { EdgeEnv } from "./env.ts";
-import { lazy } from "./lazy.ts";
+import { lazy } from "../lazy.ts";
 import type { ApiOperation } from "./operation.ts";
 import { Problem } from "./problem.ts";
 

@@ -1,4 +1,4 @@
-import { withCode } from "../edge/lazy.ts";
+import { withCode } from "../lazy.ts";
 import { protect, protectOnUse } from "../edge/protection.ts";
 import type { ReplicaEnv } from "../replica/replica.ts";
 import { loadEdge } from "../roles/load-edge.ts";

@@ -1,3 +1,3 @@
-import { lazy } from "../edge/lazy.ts";
+import { lazy } from "../lazy.ts";
 
 export const loadEdge = lazy(() => import("./edge.ts"));

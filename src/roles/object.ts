@@ -1,5 +1,5 @@
 /** The code of an isolate with Durable Objects. Only a batcher and a writer of backups load code of the edge. */
-import { lazy, withCode } from "../edge/lazy.ts";
+import { lazy, withCode } from "../lazy.ts";
 import {
   backupWriterId,
   isBatcherCall,

@@ -1,6 +1,6 @@
 import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
-import { loadAllLazyCode } from "../../src/edge/lazy.ts";
+import { loadAllLazyCode } from "../../src/lazy.ts";
 import { ClientUnderTest } from "./client-under-test.ts";
 import { inNoTime, pass } from "./virtual-time.ts";
 

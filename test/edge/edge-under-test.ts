@@ -2,7 +2,7 @@ import { expect } from "vitest";
 import { createApp } from "../../src/edge/app.ts";
 import { regionLocations } from "../../src/cluster/worker/local-network.ts";
 import type { EdgeBindings } from "../../src/edge/env.ts";
-import { loadAllLazyCode } from "../../src/edge/lazy.ts";
+import { loadAllLazyCode } from "../../src/lazy.ts";
 import type { RequestOutcome, ProblemCode } from "../../src/edge/problem.ts";
 import type { Region } from "../../src/edge/group/regions.ts";
 import { MemoryBucket } from "../support/memory-bucket.ts";

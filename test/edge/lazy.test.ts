@@ -1,7 +1,7 @@
 import { build } from "esbuild";
 import { expect, test } from "vitest";
 import { createApp } from "../../src/edge/app.ts";
-import { lazy } from "../../src/edge/lazy.ts";
+import { lazy } from "../../src/lazy.ts";
 import { operations } from "../../src/edge/openapi/operations.ts";
 import { workersKvRoutes } from "../../src/edge/workers-kv/routes.ts";
 import { inRoot } from "../support/imports.ts";
@@ -64,14 +64,14 @@ function loadedWith(entry: string): Set<string> {
 test("An isolate loads only the code of its roles", () => {
   expect([...loadedWith("src/worker.ts")].toSorted()).toEqual([
     "cloudflare:workers",
-    "src/edge/lazy.ts",
     "src/edge/runtime-flags.ts",
+    "src/lazy.ts",
     "src/roles/load-edge.ts",
     "src/worker.ts",
   ]);
   const below = (folder: string, role: string): string[] =>
     [...loadedWith(`src/roles/${role}.ts`)].filter((path) => path.startsWith(folder));
-  expect(below("src/edge/", "object")).toEqual(["src/edge/lazy.ts"]);
+  expect(below("src/edge/", "object")).toEqual([]);
   expect(below("src/replica/", "edge")).toEqual(["src/replica/gateway.ts"]);
 });
 

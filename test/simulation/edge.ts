@@ -1,7 +1,7 @@
 import { Deadline } from "../../src/edge/deadline.ts";
 import { createApp } from "../../src/edge/app.ts";
 import type { EdgeBindings } from "../../src/edge/env.ts";
-import { loadAllLazyCode } from "../../src/edge/lazy.ts";
+import { loadAllLazyCode } from "../../src/lazy.ts";
 import { Problem } from "../../src/edge/problem.ts";
 import { sendRequest } from "../../src/edge/group/execute.ts";
 import { type Region, regions } from "../../src/edge/group/regions.ts";

@@ -1,4 +1,4 @@
-import { lazy } from "../lazy.ts";
+import { lazy } from "../../lazy.ts";
 import { isExpired } from "./invalid-token.ts";
 import { type AccessKeys, digestOf } from "./keys.ts";
 import type { Principal } from "./principal.ts";

@@ -3,7 +3,7 @@ import type { EdgeEnv } from "../env.ts";
 import { refuseCreation, ReplicaGroupClient } from "../group/calls/client.ts";
 import { connectionsOf } from "../group/calls/connections.ts";
 import { findKnownGroup } from "../group/known/known-group.ts";
-import { lazy } from "../lazy.ts";
+import { lazy } from "../../lazy.ts";
 
 const loadReview = lazy(() => import("./review.ts"));
 

@@ -1,5 +1,9 @@
+import { lazy } from "../../lazy.ts";
 import { InvalidFile } from "../invalid-file.ts";
 import { describeBinaryFile } from "./signature.ts";
+
+/** Few requests need the library, and the Worker starts sooner without it. */
+const loadGzip = lazy(() => import("./gzip.ts"));
 
 /** A download can compress a file again. Each layer needs memory, and a gzip file can even contain itself. */
 const maxGzipLayers = 3;
@@ -26,8 +30,7 @@ export async function* decodeText(
         `the file is compressed more than ${layers} times: decompress it first`,
       );
     }
-    // Few requests need the library, and the Worker starts sooner without it.
-    const { gunzip } = await import("./gzip.ts");
+    const { gunzip } = await loadGzip();
     [start, file] = await peek(gunzip(file));
   }
   const encoding = stated ?? encodingOf(start);
