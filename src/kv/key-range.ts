@@ -25,6 +25,23 @@ export const containsRange = (outer: KeyRange, inner: KeyRange): boolean =>
   !isBefore(inner.from, outer.from) &&
   (outer.to === null || (inner.to !== null && !isBefore(outer.to, inner.to)));
 
+/** The most ranges that `joinRanges` returns. The last one covers all further ranges. */
+const maxJoinedRanges = 64;
+
+/** Returns sorted ranges without overlaps that cover the given ones. */
+export function joinRanges(ranges: readonly KeyRange[]): readonly KeyRange[] {
+  const joined: KeyRange[] = [];
+  for (const { from, to } of ranges.toSorted((a, b) => compareKeys(a.from, b.from))) {
+    const last = joined.at(-1);
+    if (last?.to === null) break;
+    const isApart = last === undefined || compareKeys(last.to, from) < 0;
+    if (isApart && joined.length < maxJoinedRanges) joined.push({ from, to });
+    else if (to === null || compareKeys(last!.to!, to) < 0)
+      joined[joined.length - 1] = { from: last!.from, to };
+  }
+  return joined;
+}
+
 /** The smallest key greater than `key`. */
 export const nextKey = (key: string): string => `${key}\0`;
 

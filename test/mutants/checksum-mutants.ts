@@ -107,7 +107,7 @@ export const checksumMutants: readonly PlatformMutant[] = [
   {
     name: "keys-without-checkpoint",
     what: "the log is applied again to keys that have lost their checkpoint",
-    in: "DurableStorage.checkTables",
+    in: "checkCheckpoint",
     find: "&& !hasOnlyKeys",
     replace: "",
     caughtBy: damage,

@@ -24,6 +24,8 @@ import { restoreMutants, revocationMutants } from "./promise-mutants.ts";
 import { rareMutants } from "./rare-mutants.ts";
 import { recoveryMutants } from "./recovery-mutants.ts";
 import { safetyMutants } from "./safety-mutants.ts";
+import { salvageMutants } from "./salvage-mutants.ts";
+import { slowLinkMutants } from "./slow-link-mutants.ts";
 import { snapshotMutants } from "./snapshot-mutants.ts";
 import { takeoverMutants } from "./takeover-mutants.ts";
 
@@ -53,9 +55,11 @@ export const testedMutants: readonly PlatformMutant[] = [
   ...checkMutants,
   ...newTenantMutants,
   ...quarantineMutants,
+  ...salvageMutants,
   ...placementMutants,
   ...idempotencyMutants,
   ...deploymentMutants,
   ...floorMutants,
+  ...slowLinkMutants,
   ...safetyMutants,
 ];

@@ -5,6 +5,7 @@ import { parseDuration } from "../../client/time.ts";
 import { countSpareReplicas } from "../../protocol/tolerance.ts";
 import { checkOneNamespace } from "../cluster/check.ts";
 import { formatRegion, readStatus, showStatus } from "../cluster/cluster-status.ts";
+import { type KeyRange, tellSkipped, untilReady } from "../cluster/salvage.ts";
 import type { Context } from "../context.ts";
 import { describeError, usageError } from "../failure.ts";
 import { formatTable } from "../terminal/format.ts";
@@ -49,6 +50,7 @@ interface RebuildOptions {
   readonly survivor: string;
   readonly lost: readonly string[];
   readonly confirm: string;
+  readonly discard?: boolean;
   readonly deleted?: boolean;
 }
 
@@ -173,20 +175,26 @@ export function addClusterCommands(program: Command, context: Context): void {
   cluster
     .command("rebuild")
     .description(
-      "Continues with one replica after the permanent loss of a majority. Acknowledged writes may be lost.",
+      "Continues with one replica after the permanent loss or damage of a majority. Acknowledged writes may be lost.",
     )
     .requiredOption("--survivor <id>", "the replica that remains")
     .requiredOption("--lost <ids>", "all other members, like 1,3", parseList)
     .requiredOption("--confirm <text>", '"I accept that acknowledged writes may be lost"')
+    .option("--discard", "continue without any key, if the survivor is damaged")
     .option("--deleted", "accept a deleted namespace, which stays deleted")
     .action(async ({ deleted = false, ...options }: RebuildOptions) => {
       await context.nameStore();
       const path = deleted ? "/rebuild?deleted=true" : "/rebuild";
-      const result = await request<JsonMembers>(context, "POST", path, "members", options);
+      const result = await untilReady(context, () =>
+        request<JsonRebuild>(context, "POST", path, "members", options),
+      );
       await showMembers(context, result);
+      await tellSkipped(context, result.skipped);
       await warnAboutTolerance(context, result);
     });
 }
+
+type JsonRebuild = JsonMembers & { readonly skipped?: readonly KeyRange[] };
 
 /** A step towards faster regions, or the reason why there is none. */
 interface JsonOptimization {

@@ -25,7 +25,7 @@ export async function* linesOf(
   let total: number | null = null;
   for await (const { text: content, place } of lines) {
     const text = typeof content === "string" ? content : await join(content);
-    const { format: first, partial, done, count } = parseShortLine(text);
+    const { format: first, partial, done, count, skipped } = parseShortLine(text);
     if (total !== null) throw new InvalidFile(`${place}: follows the last line of the export`);
     if (first !== undefined && hasBegun) {
       throw new InvalidFile(`${place}: is the first line of another export`);
@@ -39,7 +39,9 @@ export async function* linesOf(
       keys++;
       yield { type: "key", text, place };
     } else {
-      if (done !== true) throw incomplete("it was interrupted, as its last line says");
+      if (skipped !== undefined && replaces) throw new InvalidFile(partialExportRefused);
+      if (done !== true && skipped === undefined)
+        throw incomplete("it was interrupted, as its last line says");
       if (count !== keys)
         throw incomplete(`its last line counts ${JSON.stringify(count)} keys, but it has ${keys}`);
       total = keys;
@@ -63,11 +65,14 @@ interface ShortLine {
   readonly partial?: unknown;
   readonly done?: unknown;
   readonly count?: unknown;
+  /** Set in the export of a damaged replica. */
+  readonly skipped?: unknown;
 }
 
-/** Parses the first and last line, which are short. The store checks those of keys. */
+/** Parses the first and last line, which are short unless they name skipped ranges. The store checks those of keys. */
 function parseShortLine(text: string): ShortLine {
-  if (text.length > 1000 || !/"(?:done|format)"/.test(text)) return {};
+  const isShort = text.length <= 1000 || text.startsWith('{"done":');
+  if (!isShort || !/"(?:done|format)"/.test(text)) return {};
   try {
     return (JSON.parse(text) as ShortLine | null) ?? {};
   } catch {

@@ -1,7 +1,42 @@
 /** Finds the replicas that have reported damaged storage. */
 import type { ClusterWarning } from "../../protocol/cluster-status.ts";
 import type { StatusResult } from "../../protocol/management.ts";
+import { damagedReason, verifyingReason } from "../../protocol/salvage.ts";
+import type { Deadline } from "../deadline.ts";
+import type { ReplicaGroupClient } from "../group/calls/client.ts";
+import type { MemberWithStatus } from "../group/discovery/members.ts";
+import { Problem } from "../problem.ts";
+import { fetchGroupMembers } from "./deleted-group.ts";
 import type { DescribedMember } from "./describe-members.ts";
+
+/**
+ * The time limit for status requests, in ms. Longer than `statusTimeoutMs`, since a replica that
+ * does not respond to a rebuild loses its data.
+ */
+const patientStatusMs = 2000;
+
+/**
+ * Fetches the status of all members, and lets each one with an expired finding end its check (docs/internals/raft-rules.md, J3).
+ *
+ * @throws Problem if a check continues after the deadline, or if the group is missing.
+ */
+export async function fetchVerifiedMembers(
+  group: ReplicaGroupClient,
+  deadline: Deadline,
+  mayBeDeleted = false,
+): Promise<readonly MemberWithStatus[]> {
+  const isVerifying = ({ member, status }: MemberWithStatus): boolean => {
+    const error = status === null ? (group.errors.lastOf(member.id)?.message ?? "") : "";
+    return error.includes(verifyingReason) || error.includes(damagedReason);
+  };
+  const half = deadline.within(deadline.leftMs / 2);
+  const timeoutMs = Math.min(patientStatusMs, half.leftMs);
+  do {
+    const members = await fetchGroupMembers(group, timeoutMs, mayBeDeleted);
+    if (!members.some(isVerifying)) return members;
+  } while (!half.isOver);
+  throw new Problem("not_ready", "a replica is verifying its storage; send the request again");
+}
 
 /** Returns the cause of a replica's damage; undefined if the replica reports none. */
 export const damageIn = (status: StatusResult | null): string | undefined =>

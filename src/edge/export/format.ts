@@ -76,7 +76,7 @@ const headerSchema = z.strictObject({
   revision: z.int(),
   /** A backup has all settings, and another export only `created`. */
   settings: z.optional(savedSettingsSchema),
-  /** Marks an export of a prefix. Release 0.7 refuses the unknown field, and so replaces no namespace either. */
+  /** Marks an export of a prefix, or of a damaged replica. Release 0.7 refuses the unknown field, and so replaces no namespace either. */
   partial: z.optional(z.literal(true)),
 });
 
@@ -99,6 +99,9 @@ const trailerSchema = z.strictObject({
   revision: z.int(),
 });
 
+/** The export of a damaged replica has ended in order, but is never `done`. */
+const salvageTrailerSchema = z.object({ count: trailerSchema.shape.count });
+
 export interface ExportHeader {
   readonly type: "header";
   readonly namespace: string;
@@ -110,7 +113,7 @@ export interface ExportHeader {
 /** A parsed line of an export. */
 export type ExportLine =
   | ExportHeader
-  | { readonly type: "trailer"; readonly count: number }
+  | { readonly type: "trailer"; readonly count: number; readonly isSalvage: boolean }
   | ExportItem;
 
 export interface ExportItem {
@@ -147,8 +150,10 @@ export function parseExportLine(
     return { type: "header", namespace, revision, ...omitUndefined({ settings, partial }) };
   }
   if ("done" in json) {
-    if (json["done"] === false) throw new Problem("bad_body", interruptedExport);
-    return { type: "trailer", count: checkFields(trailerSchema, json).count };
+    const isSalvage = json["done"] === false;
+    if (isSalvage && !("skipped" in json)) throw new Problem("bad_body", interruptedExport);
+    const { count } = checkFields(isSalvage ? salvageTrailerSchema : trailerSchema, json);
+    return { type: "trailer", count, isSalvage };
   }
   const item = checkFields(itemSchema, json);
   const key = checkKey(item.key);

@@ -36,9 +36,9 @@ export class ExportStructure {
     if (this.#hasBegun && line.type === "header") {
       throw new Problem("bad_body", "is the first line of another export");
     }
-    if (this.#replaces && line.type === "header" && line.partial) {
-      throw new Problem("bad_body", partialExportRefused);
-    }
+    const isPartial =
+      line.type === "header" ? line.partial : line.type === "trailer" && line.isSalvage;
+    if (this.#replaces && isPartial) throw new Problem("bad_body", partialExportRefused);
     this.#hasBegun = true;
     if (line.type === "trailer") this.total = line.count;
     if (line.type !== "item") return;

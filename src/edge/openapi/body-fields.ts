@@ -43,6 +43,7 @@ export const bodyFields: Readonly<Record<string, Readonly<Record<string, string>
   rebuild: {
     survivor: "id of the replica whose data is kept",
     lost: "ids of all other replicas",
+    discard: "true to continue without any key, if the survivor is damaged",
     confirm: "this sentence, word for word",
   },
   createToken: {

@@ -149,6 +149,9 @@ export const parameters = {
   safety: flagParameter(
     "mark the backup as a safety backup: a copy of keys that a restore is about to replace",
   ),
+  salvage: textParameter(
+    "id of a damaged replica: export what it can still read, and name the ranges that it skips",
+  ),
   start: textParameter("start of the range of keys, inclusive"),
   time_floor: limitedParameter(
     /^\d{1,15}$/,

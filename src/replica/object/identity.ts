@@ -1,10 +1,12 @@
 import type { Referral } from "../../protocol/management.ts";
 import type { StorageId } from "../../protocol/peer.ts";
 import { isReplicaId } from "../../protocol/replica-call.ts";
+import type { LogPosition } from "../../protocol/salvage.ts";
 import { initialConfiguration, membersOf, rebuildTermIncrement } from "../../raft/membership.ts";
 import type { Configuration, Member } from "../../raft/types.ts";
 import type { SqlDatabase } from "../ports.ts";
 import { readMeta, writeMeta } from "./meta.ts";
+import { ifIntact } from "./quarantine.ts";
 
 /** The group that an object belongs to, and its id there. Written once and never changed. */
 export interface ReplicaIdentity {
@@ -80,6 +82,23 @@ export function configurationInMeta(sql: SqlDatabase): Configuration | null {
   const newest = sent && sent.epoch > known.epoch ? { ...sent, outgoing: [], learners: [] } : known;
   const [row] = sql.exec<{ term: number }>("SELECT term FROM raft").toArray();
   return row !== undefined && row.term < newest.epoch * rebuildTermIncrement ? newest : null;
+}
+
+/** Reads the term and the end of the log without opening the log. Unreadable numbers get the values of the epoch's start. */
+export function salvagePosition(
+  sql: SqlDatabase,
+  configuration: Configuration | null,
+): LogPosition {
+  const firstOf = (query: string): Partial<Record<string, number>> =>
+    ifIntact(() => sql.exec<Record<string, number>>(query).toArray()[0]) ?? {};
+  const raft = firstOf("SELECT * FROM raft");
+  const last = firstOf("SELECT last_term, last_index FROM log ORDER BY first_index DESC LIMIT 1");
+  const lastLogTerm = Math.max(last["last_term"] ?? 0, raft["base_term"] ?? 0);
+  const lastLogIndex = Math.max(last["last_index"] ?? 0, raft["base_index"] ?? 0);
+  const firstTerm = ((configuration?.epoch ?? 1) - 1) * rebuildTermIncrement;
+  const term = Math.max(raft["term"] ?? 0, lastLogTerm, firstTerm);
+  const epoch = configuration?.epoch ?? 1 + Math.floor(term / rebuildTermIncrement);
+  return { epoch, term, lastLogTerm, lastLogIndex };
 }
 
 /** Stores the identity, and the initial members as the first configuration of the log. */

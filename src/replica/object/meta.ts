@@ -5,6 +5,7 @@
  */
 import type { SqlDatabase } from "../ports.ts";
 import { fromStoredJson } from "./damage.ts";
+import { noKeys, orSkip } from "./skipping.ts";
 
 /** The meta rows about the log and the state. */
 const stateMeta = [
@@ -79,7 +80,8 @@ export function readMeta<Value>(sql: SqlDatabase, name: MetaName): Value | null 
   const [row] = sql
     .exec<{ value: string }>("SELECT value FROM meta WHERE name = ?", name)
     .toArray();
-  return row === undefined ? null : fromStoredJson<Value>(row.value);
+  if (row === undefined) return null;
+  return orSkip(sql, () => fromStoredJson<Value>(row.value), noKeys);
 }
 
 /** Stores a meta row. Writes nothing if it has this value already. */

@@ -12,17 +12,11 @@ import { assert } from "../../../assert.ts";
 import type { SqlDatabase } from "../../ports.ts";
 import { checksumOfText } from "../checksum.ts";
 import { expectRow } from "../../object/damage.ts";
-import {
-  type Entries,
-  EntriesWriter,
-  fromColumn,
-  type Name,
-  toColumn,
-  toLatin1,
-} from "./entries.ts";
+import { orSkip, type Unreadable } from "../../object/skipping.ts";
+import { Entries, EntriesWriter, fromColumn, type Name, toColumn, toLatin1 } from "./entries.ts";
 import { type BlockHandle, HandleCache } from "./handle-cache.ts";
 import { PartCache } from "./part-cache.ts";
-import { haveSameKey, keyOf, startOf } from "./versions.ts";
+import { haveSameKey, keyOf, startOf, toKeyRange } from "./versions.ts";
 
 export interface BlockLimits {
   readonly blockBytes: number;
@@ -167,6 +161,16 @@ export class Blocks {
     const cache = this.#cacheOf(handle);
     const cached = cache.get(partId(handle, part));
     if (cached !== null) return cached;
+    const entries = orSkip(
+      this.#sql,
+      () => this.#readPart(handle, part),
+      () => this.#keysOf(handle, part),
+    );
+    if (entries !== null) cache.put(partId(handle, part), entries);
+    return entries ?? Entries.empty;
+  }
+
+  #readPart(handle: BlockHandle, part: number): Entries {
     const { data } = expectRow(
       this.#sql.exec<{ data: ArrayBuffer }>(
         `SELECT ${partColumns[part]} AS data FROM blocks WHERE id = ?`,
@@ -174,9 +178,14 @@ export class Blocks {
       ),
       "a block is missing",
     );
-    const entries = fromColumn(data, placeOf(this.#tree, handle) + part);
-    cache.put(partId(handle, part), entries);
-    return entries;
+    return fromColumn(data, placeOf(this.#tree, handle) + part);
+  }
+
+  /** Returns the keys that a part of a block can have. */
+  #keysOf({ first, end, starts }: Omit<BlockHandle, "id" | "level">, part: number): Unreadable {
+    const from = part === 0 ? first : starts.nameAt(part - 1);
+    const to = part === starts.length ? end : starts.nameAt(part);
+    return { tree: this.#tree, ...toKeyRange(from, to) };
   }
 
   readAll(handle: BlockHandle): Entries[] {
@@ -290,8 +299,12 @@ export class Blocks {
     if (row === undefined) return null;
     const end = row.next === null ? null : fromBlob(row.next);
     const first = fromBlob(row.first);
-    const starts = fromColumn(row.starts, placeOf(this.#tree, { level, first }) + maxParts);
-    return { id: row.id, level, first, end, starts };
+    const starts = orSkip(
+      this.#sql,
+      () => fromColumn(row.starts, placeOf(this.#tree, { level, first }) + maxParts),
+      () => this.#keysOf({ first, end, starts: Entries.empty }, 0),
+    );
+    return { id: row.id, level, first, end, starts: starts ?? Entries.empty };
   }
 }
 

@@ -7,6 +7,7 @@
  * a key that is its prefix.
  */
 
+import { type KeyRange, nextKey } from "../../../kv/key-range.ts";
 import { type Name, toLatin1 } from "./entries.ts";
 
 /** The bytes of a key as characters, with U+0000 escaped, so that no key contains a separator. */
@@ -42,6 +43,12 @@ export const startOf = (key: KeyName): Name => toName(key, 0);
 export const endOf = (key: KeyName): Name => `${toName(key, Number.MAX_SAFE_INTEGER)}\0`;
 
 export const keyOf = (name: Name): KeyName => name.slice(0, -versionLength - 1);
+
+/** Returns the keys that can have versions from one name to before another. */
+export function toKeyRange(from: Name, to: Name | null): KeyRange {
+  const end = to === null ? null : fromKeyName(keyOf(to));
+  return { from: fromKeyName(keyOf(from)), to: end === null || isStart(to!) ? end : nextKey(end) };
+}
 
 export const haveSameKey = (a: Name, b: Name): boolean =>
   a.length === b.length && a.startsWith(b.slice(0, -versionLength));

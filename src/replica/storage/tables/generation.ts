@@ -16,6 +16,7 @@ import { toBorrowedBytes } from "../../../protocol/codec.ts";
 import type { KeyedRow, SqlDatabase } from "../../ports.ts";
 import { checksumOf } from "../checksum.ts";
 import { expectIntact, fromStored } from "../../object/damage.ts";
+import { isSkipping } from "../../object/skipping.ts";
 import { type LegacyLevel, LsmTree, deployedLimits, newest } from "../lsm/tree.ts";
 import { KeySum } from "./key-sum.ts";
 import type { LongValues } from "./long-values.ts";
@@ -70,6 +71,8 @@ export class Generation implements KvTable {
   readonly #cache = new RowCache();
   /** The key that was looked up last, if it had no row: a put looks it up twice. */
   #missing: string | null = null;
+  /** A salvage may not write, so it keeps more in memory. */
+  readonly #memtableFactor: number;
 
   constructor(
     sql: SqlDatabase,
@@ -77,6 +80,7 @@ export class Generation implements KvTable {
     { longValues, isNeeded, isInHistory, legacy, sum }: GenerationOptions,
   ) {
     this.number = number;
+    this.#memtableFactor = isSkipping(sql) ? 16 : 1;
     this.keySum = new KeySum(sum);
     this.#longValues = longValues;
     this.rows = new LsmTree(sql, 2 * number, {
@@ -125,7 +129,8 @@ export class Generation implements KvTable {
     const stored = toStoredRow(row);
     this.#replace(key, row, row.modRevision);
     // One command can write a hundred long values, such as a transaction that sets their expiry.
-    const spills = isLong(row.value) && this.rows.memtableBytes > deployedLimits.memtableBytes;
+    const maxBytes = this.#memtableFactor * deployedLimits.memtableBytes;
+    const spills = isLong(row.value) && this.rows.memtableBytes > maxBytes;
     const spilled = spills ? { ...stored, ...this.#writeLongValue(row.value) } : stored;
     this.rows.put(key, row.modRevision, spilled);
     this.#missing = null;

@@ -33,6 +33,7 @@ import { Generation, type LegacyGeneration } from "./generation.ts";
 import type { KeySum } from "./key-sum.ts";
 import type { LongValues } from "./long-values.ts";
 import { readMeta, writeMeta } from "../../object/meta.ts";
+import { orSkip } from "../../object/skipping.ts";
 import { Records } from "./records.ts";
 import { legacyNumbers } from "./schema.ts";
 import type { KeySums } from "./seal.ts";
@@ -119,7 +120,7 @@ export class Generations {
       const legacyRows = legacy.ofGeneration(number);
       const isEmpty = legacyRows === null && !stored.includes(number);
       const sum = sums[[this.#manifest.present, this.#manifest.staged].indexOf(number)] ?? null;
-      expectIntact(!isEmpty || (sum ?? 0) === 0, "all keys are missing");
+      orSkip(sql, () => expectIntact(!isEmpty || (sum ?? 0) === 0, "all keys are missing"));
       this.#open(number, legacyRows, isEmpty ? 0 : sum);
     }
     this.hadRows = stored.includes(this.#manifest.present);

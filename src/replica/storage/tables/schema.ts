@@ -114,7 +114,9 @@ function create(sql: SqlDatabase, existing: ReadonlySet<string> = new Set()): vo
   createBlocks(sql);
 }
 
-function createBlocks(sql: SqlDatabase): void {
+export const createMissingTables = (sql: SqlDatabase): void => create(sql, listTables(sql));
+
+export function createBlocks(sql: SqlDatabase): void {
   Blocks.create(sql);
   LongValues.create(sql);
 }

@@ -1,0 +1,35 @@
+/** What the export and the rebuild from a damaged replica have in common. */
+import { hasCode } from "../../client/error.ts";
+import type { Context } from "../context.ts";
+
+export interface KeyRange {
+  readonly from: string;
+  readonly to: string | null;
+}
+
+/** Repeats a request while a replica verifies or copies its keys. Each request continues that work. */
+export async function untilReady<Result>(
+  context: Context,
+  send: () => Promise<Result>,
+): Promise<Result> {
+  for (let n = 0; ; n++) {
+    try {
+      return await send();
+    } catch (error) {
+      if (!hasCode(error, "not_ready")) throw error;
+      if (n === 0) await context.tell("waiting while a replica reads its keys");
+    }
+  }
+}
+
+function describeRange({ from, to }: KeyRange): string {
+  if (to === `${from}\0`) return JSON.stringify(from);
+  if (to === null) return from === "" ? "any key" : `the keys from ${JSON.stringify(from)} on`;
+  return `the keys from ${JSON.stringify(from)} to before ${JSON.stringify(to)}`;
+}
+
+/** Names the ranges that a damaged replica could not read. Says nothing for an intact replica. */
+export async function tellSkipped(context: Context, skipped?: readonly KeyRange[]): Promise<void> {
+  for (const range of skipped ?? [])
+    await context.tell(`may be missing or outdated: ${describeRange(range)}`);
+}

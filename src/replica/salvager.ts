@@ -1,0 +1,131 @@
+/** Serves an operator at a damaged replica: the export of its salvage, and the rebuild from it (docs/internals/raft-rules.md, J6 and J7). */
+import { lastJumpTarget } from "../kv/epochs.ts";
+import { allKeys } from "../kv/key-range.ts";
+import type { ClientRequest, ClientResult } from "../protocol/client.ts";
+import { viewIdleTimeoutMs } from "../protocol/limits.ts";
+import type { RebuildRequest, RebuildResult } from "../protocol/management.ts";
+import { idAbove } from "../protocol/member-ids.ts";
+import { type LogPosition, salvageView } from "../protocol/salvage.ts";
+import { anyRegion, type Settings } from "../protocol/settings.ts";
+import { initialConfiguration, membersOf, rebuildConfiguration } from "../raft/membership.ts";
+import type { Configuration, Member } from "../raft/types.ts";
+import {
+  configurationInMeta,
+  loadIdentity,
+  type ReplicaIdentity,
+  salvageConfiguration,
+  salvagePosition,
+} from "./object/identity.ts";
+import { writeMeta } from "./object/meta.ts";
+import { ifIntact } from "./object/quarantine.ts";
+import { newStorageId } from "./peers/storages.ts";
+import type { Clock, ObjectStorage, SqlDatabase } from "./ports.ts";
+import { ClientViews } from "./reads/client-views.ts";
+import { countersAfterRebuild, Recovery } from "./storage/recovery.ts";
+import { Salvage } from "./storage/salvage.ts";
+import { snapshotRoomBytes } from "./storage/snapshots/room.ts";
+
+/** The facts that a damaged replica can still read about its group. */
+interface SalvagedGroup {
+  readonly identity: ReplicaIdentity | null;
+  readonly configuration: Configuration | null;
+  /** Includes the replica itself, so that edges still know it if it returns. */
+  readonly voters: readonly Member[];
+  readonly position: LogPosition;
+}
+
+interface SalvagerPorts {
+  readonly name: Pick<ReplicaIdentity, "namespace" | "id">;
+  readonly objectStorage: ObjectStorage;
+  readonly settings: Settings;
+  readonly clock: Clock;
+}
+
+export class Salvager {
+  readonly group: SalvagedGroup;
+  readonly #ports: SalvagerPorts;
+  readonly #sql: SqlDatabase;
+  #opened: Salvage | null = null;
+  #recovery: Recovery | null = null;
+  #usedMs = -Infinity;
+
+  constructor(ports: SalvagerPorts) {
+    const { sql } = ports.objectStorage;
+    this.#ports = ports;
+    this.#sql = sql;
+    const identity = ifIntact(() => loadIdentity(sql));
+    const configuration =
+      ifIntact(() => salvageConfiguration(sql)) ?? ifIntact(() => configurationInMeta(sql));
+    const voters = configuration?.voters ?? identity?.members ?? ports.settings.members;
+    this.group = { identity, configuration, voters, position: salvagePosition(sql, configuration) };
+  }
+
+  /** True during an export or a rebuild, which the expiry of the finding must not interrupt. */
+  get isInUse(): boolean {
+    return this.#ports.clock.nowMs() - this.#usedMs < viewIdleTimeoutMs;
+  }
+
+  /** Returns null for any request outside the view of the salvage. */
+  read(request: ClientRequest): ClientResult | null {
+    if (!("view" in request) || request.view !== salvageView) return null;
+    const salvage = this.#salvage;
+    if (request.type === "part") {
+      const data = salvage.part(request.upload, request.part);
+      return data === null ? { type: "noPart" } : { type: "part", data };
+    }
+    const view = { rows: salvage.rows.bind(salvage), close: () => {} };
+    const leases = salvage.stored?.leases ?? { get: () => null };
+    const views = new ClientViews(this.#ports.clock, leases, () => view);
+    const page = views.readPage({ ...request, view: views.open(0)! });
+    const { counters, skipped } = salvage;
+    return page.type === "page"
+      ? { ...page, salvage: { revision: counters.revision, skipped } }
+      : page;
+  }
+
+  /** Returns null if the rebuild may begin or continue. */
+  refusalOf({ epoch, discards = false }: RebuildRequest): RebuildResult | null {
+    const refuse = (reason: string): RebuildResult => ({ type: "refused", reason });
+    const { position } = this.group;
+    const { stored, counters } = this.#salvage;
+    if (epoch !== position.epoch) return refuse(`is in epoch ${position.epoch}`);
+    if (countersAfterRebuild(counters, position).revision > lastJumpTarget)
+      return refuse("has no revisions left for another rebuild");
+    if (discards) return null;
+    if (stored === null) return refuse("cannot find any of its keys: rebuild with discard");
+    return this.#sql.databaseSize < snapshotRoomBytes
+      ? null
+      : refuse("has no room for a copy of its keys: export them, and rebuild with discard");
+  }
+
+  /** Copies some keys, and replaces the storage after the last. For `discards`, the caller has deleted the database. */
+  recoverSome({ discards = false }: RebuildRequest): RebuildResult {
+    const { identity, configuration, voters, position } = this.group;
+    const { name } = this.#ports;
+    const salvage = this.#salvage;
+    const counters = countersAfterRebuild(salvage.counters, position);
+    if (discards || this.#recovery === null)
+      this.#recovery = new Recovery(this.#sql, counters, discards ? null : salvage);
+    if (!this.#recovery.copySome()) return { type: "copying" };
+    // A configuration that is unreadable or old may lack this replica.
+    const members = [
+      ...(configuration ? membersOf(configuration) : voters),
+      { id: name.id, region: anyRegion },
+    ];
+    const nextId = Math.max(configuration?.nextId ?? 0, idAbove(members));
+    const known = { ...initialConfiguration(members), nextId, epoch: position.epoch };
+    const next = rebuildConfiguration(known, name.id)!;
+    this.#recovery.install(position, next);
+    writeMeta(
+      this.#sql,
+      "group",
+      identity ?? { ...name, members: voters, storage: newStorageId() },
+    );
+    return { type: "rebuilt", epoch: next.epoch, skipped: discards ? [allKeys] : salvage.skipped };
+  }
+
+  get #salvage(): Salvage {
+    this.#usedMs = this.#ports.clock.nowMs();
+    return (this.#opened ??= new Salvage(this.#sql));
+  }
+}
