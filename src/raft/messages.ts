@@ -116,6 +116,8 @@ export interface AppendEntriesResponse extends StateHeader {
   readonly result: AppendEntriesResult;
   /** The follower's newest digest. */
   readonly digest?: Digest;
+  /** The follower's state counts as copied, and a verdict equal to `digest` would confirm it (A16). */
+  readonly confirmable?: true;
   /** The index at which the follower's state was found to have diverged. It needs a repair. */
   readonly diverged?: LogIndex;
   /**

@@ -1,3 +1,4 @@
+import { isVoter } from "../../src/raft/membership.ts";
 import type { Message } from "../../src/raft/messages.ts";
 import { isQuorum } from "../../src/raft/quorum.ts";
 import type { Configuration, Digest, LogIndex, NodeId } from "../../src/raft/types.ts";
@@ -35,7 +36,8 @@ function hasIndependentQuorum(
 
 /**
  * True if a leader may leave a wrong state to an operator (A17): it reports that it cannot decide,
- * and each quorum of correct voters has overlapping origins.
+ * and each quorum of correct voters has overlapping origins. A state may count as copied only until
+ * the next comparison, which `DivergenceInvariants` checks.
  */
 export function needsOperator(leader: Raft, correct: readonly Raft[]): boolean {
   const origins = correct.map(({ config, audit }) =>
@@ -51,6 +53,8 @@ interface Told {
   readonly changes: Map<NodeId, number>;
   /** The origins that each replica has reported. */
   readonly origins: Map<NodeId, Origins>;
+  /** The digest in the last response of each replica. */
+  readonly last: Map<NodeId, Digest>;
 }
 
 /**
@@ -62,6 +66,10 @@ export class DivergenceInvariants {
   readonly #own = new WeakMap<Raft, Map<LogIndex, Digest>>();
   /** The digests that others have reported to each incarnation in its current term. */
   readonly #told = new WeakMap<Raft, Told>();
+  /** The last copied entry of each replica, as it was last written. */
+  readonly #copiedUpTo = new Map<NodeId, LogIndex | undefined>();
+  /** The incarnations whose state counted as copied after their last step. */
+  readonly #copies = new WeakSet<Raft>();
 
   stepped(step: Step): void {
     const { replica, input, output, before } = step;
@@ -79,8 +87,14 @@ export class DivergenceInvariants {
     const isStored = output.persist?.audit?.divergedIndex === raft.audit.divergedIndex;
     check(!isNew || isStored, "divergence", () => `${id} does not store its divergence`);
     if (hasDiverged) this.#keepsStill(step);
-    if (input.type !== "receive" || isReplaced) return;
-    const { message } = input;
+    this.#storesConfirmation(step);
+    if (input.type === "receive" && !isReplaced) this.#receives(step, input.message);
+    this.#confirmsBeforeRest(step);
+  }
+
+  #receives(step: Step, message: Message): void {
+    const { id, raft } = step.replica;
+    const { hasDiverged } = raft.audit;
     if (message.term !== raft.term || message.to !== id) return;
     if (message.type === "appendEntriesRequest" && message.verdict !== undefined) {
       const { index, formula, hash } = message.verdict;
@@ -104,7 +118,41 @@ export class DivergenceInvariants {
     if (diverged !== undefined) return;
     if (digest === undefined) return;
     told.origins.set(from, [from, ...(message.copiedFrom ?? [])]);
+    told.last.set(from, digest);
     this.#hears(step, from, digest);
+  }
+
+  /** A restart must not make a confirmed state count as copied again (A16). */
+  #storesConfirmation({ replica: { id, raft }, output }: Step): void {
+    const written = output.persist?.audit ?? null;
+    if (written !== null) this.#copiedUpTo.set(id, written.copy?.index);
+    if (raft.audit.provenance.copiedFrom !== undefined) this.#copies.add(raft);
+    else if (this.#copies.delete(raft))
+      check(written !== null, "divergence", () => `${id} does not store its confirmation`);
+  }
+
+  /** A group does not rest while a present follower lacks a confirmation that is due (A16). */
+  #confirmsBeforeRest({ replica: { id, raft }, output }: Step): void {
+    const record = output.persist?.quiescenceRecord ?? "ended";
+    if (record === "ended") return;
+    const { at, origins, last } = this.#toldAt(raft);
+    for (const [node, { index, hash }] of last) {
+      const isPresent = isVoter(raft.log.configuration, node) && !record.absent?.includes(node);
+      const isCopy = origins.get(node)!.length > 1;
+      const isDue = index >= (this.#copiedUpTo.get(node) ?? Infinity);
+      const isVerified =
+        raft.audit.verifiedIndex === index && this.#ownOf(raft).get(index)?.hash === hash;
+      if (!isPresent || !isCopy || !isDue || !isVerified) continue;
+      const agreeing = [...origins.values()].filter(
+        ([each]) => at.get(index)?.get(each!)?.hash === hash,
+      );
+      const own = [id, ...(raft.audit.provenance.copiedFrom ?? [])];
+      check(
+        !hasIndependentQuorum(raft.log.configuration, [own, ...agreeing]),
+        "divergence",
+        () => `${id} rests, and has not confirmed the copied state of ${node} at ${index}`,
+      );
+    }
   }
 
   /** It is not the leader, does not campaign, and sends no snapshot. */
@@ -141,7 +189,13 @@ export class DivergenceInvariants {
   #toldAt(raft: Raft): Told {
     let told = this.#told.get(raft);
     if (told?.term !== raft.term) {
-      told = { term: raft.term, at: new Map(), changes: new Map(), origins: new Map() };
+      told = {
+        term: raft.term,
+        at: new Map(),
+        changes: new Map(),
+        origins: new Map(),
+        last: new Map(),
+      };
       this.#told.set(raft, told);
     }
     return told;

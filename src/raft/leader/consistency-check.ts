@@ -12,6 +12,7 @@
  * voter's state counts as copied, checks/opinions.ts decides in place of the quorum (A15, A17).
  */
 
+import type { DigestResponse } from "../checks/audit.ts";
 import { type Ballot, isSame, prevails } from "../checks/opinions.ts";
 import type { Context } from "../context.ts";
 import type { RaftLog } from "../log.ts";
@@ -50,11 +51,15 @@ export class ConsistencyCheck {
   }
 
   /**
-   * True if the state of a replica that `isCounted` selects differs from the verdict without a
-   * report that it has diverged.
+   * True if the verdict still has to reach a replica that `isCounted` selects: to show that its
+   * state has diverged, or to confirm its copied state.
    */
-  isDisputed(isCounted: (node: NodeId) => boolean): boolean {
-    return this.#verdict !== null && this.#digests.isDisputed(this.#verdict, isCounted);
+  isVerdictAwaited(isCounted: (node: NodeId) => boolean): boolean {
+    const verdict = this.#verdict;
+    if (verdict === null) return false;
+    return (
+      this.#digests.isDisputed(verdict, isCounted) || this.#digests.confirms(verdict, isCounted)
+    );
   }
 
   /** More entries are applied, so there may be new digests to compare. */
@@ -93,9 +98,6 @@ export class ConsistencyCheck {
   }
 }
 
-/** The fields of a response that report the follower's state. */
-type DigestResponse = Pick<AppendEntriesResponse, "digest" | "diverged" | "changes" | "copiedFrom">;
-
 /**
  * The number of indexes that are compared. Replicas apply entries at different times, so few of
  * them have a digest of the newest index.
@@ -111,11 +113,13 @@ export class DigestTally {
   readonly #changes = new Map<NodeId, number>();
   /** The sources of each replica's state; empty unless the state counts as copied. */
   readonly #sources = new Map<NodeId, readonly NodeId[]>();
+  /** The newest digest of each follower, if an equal verdict would confirm its copied state. */
+  readonly #confirmable = new Map<NodeId, Digest | null>();
 
   /** Adds the response of a voter. */
   recordDigestResponse(
     node: NodeId,
-    { digest, diverged, changes = 0, copiedFrom }: DigestResponse,
+    { digest, confirmable, diverged, changes = 0, copiedFrom }: DigestResponse,
   ): "late" | "news" | "known" {
     const known = this.#changes.get(node) ?? 0;
     // The response was delayed: the voter has replaced its state since, or has found that it has
@@ -127,6 +131,7 @@ export class DigestTally {
     const isAdded = diverged === undefined && digest !== undefined && this.add(node, digest);
     // A response without a digest may be older than the copied state, or be a contact that says nothing of the state.
     const hasOtherSources = digest !== undefined && this.setSources(node, copiedFrom);
+    if (digest !== undefined) this.#confirmable.set(node, confirmable === true ? digest : null);
     return isExcluded || isAdded || hasOtherSources ? "news" : "known";
   }
 
@@ -185,6 +190,14 @@ export class DigestTally {
   isDisputed({ index, formula, hash }: Verdict, isCounted: (node: NodeId) => boolean): boolean {
     const digests = [...(this.#byIndex.get(index) ?? [])].filter(([node]) => isCounted(node));
     return digests.some(([, digest]) => digest.formula === formula && digest.hash !== hash);
+  }
+
+  /** True if the verdict would confirm the copied state of a follower that `isCounted` selects. */
+  confirms({ index, formula, hash }: Verdict, isCounted: (node: NodeId) => boolean): boolean {
+    return [...this.#confirmable].some(
+      ([node, own]) =>
+        isCounted(node) && own?.index === index && own.formula === formula && own.hash === hash,
+    );
   }
 
   /** True if the voters differ at an index after the newest verdict, although all have reported. */

@@ -44,6 +44,7 @@ class Group extends TestCluster {
     const isOld = this.old.includes(message.from) || this.old.includes(message.to);
     const sent = { ...message };
     if (isOld && "copiedFrom" in sent) delete sent.copiedFrom;
+    if (isOld && "confirmable" in sent) delete sent.confirmable;
     super.hand(sent);
   }
 
@@ -69,6 +70,15 @@ class Group extends TestCluster {
     const length = digestEvery - (this.leader.raft.log.last.index % digestEvery);
     this.leader.propose(Array.from({ length }, () => ++this.#requests));
     this.#settle(600);
+  }
+
+  /** Writes to the quiescent group. Returns whether that has woken it. */
+  writeAsleep(): boolean {
+    this.leader.propose([++this.#requests]);
+    this.#settle();
+    const hasWoken = !this.leader.raft.isQuiescent;
+    this.expectSleep();
+    return hasWoken;
   }
 
   lead(id: string): void {
@@ -230,6 +240,18 @@ describe.each<Filling>(["snapshot", "log"])("with a new member from the leader's
     group.expectSleep();
   });
 
+  test("[A16] a sleeping group wakes once to confirm the copied state, and stores that", () => {
+    const group = new Group();
+    group.add(filling, "2");
+    group.expectSleep();
+    const wakes: number[] = [];
+    while (group.leader.raft.log.last.index < 2 * digestEvery + 4)
+      if (group.writeAsleep()) wakes.push(group.leader.raft.log.last.index);
+    // Followers report a digest in their response to the next entry.
+    expect(wakes).toEqual([2 * digestEvery + 1]);
+    expect(group.replica("4").durable.audit.copy).toBeUndefined();
+  });
+
   test("[A16] a leader of release 0.7 confirms the copied state", () => {
     const group = new Group();
     group.old = ["1"];
@@ -279,6 +301,15 @@ test("[A16] later entries of the same source need a later verdict", () => {
   expect(audit.provenance).toEqual({ copiedFrom: ["1"] });
   group.compare();
   expect(audit.provenance).toEqual({});
+});
+
+test("[A16] a copied state does not keep a group awake whose third voter is down", () => {
+  const group = new Group();
+  group.add("log", "2");
+  group.replica("3").crash();
+  group.compare();
+  expect(group.replica("4").raft.audit.responseFields).toMatchObject({ confirmable: true });
+  group.expectSleep();
 });
 
 test.each([
