@@ -23,8 +23,9 @@ const full = new Error("database or disk is full: SQLITE_FULL");
 
 /** Returns a database that refuses each write after the first ones, and undoes nothing. */
 function fullAfter(database: MemoryDatabase, writes: number): SqlDatabase {
+  let left = writes;
   const exec: MemoryDatabase["exec"] = (query, ...bindings) => {
-    if (!query.startsWith("SELECT") && writes-- <= 0) throw full;
+    if (!query.startsWith("SELECT") && left-- <= 0) throw full;
     return database.exec(query, ...bindings);
   };
   return { exec, databaseSize: 0 };

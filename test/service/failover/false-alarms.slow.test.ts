@@ -86,7 +86,6 @@ async function search(store: Deployment, seed: number, builds: readonly Build[])
     ...Array.from({ length: 6 }, () => put),
     () => ask("PUT", key(), "w".repeat(1_100_000)),
     () => ask("DELETE", key()),
-    // oxlint-disable-next-line no-thenable -- a field of the API
     () => ask("POST", "/txn", JSON.stringify({ then: puts })),
     () =>
       ask(
