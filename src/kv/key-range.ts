@@ -36,7 +36,7 @@ export function joinRanges(ranges: readonly KeyRange[]): readonly KeyRange[] {
     if (last?.to === null) break;
     const isApart = last === undefined || compareKeys(last.to, from) < 0;
     if (isApart && joined.length < maxJoinedRanges) joined.push({ from, to });
-    else if (to === null || compareKeys(last!.to!, to) < 0)
+    else if (to === null || compareKeys(last!.to, to) < 0)
       joined[joined.length - 1] = { from: last!.from, to };
   }
   return joined;

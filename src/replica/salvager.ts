@@ -1,6 +1,7 @@
 /** Serves an operator at a damaged replica: the export of its salvage, and the rebuild from it (docs/internals/raft-rules.md, J6 and J7). */
 import { lastJumpTarget } from "../kv/epochs.ts";
 import { allKeys } from "../kv/key-range.ts";
+import type { MachineState } from "../kv/state-machine.ts";
 import type { ClientRequest, ClientResult } from "../protocol/client.ts";
 import { viewIdleTimeoutMs } from "../protocol/limits.ts";
 import type { RebuildRequest, RebuildResult } from "../protocol/management.ts";
@@ -73,6 +74,7 @@ export class Salvager {
       const data = salvage.part(request.upload, request.part);
       return data === null ? { type: "noPart" } : { type: "part", data };
     }
+    if (!salvage.hasReadUpTo(request.range.from)) return { type: "noView" };
     const view = { rows: salvage.rows.bind(salvage), close: () => {} };
     const leases = salvage.stored?.leases ?? { get: () => null };
     const views = new ClientViews(this.#ports.clock, leases, () => view);
@@ -83,29 +85,28 @@ export class Salvager {
       : page;
   }
 
-  /** Returns null if the rebuild may begin or continue. */
-  refusalOf({ epoch, discards = false }: RebuildRequest): RebuildResult | null {
-    const refuse = (reason: string): RebuildResult => ({ type: "refused", reason });
+  /** Returns the counters with which the next epoch begins, or the reason why the replica refuses the rebuild. */
+  countersFor({ epoch, discards = false }: RebuildRequest): MachineState | string {
     const { position } = this.group;
-    const { stored, counters } = this.#salvage;
-    if (epoch !== position.epoch) return refuse(`is in epoch ${position.epoch}`);
-    if (countersAfterRebuild(counters, position).revision > lastJumpTarget)
-      return refuse("has no revisions left for another rebuild");
-    if (discards) return null;
-    if (stored === null) return refuse("cannot find any of its keys: rebuild with discard");
+    if (epoch !== position.epoch) return `is in epoch ${position.epoch}`;
+    // The last way out must not depend on any entry.
+    const salvage = discards ? new Salvage(this.#sql, 0) : this.#salvage;
+    const counters = countersAfterRebuild(salvage.counters, position);
+    if (counters.revision > lastJumpTarget) return "has no revisions left for another rebuild";
+    if (discards) return counters;
+    if (salvage.stored === null) return "cannot find any of its keys: rebuild with discard";
     return this.#sql.databaseSize < snapshotRoomBytes
-      ? null
-      : refuse("has no room for a copy of its keys: export them, and rebuild with discard");
+      ? counters
+      : "has no room for a copy of its keys: export them, and rebuild with discard";
   }
 
-  /** Copies some keys, and replaces the storage after the last. For `discards`, the caller has deleted the database. */
-  recoverSome({ discards = false }: RebuildRequest): RebuildResult {
+  /** Copies some keys, and replaces the storage after the last. For `discards`, the caller has emptied the database. */
+  recoverSome({ discards = false }: RebuildRequest, counters: MachineState): RebuildResult {
     const { identity, configuration, voters, position } = this.group;
     const { name } = this.#ports;
-    const salvage = this.#salvage;
-    const counters = countersAfterRebuild(salvage.counters, position);
+    const salvage = discards ? null : this.#salvage;
     if (discards || this.#recovery === null)
-      this.#recovery = new Recovery(this.#sql, counters, discards ? null : salvage);
+      this.#recovery = new Recovery(this.#sql, counters, salvage);
     if (!this.#recovery.copySome()) return { type: "copying" };
     // A configuration that is unreadable or old may lack this replica.
     const members = [
@@ -121,7 +122,7 @@ export class Salvager {
       "group",
       identity ?? { ...name, members: voters, storage: newStorageId() },
     );
-    return { type: "rebuilt", epoch: next.epoch, skipped: discards ? [allKeys] : salvage.skipped };
+    return { type: "rebuilt", epoch: next.epoch, skipped: salvage?.skipped ?? [allKeys] };
   }
 
   get #salvage(): Salvage {

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
+import { isInRange, type KeyRange } from "../../src/kv/key-range.ts";
 import { eventually } from "../support/eventually.ts";
 import { json, PatientClient } from "../support/patient-client.ts";
 import { patientTimers } from "../support/rolling-cluster.ts";
@@ -52,6 +53,9 @@ const cases: readonly Case[] = [
   },
 ];
 
+/** The same damage in namespaces with one replica. */
+const lonely = cases.map((each) => ({ ...each, namespace: `${each.namespace}-alone` }));
+
 const state = mkdtempSync(join(tmpdir(), "quorumkv-damage-"));
 const log: string[] = [];
 /** The id of the damaged replica of each namespace. */
@@ -65,6 +69,8 @@ async function start(): Promise<void> {
 
 async function fill({ namespace, hitsFollower }: Case): Promise<void> {
   const client = new PatientClient(cluster.url, namespace);
+  const isAlone = namespace.endsWith("-alone");
+  if (isAlone) await client.succeed("PUT", "", '{"replicas":1}');
   const puts = Object.entries(values).map(([key, value]) => ({ op: "put", key, value }));
   await client.succeed("POST", "/txn", `{"then":${JSON.stringify(puts)}}`);
   // A compaction moves the values from the log into the tables.
@@ -75,9 +81,9 @@ async function fill({ namespace, hitsFollower }: Case): Promise<void> {
   );
   const { leader } = await eventually("the namespace sleeps", async () => {
     const status = await cluster.status(namespace);
-    return status.asleep && status;
+    return (isAlone || status.asleep) && status;
   });
-  victims.set(namespace, hitsFollower ? String((Number(leader) % 3) + 1) : leader!);
+  victims.set(namespace, hitsFollower && !isAlone ? String((Number(leader) % 3) + 1) : leader!);
 }
 
 function damageFiles(): void {
@@ -93,7 +99,7 @@ function damageFiles(): void {
       id: string;
     };
     if (victims.get(namespace) === id)
-      cases.find((each) => each.namespace === namespace)!.damage(file);
+      [...cases, ...lonely].find((each) => each.namespace === namespace)!.damage(file);
   }
 }
 
@@ -111,7 +117,7 @@ const exported = (client: PatientClient): Promise<Record<string, string>> =>
 
 beforeAll(async () => {
   await start();
-  await Promise.all(cases.map(fill));
+  await Promise.all([...cases, ...lonely].map(fill));
   await cluster.stop();
   damageFiles();
   await start();
@@ -141,6 +147,39 @@ test.concurrent.each(cases)(
     expect(members.map(({ id }) => id)).toEqual(["1", "2", "3", "4"].filter((id) => id !== victim));
     await client.succeed("POST", "/cluster/leader", '{"replica":"4"}');
     expect(await exported(client)).toEqual(values);
+  },
+);
+
+test.concurrent.each(lonely)(
+  "[J7] $namespace is rebuilt from its salvage",
+  async ({ namespace }) => {
+    const client = new PatientClient(cluster.url, namespace);
+    const salvage = await eventually("the replica has found its damage", async () => {
+      await client.send("POST", "/cluster/check");
+      const { status, body } = await client.send("GET", "/export?salvage=1");
+      return status === 200 && body;
+    });
+    const lines = salvage
+      .trim()
+      .split("\n")
+      .map((line) => JSON.parse(line));
+    const kept = Object.fromEntries(lines.slice(1, -1).map(({ key, value }) => [key, value]));
+    const { skipped } = lines.at(-1) as { skipped: KeyRange[] };
+    const wrong = Object.keys(values).filter((key) => kept[key] !== values[key]);
+    expect(wrong.filter((key) => !skipped.some((range) => isInRange(key, range)))).toEqual([]);
+    // SQLite can neither read nor write the table with the ruined page.
+    const discard = namespace.startsWith("ruined-page");
+    if (!discard && !namespace.startsWith("lost-keys"))
+      expect(kept["key/99"]).toBe(values["key/99"]);
+
+    const confirm = "I accept that acknowledged writes may be lost";
+    const body = JSON.stringify({ survivor: "1", lost: [], discard, confirm });
+    await eventually("the rebuild has ended", async () => {
+      await client.send("POST", "/cluster/rebuild", body);
+      return (await client.send("GET", "/keys/a")).status === 404;
+    });
+    await client.succeed("PUT", "/keys/a", "1");
+    expect(await exported(client)).toEqual({ ...kept, a: "1" });
   },
 );
 

@@ -25,17 +25,20 @@ export async function fetchVerifiedMembers(
   deadline: Deadline,
   mayBeDeleted = false,
 ): Promise<readonly MemberWithStatus[]> {
-  const isVerifying = ({ member, status }: MemberWithStatus): boolean => {
-    const error = status === null ? (group.errors.lastOf(member.id)?.message ?? "") : "";
-    return error.includes(verifyingReason) || error.includes(damagedReason);
-  };
   const half = deadline.within(deadline.leftMs / 2);
   const timeoutMs = Math.min(patientStatusMs, half.leftMs);
-  do {
-    const members = await fetchGroupMembers(group, timeoutMs, mayBeDeleted);
-    if (!members.some(isVerifying)) return members;
-  } while (!half.isOver);
-  throw new Problem("not_ready", "a replica is verifying its storage; send the request again");
+  const hasFailedWith = (reason: string, { member, status }: MemberWithStatus): boolean =>
+    status === null && group.errors.lastOf(member.id)?.message.includes(reason) === true;
+  const fetchAll = (): Promise<readonly MemberWithStatus[]> =>
+    fetchGroupMembers(group, timeoutMs, mayBeDeleted);
+  let members = await fetchAll();
+  while (members.some((each) => hasFailedWith(verifyingReason, each))) {
+    if (half.isOver)
+      throw new Problem("not_ready", "a replica is verifying its storage; send the request again");
+    members = await fetchAll();
+  }
+  // The call in which a replica finds its damage returns no status.
+  return members.some((each) => hasFailedWith(damagedReason, each)) ? fetchAll() : members;
 }
 
 /** Returns the cause of a replica's damage; undefined if the replica reports none. */

@@ -1,6 +1,6 @@
 /** Exports what a damaged replica can still read (docs/internals/raft-rules.md, J6). */
 import type { Context } from "hono";
-import { allKeys, joinRanges, type KeyRange } from "../../kv/key-range.ts";
+import { allKeys, type KeyRange } from "../../kv/key-range.ts";
 import type { ViewPageResult } from "../../protocol/client.ts";
 import { salvageView } from "../../protocol/salvage.ts";
 import { anyRegion } from "../../protocol/settings.ts";
@@ -37,20 +37,21 @@ async function* streamLines(
   view: View,
   damage: string,
 ): AsyncGenerator<string, void> {
-  let [count, revision] = [0, 0];
-  // An instance knows only the ranges that it has met itself.
-  let skipped: readonly KeyRange[] = [];
+  let count = 0;
+  let salvage: object = {};
   for (let rest: KeyRange | null = allKeys; rest !== null;) {
     const page: ViewPageResult = await readPage(group, view, rest, true);
     if (page.type === "noView" || page.salvage === undefined)
-      throw new Error("the replica has left its quarantine, or runs release 0.8");
-    ({ revision } = page.salvage);
+      throw new Error("the replica has restarted, or runs release 0.8");
+    ({ salvage } = page);
     if (rest === allKeys)
-      yield toLine({ ...describeExportHeader(group.namespace)(revision), partial: true });
+      yield toLine({
+        ...describeExportHeader(group.namespace)(page.salvage.revision),
+        partial: true,
+      });
     yield* formatLines(group, view, page.items, exportLineFormat);
     count += page.items.length;
-    skipped = joinRanges([...skipped, ...page.salvage.skipped]);
     rest = page.rest;
   }
-  yield toLine({ done: false, count, revision, damage, skipped });
+  yield toLine({ done: false, count, damage, ...salvage });
 }

@@ -5,7 +5,7 @@
  */
 import type { SqlDatabase } from "../ports.ts";
 import { fromStoredJson } from "./damage.ts";
-import { noKeys, orSkip } from "./skipping.ts";
+import { orSkip } from "./skipping.ts";
 
 /** The meta rows about the log and the state. */
 const stateMeta = [
@@ -81,7 +81,12 @@ export function readMeta<Value>(sql: SqlDatabase, name: MetaName): Value | null 
     .exec<{ value: string }>("SELECT value FROM meta WHERE name = ?", name)
     .toArray();
   if (row === undefined) return null;
-  return orSkip(sql, () => fromStoredJson<Value>(row.value), noKeys);
+  // No key depends on a meta row, apart from the manifest.
+  return orSkip(
+    sql,
+    () => fromStoredJson<Value>(row.value),
+    () => null,
+  );
 }
 
 /** Stores a meta row. Writes nothing if it has this value already. */

@@ -13,8 +13,6 @@ export interface SkippingSql extends SqlDatabase {
 
 export const isSkipping = (sql: SqlDatabase): sql is SkippingSql => "skip" in sql;
 
-export const noKeys = (): null => null;
-
 /** Returns the result of a read. If the read meets damage in a salvage, returns null instead of throwing. */
 export function orSkip<T>(
   sql: SqlDatabase,

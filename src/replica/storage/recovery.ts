@@ -4,7 +4,6 @@
  * state stays until `install`.
  */
 import { uploadPartBytes } from "../../kv/command.ts";
-import { dedupWindowSize } from "../../kv/dedup/dedup-window.ts";
 import { firstRevisionAfterRebuild } from "../../kv/epochs.ts";
 import { nextKey } from "../../kv/key-range.ts";
 import { isDeleted, type MachineState } from "../../kv/state-machine.ts";
@@ -26,6 +25,12 @@ import { createBlocks, createMissingTables } from "./tables/schema.ts";
 /** The chunks that one call copies. */
 const chunksPerCall = 8;
 
+/**
+ * The copy has no dedup window, so a write that was first sent before must take no effect. The sequence jumps by more than
+ * any epoch has writes, since the last one may be unreadable.
+ */
+const writesPerEpoch = 1e12;
+
 type Chunks = Generator<Partial<SnapshotChunk>, void, undefined>;
 
 /** Returns the counters with which the next epoch begins. */
@@ -37,8 +42,7 @@ export function countersAfterRebuild(before: MachineState, position: LogPosition
     ...before,
     appliedIndex: Math.max(before.appliedIndex, lastLogIndex) + 1,
     revision,
-    // The copy has no dedup window, so a write that was first sent before must take no effect.
-    sequence: before.sequence + dedupWindowSize + 1,
+    sequence: epoch * writesPerEpoch,
     retention: keepMs === null ? null : { keepMs, since: revision, gone: revision },
     ...(isDeleted(before) && { deletedAt: revision }),
   };

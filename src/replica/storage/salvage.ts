@@ -9,7 +9,7 @@ import { InvariantViolation } from "../../assert.ts";
 import { type Command, uploadPartBytes } from "../../kv/command.ts";
 import { DedupWindow, dedupWindowSize } from "../../kv/dedup/dedup-window.ts";
 import { IdempotencyRecords } from "../../kv/dedup/idempotency.ts";
-import { allKeys, joinRanges, type KeyRange, nextKey } from "../../kv/key-range.ts";
+import { allKeys, compareKeys, joinRanges, type KeyRange, nextKey } from "../../kv/key-range.ts";
 import { initialMachineState, type MachineState, StateMachine } from "../../kv/state-machine.ts";
 import type { Row } from "../../kv/table.ts";
 import { fromBytes } from "../../protocol/codec.ts";
@@ -37,12 +37,16 @@ export class Salvage implements SkippingSql {
   counters: MachineState = initialMachineState;
   mayWrite = false;
   readonly #sql: SqlDatabase;
-  #check: PageCheck | undefined;
+  readonly #check: PageCheck | undefined;
+  /** The first key that this instance has not read; null after the last. */
+  #unread: string | null = nextKey("");
+  #hasSkippedBlock = false;
 
-  constructor(sql: SqlDatabase) {
+  /** @param logEnd the first entry that is left out. */
+  constructor(sql: SqlDatabase, logEnd = Infinity) {
     this.#sql = sql;
     // An entry that has failed may be half applied, so the next attempt ends before it.
-    for (let end: number | null = Infinity; end !== null;) end = this.#replayBefore(end);
+    for (let end: number | null = logEnd; end !== null;) end = this.#replayBefore(end);
     this.#check = this.stored?.generations.present.keySum.beginCheck(this.counters.revision);
   }
 
@@ -61,10 +65,18 @@ export class Salvage implements SkippingSql {
     return rows === null ? noRows : ({ toArray: () => rows, one: () => rows[0] } as never);
   }
 
+  /** Only a block of rows shows which keys are affected. Other trees can change the result of any entry, or of a retry. */
   skip({ tree, ...range }: Unreadable): void {
     const generations = [...(this.stored?.generations.all ?? [])];
-    if (tree === undefined || generations.some(({ rows }) => rows.number === tree))
-      this.skipped = joinRanges([...this.skipped, range]);
+    const isBlockOfRows = generations.some(({ rows }) => rows.number === tree);
+    this.#hasSkippedBlock ||= isBlockOfRows;
+    const affected = tree === undefined || isBlockOfRows ? range : allKeys;
+    this.skipped = joinRanges([...this.skipped, affected]);
+  }
+
+  /** True if this instance has read all keys before one. Only such a scan can check the key sum. */
+  hasReadUpTo(key: string): boolean {
+    return this.#unread === null || compareKeys(key, this.#unread) <= 0;
   }
 
   /** Returns the next rows of a range. A page can be empty although more follow. */
@@ -87,8 +99,10 @@ export class Salvage implements SkippingSql {
     // The scan cannot pass a page that SQLite needs to find the next block.
     orSkip(this, read, () => ({ ...range, from: seen.at(-1)?.[0] ?? range.from }));
     // Unless a skipped block explains a wrong key sum, any key may be the lost one.
-    const affected = (): KeyRange | null => (this.skipped.length === 0 ? allKeys : null);
+    const affected = (): KeyRange | null => (this.#hasSkippedBlock ? null : allKeys);
     orSkip(this, () => this.#check?.(range, { rows: seen, end: page.end }), affected);
+    const next = page.end === null ? range.to : nextKey(page.end);
+    if (next === null || !this.hasReadUpTo(next)) this.#unread = next;
     return page;
   }
 

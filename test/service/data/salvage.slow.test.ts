@@ -8,6 +8,7 @@ import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
 import { runInWorld } from "../../cli/cli-in-world.ts";
 import { MemoryBucket } from "../../support/memory-bucket.ts";
+import { createToken, rootToken } from "../../world/access-control.ts";
 import { Disk } from "../../world/disk.ts";
 import { replicas } from "../../world/in-world.ts";
 import type { SimulatedObject } from "../../world/object.ts";
@@ -146,6 +147,14 @@ const rowsOf = ({ disk }: SimulatedObject): string =>
     (_, value) => (value instanceof ArrayBuffer ? Buffer.from(value).toString("base64") : value),
   );
 
+function failAt(statement: RegExp): void {
+  const { value: exec } = Object.getOwnPropertyDescriptor(Disk.prototype, "exec")!;
+  vi.spyOn(Disk.prototype, "exec").mockImplementation(function (this: Disk, query, ...values) {
+    if (statement.test(query)) throw new Error("database or disk is full: SQLITE_FULL");
+    return exec.call(this, query, ...values);
+  });
+}
+
 const isRecent = Object.keys(recent);
 
 test.each<[string, Damage, lost: string[] | number, skipped: readonly KeyRange[] | null]>([
@@ -168,9 +177,9 @@ test.each<[string, Damage, lost: string[] | number, skipped: readonly KeyRange[]
     "a wrong record of a large value",
     `UPDATE blocks SET ${flip("part_0")} WHERE map = 0`,
     ["large"],
-    only("large"),
+    everything,
   ],
-  ["a wrong dedup window", `UPDATE machine SET ${flip("records")}`, [], []],
+  ["a wrong dedup window", `UPDATE machine SET ${flip("records")}`, [], everything],
   ["a wrong meta row", "INSERT OR REPLACE INTO meta VALUES ('audit', '{')", [], []],
   ["a lost identity", "DELETE FROM meta WHERE name = 'group'", [], []],
   ["lost members", "DELETE FROM membership", [], []],
@@ -264,33 +273,48 @@ test("[J7] A committed write over an unreadable value survives the rebuild", () 
     expect(wrongKeys((await exported(world)).values, expected)).toEqual([]);
   }));
 
-test.each(["a restart", "the expiry of the finding"])("[J6] An export outlasts %s", (event) =>
+test.each([
+  ["ends as interrupted after a restart", { error: { code: "unavailable" } }],
+  ["outlasts the expiry of the finding", { skipped: [{ from: expect.stringMatching(/^k/) }] }],
+])("[J6] An export %s", (event, last) =>
   withKeys(
     async (world) => {
       await damage(world, wrongPart);
       const { foundMs } = ((await world.describe(world.replica("1"))) as any).finding;
-      if (event !== "a restart") await world.pause(foundMs + 10 * minute - 2000 - Date.now());
+      if (event.includes("expiry")) await world.pause(foundMs + 10 * minute - 2000 - Date.now());
       const { body } = await world.fetch("enam", "GET", "/export?salvage=1");
       let text = "";
       for await (const chunk of body!) {
         text += Buffer.from(chunk).toString();
-        if (event === "a restart") world.replica("1").evict();
+        if (event.includes("restart")) world.replica("1").restart();
         await world.pause(3000);
       }
-      const { values, last } = parse(text);
-      expect({ hasLarge: values["large"] === large, z: values["z"], ranges: last.skipped }).toEqual(
-        {
-          hasLarge: true,
-          z: "last",
-          ranges: [{ from: expect.stringMatching(/^k/), to: expect.stringMatching(/^k/) }],
-        },
-      );
+      expect(parse(text).last).toMatchObject({ done: false, ...last });
     },
     { hasLarge: true, isVersioned: false },
   ),
 );
 
+test("[J6] An unreadable value does not explain a wrong key sum", () =>
+  withKeys(async (world) => {
+    for (const object of world.replicas()) object.damage(`UPDATE long_values SET ${flip("data")}`);
+    await damage(world, loseKey("k199"));
+    expect((await exported(world, "?salvage=1")).last.skipped).toEqual(everything);
+  }));
+
 describe("[J7] After a rebuild from a damaged replica", () => {
+  test("no earlier request takes effect again, even without a checkpoint", () =>
+    withKeys(async (world) => {
+      await damage(world, "UPDATE machine SET revision = 1");
+      await rebuilt(world);
+      const headers = { "KV-Request-Id": "a".repeat(20) };
+      const { text } = await world.ask("enam", "PUT", "/keys/a?retry_floor=3", {
+        body: "1",
+        headers,
+      });
+      expect(text).toContain("outcome_unknown");
+    }));
+
   test("no revision is reused, and no earlier request takes effect again", () =>
     withKeys(async (world) => {
       const etagOf = async (key: string) =>
@@ -342,9 +366,9 @@ describe("[J7] After a rebuild from a damaged replica", () => {
       await damage(world, loseKey("long"));
       await rebuilt(world);
       await world.pause(3 * day);
-      expect(world.replicas().flatMap((object) => [...findInRows(object, /precious/g)])).toEqual(
-        [],
-      );
+      expect(
+        world.replicas().flatMap((object) => Array.from(findInRows(object, /precious/g))),
+      ).toEqual([]);
     }));
 
   test("a deleted namespace stays deleted", () =>
@@ -359,7 +383,7 @@ describe("[J7] After a rebuild from a damaged replica", () => {
 });
 
 describe("[J7] A rebuild from a damaged replica", () => {
-  test("refuses a worse survivor than another one", () =>
+  test("is refused beside an intact one, but not beside a worse survivor", () =>
     withKeys(async (world) => {
       for (const id of ["1", "2"]) world.replica(id).damage("DELETE FROM membership");
       expect((await rebuild(world)).text).toContain("replica 3 is intact, unlike 1");
@@ -367,9 +391,7 @@ describe("[J7] A rebuild from a damaged replica", () => {
         (await rebuild(world, { survivor: "3", lost: ["1", "2"], discard: true })).text,
       ).toContain("only for a damaged survivor");
       world.replica("3").damage("DROP TABLE log");
-      expect((await rebuild(world, { survivor: "3", lost: ["1", "2"] })).text).toContain(
-        "has more of the log than 3",
-      );
+      await rebuilt(world, { survivor: "3", lost: ["1", "2"] });
     }));
 
   test("is refused while a majority is intact", () =>
@@ -395,15 +417,7 @@ describe("[J7] A rebuild from a damaged replica", () => {
     (statement) =>
       withKeys(async (world) => {
         await damage(world, loseKey("k199"));
-        const { value: exec } = Object.getOwnPropertyDescriptor(Disk.prototype, "exec")!;
-        vi.spyOn(Disk.prototype, "exec").mockImplementation(function (
-          this: Disk,
-          query,
-          ...values
-        ) {
-          if (statement.test(query)) throw new Error("database or disk is full: SQLITE_FULL");
-          return exec.call(this, query, ...values);
-        });
+        failAt(statement);
         expect((await rebuild(world)).status).toBe(500);
         vi.restoreAllMocks();
         await world.pause(minute);
@@ -412,6 +426,32 @@ describe("[J7] A rebuild from a damaged replica", () => {
         expect(wrongKeys((await exported(world)).values)).toEqual(["k199"]);
       }),
   );
+
+  test("keeps its epoch and its keys if it fails to discard them", () =>
+    withKeys(async (world) => {
+      await damage(world, loseKey("k199"));
+      // The world's abort would undo `deleteAll`, unlike that of workerd.
+      const { storage } = world.replica("1").instance.replica.ctx;
+      const deleteAll = vi.spyOn(storage, "deleteAll");
+      failAt(/^INSERT INTO membership/);
+      expect((await rebuild(world, { discard: true })).status).toBe(500);
+      expect(deleteAll).not.toHaveBeenCalled();
+      vi.restoreAllMocks();
+      expect(wrongKeys((await exported(world, "?salvage=1")).values)).toEqual(["k199"]);
+    }));
+
+  test("shows no key to a token that cannot read", () =>
+    withKeys(async (world) => {
+      await damage(world, wrongPart);
+      world.beginDeployment({ KV_ROOT_TOKEN: rootToken });
+      world.forget();
+      const { token } = await createToken(world, { namespaces: ["shop"], can: ["admin"] });
+      const headers = { Authorization: `Bearer ${token}` };
+      expect((await world.ask("enam", "GET", "/export?salvage=1", { headers })).status).toBe(403);
+      const body = JSON.stringify({ survivor: "1", lost: ["2", "3"], confirm });
+      const { text } = await world.succeed("enam", "POST", "/cluster/rebuild", { body, headers });
+      expect(JSON.parse(text).skipped).toEqual(everything);
+    }));
 
   test("continues over several requests, also after a restart and a deployment", () =>
     withKeys(

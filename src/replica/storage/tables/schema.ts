@@ -114,6 +114,14 @@ function create(sql: SqlDatabase, existing: ReadonlySet<string> = new Set()): vo
   createBlocks(sql);
 }
 
+export function dropAllTables(sql: SqlDatabase): void {
+  // The tables of SQLite and of the platform stay.
+  const query =
+    "SELECT name FROM sqlite_master WHERE type = 'table' AND name GLOB '[a-z]*' AND name NOT GLOB 'sqlite_*'";
+  for (const { name } of sql.exec<{ name: string }>(query).toArray())
+    sql.exec(`DROP TABLE ${name}`);
+}
+
 export const createMissingTables = (sql: SqlDatabase): void => create(sql, listTables(sql));
 
 export function createBlocks(sql: SqlDatabase): void {
