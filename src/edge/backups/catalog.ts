@@ -281,6 +281,27 @@ export async function deleteBackup(bucket: R2Bucket, namespace: string, id: stri
   }
 }
 
+/**
+ * Deletes all backups of a namespace, complete or not, with three requests for 1,000 objects. A manifest is listed before
+ * its files. Returns false if there was none.
+ */
+export async function deleteAllBackups(bucket: R2Bucket, namespace: string): Promise<boolean> {
+  let hasDeleted = false;
+  const prefix = `${namespace}/`;
+  for await (const names of listNames(bucket, prefix)) {
+    const manifests = names.filter((name) => name.endsWith(".json") && parseId(name.slice(0, -5)));
+    const files = names.filter((name) => {
+      const [, id = "", file = ""] = /^(.*)\/(.*)$/.exec(name) ?? [];
+      return parseId(id) !== null && ownName.test(file);
+    });
+    for (const batch of [manifests, files].filter(({ length }) => length > 0)) {
+      await retrying(() => bucket.delete(batch.map((name) => prefix + name)));
+      hasDeleted = true;
+    }
+  }
+  return hasDeleted;
+}
+
 /** Objects that one request to a bucket can delete. */
 const maxDeleted = 1000;
 
@@ -290,13 +311,17 @@ export async function listFiles(
   namespace: string,
   id: string,
 ): Promise<string[]> {
-  const prefix = fileKey(namespace, id, "");
   const names: string[] = [];
+  for await (const page of listNames(bucket, fileKey(namespace, id, ""))) names.push(...page);
+  return names.filter((name) => ownName.test(name));
+}
+
+/** Generates the names of the objects below a prefix, without it, in pages of at most 1,000. */
+async function* listNames(bucket: R2Bucket, prefix: string): AsyncGenerator<string[]> {
   let cursor: string | undefined;
   do {
     const page = await retrying(() => bucket.list({ prefix, ...(cursor && { cursor }) }));
-    names.push(...page.objects.map(({ key }) => key.slice(prefix.length)));
+    yield page.objects.map(({ key }) => key.slice(prefix.length));
     cursor = page.truncated ? page.cursor : undefined;
   } while (cursor !== undefined);
-  return names.filter((name) => ownName.test(name));
 }

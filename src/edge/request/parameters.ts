@@ -66,6 +66,7 @@ export const parameters = {
   backup: textParameter(
     "take the piece from a backup instead of the body: namespace and id, like shop/2027-01-31T03-00-00Z-11",
   ),
+  backups: flagParameter("also delete all backups of the namespace, even if it is deleted already"),
   confirm: textParameter("the name of the namespace again, since all its data is deleted"),
   count: {
     ...flagParameter("return the number of keys instead of the keys"),
