@@ -8,9 +8,11 @@ import {
 } from "./connection.ts";
 import { type CallOptions, deadlineOf } from "./deadline.ts";
 import { hasCode, invalidCall } from "./error.ts";
+import { failUnlessComplete } from "./export-stream.ts";
 import { checkText, toSegment } from "./key-path.ts";
 import { afterKey, checkObject, checkOptions } from "./options.ts";
 import { toSource } from "./quorumkv.ts";
+import type { Query } from "./request.ts";
 import { parseJson, toError } from "./response.ts";
 
 /** The settings that can change after the creation. A setting that is left out stays as it is. */
@@ -30,6 +32,20 @@ export interface CreateOptions extends ConfigureOptions {
 
 export interface ListNamespacesOptions extends CallOptions {
   readonly prefix?: string | undefined;
+}
+
+/** With one of these fields, `list` returns a page. */
+export type NamespacePageOptions = ListNamespacesOptions & {
+  /** From 1 to 1,000. Default 100. */
+  readonly limit?: number | undefined;
+  /** The cursor of the previous page; null for the first page. */
+  readonly cursor?: string | null | undefined;
+} & ({ readonly limit: unknown } | { readonly cursor: unknown });
+
+export interface NamespacePage {
+  readonly namespaces: ListedNamespace[];
+  /** Null after the last page. */
+  readonly cursor: string | null;
 }
 
 export interface ListedNamespace {
@@ -53,8 +69,13 @@ export interface CreateResult extends NamespaceInfo {
   readonly created: boolean | null;
 }
 
+export interface DeleteNamespaceOptions extends CallOptions {
+  /** Also deletes all backups of the namespace, even if the namespace is deleted already. */
+  readonly backups?: boolean | undefined;
+}
+
 export interface DeleteNamespaceResult {
-  /** False if the namespace did not exist; null if an attempt without a result may have deleted it. */
+  /** False if there was nothing to delete; null if an attempt without a result may have deleted it. */
   readonly deleted: boolean | null;
 }
 
@@ -122,40 +143,68 @@ export class Namespaces {
     }
   }
 
+  /** Returns a page of the namespaces that the client may manage, sorted by name. A cursor does not expire. */
+  list(options: NamespacePageOptions): Promise<NamespacePage>;
   /** Returns all namespaces that the client may manage, sorted by name. One `timeout` covers all pages. */
-  async list(options: ListNamespacesOptions = {}): Promise<ListedNamespace[]> {
-    const { prefix: given = "", timeout, signal: outer, ...unknown } = options;
+  list(options?: ListNamespacesOptions): Promise<ListedNamespace[]>;
+  async list(
+    options: ListNamespacesOptions & Partial<NamespacePageOptions> = {},
+  ): Promise<NamespacePage | ListedNamespace[]> {
     // A list that ignores its filter could make a job delete the namespaces of others.
-    if (typeof options !== "object" || Object.keys(unknown).length > 0)
-      throw invalidCall(
-        "bad_parameter",
-        "list accepts only the options prefix, timeout and signal",
-      );
+    refuseUnknown("list", options, ["prefix", "limit", "cursor"]);
+    const { prefix: given = "", limit } = options;
     const prefix = checkText("prefix", given) || undefined;
-    return this.#connection.limit({ timeout, signal: outer }, async (signal) => {
+    return this.#connection.limit(options, async (signal) => {
+      if ("limit" in options || "cursor" in options)
+        return this.#listPage({ prefix, limit, cursor: options.cursor }, signal);
       const all: ListedNamespace[] = [];
       let cursor: string | null = null;
       do {
-        const page: JsonPage = await this.#connection.json<JsonPage>(
-          { method: "GET", path: "/ns", query: { prefix, cursor }, isWrite: false, signal },
-          "namespaces",
-        );
-        for (const { name, created } of page.namespaces) all.push({ name, createdAt: created });
+        const page = await this.#listPage({ prefix, cursor }, signal);
+        all.push(...page.namespaces);
         ({ cursor } = page);
       } while (cursor !== null);
       return all;
     });
   }
 
-  /** Deletes a namespace with all its data, but not its backups. A missing namespace is no error. */
-  async delete(name: string, options: CallOptions = {}): Promise<DeleteNamespaceResult> {
-    checkOptions(this.#connection, "Namespaces.delete", afterKey(name, options), "timeout signal");
-    const { timeout, signal } = options;
+  async #listPage(query: Query, signal: AbortSignal): Promise<NamespacePage> {
+    const { namespaces, cursor } = await this.#connection.json<JsonPage>(
+      { method: "GET", path: "/ns", query, isWrite: false, signal },
+      "namespaces",
+    );
+    const listed = namespaces.map(({ name, created }) => ({ name, createdAt: created }));
+    return { namespaces: listed, cursor };
+  }
+
+  /**
+   * Streams all keys of a namespace at one revision, in the format of `quorumkv export`. The stream fails unless the export
+   * is complete. `timeout` limits the time until it begins, and `signal` also ends it later.
+   *
+   * @throws QuorumKVError `namespace_not_found` if it does not exist.
+   */
+  async export(name: string, options: CallOptions = {}): Promise<ReadableStream<Uint8Array>> {
+    refuseUnknown("export", options, []);
+    const path = `${pathOf(name)}/export`;
+    const request = { ...options, method: "GET", path, isWrite: false, isStreamed: true } as const;
+    const { body } = await this.#connection.send(request);
+    return failUnlessComplete(body!, options.signal);
+  }
+
+  /** Deletes a namespace with all its data, and on request its backups. A missing namespace is no error. */
+  async delete(name: string, options: DeleteNamespaceOptions = {}): Promise<DeleteNamespaceResult> {
+    const { timeout, signal, backups = false } = options;
+    // A misspelled `backups` must not leave them. Releases up to 0.8 only warn of other unknown options.
+    if (typeof backups !== "boolean" || Object.keys(options).some(isLikeBackups))
+      throw invalidCall("bad_parameter", "to delete the backups too, pass { backups: true }");
+    const names = "backups timeout signal";
+    checkOptions(this.#connection, "Namespaces.delete", afterKey(name, options), names);
     try {
       await this.#connection.send({
         method: "DELETE",
         path: pathOf(name),
-        query: { confirm: name },
+        // A store up to release 0.8 rejects `backups`, and deletes nothing.
+        query: { confirm: name, backups },
         isWrite: true,
         isIdempotent: true,
         timeout,
@@ -194,6 +243,16 @@ export class Namespaces {
 }
 
 const pathOf = (name: string): string => `/ns/${toSegment("namespace", name)}`;
+
+const isLikeBackups = (name: string): boolean => name !== "backups" && /back_?up/i.test(name);
+
+/** @param own the options of the method besides `timeout` and `signal`. */
+function refuseUnknown(method: string, options: object, own: readonly string[]): void {
+  const names = [...own, "timeout", "signal"];
+  if (typeof options === "object" && Object.keys(options).every((name) => names.includes(name)))
+    return;
+  throw invalidCall("bad_parameter", `${method} accepts only the options ${names.join(", ")}`);
+}
 
 /** A number is sent as text, because JSON would turn NaN and Infinity into null, which deletes the history. */
 function toJsonHistory(history: ConfigureOptions["history"]): string | null | undefined {

@@ -1,8 +1,11 @@
 /** `quorumkv/namespaces` against a simulated store. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { Namespaces } from "../../src/client/namespaces.ts";
 import { fetchInWorld } from "../cli/cli-in-world.ts";
-import { createToken, rootToken, withAccessControl } from "../world/access-control.ts";
+import { codeOf } from "../structures/store.ts";
+import { MemoryBucket } from "../support/memory-bucket.ts";
+import { bearer, createToken, rootToken, withAccessControl } from "../world/access-control.ts";
+import { importRelease } from "../world/releases.ts";
 import type { GeographySimulation } from "../world/world.ts";
 
 const url = "http://store.test";
@@ -118,6 +121,168 @@ test("A binding with a token for a prefix lists all pages of its namespaces", ()
     await expect(namespaces.delete("shop")).rejects.toMatchObject({ status: 403 });
   }));
 
+test("A list resumes from its cursor in another client, also after changes", () =>
+  withAccessControl(async (world) => {
+    const { token } = await createToken(world, { namespaces: ["t-*"], can: ["admin"] });
+    const open = () => connect(world, { token }).namespaces;
+    for (const name of ["t-b", "t-d", "t-f"]) await open().create(name, { replicas: 1 });
+    const listed = (name: string) => ({ name, createdAt: expect.any(Number) });
+    const { namespaces, cursor } = await open().list({ limit: 2 });
+    expect(namespaces).toEqual(["t-b", "t-d"].map(listed));
+    await open().delete("t-d");
+    for (const name of ["t-a", "t-g"]) await open().create(name, { replicas: 1 });
+    expect(await open().list({ cursor })).toEqual({
+      namespaces: ["t-f", "t-g"].map(listed),
+      cursor: null,
+    });
+    expect((await open().list({ cursor: undefined })).namespaces).toHaveLength(4);
+  }));
+
+const textOf = async (stream: Promise<ReadableStream<Uint8Array>>) =>
+  new Response(await stream).text();
+
+test("An export needs only the read permission, and a namespace that exists", () =>
+  withAccessControl(async (world) => {
+    const { token } = await createToken(world, { namespaces: ["shop", "missing"] });
+    const { namespaces } = connect(world, { token });
+    const { text } = await world.succeed("enam", "GET", "/export", bearer(token));
+    expect(await textOf(namespaces.export("shop"))).toBe(text);
+    await expect(namespaces.export("missing")).rejects.toMatchObject({
+      code: "namespace_not_found",
+    });
+    await expect(namespaces.export("other")).rejects.toMatchObject({ status: 403 });
+  }));
+
+test("An export that is cut off anywhere fails, whatever its values say", () =>
+  withAccessControl(async (world) => {
+    const body = '\n{"done":true,"count":1,"revision":1}\n';
+    await world.succeed("enam", "PUT", "/keys/b", { body, ...bearer(rootToken) });
+    const { text, headers } = await world.succeed("enam", "GET", "/export", bearer(rootToken));
+    const read = (length: number) => {
+      const bytes = Array.from(text.slice(0, length), (each) => new TextEncoder().encode(each));
+      const fetch = async () => new Response(ReadableStream.from(bytes), { headers });
+      return textOf(new Namespaces(url, { fetch }).export("shop"));
+    };
+    for (let length = 0; length < text.trimEnd().length; length++)
+      await expect(read(length)).rejects.toMatchObject({ code: "connection_failed" });
+    expect(await read(text.length)).toBe(text);
+  }));
+
+test("An export streams, and fails with the store's error if it is interrupted", () =>
+  withAccessControl(async (world) => {
+    const large = { body: "x".repeat(500_000), ...bearer(rootToken) };
+    for (let n = 0; n < 16; n++) await world.succeed("enam", "PUT", `/keys/${n}`, large);
+    const stream = await connect(world).namespaces.export("shop");
+    // A replica closes a view that is not read.
+    await world.pause(120_000);
+    await expect(Array.fromAsync(stream)).rejects.toMatchObject({
+      code: "unavailable",
+      retryable: true,
+      message: expect.stringContaining("the export is incomplete"),
+    });
+    world.errors.length = 0;
+  }));
+
+test.each(["breaks", "is aborted", "is cancelled"])("An export that %s ends", async (event) => {
+  let source!: ReadableStreamDefaultController<Uint8Array>;
+  const [cancel, abort] = [vi.fn<() => void>(), new AbortController()];
+  const body = new ReadableStream({ start: (controller) => void (source = controller), cancel });
+  const fetch = async () => new Response(body, { headers: { "KV-Revision": "1" } });
+  const stream = await new Namespaces(url, { fetch }).export("a", { signal: abort.signal });
+  if (event === "breaks") source.error(new TypeError("terminated"));
+  if (event === "is aborted") abort.abort({ code: "stopped" });
+  const end = event === "is cancelled" ? stream.cancel() : Array.fromAsync(stream);
+  expect([await codeOf(end), cancel.mock.calls.length]).toEqual(
+    { breaks: ["connection_failed", 0], "is aborted": ["stopped", 1] }[event] ?? ["no error", 1],
+  );
+});
+
+function withBackups(work: (world: GeographySimulation, bucket: MemoryBucket) => Promise<void>) {
+  const bucket = new MemoryBucket();
+  return withAccessControl((world) => work(world, bucket), { backups: bucket.binding });
+}
+
+const backUp = (world: GeographySimulation, name = "shop") =>
+  world.ask("enam", "POST", `/v1/ns/${name}/backups`, bearer(rootToken));
+
+test("A deletion with backups leaves nothing of the namespace, and everything else", () =>
+  withBackups(async (world, bucket) => {
+    const { token } = await createToken(world, { namespaces: ["shop*"], can: ["admin"] });
+    const { namespaces } = connect(world, { token });
+    await namespaces.create("shop2");
+    await backUp(world, "shop2");
+    for (const key of ["notes.json", "old/0001.ndjson.gz"]) await bucket.put(`shop/${key}`, "");
+    const others = bucket.keys;
+    await bucket.put("shop/2027-01-01T00-00-00Z-9/progress.json", "");
+    for (let n = 0; n < 3; n++) await world.pause(1000).then(() => backUp(world));
+    const all = bucket.keys;
+    const stranger = await createToken(world, { namespaces: ["shop2"], can: ["admin"] });
+    const writer = await createToken(world, { can: ["read", "write"] });
+    for (const other of [stranger, writer]) {
+      const deletion = connect(world, { token: other.token }).namespaces;
+      expect(await codeOf(deletion.delete("shop", { backups: true }))).toBe("forbidden");
+    }
+    expect(await namespaces.delete("shop", { backups: false })).toEqual({ deleted: true });
+    expect([bucket.keys, all.length]).toEqual([all, others.length + 7]);
+    expect(await namespaces.delete("shop", { backups: true })).toEqual({ deleted: true });
+    expect(await namespaces.delete("shop", { backups: true })).toEqual({ deleted: false });
+    expect(bucket.keys).toEqual(others);
+  }));
+
+test("A deletion with backups can be repeated after a failure at any point", () =>
+  withBackups(async (world, bucket) => {
+    const { namespaces } = connect(world, { retryMs: 0 });
+    for (let nth = 0, hasFailed = true; hasFailed; nth++) {
+      await namespaces.create("shop");
+      for (let n = 0; n < 3; n++) await world.pause(1000).then(() => backUp(world));
+      await world.pause(1000);
+      let calls = 0;
+      bucket.before = () => {
+        if (calls++ >= nth) throw new Error("out of order");
+      };
+      const result = await namespaces.delete("shop", { backups: true }).catch((error) => error);
+      bucket.before = () => {};
+      hasFailed = calls > nth;
+      const failure = { code: "unavailable", outcome: "unknown", retryable: true };
+      expect(result).toMatchObject(hasFailed ? failure : { deleted: true });
+      for (const manifest of bucket.keys.filter((key) => key.endsWith(".json")))
+        expect(bucket.keys).toContain(manifest.replace(".json", "/0001.ndjson.gz"));
+      await namespaces.delete("shop", { backups: true });
+      expect([bucket.keys, await namespaces.get("shop")]).toEqual([[], null]);
+    }
+    world.errors.length = 0;
+  }));
+
+test.each([false, true])("A running backup does not outlast the deletion (%#)", (isCreatedAgain) =>
+  withBackups(async (world, bucket) => {
+    const { namespaces } = connect(world);
+    const put = bucket.put.bind(bucket);
+    // The writer has read all keys, and the deletion finds none of its files.
+    vi.spyOn(bucket, "put").mockImplementationOnce(async (...values) => {
+      await namespaces.delete("shop", { backups: true });
+      if (isCreatedAgain) await namespaces.create("shop");
+      return put(...values);
+    });
+    expect([(await backUp(world)).status, bucket.keys]).toEqual([404, []]);
+    await namespaces.create("shop");
+    expect((await backUp(world)).status).toBe(201);
+  }),
+);
+
+test.each([
+  ["no bucket", "misconfigured", {}],
+  ["release 0.8", "bad_parameter", { worker: await importRelease("0.8") }],
+])("A store with %s refuses a deletion with backups, and deletes nothing", (_, code, options) =>
+  withAccessControl(async (world) => {
+    const { namespaces } = connect(world);
+    expect(await codeOf(namespaces.delete("shop", { backups: true }))).toBe(code);
+    expect((await namespaces.list({ limit: 1 })).namespaces).toMatchObject([{ name: "shop" }]);
+    expect(await textOf(namespaces.export("shop"))).toContain('{"key":"a"');
+    expect(await namespaces.delete("shop")).toEqual({ deleted: true });
+    world.errors.length = 0;
+  }, options),
+);
+
 test("Invalid input changes nothing", () =>
   withAccessControl(async (world) => {
     const { namespaces } = connect(world);
@@ -130,6 +295,13 @@ test("Invalid input changes nothing", () =>
       ["bad_body", () => namespaces.configure("shop", { history: Number.NaN })],
       ["bad_parameter", () => namespaces.list("tenant-" as never)],
       ["bad_parameter", () => namespaces.list({ prefx: "tenant-" } as never)],
+      ["bad_parameter", () => namespaces.list({ limit: 0 })],
+      ["bad_parameter", () => namespaces.list({ limit: 1001 })],
+      ["bad_cursor", () => namespaces.list({ cursor: "shop" })],
+      ["bad_cursor", () => namespaces.list({ cursor: "" })],
+      ["bad_parameter", () => namespaces.export("shop", { prefix: "a" } as never)],
+      ["bad_parameter", () => namespaces.delete("shop", { backups: "false" } as never)],
+      ["bad_parameter", () => namespaces.delete("shop", { withBackups: true } as never)],
     ] as const;
     for (const [code, call] of calls)
       await expect(call()).rejects.toMatchObject({ code, outcome: "not_applied" });

@@ -1,0 +1,43 @@
+/** The status of an export is sent before its keys, so only its last line shows whether it is complete. */
+import { QuorumKVError } from "./error.ts";
+import { parseJson } from "./response.ts";
+import { ignore, until } from "./time.ts";
+
+/** The last line is shorter, even with an error. */
+const tailLength = 4096;
+
+/** Passes an export on. The result fails with the reason of the signal, or with a QuorumKVError if the export ends early. */
+export function failUnlessComplete(
+  body: ReadableStream<Uint8Array>,
+  signal: AbortSignal | undefined,
+): ReadableStream<Uint8Array> {
+  const [reader, decoder] = [body.getReader(), new TextDecoder()];
+  let tail = "";
+  return new ReadableStream({
+    async pull(controller) {
+      const { done, value } = await until(signal, reader.read()).catch((cause: unknown) => {
+        reader.cancel().catch(ignore);
+        signal?.throwIfAborted();
+        throw incomplete({ detail: String(cause) }, cause);
+      });
+      if (!done) {
+        tail = (tail + decoder.decode(value.subarray(-tailLength))).slice(-tailLength);
+        return controller.enqueue(value);
+      }
+      const last = parseJson(tail.trimEnd().split("\n").at(-1)!);
+      if (last?.["done"] !== true) throw incomplete(last?.["error"] ?? {});
+      controller.close();
+    },
+    cancel: (reason) => reader.cancel(reason),
+  });
+}
+
+/** @param problem the store's error, if it has sent one. */
+function incomplete(
+  problem: Partial<Pick<QuorumKVError, "code" | "retryable"> & { readonly detail: string }>,
+  cause?: unknown,
+): QuorumKVError {
+  const { code = "connection_failed", retryable = true, detail = "it has ended early" } = problem;
+  const message = `the export is incomplete: ${detail}`;
+  return new QuorumKVError(message, { code, retryable }, problem, { cause });
+}
