@@ -31,7 +31,7 @@ export const refuse: OnConversion = (error) => {
   throw error;
 };
 
-const placeOf = (subject: string, path: readonly string[]): string =>
+export const placeOf = (subject: string, path: readonly string[]): string =>
   path.length > 0 ? `the field ${path.join(".")} of ${subject}` : subject;
 
 export function unreadStream(subject: string, path: readonly string[] = []): QuorumKVError {
@@ -71,6 +71,21 @@ export function checkPreserved(
     if (typeof written[name] === "function" && typeof read[name] === "function") continue;
     checkPreserved(subject, written[name], read[name], onConversion, [...path, name]);
   }
+}
+
+/** Returns the path of the first field in which two JSON texts differ; null if they differ at most in their form and the order of fields. */
+export const findDifference = (one: string, other: string): readonly string[] | null =>
+  one === other ? null : differenceOf(parseJson(one), parseJson(other));
+
+function differenceOf(one: unknown, other: unknown): readonly string[] | null {
+  if (!isObject(one) || !isObject(other) || Array.isArray(one) !== Array.isArray(other))
+    return one === other ? null : [];
+  for (const name of Object.keys({ ...one, ...other })) {
+    const isInBoth = Object.hasOwn(one, name) && Object.hasOwn(other, name);
+    const path = isInBoth ? differenceOf(one[name], other[name]) : [];
+    if (path !== null) return [name, ...path];
+  }
+  return null;
 }
 
 const isObject = (value: unknown): value is Record<string, unknown> =>

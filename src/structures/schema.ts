@@ -4,8 +4,10 @@ import { copyData } from "./copy.ts";
 import { describe } from "./describe.ts";
 import {
   checkPreserved,
+  findDifference,
   type OnConversion,
   parseJson,
+  placeOf,
   refuse,
   toJson,
   unreadStream,
@@ -63,15 +65,18 @@ function check<Output>(
   }
 }
 
+const pathOf = (issue: Issue | undefined): PropertyKey[] =>
+  Array.from(issue?.path ?? [], (part) => (typeof part === "object" ? part.key : part));
+
 function validOutput<Output>(
   result: Checked<Output> & ErrorOptions,
   code: "invalid_value" | "invalid_record",
   key: string,
 ): Output {
   if (!result.issues) return result.value;
-  const issues = Array.from(result.issues, ({ message, path = [] }) => ({
-    message,
-    path: Array.from(path, (part) => (typeof part === "object" ? part.key : part)),
+  const issues = Array.from(result.issues, (issue) => ({
+    message: issue.message,
+    path: pathOf(issue),
   }));
   const named = issues
     .slice(0, maxNamedIssues)
@@ -136,14 +141,15 @@ export async function encode<Output>(
   if (text === "{}" && hasHiddenContent) checkPreserved(subject, given, {}, refuse);
   const reading = check(schema, JSON.parse(text));
   const read = isPending(reading) ? await reading : reading;
-  if (read.issues) {
-    checkPreserved(subject, written, JSON.parse(text), refuse);
-  } else {
-    checkPreserved(subject, written, read.value, onConversion);
-    if (toJson(subject, read.value) === text) return { value: read.value, text };
-  }
-  const message = `the schema of "${key}" must accept its own output after JSON.stringify, and leave it unchanged`;
-  throw new QuorumKVError(message, { code: "bad_value" });
+  if (read.issues) checkPreserved(subject, written, JSON.parse(text), refuse);
+  else checkPreserved(subject, written, read.value, onConversion);
+  const path = read.issues
+    ? pathOf(read.issues[0]).map(String)
+    : findDifference(text, toJson(subject, read.value));
+  if (!read.issues && path === null) return { value: read.value, text };
+  const fault = `it ${read.issues ? "refuses" : "changes"} ${placeOf(subject, path!)}`;
+  const message = `the schema of ${subject} must accept its own output after JSON.stringify, and leave it unchanged, but ${fault}`;
+  throw new QuorumKVError(message, { code: "bad_value" }, { path });
 }
 
 /**
@@ -162,7 +168,8 @@ export async function withUnknownFields<Output>(
   const text = JSON.stringify(merged);
   const read = await check(schema, JSON.parse(text));
   // A schema that migrates an old field would read that field again, instead of the new value.
-  const isSame = !read.issues && toJson("the record", read.value) === encoded.text;
+  const isSame =
+    !read.issues && findDifference(toJson("the record", read.value), encoded.text) === null;
   return isSame ? { value: read.value, text } : encoded;
 }
 

@@ -2,6 +2,7 @@
 import { hasCode, type ListEntry, QuorumKVError } from "../../client/index.ts";
 import type { Attempt, Seen } from "../attempt.ts";
 import { describe } from "../describe.ts";
+import { findDifference } from "../json.ts";
 import { anyJson, decode } from "../schema.ts";
 import { parseStates } from "./index-states.ts";
 import { entriesOf, type Failure, indexOf, type Layout } from "./layout.ts";
@@ -110,7 +111,7 @@ async function isCurrent<Value>(
   const stored = await tx.read(entries.map((entry) => layout.entryKey(entry, id)));
   const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
   return (
-    text === old.value &&
+    findDifference(text, old.value) === null &&
     isSame(entries, entriesOf(old)) &&
     stored.every((entry) => entry?.value === id && isSame(entry.expiry, expiry))
   );
