@@ -1,5 +1,6 @@
 /** Checks the options of collections, queues and transactions, and applies `timeout` and `signal` to a call. */
 import { type CallOptions, type QuorumKV, QuorumKVError } from "../client/index.ts";
+import type { LevelOptions } from "../client/reader.ts";
 import { toMs } from "../client/time.ts";
 import { tagOf } from "./kinds.ts";
 import { warnOnce } from "./warnings.ts";
@@ -9,6 +10,8 @@ export type Duration = number | string;
 
 /** Returns the options for the next request of a call. */
 export type Limits = () => CallOptions;
+
+const levelNames = ["consistency", "maxStaleness", "revision", "at"] as const;
 
 export const badParameter = (message: string): QuorumKVError =>
   new QuorumKVError(message, { code: "bad_parameter" });
@@ -87,4 +90,24 @@ export function limitsOf(
     const message = `${method} has no result within ${ms} ms`;
     throw new QuorumKVError(message, { code: "timeout", retryable: true });
   };
+}
+
+/** Returns the options that choose the state of a read, as far as they are set. */
+export const levelOf = (options: LevelOptions): LevelOptions =>
+  Object.fromEntries(
+    levelNames
+      .filter((name) => (options[name] ?? null) !== null)
+      .map((name) => [name, options[name]]),
+  );
+
+/** Like `limitsOf`, for a read: each of its requests also gets the consistency level. */
+export function readLimitsOf(
+  kv: QuorumKV,
+  method: string,
+  options: LevelOptions,
+  ...names: string[]
+): Limits {
+  const limits = limitsOf(kv, method, options, ...names, ...levelNames);
+  const level = levelOf(options);
+  return () => ({ ...level, ...limits() });
 }

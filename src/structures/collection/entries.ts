@@ -2,13 +2,14 @@
  * Finds the records of listed index entries. An entry only proposes a record, and its value decides.
  *
  * Invariant: a record that is in the range at both reads is returned once, even if its entry has moved between them.
- * With history, the records have the revision of the list.
+ * With history, or with a consistency level in the options, the records have the revision of the list.
  */
 import { type Entry, hasCode, type ListEntry, type QuorumKV } from "../../client/index.ts";
 import type { Limits } from "../options.ts";
 import type { Cursor } from "./cursor.ts";
 import { checkReadable } from "./index-states.ts";
 import type { Failure, Item, Layout } from "./layout.ts";
+import { readAtRevision } from "./one-state.ts";
 
 export type ListedEntry = Pick<ListEntry, "name" | "value" | "revision">;
 
@@ -41,14 +42,23 @@ export class EntryReader<Value> {
   readonly #index: string;
   readonly #range: Cursor;
   readonly #limits: Limits;
+  readonly #needsOneState: boolean;
   readonly #returnedIds = new Set<string>();
 
-  constructor(kv: QuorumKV, layout: Layout<Value>, index: string, range: Cursor, limits: Limits) {
+  constructor(
+    kv: QuorumKV,
+    layout: Layout<Value>,
+    index: string,
+    range: Cursor,
+    limits: Limits,
+    needsOneState: boolean,
+  ) {
     this.#kv = kv;
     this.#layout = layout;
     this.#index = index;
     this.#range = { from: sortable(range.from), to: sortable(range.to) };
     this.#limits = limits;
+    this.#needsOneState = needsOneState;
   }
 
   /** Returns the record of each entry, or null. */
@@ -70,6 +80,11 @@ export class EntryReader<Value> {
   async #read({ entries, revision, hasHistory, isCached }: Listing): Promise<Records> {
     const owners = entries.flatMap((entry) => this.#layout.ownerKeys(entry));
     const keys = [this.#layout.statesKey, ...owners];
+    if (this.#needsOneState) {
+      const entryKeysOf = (key: string): string[] =>
+        entries.filter((entry) => this.#layout.ownerKeys(entry)[0] === key).map(({ name }) => name);
+      return readAtRevision(this.#kv, { revision, keys, entryKeysOf }, this.#limits);
+    }
     // A read at a revision would bypass the cache.
     const past = hasHistory && !isCached && (await this.#readAt(revision, keys));
     if (past) return past;

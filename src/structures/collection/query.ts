@@ -1,11 +1,20 @@
 /** Lists and counts records, by id or by an index. */
 import { sha256 } from "../../client/sha256.ts";
-import { type CallOptions, type QuorumKV, QuorumKVError } from "../../client/index.ts";
+import { type QuorumKV, QuorumKVError } from "../../client/index.ts";
+import type { LevelOptions } from "../../client/reader.ts";
 import { encodeParts, endOf, type Part, type Parts, toList } from "../keys.ts";
-import { badParameter, checkCount, checkFunction, type Limits, limitsOf } from "../options.ts";
+import {
+  badParameter,
+  checkCount,
+  checkFunction,
+  levelOf,
+  type Limits,
+  readLimitsOf,
+} from "../options.ts";
 import { after, type Cursor, foreignCursor, formatCursor, parseCursor } from "./cursor.ts";
 import { EntryReader, type Found, type Listing, sortable } from "./entries.ts";
 import type { Failure, Item, Layout } from "./layout.ts";
+import { untilOneState } from "./one-state.ts";
 import { streamEntries } from "./stream.ts";
 
 export interface Page<Value> {
@@ -24,7 +33,7 @@ export interface Range<Index> {
   readonly to?: Part | undefined;
 }
 
-export interface PageOptions extends CallOptions {
+export interface PageOptions extends LevelOptions {
   readonly reverse?: boolean | undefined;
   /** Default 100. */
   readonly limit?: number | undefined;
@@ -48,7 +57,7 @@ export async function listRecords<Value>(
   layout: Layout<Value>,
   query: Query<string>,
 ): Promise<Page<Value>> {
-  const limits = limitsOf(
+  const limits = readLimitsOf(
     kv,
     "list",
     query,
@@ -73,7 +82,10 @@ export async function listRecords<Value>(
     if (round === 1 && query.index !== undefined && !isPinned(rest)) rest = start;
     // Orphaned entries and invalid records must not give an empty page, nor cost two requests each.
     const size = round === 0 ? limit : Math.max(limit, recordsPerRead);
-    const page: Scanned<Value> = await scan.read(rest, size);
+    const position: Cursor = rest;
+    const page: Scanned<Value> = await untilOneState(limits, (each) =>
+      (each === limits ? scan : new Scan(kv, layout, query, each)).read(position, size),
+    );
     rest = page.rest;
     revision = Math.min(revision, page.revision);
     for (const [i, { record, key, behind }] of page.rows.entries()) {
@@ -104,9 +116,18 @@ const withCursor = (error: QuorumKVError, cursor: string): QuorumKVError =>
 export async function countRecords<Value>(
   kv: QuorumKV,
   layout: Layout<Value>,
-  query: Range<string> & CallOptions,
+  query: Range<string> & LevelOptions,
 ): Promise<number> {
-  const limits = limitsOf(kv, "count", query, ...rangeNames);
+  const limits = readLimitsOf(kv, "count", query, ...rangeNames);
+  return untilOneState(limits, (each) => countIn(kv, layout, query, each));
+}
+
+async function countIn<Value>(
+  kv: QuorumKV,
+  layout: Layout<Value>,
+  query: Range<string>,
+  limits: Limits,
+): Promise<number> {
   const scan = new Scan(kv, layout, query, limits);
   let count = 0;
   if (query.index === undefined) {
@@ -165,7 +186,9 @@ class Scan<Value> {
     this.#limits = limits;
     this.#index = index;
     this.#prefix = prefix;
-    this.#entries = index === null ? null : new EntryReader(kv, layout, index, this.all, limits);
+    const needsOneState = Object.keys(levelOf(query)).length > 0;
+    this.#entries =
+      index === null ? null : new EntryReader(kv, layout, index, this.all, limits, needsOneState);
     // The store reads the option as a parameter of a URL.
     this.isReverse = ["", "true", "1"].includes(String(query.reverse).toLowerCase());
   }

@@ -1,5 +1,6 @@
 /** The methods of a collection, for a client or a transaction. */
 import type { CallOptions, QuorumKV } from "../../client/index.ts";
+import type { LevelOptions } from "../../client/reader.ts";
 import { ignore } from "../../client/time.ts";
 import { Attempt, type Tx } from "../attempt.ts";
 import { toJson } from "../json.ts";
@@ -11,8 +12,10 @@ import {
   checkNames,
   checkObject,
   type Duration,
+  levelOf,
   type Limits,
   limitsOf,
+  readLimitsOf,
   withoutIndex,
 } from "../options.ts";
 import { decode, withUnknownFields } from "../schema.ts";
@@ -36,7 +39,7 @@ interface TouchOptions extends CallOptions {
 
 type Change<Input, Value> = (old: Value | null) => Input | null | undefined;
 
-type Read = (Stored & { readonly revision?: number }) | null | undefined;
+type Read = Stored | null | undefined;
 
 export class Collection<Input, Value, Unique extends string = never, Index extends string = never> {
   readonly #store: QuorumKV | Tx;
@@ -48,19 +51,19 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
   }
 
   /** @throws QuorumKVError `invalid_record` if the stored value does not match the schema. */
-  async get(id: string, options: CallOptions = {}): Promise<Value | null> {
-    return (await this.#track(this.#get([id], this.#limits("get", withoutIndex(options)))))[0]!;
+  async get(id: string, options: LevelOptions = {}): Promise<Value | null> {
+    return (await this.#track(this.#get([id], this.#readLimits("get", withoutIndex(options)))))[0]!;
   }
 
   /** Returns the records by id, with null for a missing one. */
   async getMany(
     ids: readonly string[],
-    options: CallOptions = {},
+    options: LevelOptions = {},
   ): Promise<Map<string, Value | null>> {
     if (!Array.isArray(ids)) throw badParameter("getMany needs an array of ids");
     const copied: readonly string[] = [...ids];
     const values = await this.#track(
-      this.#get(copied, this.#limits("getMany", withoutIndex(options))),
+      this.#get(copied, this.#readLimits("getMany", withoutIndex(options))),
     );
     return new Map(copied.map((id, i) => [id, values[i]!]));
   }
@@ -75,28 +78,31 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
   }
 
   /** Returns the record that has a value of a unique index. */
-  async find(name: Unique, parts: Parts, options: CallOptions = {}): Promise<Item<Value> | null> {
+  async find(name: Unique, parts: Parts, options: LevelOptions = {}): Promise<Item<Value> | null> {
     const index = this.#layout.checkIndex(`unique/${name}`);
-    return this.#track(this.#find(index, parts, this.#limits("find", options)));
+    return this.#track(this.#find(index, parts, this.#readLimits("find", options)));
   }
 
   async #find(index: string, parts: Parts, limits: Limits): Promise<Item<Value> | null> {
     const [store, kv, layout] = [this.#store, clientOf(this.#store), this.#layout];
     const key = layout.entryKey(await layout.entry(index, parts), "");
-    for (let previous: Read; ;) {
-      const [owner, states] = await this.#read([key, layout.statesKey], limits);
-      if (!owner || (previous && owner.revision === previous.revision)) {
-        layout.mistakes.checkQuery(kv, index, parts);
-        const shared = store instanceof Attempt ? store.limits : limits;
-        await checkReadable(kv, layout, index, states?.value, shared);
-        return null;
-      }
-      const [record] = await this.#read(layout.ownerKeys(owner), limits);
-      const found = await layout.holder(key, owner.value, record);
+    for (let ownerKeys: readonly string[] = []; ;) {
+      const [owner, states, together] = await this.#read(
+        [key, layout.statesKey, ...ownerKeys],
+        limits,
+      );
+      const isOneState = layout.ownerKeys(owner)[0] === ownerKeys[0];
+      ownerKeys = layout.ownerKeys(owner);
+      const [record] = isOneState ? [together] : await this.#read(ownerKeys, limits);
+      const found = owner && (await layout.holder(key, owner.value, record));
       if (found && "error" in found) throw found.error;
       if (found) return found;
-      // The value may have passed to another record between the two reads.
-      previous = owner;
+      // The value may have had another record at the second read. Only one request for both keys shows that it has none.
+      if (owner && !isOneState) continue;
+      layout.mistakes.checkQuery(kv, index, parts);
+      const shared = store instanceof Attempt ? store.limits : limits;
+      await checkReadable(kv, layout, index, states?.value, shared);
+      return null;
     }
   }
 
@@ -107,7 +113,7 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
   }
 
   /** Returns the number of all records, or of those in a range of an index. */
-  async count(query: Range<Index> & CallOptions = {}): Promise<number> {
+  async count(query: Range<Index> & LevelOptions = {}): Promise<number> {
     checkObject("the query of count", query, "index, where");
     return countRecords(this.#clientFor("count"), this.#layout, { ...query });
   }
@@ -268,6 +274,16 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
 
   #limits(method: string, options: CallOptions, ...names: string[]): Limits {
     return limitsOf(clientOf(this.#store), method, options, ...names);
+  }
+
+  #readLimits(method: string, options: LevelOptions): Limits {
+    const kv = clientOf(this.#store);
+    const limits = readLimitsOf(kv, method, options);
+    const [name] = Object.keys(levelOf(options));
+    if (kv === this.#store || name === undefined) return limits;
+    throw badParameter(
+      `${method} has no option "${name}" in a transaction, which reads the present state: call it with the client`,
+    );
   }
 
   #track<Result>(read: Promise<Result>): Promise<Result> {

@@ -1,6 +1,7 @@
 /** Lists any number of index entries at one revision. Without history, the pages of a list would miss an entry that moves. */
 import { type QuorumKV, QuorumKVError } from "../../client/index.ts";
 import { connectionOf } from "../../client/quorumkv.ts";
+import type { LevelOptions } from "../../client/reader.ts";
 import { ignore } from "../../client/time.ts";
 import { parseJson } from "../json.ts";
 import type { Limits } from "../options.ts";
@@ -12,14 +13,19 @@ export async function streamEntries(
   limits: Limits,
 ): Promise<Pick<Listing, "entries" | "revision">> {
   const connection = connectionOf(kv);
+  const { consistency, maxStaleness, timeout, signal }: LevelOptions = limits();
   const { body } = await connection.send({
     method: "GET",
     path: "/keys",
-    query: { ...range, values: true },
-    headers: { Accept: "application/x-ndjson" },
+    query: { ...range, values: true, consistency, max_staleness: maxStaleness },
+    headers: {
+      Accept: "application/x-ndjson",
+      "KV-Bookmark": (consistency === "session" && kv.bookmark) || undefined,
+    },
     isWrite: false,
     isStreamed: true,
-    ...limits(),
+    timeout,
+    signal,
   });
   const [reader, decoder] = [body!.getReader(), new TextDecoder()];
   const entries: ListedEntry[] = [];

@@ -1,5 +1,5 @@
 /** The types of a collection with `strict: true`, which derive each query from the function of its index. */
-import type { CallOptions } from "../../client/index.ts";
+import type { LevelOptions } from "../../client/reader.ts";
 import type { Part } from "../keys.ts";
 import type { Item } from "./layout.ts";
 import type { Page, PageOptions } from "./query.ts";
@@ -85,10 +85,10 @@ export interface StrictCollection<Input, Value, Unique, Index> extends Omit<
   find<Name extends keyof Unique>(
     name: Name,
     parts: Given<PartsOf<Unique[Name]>>,
-    options?: CallOptions,
+    options?: LevelOptions,
   ): Promise<Item<Value> | null>;
   /** Returns a page of records, in the order of their ids or of an index. */
   list(query?: StrictRange<Index> & PageOptions): Promise<Page<Value>>;
   /** Returns the number of all records, or of those in a range of an index. */
-  count(query?: StrictRange<Index> & CallOptions): Promise<number>;
+  count(query?: StrictRange<Index> & LevelOptions): Promise<number>;
 }

@@ -176,11 +176,10 @@ function memoryOf({ byteLength }: Uint8Array, values: readonly VersionedValue[])
   return byteLength + 4 * (byteLength - valueBytes);
 }
 
-/** True for a read of the present state whose result shows all keys that it depends on, and so when they expire. */
+/** True for a read of the present state whose result can show all keys that it depends on, and so when they expire. */
 function isCacheable(read: StateRead): boolean {
   if (read.type === "lease" || read.type === "retention" || read.at !== undefined) return false;
-  if (read.type === "list") return read.fold === null;
-  return read.type === "get" || (read.type === "query" && read.if.length === 0);
+  return read.type === "query" ? read.if.length === 0 : read.type === "get" || read.type === "list";
 }
 
 function wideIdOf({ accepts: _accepts, changes: _changes, ...read }: StateRead): string {
@@ -195,7 +194,8 @@ function valuesIn(result: DefiniteResult): readonly VersionedValue[] | null {
     case "absent":
       return [];
     case "listed":
-      if (result.rest !== null) return null;
+      // A folder hides the keys in it, and so when it ends.
+      if (result.rest !== null || result.items.some(({ type }) => type === "prefix")) return null;
       return result.items.flatMap((item) => (item.type === "key" ? [item.found] : []));
     case "transaction":
       return result.results.flatMap((each) => (each.type === "get" && each.found) || []);
