@@ -139,66 +139,78 @@ interface Verdict {
   readonly headers: Record<string, string>;
 }
 
-describeRecipe<{ charge: (user: string, perMinute: number, perDay: number) => Promise<Verdict> }>(
-  "Quota with `Retry-After`",
-  ({ it, inOutage }) => {
-    const allowed = (remaining: number): Verdict => ({
-      allowed: true,
-      headers: { "X-RateLimit-Remaining": String(remaining) },
-    });
-    const rejected = (seconds: number): Verdict => ({
-      allowed: false,
-      headers: { "X-RateLimit-Remaining": "0", "Retry-After": String(seconds) },
-    });
-    /** Waits for this second of a minute, and returns the seconds that are then left of the day. */
-    async function waitForSecond(recipe: RecipeUnderTest<unknown>, second: number) {
-      await recipe.pause(((60 + second - ((Date.now() / 1000) % 60)) % 60) + 0.001);
-      return 86_400 - (Math.floor(Date.now() / 1000) % 86_400);
-    }
+describeRecipe<{
+  charge: (user: string, perMinute: number, perDay: number, key?: string) => Promise<Verdict>;
+}>("Quota with `Retry-After`", ({ it, inOutage }) => {
+  const allowed = (remaining: number): Verdict => ({
+    allowed: true,
+    headers: { "X-RateLimit-Remaining": String(remaining) },
+  });
+  const rejected = (seconds: number): Verdict => ({
+    allowed: false,
+    headers: { "X-RateLimit-Remaining": "0", "Retry-After": String(seconds) },
+  });
+  const repeated: Verdict = { allowed: true, headers: {} };
+  /** Waits for this second of a minute, and returns the seconds that are then left of the day. */
+  async function waitForSecond(recipe: RecipeUnderTest<unknown>, second: number) {
+    await recipe.pause(((60 + second - ((Date.now() / 1000) % 60)) % 60) + 0.001);
+    return 86_400 - (Math.floor(Date.now() / 1000) % 86_400);
+  }
 
-    it("gives simultaneous requests each remainder once, and is right about the time to retry", async (recipe) => {
-      const { charge } = await recipe.start();
-      await waitForSecond(recipe, 20);
-      expect(await times(5, () => charge("bob", 3, 5))).toEqual([
-        ...[2, 1, 0].map(allowed),
-        ...[40, 40].map(rejected),
-      ]);
-      await waitForSecond(recipe, 59);
-      expect(await charge("bob", 3, 5)).toEqual(rejected(1));
-      await recipe.pause(1);
-      // The rejected requests have used up nothing of the day.
-      expect(await charge("bob", 3, 5)).toEqual(allowed(1));
-    });
+  it("gives simultaneous requests each remainder once, and is right about the time to retry", async (recipe) => {
+    const { charge } = await recipe.start();
+    await waitForSecond(recipe, 20);
+    expect(await times(5, () => charge("bob", 3, 5))).toEqual([
+      ...[2, 1, 0].map(allowed),
+      ...[40, 40].map(rejected),
+    ]);
+    await waitForSecond(recipe, 59);
+    expect(await charge("bob", 3, 5)).toEqual(rejected(1));
+    await recipe.pause(1);
+    // The rejected requests have used up nothing of the day.
+    expect(await charge("bob", 3, 5)).toEqual(allowed(1));
+  });
 
-    it("names the end of the day if its limit is reached, also after a lost response", async (recipe) => {
-      const { charge, loseResponse } = await recipe.start();
-      await waitForSecond(recipe, 0);
-      await times(2, () => charge("bob", 2, 2));
-      const leftOfDay = 86_400 - (Math.floor(Date.now() / 1000) % 86_400);
-      loseResponse();
-      // Both limits are reached.
-      expect(await charge("bob", 2, 2)).toEqual(rejected(leftOfDay));
-      const laterLeft = await waitForSecond(recipe, 0);
-      expect(await charge("bob", 2, 2)).toEqual(rejected(laterLeft));
-    });
+  it("names the end of the day if its limit is reached, also after a lost response", async (recipe) => {
+    const { charge, loseResponse } = await recipe.start();
+    await waitForSecond(recipe, 0);
+    await times(2, () => charge("bob", 2, 2));
+    const leftOfDay = 86_400 - (Math.floor(Date.now() / 1000) % 86_400);
+    loseResponse();
+    // Both limits are reached.
+    expect(await charge("bob", 2, 2)).toEqual(rejected(leftOfDay));
+    const laterLeft = await waitForSecond(recipe, 0);
+    expect(await charge("bob", 2, 2)).toEqual(rejected(laterLeft));
+  });
 
-    it("counts a request whose response is lost once, in keys that expire", async (recipe) => {
-      const { kv, charge, loseResponse } = await recipe.start();
-      await waitForSecond(recipe, 0);
-      loseResponse();
-      expect([await charge("bob", 5, 9), await charge("bob", 5, 9)]).toEqual([4, 3].map(allowed));
-      const { keys } = await kv.list({ prefix: "quota/bob/" });
-      expect(keys.map(({ expiration }) => expiration! > 0)).toEqual([true, true]);
-    });
+  it("counts a request whose response is lost once, in keys that expire", async (recipe) => {
+    const { kv, charge, loseResponse } = await recipe.start();
+    await waitForSecond(recipe, 0);
+    loseResponse();
+    expect([await charge("bob", 5, 9), await charge("bob", 5, 9)]).toEqual([4, 3].map(allowed));
+    const { keys } = await kv.list({ prefix: "quota/bob/" });
+    expect(keys.map(({ expiration }) => expiration! > 0)).toEqual([true, true]);
+  });
 
-    inOutage("throws, and counts against both limits or neither", async (recipe, mode) => {
-      const { kv, charge } = await recipe.start();
-      await recipe.expectFailureInOutage(mode, () => charge("bob", 5, 9));
-      expect([0, 2]).toContain(await kv.count({ prefix: "quota/bob/" }));
-      expect((await charge("bob", 5, 9)).allowed).toBe(true);
-    });
-  },
-);
+  it("counts a request with an idempotency key once, also in the next minute and at the limit", async (recipe) => {
+    const { charge } = await recipe.start();
+    await waitForSecond(recipe, 20);
+    expect(await times(2, () => charge("bob", 1, 9, "a"))).toEqual([allowed(0), repeated]);
+    await waitForSecond(recipe, 30);
+    expect(await charge("bob", 1, 9, "b")).toEqual(rejected(30));
+    await waitForSecond(recipe, 0);
+    expect(await charge("bob", 1, 9, "a")).toEqual(repeated);
+    expect(await charge("bob", 1, 9, "b")).toEqual(allowed(0));
+    expect(await charge("bob", 99, 9)).toEqual(allowed(6));
+  });
+
+  inOutage("throws, and counts against both limits or neither", async (recipe, mode) => {
+    const { kv, charge } = await recipe.start();
+    await recipe.expectFailureInOutage(mode, () => charge("bob", 5, 9));
+    expect([0, 2]).toContain(await kv.count({ prefix: "quota/bob/" }));
+    expect((await charge("bob", 5, 9)).allowed).toBe(true);
+  });
+});
 
 describeRecipe<{
   logIn: (user: string) => Promise<string>;
