@@ -18,6 +18,7 @@ const pages = [
 const paths = {
   quorumkv: [join(root, "src/client/index.ts")],
   "quorumkv/namespaces": [join(root, "src/client/namespaces.ts")],
+  "quorumkv/history": [join(root, "src/client/history.ts")],
   "quorumkv/collection": [join(root, "src/structures/collection.ts")],
   "quorumkv/queue": [join(root, "src/structures/queue.ts")],
   "quorumkv/worker": [join(root, "src/package/worker.ts")],

@@ -9,6 +9,7 @@ import { addExportCommand } from "./commands/export.ts";
 import { addImportCommand } from "./commands/import.ts";
 import { addInitCommand } from "./commands/init.ts";
 import { addLeaseCommands } from "./commands/lease.ts";
+import { addHistoryCommand } from "./commands/history.ts";
 import { addListCommand } from "./commands/list.ts";
 import { addLockCommand } from "./commands/lock.ts";
 import { addMigrateCommand } from "./commands/migrate.ts";
@@ -79,6 +80,7 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
     addDemoCommand,
     addValueCommands,
     addListCommand,
+    addHistoryCommand,
     addTransactionCommands,
     addWatchCommand,
     addLockCommand,

@@ -51,6 +51,7 @@ const optionNames = {
 export type Method =
   | keyof typeof optionNames
   | `txn().${"delete" | "deletePrefix" | "commit"}`
+  | "history"
   | "Namespaces.delete";
 
 /** The receiver of warnings; null if the options were checked before. */

@@ -23,6 +23,7 @@ const localWorkers = {
 const clientPrograms = {
   index: "src/client/index.ts",
   namespaces: "src/client/namespaces.ts",
+  history: "src/client/history.ts",
   collection: "src/structures/collection.ts",
   queue: "src/structures/queue.ts",
   unstorage: "src/adapters/unstorage.ts",

@@ -56,3 +56,27 @@ test("a time before the history names the oldest time, which a restore accepts",
   await cli.output(["restore", "--at", oldest, "--yes"]);
   expect(await cli.values()).toEqual({});
 });
+
+test("history lists the values of a key, the newest first, and escapes them", async () => {
+  const cli = await RestoreUnderTest.open();
+  await cli.putAll({ h: "one\n\u001b[31m" });
+  const first = await cli.revision();
+  vi.setSystemTime(startMs + 60_000);
+  await cli.putAll({ h: "two" });
+  const lines = (await cli.output(["history", "h"])).trimEnd().split("\n");
+  expect(lines.map((line) => line.split("\t"))).toEqual([
+    [await cli.revision(), "present", "two"],
+    [first, "2027-01-01T00:01:00Z", expect.stringMatching(/^one[ -~]+31m$/)],
+  ]);
+  const { stdout, stderr } = await cli.run(["history", "h", "--json", "--limit", "1"]);
+  expect(JSON.parse(stdout)).toMatchObject({ name: "h", value: "two", replaced: null });
+  expect(stderr).toContain("--limit");
+  expect((await cli.run(["history", "never"])).code).toBe(3);
+});
+
+test("without history, history names the command that enables it", async () => {
+  const cli = new CliUnderTest();
+  await cli.output(["put", "a", "1"]);
+  await cli.output(commandAfter("from now on", await cli.run(["history", "a"])));
+  expect(await cli.output(["history", "a"])).toBe("1\tpresent\t1\n");
+});

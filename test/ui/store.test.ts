@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { Connection } from "../../src/client/connection.ts";
 import { addBatch, loadValue, saveValue } from "../../src/ui/store/keys.ts";
-import { findDeletion, loadEarlier } from "../../src/ui/store/versions.ts";
+import { findDeletion, loadEarlier } from "../../src/client/versions.ts";
 import { type SearchProgress, searchKeys } from "../../src/ui/store/search.ts";
 import { jsonResult } from "../client/store-response.ts";
 
@@ -102,7 +102,9 @@ describe("The value before a revision", () => {
       return Response.json(problem, { status: 404 });
     };
     const connection = new Connection({ url: "http://kv", fetch }, "shop");
-    const found = await loadEarlier(connection, "a", { before, first: 10 }, { maxBytes: 9 });
+    const found = await loadEarlier({ before, first: 10 }, (revision) =>
+      loadValue(connection, "a", { maxBytes: 9, revision }),
+    );
     return { revision: found?.revision ?? null, requests };
   };
 

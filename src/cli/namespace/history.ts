@@ -42,8 +42,18 @@ export async function readAtRevision<Result>(
   read: (revision: number | undefined) => Promise<Result>,
 ): Promise<Result> {
   if (revision === undefined && at === undefined) return read(undefined);
+  return explainMissingHistory(context, async () =>
+    read(revision ?? (await findRevision(context, { at, consistency }))),
+  );
+}
+
+/** Runs a read of the past, and names the command that turns the history on if it is off. */
+export async function explainMissingHistory<Result>(
+  context: Context,
+  read: () => Promise<Result>,
+): Promise<Result> {
   try {
-    return await read(revision ?? (await findRevision(context, { at, consistency })));
+    return await read();
   } catch (error) {
     const hasNoHistory = isCompacted(error) && error.details["compact_revision"] === null;
     if (!hasNoHistory) throw error;

@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
+import { findDeletion, loadEarlier } from "../../../client/versions.ts";
 import { formatBytes, formatSeconds, formatTime } from "../../model/format.ts";
 import { canManage } from "../../model/scope.ts";
 import type { StoredValue } from "../../model/value.ts";
@@ -9,8 +10,7 @@ import { ConfirmDialog } from "../../parts/dialog.tsx";
 import { Diff } from "../../parts/diff.tsx";
 import { Failure } from "../../parts/failure.tsx";
 import { useAction, useLoad } from "../../parts/hooks.ts";
-import { keepHistory, loadHistory } from "../../store/keys.ts";
-import { findDeletion, loadEarlier } from "../../store/versions.ts";
+import { keepHistory, loadHistory, loadValue } from "../../store/keys.ts";
 import { toReadable } from "./conflict.tsx";
 import { DownloadButton } from "./download.tsx";
 
@@ -55,7 +55,9 @@ function Versions({ connection, name, value, revision, onRestore }: HistoryProps
       revision ?? (await findDeletion(connection, name, first)) ?? data!.revision + 1;
     for (let count = 0; count < step; count++) {
       const range = { before: found.at(-1)?.revision ?? replaced, first };
-      const earlier = await loadEarlier(connection, name, range, { maxBytes });
+      const earlier = await loadEarlier(range, (at) =>
+        loadValue(connection, name, { maxBytes, revision: at }),
+      );
       setComplete(earlier === null);
       if (earlier === null) break;
       found.push(earlier);

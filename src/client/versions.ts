@@ -1,8 +1,12 @@
-import type { Connection } from "../../client/connection.ts";
-import { QuorumKVError } from "../../client/error.ts";
-import type { StoredValue } from "../model/value.ts";
-import { type LoadOptions, loadValue } from "./keys.ts";
-import { hasCode, readJson } from "./read.ts";
+/** Finds the earlier values of a key by reads at earlier revisions, for `quorumkv/history` and the dashboard. */
+import type { Connection } from "./connection.ts";
+import type { CallOptions } from "./deadline.ts";
+import { hasCode } from "./error.ts";
+
+interface Changes {
+  readonly events: readonly { readonly revision: number }[];
+  readonly revision: number;
+}
 
 /**
  * Returns the revision that has deleted a key. Returns null if that was too long ago, or the token cannot
@@ -14,21 +18,22 @@ export async function findDeletion(
   connection: Connection,
   key: string,
   first: number,
+  options: CallOptions = {},
 ): Promise<number | null> {
   let deletion: number | null = null;
   for (let from = first; ;) {
     try {
-      const { events, revision } = await readJson<{
-        readonly events: readonly { readonly revision: number }[];
-        readonly revision: number;
-      }>(connection, "/watch", undefined, { key, from, wait: 0 });
+      const query = { key, from, wait: 0 };
+      const request = { method: "GET", path: "/watch", query, isWrite: false, ...options } as const;
+      const { events, revision } = await connection.json<Changes>(request, "events");
       if (events.length === 0) return deletion;
       deletion = events.at(-1)!.revision;
       from = revision;
     } catch (error) {
+      if (hasCode(error, "forbidden")) return deletion;
+      if (!hasCode(error, "compacted")) throw error;
       // Replicas know only the newest changes.
-      const isCompacted = error instanceof QuorumKVError && error.code === "compacted";
-      if (!isCompacted || (error.revision ?? 0) <= from) return deletion;
+      if ((error.revision ?? 0) <= from) return deletion;
       from = error.revision!;
     }
   }
@@ -39,20 +44,17 @@ export async function findDeletion(
  * distances, and can then miss values that existed only shortly.
  *
  * @param first the earliest revision that can be read.
+ * @param load reads the key at a revision.
  * @returns null if there is none.
  */
-export async function loadEarlier(
-  connection: Connection,
-  key: string,
+export async function loadEarlier<Value>(
   { before, first }: { readonly before: number; readonly first: number },
-  options: LoadOptions,
-): Promise<StoredValue | null> {
-  const load = (revision: number): Promise<StoredValue | null> =>
-    loadValue(connection, key, { ...options, revision });
+  load: (revision: number) => Promise<Value | null>,
+): Promise<Value | null> {
   try {
     /** The key has no value from here to `before`. */
     let end = before;
-    let found: StoredValue | null = null;
+    let found: Value | null = null;
     let present = before;
     for (let distance = 1; found === null; distance *= 2) {
       if (end <= first) return null;

@@ -1,0 +1,40 @@
+import type { Command } from "commander";
+import { history } from "../../client/history.ts";
+import { toJsonValue } from "../../protocol/json/value.ts";
+import { parseCount } from "../arguments/parse.ts";
+import type { Context } from "../context.ts";
+import { noValue } from "../failure.ts";
+import { explainMissingHistory } from "../namespace/history.ts";
+import { describeEntry, formatTime, formatValue } from "../terminal/format.ts";
+
+const defaultLimit = 20;
+
+export function addHistoryCommand(program: Command, context: Context): void {
+  program
+    .command("history <key>")
+    .summary("list the earlier values of a key")
+    .description(
+      "Lists the present and the earlier values of a key, the newest first: the revision, the time at which the value was replaced or deleted, and the value. Needs history.",
+    )
+    .option("--limit <n>", "list at most this many values", parseCount, defaultLimit)
+    .action((key: string, { limit }: { readonly limit: number }) =>
+      explainMissingHistory(context, () => listValues(context, key, limit)),
+    );
+}
+
+async function listValues(context: Context, key: string, limit: number): Promise<void> {
+  let count = 0;
+  for await (const entry of history(context.kv, key, { type: "arrayBuffer" })) {
+    if (count++ === limit) return context.tell("the key has more values: raise --limit");
+    const { revision, replaced, value } = entry;
+    if (context.json) {
+      await context.printJson({ ...describeEntry(key, entry), replaced });
+      continue;
+    }
+    const time = replaced === null ? "present" : formatTime(replaced);
+    await context.print(
+      [revision, time, formatValue(toJsonValue(new Uint8Array(value)))].join("\t"),
+    );
+  }
+  if (count === 0) throw noValue();
+}
