@@ -35,6 +35,8 @@ export interface ClusterReplica {
   readonly lastLogIndex: number | null;
   readonly logBytes: number | null;
   readonly storageBytes: number | null;
+  /** The estimated part of `storageBytes` that is history. Left out without a history. */
+  readonly historyBytes?: number;
   readonly maxStorageBytes: number | null;
   readonly revision: number | null;
   readonly stateHash: string | null;
@@ -67,6 +69,7 @@ export interface ClusterWarning {
     | "overlapping_regions"
     | "many_direct_calls"
     | "near_capacity"
+    | "nearly_full"
     | `short_${"retry" | "watch" | "idempotency"}_window`;
   /** The ids of the replicas that it is about. */
   readonly replicas: readonly string[];

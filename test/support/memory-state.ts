@@ -1,5 +1,5 @@
 import type { RevisionChanges } from "../../src/kv/changes.ts";
-import type { HistoryTable, ReplacedRow } from "../../src/kv/history.ts";
+import type { ReplacedRow } from "../../src/kv/history.ts";
 import { type KeyRange, compareKeys, isInRange } from "../../src/kv/key-range.ts";
 import type { IdempotencyTable } from "../../src/kv/dedup/idempotency.ts";
 import { dedupWindowSize, type RequestRecord } from "../../src/kv/dedup/dedup-window.ts";
@@ -142,7 +142,7 @@ export class MemoryState implements StateStorage {
   readonly table: KvTable;
   readonly leases: LeaseTable;
   readonly uploads: UploadTable;
-  readonly history: HistoryTable;
+  readonly history: StateStorage["history"];
   readonly restores: RestoreTable;
   readonly idempotencyRecords: IdempotencyTable;
   readonly machine: StoredMachine;

@@ -1,11 +1,11 @@
 import { type KeyRange, compareKeys } from "../../src/kv/key-range.ts";
 import type {
-  HistoryTable,
   ReplacedRowInfo,
   ReplacedRow,
   RevisionTime,
   TableAtRevision,
 } from "../../src/kv/history.ts";
+import type { StateStorage } from "../../src/replica/ports.ts";
 import type { IdempotencyRecord, IdempotencyTable } from "../../src/kv/dedup/idempotency.ts";
 import type { Restore, RestoreTable } from "../../src/kv/staging/restores.ts";
 import type { KvTable, Lease, LeaseTable, Row } from "../../src/kv/table.ts";
@@ -141,10 +141,11 @@ export const compareTimes = (a: RevisionTime, b: RevisionTime): number =>
   a.atMs - b.atMs || a.revision - b.revision;
 
 /** @param isHeld whether an open view prevents deletions. */
-export function historyIn(tables: Tables, write: Write, isHeld: () => boolean): HistoryTable {
+export function historyIn(tables: Tables, write: Write, isHeld: () => boolean): StateStorage["history"] {
   const byAge = (a: ReplacedRow, b: ReplacedRow): number =>
     a.untilRevision - b.untilRevision || compareKeys(a.key, b.key);
   return {
+    estimateBytes: () => tables.history.reduce((sum, { row }) => sum + row.size, 0),
     add: (old) => write(({ history }) => history.push(old)),
     addAll: (untilRevision, untilMs) =>
       write(({ history, rows }) => {

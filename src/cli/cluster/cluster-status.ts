@@ -20,6 +20,9 @@ const checkedExitCodes: Readonly<Record<Health["state"], number>> = {
   full: exitCodes.failed,
 };
 
+/** A smaller history would be shown as 0.0 MB. */
+const minShownHistoryBytes = 50_000;
+
 /** @param check true if the exit code is to show the health. */
 export async function showStatus(context: Context, check: boolean): Promise<void> {
   const status = await (check ? readAfterElection(context) : readStatus(context));
@@ -34,6 +37,9 @@ export async function showStatus(context: Context, check: boolean): Promise<void
     if (lastError === undefined) continue;
     await context.tell(`replica ${id}, last error: ${escapeControls(lastError.message)}`);
   }
+  const historyBytes = Math.max(0, ...status.replicas.map((each) => each.historyBytes ?? 0));
+  if (historyBytes >= minShownHistoryBytes)
+    await context.tell(`about ${(historyBytes / 1e6).toFixed(1)} MB of each replica is history`);
   if (status.asleep) {
     await context.tell(`the namespace is asleep; replica ${status.leader} leads when it wakes`);
   }

@@ -6,12 +6,10 @@ import { findRecentDamage } from "../cluster/damaged-replicas.ts";
 import { warnAboutDegraded } from "../cluster/degraded-replicas.ts";
 import { warnAboutLoad } from "../cluster/load.ts";
 import { warnAboutStates } from "../cluster/state-hashes.ts";
+import { warnAboutStorage } from "../cluster/storage.ts";
 import type { NamespaceState } from "../metrics/state.ts";
 
 export type ReplicasState = Omit<NamespaceState, "lastBackup">;
-
-/** The share of STORAGE_BYTES above which a replica is nearly full, as in docs/monitoring/alerts.yml. */
-const fullShare = 0.8;
 
 export const statusesIn = ({ replicas }: ReplicasState): readonly ReplicaStatus[] =>
   replicas.flatMap(({ status }) => status ?? []);
@@ -43,7 +41,9 @@ export function findAttention(state: ReplicasState): readonly Attention[] {
       .slice(0, 1)
       .flatMap(({ detail }) => because("degraded_replica", detail)),
     ...checkStates(statuses),
-    ...checkStorage(statuses),
+    ...warnAboutStorage(state.namespace, statuses).flatMap(({ detail }) =>
+      because("nearly_full", detail),
+    ),
     ...warnAboutLoad(statuses)
       .slice(0, 1)
       .flatMap(({ detail }) => because("high_load", detail)),
@@ -117,14 +117,4 @@ function checkCopies({ replicas, unfinishedCopies }: ReplicasState): readonly At
         `replica ${id} in ${region} ${isReachable ? "has no current copy" : "does not respond"}`,
     );
   return missing.length === 0 ? [] : because("missing_copy", missing.join(", "));
-}
-
-function checkStorage(statuses: readonly ReplicaStatus[]): readonly Attention[] {
-  const share = Math.max(
-    ...statuses.map(
-      ({ storageBytes = 0, maxStorageBytes = Infinity }) => storageBytes / maxStorageBytes,
-    ),
-  );
-  if (share <= fullShare) return [];
-  return because("nearly_full", `a replica uses ${Math.floor(100 * share)} % of STORAGE_BYTES`);
 }

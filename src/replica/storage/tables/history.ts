@@ -18,6 +18,7 @@ import type {
 } from "../../../kv/history.ts";
 import { allKeys } from "../../../kv/key-range.ts";
 import { storedBytesOf } from "./generation.ts";
+import { estimateHistoryBytes, type SizedRow } from "./history-size.ts";
 import { takeFirst } from "./paging.ts";
 import { type Records, sortable } from "./records.ts";
 import {
@@ -43,12 +44,18 @@ interface ReplacedRecord {
 /** The size that counts for a row whose record has none. */
 const assumedRowBytes = 1024;
 
+/** The size of a replaced row's record and of its names, without the key; and that of a revision's time. */
+const rowOverheadBytes = 65;
+const timeBytes = 55;
+
 /** The state machine's table of replaced rows. */
 export class StoredHistory implements HistoryTable {
   readonly #generations: Generations;
   readonly #isExporting: () => boolean;
   /** True if there may be records whose deletion an export has prevented. */
   #needsCleanup = true;
+  /** The last estimate, since a full namespace needs one for each write that it refuses. */
+  #estimate = { gone: 0, revision: 0, bytes: 0 };
 
   /** @param isExporting whether an open snapshot export needs all records to stay. */
   constructor(generations: Generations, isExporting: () => boolean) {
@@ -93,6 +100,29 @@ export class StoredHistory implements HistoryTable {
 
   deleteAll(): void {
     this.deleteUpTo(Number.MAX_SAFE_INTEGER);
+  }
+
+  /** Returns about how many bytes the history takes at a revision. */
+  estimateBytes(retention: Retention, revision: number): number {
+    const gone = this.keptAfter(retention);
+    if (this.#estimate.gone !== gone || this.#estimate.revision !== revision) {
+      const rowBytes = estimateHistoryBytes((after) => this.#sizesAfter(after), gone, revision);
+      this.#estimate = { gone, revision, bytes: rowBytes + (revision - gone) * timeBytes };
+    }
+    return this.#estimate.bytes;
+  }
+
+  *#sizesAfter(revision: number): Generator<SizedRow, void, undefined> {
+    const range = { from: replaced + sortable(revision + 1), to: `${replaced}:` };
+    for (const [name, record] of this.#records.within<ReplacedRecord>(range)) {
+      const { key, untilRevision } = parsePosition(name)!;
+      const { upload, bytes = assumedRowBytes } = record;
+      const large = upload === null ? null : this.atRevision(untilRevision - 1).get(key)?.large;
+      yield {
+        untilRevision,
+        bytes: bytes + (large?.size ?? 0) + 2 * key.length + rowOverheadBytes,
+      };
+    }
   }
 
   /** The new state may have records whose deletion an export has prevented at its sender. */
