@@ -2,12 +2,9 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { advice } from "../src/edge/openapi/advice.ts";
-import { createOpenApiDocument } from "../src/edge/openapi/document.ts";
 import { responseHeaders } from "../src/edge/openapi/headers.ts";
-import { packDocument } from "../src/edge/openapi/shared-headers.ts";
 import { metrics } from "../src/edge/metrics/catalog.ts";
 import { storeMetrics } from "../src/edge/overview/metrics.ts";
-import { operations } from "../src/edge/openapi/operations.ts";
 import { type ProblemCode, type ProblemKind, problemKinds } from "../src/edge/problem.ts";
 import { writeFigures } from "./figures.ts";
 import { limits } from "./limits.ts";
@@ -62,22 +59,10 @@ function formatTable(head: readonly string[], rows: readonly (readonly string[])
 
 const escapeText = (text: string): string => text.replaceAll(/[*|<]/g, String.raw`\$&`);
 
-/** The file is committed, so that the Worker builds without a build step. */
-export const openApiModulePath = join(
-  import.meta.dirname,
-  "../src/edge/openapi/document.generated.ts",
-);
-
-/** Returns the text of that file. The document is a string, which a cold start parses much faster than an object. */
-export const formatOpenApiModule = (): string => `\
-// Written by \`npm run docs\` from the operations in src/edge/api.
-
-// oxfmt-ignore
-export const documentJson: string = ${JSON.stringify(packDocument(JSON.stringify(createOpenApiDocument(operations))))};
-`;
-
 if (import.meta.main) {
-  writeFileSync(openApiModulePath, formatOpenApiModule());
+  // Tests import this file, and should not wait for a compiler to load.
+  const { formatOpenApiModule, generateDocument, openApiModulePath } = await import("./openapi.ts");
+  writeFileSync(openApiModulePath, formatOpenApiModule(generateDocument()));
   writeFigures();
   const index = readFileSync(join(import.meta.dirname, "README.md"), "utf8");
   writeFileSync(join(import.meta.dirname, "llms.txt"), formatLlmsText(index));

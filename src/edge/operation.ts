@@ -3,6 +3,7 @@ import type * as z from "zod/mini";
 import type { Right } from "./access/principal.ts";
 import type { EdgeEnv } from "./env.ts";
 import type { RequestHeader } from "./openapi/headers.ts";
+import type { ResponseOf } from "./openapi/typed-response.ts";
 import { type DataRequest, readTarget, targetParameters } from "./target.ts";
 import { consistencyParameters } from "./request/consistency.ts";
 import { checkWriteHeaders } from "./request/headers.ts";
@@ -11,10 +12,10 @@ import { readQuery } from "./request/query.ts";
 import { checkNamespace } from "./request/target.ts";
 
 /** One method of one path, as clients see it. */
-interface Description<Name extends ParameterName> {
+interface Description<Name extends ParameterName, Id extends string = string> {
   readonly method: "GET" | "PUT" | "POST" | "DELETE";
   readonly path: string;
-  readonly id: string;
+  readonly id: Id;
   readonly summary: string;
   /** The rights that the token needs. A public operation needs none, and no token. */
   readonly needs: readonly DocumentedNeed[];
@@ -35,7 +36,7 @@ interface Description<Name extends ParameterName> {
    * openapi/body-fields.ts describes the fields.
    */
   readonly body?: z.ZodMiniType | "bytes" | "ndjson";
-  /** Responses other than errors, by status. */
+  /** Responses other than errors, by status. openapi/bodies.ts has the types of JSON bodies. */
   readonly responses: Readonly<Record<number, OperationResponse>>;
   /** True if the length of the response is not known in advance, so that there is no `HEAD`. */
   readonly isStream?: boolean;
@@ -71,7 +72,10 @@ export interface ApiOperation extends Description<ParameterName> {
   readonly handle: Handler<EdgeEnv>;
 }
 
-type Handle<Input> = (c: Context<EdgeEnv>, input: Input) => Response | Promise<Response>;
+export type Handle<Input, Id> = (
+  c: Context<EdgeEnv>,
+  input: Input,
+) => NoInfer<ResponseOf<Id> | Promise<ResponseOf<Id>>>;
 
 /** Parameters of nearly all operations. Descriptions list them last, in this order. */
 export const commonParameters: readonly ParameterName[] = [...consistencyParameters, "timeout"];
@@ -81,17 +85,17 @@ export const commonParameters: readonly ParameterName[] = [...consistencyParamet
  *
  * @param read reads the path, and the parameters with the given names. The headers are checked after that.
  */
-export function operation<const Name extends ParameterName, Input>({
+export function operation<const Name extends ParameterName, Input, Id extends string>({
   read,
   handle,
   ...description
-}: Description<Name> & {
+}: Description<Name, Id> & {
   readonly read: (c: Context<EdgeEnv>, names: readonly Name[]) => Input | Promise<Input>;
-  readonly handle: Handle<Input>;
+  readonly handle: Handle<Input, Id>;
 }): ApiOperation {
   const { method, query = [], headers, isRead = method === "GET" } = description;
   const rank = (name: ParameterName): number => commonParameters.indexOf(name);
-  const handleInput: Handle<Input> = (c, input) => {
+  const handleInput: Handle<Input, Id> = (c, input) => {
     if (!isRead) checkWriteHeaders(c.req.raw.headers, headers);
     return handle(c, input);
   };
@@ -108,10 +112,10 @@ export function operation<const Name extends ParameterName, Input>({
 }
 
 /** Creates an operation on the data of a namespace. All of these accept the common parameters. */
-export const dataOperation = <const Name extends ParameterName = never>({
+export const dataOperation = <Id extends string, const Name extends ParameterName = never>({
   query = [],
   ...description
-}: Description<Name> & { readonly handle: Handle<DataRequest<Name>> }): ApiOperation =>
+}: Description<Name, Id> & { readonly handle: Handle<DataRequest<Name>, Id> }): ApiOperation =>
   operation({
     ...description,
     query: [...targetParameters, ...query],
@@ -119,8 +123,8 @@ export const dataOperation = <const Name extends ParameterName = never>({
   });
 
 /** Creates an operation on a namespace as a whole. */
-export const namespaceOperation = <const Name extends ParameterName = never>(
-  description: Description<Name> & { readonly handle: Handle<NamespaceRequest<Name>> },
+export const namespaceOperation = <Id extends string, const Name extends ParameterName = never>(
+  description: Description<Name, Id> & { readonly handle: Handle<NamespaceRequest<Name>, Id> },
 ): ApiOperation =>
   operation({
     ...description,

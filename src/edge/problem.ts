@@ -1,4 +1,5 @@
 import { ExpectedError } from "../protocol/error-log.ts";
+import type { Integer } from "../protocol/json/value.ts";
 
 export interface ProblemKind {
   /** Never 502 or 504: Cloudflare replaces the bodies of these responses and removes CORS headers. */
@@ -94,6 +95,51 @@ export type RequestOutcome = "not_applied" | "applied" | "unknown";
 
 export type HeaderMap = Readonly<Record<string, string>>;
 
+/** The fields that only some errors have. Each comment names these errors for /openapi.json. */
+export interface ProblemFields {
+  /** `precondition_failed`, `lock_held`: the revision of the key; null if it has no value. */
+  readonly current_revision?: Integer | null;
+  /** `precondition_failed` of a transaction: the positions of the failed conditions. */
+  readonly failed?: readonly Integer[];
+  /** `precondition_failed` of a transaction, `future_revision`, `response_discarded`: the revision of the namespace. */
+  readonly revision?: Integer;
+  /** `response_discarded`: whether the conditions held. */
+  readonly succeeded?: boolean;
+  /** A refused transaction: the position of the operation that failed. */
+  readonly operation?: Integer;
+  /** `out_of_bounds`: the key of the counter. */
+  readonly key?: string;
+  /** `out_of_bounds`: the present value of the counter. */
+  readonly value?: Integer;
+  /** `lock_held`: the fencing token, if an earlier request with this KV-Lock-Id has the lock. */
+  readonly own_token?: Integer;
+  /** `compacted`: the oldest revision to read or to watch from; null if there is none. */
+  readonly compact_revision?: Integer | null;
+  /** `storage_full`: the estimated size of the history, if the namespace keeps one. */
+  readonly history_bytes?: Integer;
+  /** `forbidden`: the missing permission. */
+  readonly right?: string;
+  /** A failed import: the number of keys that were imported. */
+  readonly imported?: Integer;
+  /** `wrong_piece`: the piece to send next. */
+  readonly expected_piece?: Integer;
+  /** `bad_time_floor`: the time floor to send; null to send none. */
+  readonly time_floor?: Integer | null;
+}
+
+/** An error, as in RFC 9457. */
+export interface ProblemBody extends ProblemFields {
+  readonly type: string;
+  readonly title: string;
+  readonly status: Integer;
+  readonly detail: string;
+  readonly instance: string;
+  readonly code: ProblemCode;
+  readonly outcome: RequestOutcome;
+  /** True if the same request may succeed later. */
+  readonly retryable: boolean;
+}
+
 /**
  * An error that the client gets as problem+json (RFC 9457). Thrown anywhere; app.ts builds the
  * response.
@@ -104,7 +150,7 @@ export class Problem extends ExpectedError {
   readonly outcome: RequestOutcome;
   readonly headers: HeaderMap;
   /** Additional members of the body. */
-  readonly extra: Readonly<Record<string, unknown>>;
+  readonly extra: ProblemFields;
 
   /** @param detail the cause, and what the client can do about it. */
   constructor(
@@ -132,7 +178,7 @@ export class Problem extends ExpectedError {
    *
    * @param path that of the request, below `basePath`.
    */
-  describe(path: string, basePath = ""): object {
+  describe(path: string, basePath = ""): ProblemBody {
     const { status, title, retryable } = problemKinds[this.code];
     return {
       type: basePath + problemPath(this.code),

@@ -1,20 +1,26 @@
+import { Ajv2020 } from "ajv/dist/2020.js";
 import { expect } from "vitest";
 
 interface Document {
   readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
+  readonly components: { readonly schemas: object };
 }
 
 interface Operation {
+  readonly operationId: string;
   readonly responses: Readonly<
-    Record<string, { readonly content?: Readonly<Record<string, unknown>> }>
+    Record<string, { readonly content?: Readonly<Record<string, { readonly schema: object }>> }>
   >;
 }
 
 /** Compares responses with /openapi.json. */
 export class ApiDescription {
   readonly #paths: readonly (readonly [pattern: RegExp, Readonly<Record<string, Operation>>])[];
+  readonly #ajv = new Ajv2020({ strict: false, validateFormats: false, inlineRefs: false });
 
-  constructor({ paths }: Document) {
+  constructor(document: Document) {
+    const { paths, components } = JSON.parse(JSON.stringify(document), closeSchema) as Document;
+    this.#ajv.addSchema({ components: { schemas: components.schemas } }, "api");
     this.#paths = Object.entries(paths).map(([path, operations]) => {
       // Only keys can contain slashes.
       const pattern = path.replace("{key}", ".+").replaceAll(/\{\w+\}/g, "[^/]+");
@@ -27,20 +33,42 @@ export class ApiDescription {
     return new ApiDescription(await response.json());
   }
 
-  /** Checks that the status and content type of a response are described. */
-  check(method: string, path: string, { status, headers }: Response): void {
+  /**
+   * Checks that the status, the content type and all fields of a response are described. Returns the id of the operation.
+   *
+   * @param text the body; empty if it was not read.
+   */
+  check(
+    method: string,
+    path: string,
+    { status, headers }: Pick<Response, "status" | "headers">,
+    text: string,
+  ): string | null {
     const { pathname } = new URL(path, "http://kv");
     const operations = this.#paths.find(([pattern]) => pattern.test(pathname))?.[1];
     const operation = operations?.[method === "HEAD" ? "get" : method.toLowerCase()];
-    if (operation === undefined) return;
-    const types = Object.keys(
-      (operation.responses[status] ?? operation.responses["default"])!.content ?? {},
-    );
+    if (operation === undefined) return null;
+    const { content = {} } = (operation.responses[status] ?? operation.responses["default"])!;
+    const types = Object.keys(content);
     const type = headers.get("Content-Type")?.replace(/;.*/, "") ?? null;
     const isDescribed =
       types.includes("*/*") || (type === null ? types.length === 0 : types.includes(type));
     expect(isDescribed, `${method} ${path}: ${status} ${type}, of ${types.join(", ")}`).toBe(true);
+    const schema = type !== null && /[/+]json$/.test(type) ? content[type]?.schema : undefined;
+    if (schema !== undefined && text !== "") {
+      const validate = this.#ajv.compile(schema);
+      validate(JSON.parse(text));
+      expect(validate.errors, `${method} ${path}: ${status} ${text.slice(0, 2000)}`).toBeNull();
+    }
+    return operation.operationId;
   }
+}
+
+/** The document allows the fields of later releases. The present release must describe all of its own. */
+function closeSchema(key: string, value: unknown): unknown {
+  if (key === "$ref") return `api${value as string}`;
+  const hasFields = typeof value === "object" && value !== null && "properties" in value;
+  return hasFields ? { additionalProperties: false, ...value } : value;
 }
 
 /**
@@ -82,12 +110,16 @@ interface DescribedApi {
   readonly paths: Readonly<Record<string, Readonly<Record<string, DescribedOperation>>>>;
   readonly components: {
     readonly headers?: object;
-    readonly schemas: { readonly Problem: { readonly properties: ProblemProperties } };
+    readonly schemas: {
+      /** Up to release 0.8, the codes are a part of `Problem`. */
+      readonly ProblemCode?: Enumeration;
+      readonly Problem: { readonly properties: { readonly code: Enumeration } };
+    };
   };
 }
 
-interface ProblemProperties {
-  readonly code: { readonly enum: readonly string[] };
+interface Enumeration {
+  readonly enum: readonly string[];
 }
 
 /** The parts of an API on which programs rely, and what it requires of them. */
@@ -129,7 +161,9 @@ export function featuresOf(document: object): ApiFeatures {
   }
   offers.push(
     ...Object.keys(components.headers ?? {}).map((header) => `response header ${header}`),
-    ...components.schemas.Problem.properties.code.enum.map((code) => `error ${code}`),
+    ...(components.schemas.ProblemCode ?? components.schemas.Problem.properties.code).enum.map(
+      (code) => `error ${code}`,
+    ),
   );
   return { offers, requires };
 }

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { requestHeaders } from "../../src/edge/openapi/headers.ts";
 
 /** Pages about the HTTP API. Each of their tables has a name, so that it cannot be left out by mistake. */
-const apiPages = ["http-api.md", "administration.md", "api-reference.md"];
+const apiPages = ["http-api.md", "administration.md", "api-reference.md", "client-libraries.md"];
 
 /** Pages in which only the tables and lists with a name have tests. */
 const otherPages = ["cli.md", "guarantees.md", "limits.md"];

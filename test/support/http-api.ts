@@ -57,9 +57,9 @@ export class HttpApi {
       headers,
       redirect: "manual",
     });
-    this.#description?.check(method, path, response);
     const bytes = new Uint8Array(await response.arrayBuffer());
     const text = bytes.byteLength < 1_000_000 ? new TextDecoder().decode(bytes) : "";
+    this.#description?.check(method, path, response, text);
     const isJson = text !== "" && /[/+]json/.test(response.headers.get("Content-Type") ?? "");
     return {
       status: response.status,

@@ -7,11 +7,11 @@ import { type ApiOperation, jsonResponse, operation } from "../operation.ts";
 import { Problem } from "../problem.ts";
 import { invalidValue } from "../request/invalid-value.ts";
 import { readQuery } from "../request/query.ts";
-import { commonHeaders } from "../response/headers.ts";
+import { toJsonResponse } from "../response/json.ts";
 
 const leftRegionsOperation = (
   method: "GET" | "PUT" | "DELETE",
-  id: string,
+  id: "listLeftRegions" | "leaveRegion" | "allowRegion",
   summary: string,
 ): ApiOperation =>
   operation({
@@ -34,7 +34,7 @@ const leftRegionsOperation = (
       const regions = await (region === undefined
         ? readLeftRegions(registry, deadline)
         : setRegionLeft(registry, region, method === "PUT", deadline));
-      return c.json({ regions }, 200, commonHeaders(c));
+      return toJsonResponse(c, { regions });
     },
   });
 

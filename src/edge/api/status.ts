@@ -8,7 +8,7 @@ import { maxPageNamespaces, StoreScan } from "../overview/scan.ts";
 import { formatCursor, parseCursor } from "../request/cursor.ts";
 import { parseFlag, parseLimit, parseTimeout, readQuery } from "../request/query.ts";
 import { checkKeyFragment } from "../request/target.ts";
-import { commonHeaders } from "../response/headers.ts";
+import { toJsonResponse } from "../response/json.ts";
 
 export const getStoreStatus: ApiOperation = operation({
   method: "GET",
@@ -44,6 +44,6 @@ export const getStoreStatus: ApiOperation = operation({
       list_complete: rest === null,
       cursor: rest === null ? null : formatCursor({ range: rest, revision: null }),
     };
-    return c.json(page, 200, commonHeaders(c));
+    return toJsonResponse(c, page);
   },
 });

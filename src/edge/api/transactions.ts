@@ -2,6 +2,7 @@ import type { OperationResult, TransactionResult } from "../../kv/result.ts";
 import type { QueryRequest } from "../../protocol/client.ts";
 import { maxTransactionBytes } from "../../protocol/limits.ts";
 import { omitUndefined } from "../defined.ts";
+import type { ExecutedOperation, GetResult } from "../openapi/bodies.ts";
 import { readHeaders, retryHeaders } from "../openapi/headers.ts";
 import { type ApiOperation, dataOperation, jsonResponse } from "../operation.ts";
 import { type HeaderMap, Problem } from "../problem.ts";
@@ -105,22 +106,25 @@ function conditionsFailed({ failed, revision }: TransactionResult, headers: Head
   return new Problem("precondition_failed", detail, { headers, extra: { failed, revision } });
 }
 
-function describeOperationResult(operation: OperationBody, result: OperationResult): object {
-  const target =
-    operation.op === "delete_prefix" ? { prefix: operation.prefix } : { key: operation.key };
-  const common = { op: operation.op, ...target };
+function describeOperationResult(
+  operation: OperationBody,
+  result: OperationResult,
+): ExecutedOperation {
+  const key = operation.op === "delete_prefix" ? operation.prefix : operation.key;
   switch (result.type) {
     case "get":
     case "replaced":
-      return { ...common, ...describeGet(result) };
+      return { op: "get", key, ...describeGet(result) };
     case "put":
-      return { ...common, created: result.created };
+      return { op: "put", key, created: result.created };
     case "deleted":
-      return { ...common, deleted: result.deleted };
+      return operation.op === "delete_prefix"
+        ? { op: "delete_prefix", prefix: key, deleted: result.deleted }
+        : { op: "delete", key, deleted: result.deleted };
     case "incremented":
-      return { ...common, value: result.value };
+      return { op: "increment", key, value: result.value };
     case "touched":
-      return { ...common, found: result.found };
+      return { op: "touch", key, found: result.found };
   }
 }
 
@@ -128,7 +132,7 @@ function describeOperationResult(operation: OperationBody, result: OperationResu
  * Describes the result of a get. `omitted` marks values left out because the response would be too
  * large.
  */
-function describeGet(result: OperationResult): object {
+function describeGet(result: OperationResult): GetResult {
   if (result.type === "replaced") {
     return { found: true, revision: result.revision, omitted: true };
   }

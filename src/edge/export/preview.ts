@@ -1,4 +1,5 @@
-import { toJsonValue } from "../../protocol/json/value.ts";
+import { type JsonValue, toJsonValue } from "../../protocol/json/value.ts";
+import type { PreviewedKey } from "../openapi/bodies.ts";
 import { toSeconds } from "../request/expiry.ts";
 import type { ExportItem } from "./format.ts";
 
@@ -8,7 +9,7 @@ const maxValueChars = 100;
 
 /** Collects the first keys that an import would write, for people who check a file. */
 export class Preview {
-  readonly keys: object[] = [];
+  readonly keys: PreviewedKey[] = [];
 
   add({ key, value: imported }: ExportItem): void {
     if (typeof imported === "string" || this.keys.length === maxKeys) return;
@@ -23,7 +24,7 @@ export class Preview {
   }
 }
 
-const shorten = (value: object): object =>
+const shorten = (value: JsonValue): JsonValue =>
   Object.fromEntries(
     Object.entries(value).map(([name, text]: [string, string]) => [
       name,

@@ -3,8 +3,8 @@ import {
   createDocument,
   type ZodOpenApiOperationObject,
   type ZodOpenApiPathsObject,
+  type ZodOpenApiSchemaObject,
 } from "zod-openapi";
-import { problemKinds } from "../problem.ts";
 import { bodyExampleOf } from "./body-example.ts";
 import { responseHeaders, requestHeaders } from "./headers.ts";
 import { headerRefs } from "./shared-headers.ts";
@@ -16,15 +16,29 @@ import {
   parameters,
 } from "../request/parameters.ts";
 
+/** The JSON Schemas of the types in bodies.ts, and of `Problem`. */
+export interface ResponseSchemas {
+  /** By the id of the operation, and the status. */
+  readonly bodies: Readonly<Record<string, Readonly<Record<string, ZodOpenApiSchemaObject>>>>;
+  /** The schemas to which others refer, by name. */
+  readonly named: Readonly<Record<string, ZodOpenApiSchemaObject>>;
+}
+
 /**
  * Describes the API as OpenAPI 3.1. `npm run docs` stores the result in document.generated.ts. The Worker serves
  * that file and does not import this one, because the libraries would slow every cold start.
  */
-export function createOpenApiDocument(operations: readonly ApiOperation[]): object {
+export function createOpenApiDocument(
+  operations: readonly ApiOperation[],
+  { bodies, named }: ResponseSchemas,
+): object {
   const paths: ZodOpenApiPathsObject = {};
   for (const operation of operations) {
     const path = (paths[operation.path] ??= {});
-    path[operation.method.toLowerCase() as "get"] = describeOperation(operation);
+    path[operation.method.toLowerCase() as "get"] = describeOperation(
+      operation,
+      bodies[operation.id],
+    );
   }
   return createDocument({
     openapi: "3.1.1",
@@ -33,11 +47,11 @@ export function createOpenApiDocument(operations: readonly ApiOperation[]): obje
       version: "1",
       description:
         "A strongly consistent, multi-region key-value store. The value is the body, byte for byte; its revision is the ETag; " +
-        "each error states whether a write was applied. The manual is docs/reference/http-api.md.",
+        "each error states whether a write was applied. Later releases may add fields and error codes. The manual is docs/reference/http-api.md.",
       license: { name: "MIT", identifier: "MIT" },
     },
     paths,
-    components: { schemas: { Problem: problem }, headers, securitySchemes },
+    components: { schemas: named, headers, securitySchemes },
   });
 }
 
@@ -62,18 +76,10 @@ const headers = Object.fromEntries(
   ]),
 );
 
-const problem = z.object({
-  type: z.string(),
-  title: z.string(),
-  status: z.int(),
-  detail: z.string(),
-  instance: z.string(),
-  code: z.enum(Object.keys(problemKinds) as [string, ...string[]]),
-  outcome: z.enum(["not_applied", "applied", "unknown"]),
-  retryable: z.boolean(),
-});
-
-function describeOperation(operation: ApiOperation): ZodOpenApiOperationObject {
+function describeOperation(
+  operation: ApiOperation,
+  bodies: ResponseSchemas["bodies"][string] = {},
+): ZodOpenApiOperationObject {
   const { id, summary, path, query = [], responses } = operation;
   const names = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => name!);
   const success = Object.entries(responses).map(([status, { description, mediaTypes = [] }]) => [
@@ -81,7 +87,7 @@ function describeOperation(operation: ApiOperation): ZodOpenApiOperationObject {
     {
       description,
       headers: headerRefs,
-      ...(mediaTypes.length === 0 ? {} : { content: describeContent(mediaTypes) }),
+      ...(mediaTypes.length === 0 ? {} : { content: describeContent(mediaTypes, bodies[status]) }),
     },
   ]);
   return {
@@ -107,7 +113,9 @@ function describeOperation(operation: ApiOperation): ZodOpenApiOperationObject {
       ...(Object.fromEntries(success) as object),
       default: {
         description: "an error; outcome states whether the request was applied",
-        content: { "application/problem+json": { schema: problem } },
+        content: {
+          "application/problem+json": { schema: { $ref: "#/components/schemas/Problem" } },
+        },
       },
     },
   };
@@ -131,8 +139,14 @@ const describePathPart = (name: string) =>
 
 const anything = z.any();
 
-const describeContent = (types: readonly string[]) =>
-  Object.fromEntries(types.map((type) => [type, { schema: anything }]));
+const describeContent = (types: readonly string[], json: ZodOpenApiSchemaObject | undefined) =>
+  Object.fromEntries(
+    types.map((type) => [type, { schema: type === "application/json" ? json : describeRaw(type) }]),
+  );
+
+/** OpenAPI 3.1 cannot describe the lines or events of a stream. */
+const describeRaw = (type: string): ZodOpenApiSchemaObject =>
+  /^text\/|ndjson$/.test(type) ? { type: "string" } : { type: "string", format: "binary" };
 
 function describeRequestBody(
   operation: ApiOperation,

@@ -1,3 +1,4 @@
+import type { NextStep, Placement, RegionalClients } from "../openapi/bodies.ts";
 import type { PlacedMember, PlacementStep } from "./choose.ts";
 import type { PlacementSummary } from "./summary.ts";
 
@@ -5,11 +6,11 @@ import type { PlacementSummary } from "./summary.ts";
 export function describePlacement(
   { clients, times, next, members, offReason }: PlacementSummary,
   mode: "advise" | "auto",
-): object {
+): Placement {
   if (offReason !== null) return { placement_off: offReason };
   const regions = [...clients].map(([region, { writes, reads, nearReads }]) => {
     const ms = times.get(region);
-    const described = {
+    const described: RegionalClients = {
       writes,
       reads,
       near_reads: nearReads,
@@ -25,7 +26,7 @@ export function describePlacement(
 }
 
 /** @param members those before the step. */
-export function describeStep(step: PlacementStep, members: readonly PlacedMember[]): object {
+export function describeStep(step: PlacementStep, members: readonly PlacedMember[]): NextStep {
   const { type, id, nowMs, thenMs, endMs } = step;
   const region =
     step.type === "replace" ? step.region : members.find((member) => member.id === id)!.region;

@@ -1,4 +1,10 @@
-import { type HeaderMap, Problem, type ProblemCode, problemKinds } from "../problem.ts";
+import {
+  type HeaderMap,
+  Problem,
+  type ProblemCode,
+  type ProblemFields,
+  problemKinds,
+} from "../problem.ts";
 
 /** Error codes of Workers KV that say more than the kind of a problem. */
 export const errorCodes = {
@@ -40,7 +46,7 @@ const temporarilyUnavailable = 10_001;
 
 /** Creates a problem with an error code of its own. */
 export const problemWithCode = (kind: ProblemCode, code: number, detail: string): Problem =>
-  new Problem(kind, detail, { extra: { code } });
+  new Problem(kind, detail, { extra: { code } as ProblemFields });
 
 /** Gives the problem of an invalid value an error code of its own. */
 export function withErrorCode<T>(code: number, parse: () => T): T {

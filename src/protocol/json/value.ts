@@ -1,7 +1,15 @@
-/**
- * Fields that hold a value in JSON: `value` if it is UTF-8 text, `value_b64` in base64 otherwise.
- */
-export function toJsonValue(value: Uint8Array): object {
+/** @asType integer */
+export type Integer = number;
+
+/** The fields that hold a value in JSON. At most one is present. */
+export interface JsonValue {
+  /** The value, if it is UTF-8 text. */
+  readonly value?: string;
+  /** The value in base64, if it is not text. */
+  readonly value_b64?: string;
+}
+
+export function toJsonValue(value: Uint8Array): JsonValue {
   try {
     return { value: new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(value) };
   } catch {

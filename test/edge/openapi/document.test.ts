@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import apiReference from "../../../docs/reference/api-reference.md?raw";
 import limits from "../../../docs/reference/limits.md?raw";
 import { updateParts } from "../../../docs/generate.ts";
-import { createOpenApiDocument } from "../../../src/edge/openapi/document.ts";
+import { documentTextAt } from "../../../src/edge/openapi/document-text.ts";
 import { operations } from "../../../src/edge/openapi/operations.ts";
 import { Problem, type ProblemCode, problemKinds } from "../../../src/edge/problem.ts";
 import { parameters } from "../../../src/edge/request/parameters.ts";
@@ -31,7 +31,6 @@ test("/openapi.json returns the description, and all its references resolve", as
   expect(response.headers.get("Content-Type")).toBe("application/json");
   const text = await response.text();
   const document = JSON.parse(text) as Record<string, unknown>;
-  expect(document).toEqual(JSON.parse(JSON.stringify(createOpenApiDocument(operations))));
   expect(document["openapi"]).toMatch(/^3\.1/);
   expect(Object.keys(document["paths"] as object)).toEqual([
     ...new Set(operations.map(({ path }) => path)),
@@ -45,7 +44,7 @@ test("/openapi.json returns the description, and all its references resolve", as
 });
 
 test("/openapi.json differs from the recorded one only in its descriptions", async () => {
-  const lines = apiShape(createOpenApiDocument(operations)).map(
+  const lines = apiShape(JSON.parse(documentTextAt("")) as object).map(
     (line) => `${JSON.stringify(line)}\n`,
   );
   // After an intended change of the API, `npx vitest run -u` with this file records it anew.

@@ -2,8 +2,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { createOpenApiDocument } from "../../../src/edge/openapi/document.ts";
-import { operations } from "../../../src/edge/openapi/operations.ts";
+import { documentTextAt } from "../../../src/edge/openapi/document-text.ts";
 import { type ApiFeatures, featuresOf } from "../../support/api-description.ts";
 import { releases } from "../../support/rolling-cluster.ts";
 import { EdgeUnderTest } from "../edge-under-test.ts";
@@ -13,9 +12,7 @@ test.each(releases)(
   (release) => {
     const file = join(import.meta.dirname, `../../fixtures/release-${release}/http-api.json`);
     const { offers, requires } = JSON.parse(readFileSync(file, "utf8")) as ApiFeatures;
-    const present = featuresOf(
-      JSON.parse(JSON.stringify(createOpenApiDocument(operations))) as object,
-    );
+    const present = featuresOf(JSON.parse(documentTextAt("")) as object);
     const missing = new Set(offers).difference(new Set(present.offers));
     expect([...missing]).toEqual([]);
 

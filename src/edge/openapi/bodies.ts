@@ -1,0 +1,278 @@
+/**
+ * The JSON bodies of responses. `npm run docs` converts these types and their comments to the schemas of /openapi.json,
+ * and the compiler checks the handlers against them: see `ResponseOf`.
+ */
+import type { ImportResult } from "../../files/report/summary.ts";
+import type { KeyRange } from "../../kv/key-range.ts";
+import type { NamespaceCheck } from "../../protocol/check.ts";
+import type { ClusterStatus, ClusterWarning } from "../../protocol/cluster-status.ts";
+import type { ErasureStage } from "../../protocol/erasure.ts";
+import type { Integer, JsonValue } from "../../protocol/json/value.ts";
+import type { MemberStatus } from "../../protocol/management.ts";
+import type { StatusPage } from "../../protocol/store-status.ts";
+import type { JsonEvent } from "../../protocol/watch/messages.ts";
+
+/** By the id of the operation, and the status. */
+export interface JsonBodies {
+  listNamespaces: { 200: NamespacePage };
+  listBackedUpNamespaces: { 200: { namespaces: readonly { name: string }[] } };
+  getNamespace: { 200: Namespace };
+  createNamespace: { 200: Namespace; 201: Namespace };
+  compactNamespace: { 200: Compaction; 202: Compaction };
+  listKeys: { 200: KeyPage | KeyCount };
+  deleteKeys: { 200: { deleted: Integer; complete: boolean; revision: Integer } };
+  transact: {
+    200: { succeeded: boolean; revision: Integer; results: readonly ExecutedOperation[] };
+  };
+  getMany: { 200: { keys: readonly ReadKey[]; revision: Integer } };
+  watch: { 200: { events: readonly JsonEvent[]; revision: Integer } };
+  grantLease: { 200: Lease };
+  getLease: { 200: Lease & { keys: readonly string[]; revision: Integer } };
+  keepLeaseAlive: { 200: Lease };
+  revokeLease: { 200: { lease: string; deleted: Integer; revision: Integer } };
+  lock: { 200: Lock };
+  renewLock: { 200: Lock };
+  getHistory: { 200: History };
+  keepHistory: { 200: History };
+  dropHistory: { 200: History };
+  import: { 200: Import | ReceivedPiece };
+  listBackups: { 200: { backups: readonly ListedBackup[] } };
+  createBackup: { 201: BackupManifest; 202: BackupProgress };
+  getBackup: { 200: BackupManifest };
+  continueBackup: { 201: BackupManifest; 202: BackupProgress };
+  getCluster: { 200: ClusterStatus };
+  checkCluster: { 200: NamespaceCheck; 202: NamespaceCheck };
+  handOver: { 200: { namespace: string; leader: string; region: string; term: Integer } };
+  getMembers: { 200: Members };
+  addMember: { 201: MemberChange; 202: MemberChange };
+  removeMember: { 200: MemberChange; 202: MemberChange };
+  optimizeCluster: { 200: Optimization; 202: Optimization };
+  rebuild: { 200: Members & { epoch: Integer; revision: Integer; skipped?: readonly KeyRange[] } };
+  listLeftRegions: { 200: LeftRegions };
+  leaveRegion: { 200: LeftRegions };
+  allowRegion: { 200: LeftRegions };
+  createToken: { 201: { token: string; id: string; expires: UnixTime } };
+  listRevokedTokens: { 200: { revoked: readonly { id: string }[] } };
+  getStoreStatus: { 200: StatusPage };
+  getOpenApi: { 200: { openapi: string; [field: string]: unknown } };
+}
+
+/** Unix time in seconds. */
+export type UnixTime = number;
+
+/** A duration in seconds. */
+export type Seconds = number;
+
+/** The next page is requested with `cursor`, which is null on the last page. */
+interface Page {
+  list_complete: boolean;
+  cursor: string | null;
+}
+
+export interface StoredValue extends JsonValue {
+  revision: Integer;
+  create_revision: Integer;
+  version: Integer;
+  size: Integer;
+  content_type: string | null;
+  /** Any JSON; null if the value has no metadata. */
+  metadata: unknown;
+  expires: UnixTime | null;
+  lease: string | null;
+}
+
+export interface ListedKey extends StoredValue {
+  name: string;
+}
+
+export interface KeyPage extends Page {
+  keys: readonly ListedKey[];
+  /** Only with `delimiter`. */
+  prefixes?: readonly string[];
+  revision: Integer;
+}
+
+/** The response to a list with `count`. */
+export interface KeyCount {
+  count: Integer;
+  count_complete: boolean;
+  cursor: string | null;
+  revision: Integer;
+}
+
+export interface GetResult extends Partial<StoredValue> {
+  found: boolean;
+  /** Present if the key has a value that the response leaves out. */
+  omitted?: true;
+}
+
+export interface ReadKey extends GetResult {
+  name: string;
+}
+
+export type ExecutedOperation =
+  | ({ op: "get"; key: string } & GetResult)
+  | { op: "put"; key: string; created: boolean }
+  | { op: "delete"; key: string; deleted: Integer }
+  | { op: "delete_prefix"; prefix: string; deleted: Integer }
+  | { op: "increment"; key: string; value: Integer }
+  | { op: "touch"; key: string; found: boolean };
+
+export interface Lease {
+  lease: string;
+  ttl: Seconds;
+  expires: UnixTime;
+}
+
+export interface Lock extends Lease {
+  lock: string;
+  /** The fencing token. */
+  token: Integer;
+}
+
+export interface History {
+  keep: Seconds | null;
+  readable_from: Integer | null;
+  revision: Integer;
+  /** Only with `at`. */
+  revision_at?: Integer | null;
+}
+
+export interface NamespacePage extends Page {
+  namespaces: readonly { name: string; created: UnixTime | null }[];
+}
+
+export interface Namespace extends Placement {
+  namespace: string;
+  created: UnixTime | null;
+  jurisdiction: string | null;
+  replicas: Integer;
+  regions: readonly string[];
+  history: Seconds | null;
+}
+
+/** Only for a token that may monitor the namespace. */
+export interface Placement {
+  /** The reason why no replica can move. Replaces the other fields of the placement. */
+  placement_off?: string;
+  placement?: "advise" | "auto";
+  /** By region. */
+  clients?: Record<string, RegionalClients>;
+  next?: NextStep | null;
+}
+
+export interface RegionalClients {
+  writes: number;
+  reads: number;
+  near_reads: number;
+  ms: { now: Integer; best: Integer } | null;
+}
+
+export interface NextStep {
+  type: "lead" | "replace";
+  replica: string;
+  region: string;
+  leader_region: string;
+  repair?: true;
+  ms: { now: Integer; then: Integer; end: Integer };
+}
+
+export interface Optimization {
+  namespace: string;
+  next: NextStep | null;
+  /** Present if `next` is null. */
+  reason?: string;
+  dry_run?: true;
+  added?: string | null;
+  done?: boolean;
+}
+
+export interface Compaction {
+  namespace: string;
+  /** The compaction erases the values that log entries up to this index have deleted or replaced. */
+  index: Integer;
+  /** True if all members have finished. */
+  done: boolean;
+  replicas: readonly CompactingReplica[];
+  /** The removed replicas that may still have their data. A compaction cannot reach them. */
+  warnings: readonly ClusterWarning[];
+}
+
+export interface CompactingReplica {
+  id: string;
+  region: string;
+  stage: ErasureStage | "unreachable";
+  /** Null if the size is unknown. */
+  storageBytes: Integer | null;
+}
+
+export interface Members {
+  namespace: string;
+  leader: string;
+  term: Integer;
+  members: readonly (MemberStatus & { regionUncertain?: true })[];
+}
+
+export interface MemberChange extends Members {
+  id: string;
+  done: boolean;
+}
+
+export interface LeftRegions {
+  regions: readonly string[];
+}
+
+/** Only a dry run has `dry_run`, `format` and the first `keys`. */
+export interface Import extends ImportResult {
+  dry_run?: true;
+  format?: string;
+  keys?: readonly PreviewedKey[];
+}
+
+export interface PreviewedKey extends JsonValue {
+  key: string;
+  content_type?: string;
+  metadata_json?: string;
+  expires?: UnixTime;
+}
+
+/** The response to each piece of a restore except the last. */
+export interface ReceivedPiece {
+  restore: string;
+  piece: Integer;
+  received: Integer;
+}
+
+export interface BackupProgress {
+  id: string;
+  count: Integer;
+}
+
+export interface ListedBackup {
+  id: string;
+  created: UnixTime;
+  revision: Integer;
+  count: Integer | null;
+  bytes: Integer | null;
+  manual: boolean;
+  safety: boolean;
+}
+
+export interface BackupManifest extends BackupProgress {
+  format: "quorumkv-backup";
+  version: Integer;
+  namespace: string;
+  created: UnixTime;
+  revision: Integer;
+  bytes: Integer;
+  settings?: BackupSettings | undefined;
+  files: readonly { name: string; bytes: Integer; sha256: string }[];
+}
+
+export interface BackupSettings {
+  regions?: readonly string[] | undefined;
+  replicas?: Integer | undefined;
+  history?: Seconds | string | null | undefined;
+  title?: string | undefined;
+  created?: UnixTime | undefined;
+}
