@@ -9,7 +9,8 @@
 const revisionsPerEpoch = 100_000_000_000_000;
 const revisionsPerRestore = 100_000_000_000;
 
-const revisionsPerShortJump = 100_000_000;
+/** Each jump, also a long one, ends at a multiple of this. */
+export const revisionsPerShortJump = 100_000_000;
 
 /** From this revision on, a restore makes a short jump if all replicas can. */
 export const shortJumpsFrom = 40 * revisionsPerEpoch;

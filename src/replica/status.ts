@@ -4,7 +4,6 @@ import type { MemberStatus, StatusResult, UsageCounts } from "../protocol/manage
 import { anyRegion } from "../protocol/settings.ts";
 import type { RaftLog } from "../raft/log.ts";
 import { includesMember, memberRegion, toMember, votersOf } from "../raft/membership.ts";
-import { describeHistory } from "./writes/storage-quota.ts";
 import type { Driver } from "./driver.ts";
 import type { Configuration, Member } from "../raft/types.ts";
 
@@ -42,7 +41,6 @@ export function describeStatus(
     counts,
     storageBytes: storage.usedBytes,
     maxStorageBytes,
-    ...describeHistory(storage, machine),
     ...(roundTripsMs && { roundTripsMs }),
     ...(absent.length > 0 ? { absent } : {}),
     ...(role === "leader" && degraded.length > 0 ? { degraded } : {}),

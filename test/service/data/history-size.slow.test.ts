@@ -16,7 +16,12 @@ const statusOf = async ({ world }: Store): Promise<ClusterStatus> =>
   JSON.parse((await world.succeed("enam", "GET", "/cluster")).text);
 
 const options = (history: string, maxBytes = 1e9) => ({
-  vars: { ...(history && { DEFAULT_HISTORY: history }), SLEEP_AFTER_MS: "1000", STORAGE_BYTES: String(maxBytes), LOG_BYTES: "16384" },
+  vars: {
+    ...(history && { DEFAULT_HISTORY: history }),
+    SLEEP_AFTER_MS: "1000",
+    STORAGE_BYTES: String(maxBytes),
+    LOG_BYTES: "16384",
+  },
 });
 
 const loads: Record<string, (kv: QuorumKV) => Promise<unknown>> = {
@@ -47,6 +52,20 @@ test.each(Object.keys(loads))(
     expect(Math.abs(1 - ratio)).toBeLessThan(0.3);
   },
 );
+
+test("The revisions that a restore skips do not count", () =>
+  withStore(async (store) => {
+    const { kv, world } = store;
+    const estimate = async (): Promise<number> => {
+      await Promise.all(Array.from({ length: 200 }, () => kv.increment("n")));
+      return (await statusOf(store)).replicas[0]!.historyBytes!;
+    };
+    const before = await estimate();
+    const { text: body } = await world.succeed("enam", "GET", "/export");
+    await world.succeed("enam", "POST", "/import?replace", { body });
+    await kv.put("live", "x".repeat(500_000));
+    expect((await estimate()) / before).toBeCloseTo(2, 0);
+  }, options("35d")));
 
 test("The error and the status name a command after which writes work again", () =>
   withStore(

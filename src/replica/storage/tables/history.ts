@@ -44,9 +44,8 @@ interface ReplacedRecord {
 /** The size that counts for a row whose record has none. */
 const assumedRowBytes = 1024;
 
-/** The size of a replaced row's record and of its names, without the key; and that of a revision's time. */
+/** The size of a replaced row's record and of its names, without the key. */
 const rowOverheadBytes = 65;
-const timeBytes = 55;
 
 /** The state machine's table of replaced rows. */
 export class StoredHistory implements HistoryTable {
@@ -106,8 +105,15 @@ export class StoredHistory implements HistoryTable {
   estimateBytes(retention: Retention, revision: number): number {
     const gone = this.keptAfter(retention);
     if (this.#estimate.gone !== gone || this.#estimate.revision !== revision) {
-      const rowBytes = estimateHistoryBytes((after) => this.#sizesAfter(after), gone, revision);
-      this.#estimate = { gone, revision, bytes: rowBytes + (revision - gone) * timeBytes };
+      const rows = {
+        after: (after: number) => this.#sizesAfter(after),
+        lastBefore: (end: number): number => {
+          const range = { from: replaced, to: replaced + sortable(end) };
+          const [last] = this.#records.within(range, "descending");
+          return parsePosition(last![0])!.untilRevision;
+        },
+      };
+      this.#estimate = { gone, revision, bytes: estimateHistoryBytes(rows, gone) };
     }
     return this.#estimate.bytes;
   }
