@@ -73,11 +73,11 @@ export async function* history(
       "the namespace keeps no history: `quorumkv ns create NAME --history 24h` turns it on";
     throw new QuorumKVError(message, { code: "compacted" }, { compact_revision: null });
   }
-  let entry = await load(revision);
-  if (entry === null) {
-    const deletion = (await findDeletion(connection, key, first, limits)) ?? Infinity;
-    entry = await loadEarlier({ before: Math.min(deletion, revision), first }, load);
-  }
-  for (; entry !== null; entry = await loadEarlier({ before: entry.revision, first }, load))
-    yield entry;
+  const loadBefore = async (end: number, isDeleted: boolean): ReturnType<typeof load> => {
+    const range = { first, before: end };
+    const deletion = isDeleted ? await findDeletion(connection, key, range, limits) : null;
+    return loadEarlier({ first, before: deletion ?? end }, load);
+  };
+  let entry = (await load(revision)) ?? (await loadBefore(revision + 1, true));
+  for (; entry !== null; entry = await loadBefore(entry.revision, entry.version === 1)) yield entry;
 }

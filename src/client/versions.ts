@@ -4,20 +4,18 @@ import type { CallOptions } from "./deadline.ts";
 import { hasCode } from "./error.ts";
 
 interface Changes {
-  readonly events: readonly { readonly revision: number }[];
+  readonly events: readonly { readonly type: string; readonly revision: number }[];
   readonly revision: number;
 }
 
 /**
- * Returns the revision that has deleted a key. Returns null if that was too long ago, or the token cannot
- * watch the key.
- *
- * @param first the revision at which to begin.
+ * Returns the revision that has last deleted a key, between two revisions. Returns null if that was too long ago, if a restore
+ * has removed the key, or if the token cannot watch it.
  */
 export async function findDeletion(
   connection: Connection,
   key: string,
-  first: number,
+  { first, before = Infinity }: { readonly first: number; readonly before?: number },
   options: CallOptions = {},
 ): Promise<number | null> {
   let deletion: number | null = null;
@@ -26,8 +24,9 @@ export async function findDeletion(
       const query = { key, from, wait: 0 };
       const request = { method: "GET", path: "/watch", query, isWrite: false, ...options } as const;
       const { events, revision } = await connection.json<Changes>(request, "events");
-      if (events.length === 0) return deletion;
-      deletion = events.at(-1)!.revision;
+      const last = events.findLast((event) => event.revision < before);
+      if (last !== undefined) deletion = last.type === "put" ? null : last.revision;
+      if (last === undefined || last !== events.at(-1)) return deletion;
       from = revision;
     } catch (error) {
       if (hasCode(error, "forbidden")) return deletion;

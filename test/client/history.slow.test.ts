@@ -27,8 +27,8 @@ test("lists the values of a key with their times, with one request for each", ()
         { value: { n: 1 }, revision: 5, replaced: expect.closeTo(seconds[1]!, -1) },
       ]),
     );
-    // One is for the retention, and a search shows that there is no earlier value.
-    expect(requests).toBeLessThanOrEqual(1 + 3 + 4);
+    // One is for the retention, and the others show that there is no earlier value.
+    expect(requests).toBeLessThanOrEqual(1 + 3 + 5);
   }, withHistory));
 
 test("finds the values of a deleted key, and those before its new creation", () =>
@@ -40,8 +40,17 @@ test("finds the values of a deleted key, and those before its new creation", () 
     expect(await valuesOf(kv)).toEqual(["2", "1"]);
     await kv.put("b", "1");
     await kv.delete("b");
+    for (let i = 0; i < 9; i++) await kv.increment("other");
     await kv.put("b", "2");
     expect([await valuesOf(kv, "b"), await valuesOf(kv, "never")]).toEqual([["2", "1"], []]);
+  }, withHistory));
+
+test("finds the last value of a key that a restore has removed", () =>
+  withStore(async ({ kv, world }) => {
+    const { text: body } = await world.succeed("enam", "GET", "/export");
+    for (const value of ["1", "2"]) await kv.put("k", value);
+    await world.succeed("enam", "POST", "/import?replace", { body });
+    expect(await valuesOf(kv)).toEqual(["2", "1"]);
   }, withHistory));
 
 test("ends where the history ends", () =>
@@ -53,20 +62,17 @@ test("ends where the history ends", () =>
   }, withHistory));
 
 test("needs only the permission to read the key", () =>
-  withStore(
-    async (store) => {
-      store.world.beginDeployment({ KV_ROOT_TOKEN: rootToken });
-      store.world.forget();
-      const root = store.open({ token: rootToken });
-      await root.put("k", "1");
-      await root.delete("k");
-      const scope = { namespaces: ["shop"], prefixes: ["k"], can: ["read"] };
-      const kv = store.open({ token: (await createToken(store.world, scope)).token });
-      expect(await valuesOf(kv)).toEqual(["1"]);
-      expect(await codeOf(valuesOf(kv, "b"))).toBe("forbidden");
-    },
-    withHistory,
-  ));
+  withStore(async (store) => {
+    store.world.beginDeployment({ KV_ROOT_TOKEN: rootToken });
+    store.world.forget();
+    const root = store.open({ token: rootToken });
+    await root.put("k", "1");
+    await root.delete("k");
+    const scope = { namespaces: ["shop"], prefixes: ["k"], can: ["read"] };
+    const kv = store.open({ token: (await createToken(store.world, scope)).token });
+    expect(await valuesOf(kv)).toEqual(["1"]);
+    expect(await codeOf(valuesOf(kv, "b"))).toBe("forbidden");
+  }, withHistory));
 
 test("throws without history, and for a stream", () =>
   withStore(async ({ kv }) => {

@@ -147,8 +147,8 @@ test("The deletion of a key is found among the newest changes", async () => {
     });
   };
   const connection = new Connection({ url: "http://kv", fetch }, "shop");
-  expect(await findDeletion(connection, "a", 10)).toBe(107);
-  expect(await findDeletion(connection, "a", 150)).toBeNull();
+  expect(await findDeletion(connection, "a", { first: 10 })).toBe(107);
+  expect(await findDeletion(connection, "a", { first: 150 })).toBeNull();
 });
 
 test("A retried deletion keeps its first revision, and a new one has its own", () => {

@@ -52,7 +52,7 @@ function Versions({ connection, name, value, revision, onRestore }: HistoryProps
     const found = [...versions];
     const first = data!.readable_from ?? 1;
     const replaced =
-      revision ?? (await findDeletion(connection, name, first)) ?? data!.revision + 1;
+      revision ?? (await findDeletion(connection, name, { first })) ?? data!.revision + 1;
     for (let count = 0; count < step; count++) {
       const range = { before: found.at(-1)?.revision ?? replaced, first };
       const earlier = await loadEarlier(range, (at) =>
