@@ -109,5 +109,7 @@ export function readLimitsOf(
 ): Limits {
   const limits = limitsOf(kv, method, options, ...names, ...levelNames);
   const level = levelOf(options);
-  return () => ({ ...level, ...limits() });
+  // The requests that are linearizable by default must not get a bound without its level.
+  const implied = level.maxStaleness === undefined ? {} : { consistency: "bounded" };
+  return () => ({ ...implied, ...level, ...limits() });
 }

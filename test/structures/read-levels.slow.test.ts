@@ -173,6 +173,21 @@ test("find does not take a record from an older state for a missing one", () =>
     expect((await players(kv).find("tag", "x", { consistency: "any" }))?.id).toBe("new");
   }, withHistory));
 
+test.each([{ maxStaleness: "10s" }, { consistency: "bounded" }] as const)(
+  "A cached client completes the level %o, for an empty collection and for a long index",
+  (level) =>
+    withStore(async (store) => {
+      const cached = players(store.kv.cached("5s"));
+      expect(await cached.find("tag", "a", level)).toBeNull();
+      for (let i = 0; i < 1001; i += 40)
+        await transact(store.kv, async (tx) => {
+          for (let j = i; j < i + 40; j++)
+            await players(tx).put(`p${j}`, { team: "red", score: 1, tag: `${j}` });
+        });
+      expect(await cached.count({ ...red, ...level })).toBe(1040);
+    }),
+);
+
 test("A read in a transaction refuses a level", () =>
   withStore(async ({ kv }) => {
     const read = transact(kv, (tx) => players(tx).get("a", { revision: 1 }));

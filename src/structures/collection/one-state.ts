@@ -45,9 +45,9 @@ export async function untilOneState<Result>(
 ): Promise<Result> {
   // The edge cache would return the same outdated entries again.
   const uncached = (): LevelOptions => {
-    const { maxStaleness, ...level }: LevelOptions = limits();
-    const isBounded = maxStaleness !== undefined || level.consistency === "bounded";
-    return isBounded ? { ...level, consistency: "session" } : level;
+    const level: LevelOptions = limits();
+    if (level.consistency !== "bounded") return level;
+    return { ...level, consistency: "session", maxStaleness: undefined };
   };
   for (let attempt = 1; ; attempt++) {
     try {

@@ -13,11 +13,13 @@ export async function streamEntries(
   limits: Limits,
 ): Promise<Pick<Listing, "entries" | "revision">> {
   const connection = connectionOf(kv);
-  const { consistency, maxStaleness, timeout, signal }: LevelOptions = limits();
+  const { consistency: given, timeout, signal }: LevelOptions = limits();
+  // The first page has met the bound, and a session reads no older state.
+  const consistency = given === "bounded" ? "session" : given;
   const { body } = await connection.send({
     method: "GET",
     path: "/keys",
-    query: { ...range, values: true, consistency, max_staleness: maxStaleness },
+    query: { ...range, values: true, consistency },
     headers: {
       Accept: "application/x-ndjson",
       "KV-Bookmark": (consistency === "session" && kv.bookmark) || undefined,
