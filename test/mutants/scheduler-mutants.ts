@@ -2,14 +2,15 @@ import type { PlatformMutant } from "./platform-mutants.ts";
 
 const caughtBy = "test/structures/tenant-queues.slow.test.ts";
 
-/** Each one strands a job of a tenant, or lets one tenant delay the others. */
+/** Each one strands a job of a tenant, brings a deleted tenant back, or lets one tenant delay the others. */
 export const schedulerMutants: readonly PlatformMutant[] = [
   {
     name: "visit-skips-unchanged-list",
     what: "a producer lists a pointer whose visit has ended",
     in: "TenantScheduler.#endVisit",
-    find: "tx.put(this.#listKey, others);",
-    replace: "if (others.length < visits.length) tx.put(this.#listKey, others);",
+    find: "await this.#changeList(kv, noLimits, unlist)",
+    replace:
+      "!((await kv.get(this.#listKey)) ?? '').includes(id) || (await this.#changeList(kv, noLimits, unlist))",
     caughtBy,
     named: "at any point of its producer",
   },
@@ -17,16 +18,16 @@ export const schedulerMutants: readonly PlatformMutant[] = [
     name: "visit-looks-before-it-writes",
     what: "a visit misses a job that commits just before the write of the list",
     in: "TenantScheduler.#endVisit",
-    find: "await runAttempts(kv, noLimits, async (tx) => {",
+    find: "await this.#changeList(kv, noLimits, unlist)",
     replace:
-      "const early = await new Queue(kv, this.#settings).peek(); if (await runAttempts(kv, noLimits, async (tx) => { tx.put(this.#listKey, ((await tx.get(this.#listKey, 'json')) ?? []).filter((each) => each.id !== id)); return early.dueInSeconds === null; })) return; await runAttempts(kv, noLimits, async (tx) => {",
+      "await new Queue(kv, this.#settings).peek().then(async (early) => (await this.#changeList(kv, noLimits, unlist)) && early.dueInSeconds !== null)",
     caughtBy,
     named: "by a producer at any point",
   },
   {
     name: "new-tenant-looks-deleted",
     what: "a visit drops the pointer of a tenant whose first job is about to commit",
-    in: "TenantScheduler.#plan",
+    in: "TenantScheduler.enqueue",
     find: "visits === null",
     replace: "false",
     caughtBy,
@@ -45,7 +46,7 @@ export const schedulerMutants: readonly PlatformMutant[] = [
     name: "tenant-takes-every-visit",
     what: "each pointer of a slow tenant waits for its jobs",
     in: "TenantScheduler.#leavesToAnother",
-    find: "each.dueMs <= Date.now()",
+    find: "each.dueMs <= nowMs",
     replace: "false",
     caughtBy,
     named: "after ever shorter delays",
@@ -67,5 +68,23 @@ export const schedulerMutants: readonly PlatformMutant[] = [
     replace: "true",
     caughtBy,
     named: "leaves no jobs to a lost pointer",
+  },
+  {
+    name: "visit-creates-deleted-tenant",
+    what: "the write of the list creates a tenant that was deleted just before",
+    in: "TenantScheduler.#changeList",
+    find: "tx.require({ key: key.name, exists: true });",
+    replace: "",
+    caughtBy,
+    named: "at any point of planVisit without a list",
+  },
+  {
+    name: "missing-namespace-sets-clock",
+    what: "a client keeps the time 0 of a namespace that did not exist yet",
+    in: "StoreClock.refresh",
+    find: "if (expires === 60) return;",
+    replace: "",
+    caughtBy,
+    named: "before its namespace exists",
   },
 ];

@@ -1,8 +1,8 @@
 /** The scheduler for tenants, as docs/guides/queues-for-tenants.md uses it, and beside the recipe of release 0.7. */
 import { readFileSync } from "node:fs";
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { z } from "zod";
-import { hasCode } from "../../src/client/index.ts";
+import { type Binding, hasCode } from "../../src/client/index.ts";
 import { Random } from "../../src/raft/random.ts";
 import {
   queue,
@@ -13,6 +13,8 @@ import {
 } from "../../src/structures/queue.ts";
 import { compile, RecipeUnderTest, sectionsOf, withRecipe } from "../client/recipe-under-test.ts";
 import * as released from "../fixtures/release-0.7/structures.js";
+import * as previous from "../fixtures/release-0.8/structures.js";
+import { withClockLead } from "./store.ts";
 
 const section = sectionsOf("queues-for-tenants").get("Visit only the tenants that have work")!;
 const oldRecipe = await compile(
@@ -84,7 +86,7 @@ class Application {
     });
   }
 
-  env(hook?: Hook): object {
+  env(hook?: Hook): { KV: Binding } {
     const fetch = async (url: string, init: RequestInit = {}): Promise<Response> => {
       const path = url.slice(url.indexOf("/v1/"));
       const body = typeof init.body === "string" ? init.body : "";
@@ -92,7 +94,8 @@ class Application {
       const replaced = await hook?.(call, false);
       if (replaced instanceof Response) return replaced;
       this.calls.push(call);
-      const response = await this.recipe.store.world.fetch("enam", call.method, path, init);
+      const { world } = this.recipe.store;
+      const response = await withClockLead(0, () => world.fetch("enam", call.method, path, init));
       await hook?.(call, true);
       return response;
     };
@@ -103,8 +106,8 @@ class Application {
     return this.#functions.scheduler(this.env(hook));
   }
 
-  kv(namespace: string) {
-    return this.#functions.open(this.env(), namespace);
+  kv(namespace: string, hook?: Hook) {
+    return this.#functions.open(this.env(hook), namespace);
   }
 
   enqueue(tenant: string, path: string, delay = 0, hook?: Hook): Promise<string> {
@@ -176,8 +179,9 @@ test("A cron run calls only the five tenants that have work", { timeout: tenants
 
 test("Jobs share a pointer, and visits do not multiply the pointer of a delayed job", () =>
   Application.run(async (app) => {
+    // Each producer is a new client, and so reads the clock once.
     const requests = async (path: string, delay = 0) =>
-      (await app.called(() => app.enqueue("tenant-a", path, delay))).length;
+      (await app.called(() => app.enqueue("tenant-a", path, delay))).length - 1;
     expect([await requests("later", 900), await requests("a"), await requests("b")]).toEqual([
       4, 3, 2,
     ]);
@@ -418,10 +422,10 @@ test("A visit that leaves the jobs to another one restarts its producer", () =>
 
 test("A visit leaves no jobs to a lost pointer, and planVisit replaces that pointer", () =>
   Application.run(async (app) => {
-    await app.enqueue("tenant-a", "a", 5);
+    await app.enqueue("tenant-a", "a", 30);
     await app.kv("shared").deletePrefix("webhook-pointers:");
     await app.enqueue("tenant-a", "b");
-    await app.cronAfter(6);
+    await app.cronAfter(31);
     expect(app.received.size).toBe(2);
     await app.enqueue("tenant-a", "c", 30);
     await app.scheduler().planVisit("tenant-a");
@@ -470,20 +474,166 @@ test("A job whose pointer has failed does not commit, even if the producer catch
     expect((await app.scheduler().drain(() => {})).done).toBe(1);
   }));
 
+const job = (path: string) => ({ url: `https://receiver.example/${path}` });
+
+async function deleteTenant(app: Application): Promise<void> {
+  await app.recipe.store.world.succeed("enam", "DELETE", "/v1/ns/tenant-a?confirm=tenant-a");
+}
+
+const isBack = async (app: Application) =>
+  (await app.recipe.store.world.ask("enam", "GET", "/v1/ns/tenant-a")).status !== 404;
+
+/** In this store, each write creates its namespace. */
+const consumers: Record<string, (app: Application, hook: Hook, id: string) => Promise<unknown>> = {
+  "a cron run": (app, hook) => app.cron(hook),
+  planVisit: (app, hook) => app.scheduler(hook).planVisit("tenant-a"),
+  "planVisit without a list": async (app, hook) => {
+    await app.kv("tenant-a").delete("webhooks:visits");
+    await app.scheduler(hook).planVisit("tenant-a");
+  },
+  // After a minute, `extend` and `fail` have to read the clock again.
+  "a slow job that fails": (app, hook, id) => {
+    const jobs = queue("webhooks", z.unknown(), { timeout: "5m" })(app.kv("tenant-a", hook));
+    const handler = async ({ receipt }: { receipt: string }) => {
+      await app.recipe.pause(61);
+      await jobs.extend(receipt, "5m");
+      await app.recipe.pause(61);
+      throw new Error("down");
+    };
+    return jobs.run(id, handler, { onError() {} });
+  },
+};
+
+test.each(Object.entries(consumers))("A tenant stays deleted at any point of %s", (_, consume) =>
+  Application.run(async (app) => {
+    for (let nth = 0, isReached = true; isReached; nth += 2) {
+      await app.enqueue("tenant-a", "later", 30);
+      const id = await app.enqueue("tenant-a", "now");
+      const hook = at(nth, () => deleteTenant(app));
+      await consume(app, hook, id);
+      isReached = hook.wasReached;
+      if (!isReached) await deleteTenant(app);
+      await app.cronAfter(40);
+      expect([await isBack(app), await app.kv("shared").count()]).toEqual([false, 0]);
+    }
+  }, patient),
+);
+
+test("planVisit finds the jobs of a tenant that has never had a pointer", () =>
+  Application.run(async (app) => {
+    await webhooks(app.kv("tenant-a")).enqueue(job("a"), { delay: 30 });
+    await app.scheduler().planVisit("tenant-a");
+    await app.cronAfter(0, 35);
+    expect([...app.received]).toEqual(["a"]);
+  }));
+
+describe.each([6, -6, -20])("With a clock that is %d minutes ahead", (minutes) => {
+  const skewed = <T>(work: () => T): T => withClockLead(minutes * 60_000, work);
+
+  test.each(["producer", "consumer"])("a %s runs each job when it is due", (wrong) =>
+    Application.run(async (app) => {
+      const as = <T>(role: string, work: () => T): T => (role === wrong ? skewed(work) : work());
+      const receivedAfter = async (seconds: number) => {
+        await as("consumer", () => app.cronAfter(seconds));
+        return [...app.received].join();
+      };
+      await app.enqueue("tenant-a", "last", 300);
+      await as("producer", () => app.enqueue("tenant-a", "now"));
+      await as("producer", () => app.enqueue("tenant-a", "soon", 60));
+      expect(await receivedAfter(0)).toBe("now");
+      expect(await receivedAfter(30)).toBe("now");
+      expect(await receivedAfter(35)).toBe("now,soon");
+      expect(await receivedAfter(240)).toBe("now,soon,last");
+      expect(await app.kv("shared").count()).toBe(0);
+    }),
+  );
+
+  test("no job or pointer waits behind a page of delayed ones", () =>
+    Application.run(async (app) => {
+      const pointers = queue("webhook-pointers", z.string());
+      const delayed = { delay: 300 };
+      await transact(app.kv("shared"), (tx) =>
+        Promise.all(range(64).map(() => pointers(tx).enqueue("tenant-z", delayed))),
+      );
+      await transact(app.kv("tenant-a"), (tx) =>
+        Promise.all(range(64).map(() => webhooks(tx).enqueue(job("later"), delayed))),
+      );
+      await skewed(() => app.enqueue("tenant-a", "a"));
+      for (const name of "bc") await webhooks(app.kv(`tenant-${name}`)).enqueue(job(name));
+      await skewed(() => app.scheduler().planVisit("tenant-b"));
+      await app.kv("shared").put("webhook-pointers:dead/c", { data: "tenant-c" });
+      await skewed(() => app.cron());
+      expect(app.received).toEqual(new Set("abc"));
+    }));
+
+  test("a visit plans the next one for a job that arrives after its drain", () =>
+    Application.run(async (app) => {
+      await webhooks(app.kv("tenant-a")).cancel(await app.enqueue("tenant-a", "cancelled"));
+      let late: Promise<unknown> | undefined;
+      const hook: Hook = ({ namespace, method }, isSent) =>
+        namespace === "tenant-a" && method === "GET" && isSent
+          ? (late ??= withClockLead(0, () => app.enqueue("tenant-a", "a", 60)))
+          : undefined;
+      await skewed(() => app.cron(hook));
+      const [visit] = (await app
+        .kv("tenant-a")
+        .get<{ dueMs: number }[]>("webhooks:visits", "json"))!;
+      expect(Math.abs(visit!.dueMs - Date.now() - 60_000)).toBeLessThan(10_000);
+      await app.cronAfter(65);
+      expect([...app.received]).toEqual(["a"]);
+    }, patient));
+});
+
+test("The jobs of one client keep their order, and it reads the clock once a minute", () =>
+  Application.run(async (app) => {
+    // The first request of the first job arrives last.
+    const slow = at(0, () => app.recipe.pause(3));
+    const [scheduler, kv] = [app.scheduler(), app.kv("tenant-a", slow)];
+    await Promise.all(["a", "b", "c"].map((path) => scheduler.enqueue("tenant-a", kv, job(path))));
+    expect(await app.called(() => scheduler.enqueue("tenant-a", kv, job("d")))).toHaveLength(2);
+    const urls: unknown[] = [];
+    await webhooks(kv).drain(({ data }) => void urls.push(data));
+    expect(urls).toEqual(["a", "b", "c", "d"].map(job));
+  }));
+
+test("A client that is used before its namespace exists keeps the right time", () =>
+  Application.run(async (app) => {
+    await app.recipe.pause(600);
+    const kv = app.kv("tenant-a");
+    await webhooks(kv).run("unknown", never);
+    await app.scheduler().enqueue("tenant-a", kv, job("a"), { delay: 60 });
+    await app.cron();
+    expect(app.received.size).toBe(0);
+    await app.cronAfter(60);
+    expect(app.received.size).toBe(1);
+  }));
+
+test("The waiting jobs of release 0.8 run, and its consumer runs the present ones", () =>
+  Application.run(async (app) => {
+    const open = (namespace: string) => new previous.QuorumKV(app.env().KV, { namespace });
+    const options = { shared: open("shared"), pointers: "webhook-pointers", open };
+    const old = previous.tenantScheduler(previous.queue("webhooks", z.unknown()), options);
+    await old.enqueue("tenant-a", open("tenant-a"), job("later"), { delay: 60 });
+    await old.enqueue("tenant-a", open("tenant-a"), job("now"));
+    await previous.queue("webhooks", z.unknown())(open("tenant-b")).enqueue(job("by hand"));
+    await old.planVisit("tenant-b");
+    await app.cronAfter(0, 65);
+    expect(app.received).toEqual(new Set(["now", "by%20hand", "later"]));
+    await app.enqueue("tenant-a", "present");
+    expect(await old.drain(() => {})).toMatchObject({ done: 1 });
+    expect(await app.kv("shared").count()).toBe(0);
+  }));
+
 test("A mistake with a scheduler fails before any request", () =>
   Application.run(async (app) => {
-    const [scheduler, kv, job] = [
-      app.scheduler(),
-      app.kv("tenant-a"),
-      { url: "https://receiver.example/" },
-    ];
+    const [scheduler, kv] = [app.scheduler(), app.kv("tenant-a")];
     const options = { shared: kv, pointers: "p", open: () => kv };
     const mistakes = {
       "the result of queue": () => tenantScheduler(webhooks(kv) as never, options),
       "shared must be": () => tenantScheduler(webhooks, undefined as never),
       "pointers must name": () => tenantScheduler(webhooks, { ...options, pointers: "webhooks" }),
-      "not in tenant-a": () => scheduler.enqueue("tenant-b", kv, job),
-      "the tenant must be": () => scheduler.enqueue(undefined as never, kv, job),
+      "not in tenant-a": () => scheduler.enqueue("tenant-b", kv, job("")),
+      "the tenant must be": () => scheduler.enqueue(undefined as never, kv, job("")),
       "does not match its schema": () => scheduler.enqueue("tenant-a", kv, { url: "" }),
       'no option "maxJobs"': () => scheduler.drain(never, { maxJobs: 1 } as never),
       "perVisit.maxJobs must be": () => scheduler.drain(never, { perVisit: { maxJobs: 0 } }),

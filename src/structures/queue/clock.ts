@@ -40,13 +40,16 @@ export class StoreClock {
     this.#kv = kv;
   }
 
-  /** Asks the store, unless a recent sample exists. The transaction leaves no value at its key. */
+  /** Asks the store, unless a recent sample exists. The transaction leaves no value at its key, and creates no namespace. */
   async refresh(key: string, limits: Limits): Promise<void> {
     while (!this.#isRecent()) {
       const sentMs = performance.now();
       const txn = this.#kv.txn(limits()).put(key, "", { ttl: 60 }).get(key).delete(key);
+      const { results } = await txn.commit();
+      const expires = results[1].entry?.expires;
+      // A namespace that has never existed has no clock, and shows the time 0.
+      if (expires === 60) return;
       // The retry after a lost response can lack the expiry.
-      const expires = (await txn.commit()).results[1].entry?.expires;
       if (!expires) continue;
       const storeMs = Math.round((expires - 60) * 1000);
       this.#sample = { storeMs, sentMs, receivedMs: performance.now(), wallMs: Date.now() };
@@ -76,6 +79,14 @@ export class StoreClock {
   /** The best estimate without a request. */
   get nowMs(): number {
     return this.#isRecent() ? this.earliestMs : Date.now();
+  }
+
+  /** Returns an estimate of the store's time at a time of `performance.now`, unless the last sample refutes it. */
+  correct(estimateMs: number, atMs = performance.now()): number {
+    const sinceMs = performance.now() - atMs;
+    const [earliestMs, latestMs] = [this.earliestMs - sinceMs, this.latestMs - sinceMs];
+    const isRight = estimateMs > earliestMs - maxDriftMs && estimateMs < latestMs + maxDriftMs;
+    return isRight || !this.#sample ? estimateMs : earliestMs;
   }
 
   /** Returns the time for a new job. It never falls, except that a corrected clock must not lengthen a delay. */

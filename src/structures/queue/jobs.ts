@@ -56,7 +56,7 @@ function nextId(): string {
   return random.replace(/^[^-]*/, idCounter.toString(16).padStart(8, "0"));
 }
 
-/** Runs in the transaction of a valid, new job. If it fails, the job is not added. */
+/** Runs in the transaction of a valid, new job, and refreshes the clock of its client. If it fails, the job is not added. */
 type BeforeAdd = (tx: Attempt, delayMs: number) => Promise<void>;
 
 export class Queue<Input, Data> {
@@ -96,7 +96,9 @@ export class Queue<Input, Data> {
     const delayMs = checkDuration("delay", options.delay ?? 0, "0s", "3660d");
     const marker = options.once === undefined ? null : `${name}:once/${encodeId(options.once)}`;
     const id = nextId();
-    const receipt = toReceipt(this.#jobs.clock.tick(delayMs), delayMs > 0 ? 0 : "new", id);
+    const { clock, keys } = this.#jobs;
+    // The time of the call orders the jobs, so it is taken before any request.
+    const [tickMs, startMs] = [clock.tick(delayMs), performance.now()];
     // The caller may change its object as soon as this call returns.
     const encoding = encode(schema, name, data, ({ message }) =>
       warnOnce(this.#jobs.kv, message, `JSON of ${name}`),
@@ -113,7 +115,8 @@ export class Queue<Input, Data> {
       if (marker !== null && (await tx.read([marker]))[0]) return null;
       if (this.#beforeAdd) await this.#beforeAdd(tx, delayMs);
       if (marker !== null) tx.put(marker, id, { ttl: `${onceForMs}ms` });
-      this.#jobs.keys.add(tx, receipt, text);
+      const timeMs = this.#beforeAdd ? clock.correct(tickMs, startMs + delayMs) : tickMs;
+      keys.add(tx, toReceipt(timeMs, delayMs > 0 ? 0 : "new", id), text);
       return id;
     };
     return runAttempts(this.#store, limits, (tx) => tx.inTurn(() => add(tx)));

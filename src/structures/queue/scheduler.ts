@@ -4,6 +4,8 @@
  *
  * Invariant: a listed pointer will still write the list, and look at the tenant's queue after that. A job commits only
  * while a pointer is listed. docs/internals/architecture.md explains the order of the writes.
+ *
+ * Only `enqueue` may create the namespace of a tenant. Every other write that stores a key has an existing key as its condition.
  */
 import { type CallOptions, hasCode, type QuorumKV } from "../../client/index.ts";
 import { connectionOf } from "../../client/quorumkv.ts";
@@ -17,10 +19,12 @@ import {
   checkDuration,
   checkFunction,
   checkNames,
+  type Limits,
   limitsOf,
 } from "../options.ts";
 import { anyJson, type Schema } from "../schema.ts";
 import { clientOf, runAttempts } from "../transact.ts";
+import { QueueAdmin } from "./admin.ts";
 import { clockOf } from "./clock.ts";
 import { type DrainOptions, type DrainResult, maxConcurrency } from "./consumer.ts";
 import { type EnqueueOptions, Queue } from "./jobs.ts";
@@ -108,24 +112,33 @@ export class TenantScheduler<Input, Data> {
     data: Input,
     options?: EnqueueOptions,
   ): Promise<string | null> {
-    const plan = (tx: Attempt, delayMs: number): Promise<void> => {
+    const startMs = performance.now();
+    const plan = async (tx: Attempt, delayMs: number): Promise<void> => {
       // A binding can keep its namespace from the client, which then calls it "_".
       const [own, given] = [this.#open(tenant), tx.kv].map(
         (kv) => connectionOf(kv)?.namespace ?? "_",
       );
-      if (own === given || own === "_" || given === "_") return this.#plan(tenant, tx, delayMs);
-      throw badParameter(
-        `a job of the tenant "${tenant}" belongs in the namespace ${own}, not in ${given}`,
-      );
+      if (own !== given && own !== "_" && given !== "_")
+        throw badParameter(
+          `a job of the tenant "${tenant}" belongs in the namespace ${own}, not in ${given}`,
+        );
+      const [{ name }, clock] = [this.#settings, clockOf(tx.kv)];
+      const visits = await this.#readList(tx);
+      // A visit takes a tenant without any key of the queue for deleted.
+      if (visits === null) await tx.kv.put(`${name}:used`, "", tx.limits());
+      await clock.refresh(`${name}:clock`, tx.limits);
+      const leftMs = Math.max(0, startMs + delayMs - performance.now());
+      await this.#plan(tenant, tx, visits ?? [], clock.nowMs, leftMs);
     };
     return new Queue<Input, Data>(store, this.#settings, plan).enqueue(data, options);
   }
 
-  /** Lets the next `drain` visit a tenant whose jobs may lack a pointer, as after a restore. */
+  /** Lets the next `drain` visit a tenant whose jobs may lack a pointer, as after a restore. Skips a deleted tenant. */
   async planVisit(tenant: string, options: CallOptions = {}): Promise<void> {
     const kv = this.#open(tenant);
     const limits = limitsOf(kv, "planVisit", options);
-    await kv.put(this.#listKey, [], limits());
+    if (!(await this.#changeList(kv, limits, () => []))) return;
+    await this.#sharedTime(limits);
     await this.#pointers().enqueue(tenant, limits());
   }
 
@@ -161,24 +174,30 @@ export class TenantScheduler<Input, Data> {
     };
     const pointers = this.#pointers(visitMs);
     // A pointer must outlast any outage of its tenant.
-    await pointers.retryAll();
+    if ((await pointers.peek()).hasDead) {
+      await this.#sharedTime(noLimits);
+      await pointers.retryAll();
+    }
     await pointers.drain(visit, { concurrency, maxJobs: maxVisits, maxTime, signal });
     return total;
   }
 
-  /** Makes sure that a visit follows the commit of `tx`, after at most the delay. */
-  async #plan(tenant: string, tx: Attempt, delayMs: number): Promise<void> {
-    const visits = await tx.get<Visit[]>(this.#listKey, "json");
-    const dueMs = Date.now() + delayMs;
-    const planned = (visits ?? []).filter((each) => each.dueMs > Date.now() - maxOverdueMs);
+  /** Makes sure that a visit follows the commit of `tx`, after at most the delay. `nowMs` is the store's time. */
+  async #plan(
+    tenant: string,
+    tx: Attempt,
+    visits: Visit[],
+    nowMs: number,
+    delayMs: number,
+  ): Promise<void> {
+    const dueMs = Math.ceil(nowMs + delayMs);
+    const planned = visits.filter((each) => each.dueMs > nowMs - maxOverdueMs);
     if (planned.some((each) => each.dueMs <= dueMs)) return;
-    // This write creates the namespace of a new tenant, which a visit would otherwise take for deleted.
-    if (visits === null) await tx.kv.put(`${this.#settings.name}:used`, "", tx.limits());
     // The producers of a burst have read the same revision, and so share one pointer.
     const origin = [tenant, tx.revisionOf(this.#listKey), Math.floor(dueMs / 1000)];
     const id = (await sha256(JSON.stringify(origin))).slice(0, 32);
     const [{ shared }, keys] = [this.#options, this.#pointerKeys];
-    const receipt = toReceipt(clockOf(shared).tick(delayMs), delayMs > 0 ? 0 : "new", id);
+    const receipt = toReceipt(dueMs, delayMs > 0 ? 0 : "new", id);
     const txn = shared.txn(tx.limits()).check({ key: keys.data(id), exists: false });
     keys.add(txn, receipt, JSON.stringify(tenant));
     await txn.commit();
@@ -188,9 +207,10 @@ export class TenantScheduler<Input, Data> {
   /** Returns true if another pointer of the tenant runs its jobs, so that the tenant takes only one of the visits. */
   #leavesToAnother(kv: QuorumKV, id: string): Promise<boolean> {
     return runAttempts(kv, noLimits, async (tx) => {
-      const visits = (await tx.get<Visit[]>(this.#listKey, "json")) ?? [];
+      const visits = (await this.#readList(tx)) ?? [];
+      const nowMs = await this.#sharedTime(noLimits);
       const others = visits.filter((each) => each.id !== id);
-      const due = others.find((each) => each.dueMs <= Date.now());
+      const due = others.find((each) => each.dueMs <= nowMs);
       if (!due || !(await this.#hasPointer(due.id))) return false;
       // A producer that is about to list this pointer must start again. A conflict shows that another write has caused that.
       if (!tx.isRetry || others.length < visits.length) tx.put(this.#listKey, others);
@@ -200,19 +220,52 @@ export class TenantScheduler<Input, Data> {
 
   async #endVisit(tenant: string, kv: QuorumKV, id: string): Promise<void> {
     // Write even if the list stays the same: a producer that has read it must start again.
-    await runAttempts(kv, noLimits, async (tx) => {
-      const visits = (await tx.get<Visit[]>(this.#listKey, "json")) ?? [];
-      const others = visits.filter((each) => each.id !== id);
-      tx.put(this.#listKey, others);
-    });
+    const unlist = (visits: Visit[]): Visit[] => visits.filter((each) => each.id !== id);
+    if (!(await this.#changeList(kv, noLimits, unlist))) return;
+    // The tenant's clock decides when its jobs are due, but has a sample only if the visit has found one of them.
+    const tenantMs = clockOf(kv).correct(await this.#sharedTime(noLimits));
+    const admin = new QueueAdmin(kv, this.#settings.name, noLimits, tenantMs);
     // Only a look after that write sees each job that relies on this pointer.
-    const { dueInSeconds, hasDead } = await new Queue(kv, this.#settings).peek();
+    const { dueInSeconds, hasDead } = await admin.peek();
     const delayMs = Math.min(
       Math.ceil((dueInSeconds ?? Infinity) * 1000),
       hasDead ? deadIntervalMs : Infinity,
     );
-    if (delayMs < Infinity)
-      await runAttempts(kv, noLimits, (tx) => this.#plan(tenant, tx, delayMs));
+    if (delayMs === Infinity) return;
+    await runAttempts(kv, noLimits, async (tx) => {
+      const visits = await this.#readList(tx);
+      if (visits) await this.#plan(tenant, tx, visits, await this.#sharedTime(noLimits), delayMs);
+    });
+  }
+
+  #readList(tx: Attempt): Promise<Visit[] | null> {
+    return tx.get<Visit[]>(this.#listKey, "json");
+  }
+
+  /** Writes the list. Returns false instead if the tenant has no key of the queue, as after its deletion. */
+  #changeList(
+    kv: QuorumKV,
+    limits: Limits,
+    change: (visits: Visit[]) => Visit[],
+  ): Promise<boolean> {
+    return runAttempts(kv, limits, async (tx) => {
+      const visits = await this.#readList(tx);
+      if (visits === null) {
+        const last = { prefix: `${this.#settings.name}:`, reverse: true, limit: 1 };
+        const [key] = (await kv.list({ ...last, consistency: "linearizable", ...limits() })).keys;
+        if (!key) return false;
+        tx.require({ key: key.name, exists: true });
+      }
+      tx.put(this.#listKey, change(visits ?? []));
+      return true;
+    });
+  }
+
+  /** Returns the time by which pointers become due. The claim of a pointer has usually sampled it. */
+  async #sharedTime(limits: Limits): Promise<number> {
+    const clock = clockOf(this.#options.shared);
+    await clock.refresh(`${this.#options.pointers}:clock`, limits);
+    return clock.nowMs;
   }
 
   #hasPointer(id: string): Promise<boolean> {
