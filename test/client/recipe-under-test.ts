@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import * as zod from "zod";
 import * as client from "../../src/client/index.ts";
+import * as namespaces from "../../src/client/namespaces.ts";
 import * as collection from "../../src/structures/collection.ts";
 import * as queue from "../../src/structures/queue.ts";
 import { type ClientOptions, type Store, withStore } from "../structures/store.ts";
@@ -13,6 +14,7 @@ import type { FailureMode } from "../world/object.ts";
 const modules = {
   quorumkv: client,
   "quorumkv/collection": collection,
+  "quorumkv/namespaces": namespaces,
   "quorumkv/queue": queue,
   zod,
 };

@@ -14,6 +14,7 @@ const ambient = `
     const env: Env;
     interface Env {
       readonly KV: Fetcher;
+      readonly KV_ADMIN: Fetcher;
       readonly REPLICA: DurableObjectNamespace;
     }
     namespace Cloudflare {
