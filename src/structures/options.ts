@@ -1,6 +1,10 @@
 /** Checks the options of collections, queues and transactions, and applies `timeout` and `signal` to a call. */
-import { type CallOptions, type QuorumKV, QuorumKVError } from "../client/index.ts";
-import type { LevelOptions } from "../client/reader.ts";
+import {
+  type CallOptions,
+  type QuorumKV,
+  QuorumKVError,
+  type LevelOptions,
+} from "../client/index.ts";
 import { toMs } from "../client/time.ts";
 import { tagOf } from "./kinds.ts";
 import { warnOnce } from "./warnings.ts";

@@ -145,7 +145,7 @@ export function historyIn(tables: Tables, write: Write, isHeld: () => boolean): 
   const byAge = (a: ReplacedRow, b: ReplacedRow): number =>
     a.untilRevision - b.untilRevision || compareKeys(a.key, b.key);
   return {
-    estimateBytes: () => tables.history.reduce((sum, { row }) => sum + row.size, 0),
+    estimateBytes: () => tables.history.reduce((sum, { row }) => sum + row.value.byteLength, 0),
     add: (old) => write(({ history }) => history.push(old)),
     addAll: (untilRevision, untilMs) =>
       write(({ history, rows }) => {

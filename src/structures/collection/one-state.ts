@@ -1,6 +1,11 @@
 /** Reads records as they were when their index entries were listed, for a query with a consistency level. */
-import { type Entry, hasCode, type QuorumKV, QuorumKVError } from "../../client/index.ts";
-import type { LevelOptions } from "../../client/reader.ts";
+import {
+  type Entry,
+  hasCode,
+  type QuorumKV,
+  QuorumKVError,
+  type LevelOptions,
+} from "../../client/index.ts";
 import type { Limits } from "../options.ts";
 
 const maxAttempts = 3;

@@ -1,7 +1,6 @@
 /** Lists and counts records, by id or by an index. */
 import { sha256 } from "../../client/sha256.ts";
-import { type QuorumKV, QuorumKVError } from "../../client/index.ts";
-import type { LevelOptions } from "../../client/reader.ts";
+import { type QuorumKV, QuorumKVError, type LevelOptions } from "../../client/index.ts";
 import { encodeParts, endOf, type Part, type Parts, toList } from "../keys.ts";
 import {
   badParameter,

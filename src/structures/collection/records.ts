@@ -1,6 +1,5 @@
 /** The methods of a collection, for a client or a transaction. */
-import type { CallOptions, QuorumKV } from "../../client/index.ts";
-import type { LevelOptions } from "../../client/reader.ts";
+import type { CallOptions, QuorumKV, LevelOptions } from "../../client/index.ts";
 import { ignore } from "../../client/time.ts";
 import { Attempt, type Tx } from "../attempt.ts";
 import { toJson } from "../json.ts";

@@ -1,7 +1,6 @@
 /** Lists any number of index entries at one revision. Without history, the pages of a list would miss an entry that moves. */
-import { type QuorumKV, QuorumKVError } from "../../client/index.ts";
+import { type QuorumKV, QuorumKVError, type LevelOptions } from "../../client/index.ts";
 import { connectionOf } from "../../client/quorumkv.ts";
-import type { LevelOptions } from "../../client/reader.ts";
 import { ignore } from "../../client/time.ts";
 import { parseJson } from "../json.ts";
 import type { Limits } from "../options.ts";

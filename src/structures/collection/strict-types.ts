@@ -1,5 +1,5 @@
 /** The types of a collection with `strict: true`, which derive each query from the function of its index. */
-import type { LevelOptions } from "../../client/reader.ts";
+import type { LevelOptions } from "../../client/index.ts";
 import type { Part } from "../keys.ts";
 import type { Item } from "./layout.ts";
 import type { Page, PageOptions } from "./query.ts";
