@@ -240,7 +240,9 @@ test("A deletion with backups can be repeated after a failure at any point", () 
       bucket.before = () => {
         if (calls++ >= nth) throw new Error("out of order");
       };
-      const result = await namespaces.delete("shop", { backups: true }).catch((error) => error);
+      const result = await namespaces
+        .delete("shop", { backups: true })
+        .catch((error: unknown) => error);
       bucket.before = () => {};
       hasFailed = calls > nth;
       const failure = { code: "unavailable", outcome: "unknown", retryable: true };

@@ -45,7 +45,7 @@ class Fleet {
   /** The most that one cron event has used. */
   readonly most = { requests: 0, calls: 0, open: 0, seconds: 0 };
   #functions!: Functions;
-  #tokens: string[] = [];
+  readonly #tokens: string[] = [];
 
   constructor(world: GeographySimulation) {
     this.world = world;
@@ -73,7 +73,8 @@ class Fleet {
 
   #binding(token: string, hook?: Hook): Binding {
     const fetch = async (url: string, init: RequestInit = {}): Promise<Response> => {
-      const request = { path: url.slice(url.indexOf("/v1/")), body: String(init.body as string) };
+      const body = typeof init.body === "string" ? init.body : "";
+      const request = { path: url.slice(url.indexOf("/v1/")), body };
       const headers = new Headers(init.headers);
       headers.set("Authorization", `Bearer ${token}`);
       await hook?.(request, false);

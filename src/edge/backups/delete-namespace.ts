@@ -1,0 +1,31 @@
+import type { Deadline } from "../deadline.ts";
+import { withEffect } from "../effects.ts";
+import type { ReplicaGroupClient } from "../group/calls/client.ts";
+import { deleteNamespace } from "../namespaces/delete.ts";
+import { Problem } from "../problem.ts";
+import { bucketOrThrow } from "./bucket.ts";
+import { deleteAllBackups } from "./catalog.ts";
+
+/**
+ * Deletes a namespace and then its backups. In this order, no new backup can begin, and one that is running does not
+ * complete (`checkNotDeleted` in writer.ts).
+ *
+ * @throws Problem `namespace_not_found` if there was neither a namespace nor a backup.
+ */
+export async function deleteWithBackups(
+  group: ReplicaGroupClient,
+  deadline: Deadline,
+): Promise<void> {
+  const { env, namespace } = group;
+  const bucket = bucketOrThrow(env, namespace);
+  const missing = await deleteNamespace(group, deadline).catch((error: unknown) => {
+    if (error instanceof Problem && error.code === "namespace_not_found") return error;
+    throw error;
+  });
+  const hadBackups = await deleteAllBackups(bucket, namespace).catch((error: unknown) => {
+    if (!(error instanceof Problem)) throw error;
+    const effect = `${namespace} is deleted, but some of its backups may be left: send the request again`;
+    throw withEffect(error, effect, "unknown");
+  });
+  if (missing && !hadBackups) throw missing;
+}
