@@ -1067,6 +1067,7 @@ const elsewhere: Readonly<Record<string, string>> = {
   "backups: …/backups/{id}/{file}": "endpoints: …/backups",
   "parameters of /backups: safety": "test/edge/backups/scheduled.slow.test.ts",
   "parameters of /import: backup": "test/edge/backups/restore.test.ts",
+  "parameters of /export: salvage": "test/service/data/salvage.slow.test.ts",
   "parameters of /import: dry_run": "test/edge/export/foreign-files.test.ts",
   "parameters of /import: format": "test/edge/export/dumps.slow.test.ts",
   "parameters of /import: piece": "test/edge/export/restore.slow.test.ts",

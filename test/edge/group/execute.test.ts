@@ -240,7 +240,8 @@ describe("An edge without a known leader", () => {
     });
     expect(value.status).toBe(204);
     expect(tookMs).toBeGreaterThanOrEqual(300);
-    expect(edge.group.asked).toBe("2 2");
+    // The backoffs of the search are random, and decide which replica without a group it finds first.
+    expect(edge.group.asked).toMatch(/^2 [12]$/);
   });
 });
 

@@ -41,6 +41,7 @@ const parameterRows: Readonly<Record<string, Row>> = {
   max_staleness: ["GET /keys/a?consistency=bounded&max_staleness=X", "2h", "from 100 ms to 1 h"],
   piece: ["POST /import?replace&restore=a&piece=X", "0", "from 1"],
   prefix: ["GET /keys?prefix=X", longText, "at most 2048 bytes"],
+  salvage: ["GET /export?salvage=X", "9", "the id of a damaged replica"],
   replace: ["POST /import?replace=X", "on", flags],
   restore: ["POST /import?replace&piece=1&restore=X", "a b", "up to 64 letters"],
   retry_floor: ["PUT /keys/a?retry_floor=X", "1.5", revision],
