@@ -161,6 +161,7 @@ export class DigestTally {
   exclude(node: NodeId): boolean {
     if (this.#diverged.has(node)) return false;
     this.#diverged.add(node);
+    this.#confirmable.delete(node);
     for (const byVoter of this.#byIndex.values()) byVoter.delete(node);
     return true;
   }

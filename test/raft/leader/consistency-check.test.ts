@@ -189,6 +189,14 @@ test("reports whether a digest is new", () => {
   expect(digests.add("n2", digest("8=1:a"))).toBe(true);
 });
 
+test("[A16] forgets a confirmable digest when its voter replaces its state", () => {
+  const [digests, own] = [new DigestTally(), digest("8=1:a")];
+  digests.recordDigestResponse("n2", { digest: own, confirmable: true });
+  expect(digests.confirms(own, () => true)).toBe(true);
+  digests.recordDigestResponse("n2", { changes: 1 });
+  expect(digests.confirms(own, () => true)).toBe(false);
+});
+
 test("drops old indexes", () => {
   const digests = new DigestTally();
   for (let index = 1; index <= 100; index++) {
