@@ -112,6 +112,15 @@ describe("a leader with a large message in flight", () => {
     expect(untilResentMs(n1, 2)).toBe(ms);
   });
 
+  test("[L17] does not multiply the delay of one message by the size of the next", () => {
+    const n1 = settledLeader(timers);
+    n1.propose([1], large);
+    n1.wait(350);
+    acceptAll(n1, 2);
+    n1.propose([2], 2 * large);
+    expect(untilResentMs(n1, 2)).toBe(700);
+  });
+
   test("[L17] allows it a heartbeat interval on the fastest link", () => {
     const n1 = settledLeader(timers);
     n1.propose([1], large);
@@ -150,6 +159,12 @@ describe("a large probe", () => {
   test("[L17] is sent again if it is overdue by then", () => {
     const n1 = withLargeProbe();
     n1.wait(300);
+    expect(withEntries(acceptAll(n1, 1, ["n2"]))).toHaveLength(1);
+  });
+
+  test("[L17] is not in flight after a failed call", () => {
+    const n1 = withLargeProbe();
+    n1.unreachable("n2");
     expect(withEntries(acceptAll(n1, 1, ["n2"]))).toHaveLength(1);
   });
 

@@ -128,12 +128,17 @@ export class Network {
     const wayBack = this.#links.bandwidthFor(object.region, caller.region, body?.byteLength ?? 0);
     if (wayBack === null) return new Response(body, { status, headers });
     // The headers arrive first.
-    const start = async (stream: ReadableStreamDefaultController): Promise<void> => {
-      if (!(await wayBack.carry(body!.byteLength, signal))) return stream.error(signal!.reason);
-      stream.enqueue(new Uint8Array(body!));
+    const deliver = async (stream: ReadableByteStreamController): Promise<void> => {
+      for (let at = 0; at < body!.byteLength; at += chunkBytes) {
+        const chunk = new Uint8Array(body!.slice(at, at + chunkBytes));
+        if (!(await wayBack.carry(chunk.byteLength, signal))) return stream.error(signal!.reason);
+        stream.enqueue(chunk);
+      }
       stream.close();
+      stream.byobRequest?.respond(0);
     };
-    return new Response(new ReadableStream({ start }), { status, headers });
+    const start = (stream: ReadableByteStreamController): void => void deliver(stream);
+    return new Response(new ReadableStream({ type: "bytes", start }), { status, headers });
   }
 
   async #deliver(
@@ -158,6 +163,9 @@ export class Network {
     return this.faults.get(`${nameOf(caller)} ${object.name}`);
   }
 }
+
+/** A body on a link of limited rate arrives in chunks of this size. */
+const chunkBytes = 20_000;
 
 /** Returns the error with which the caller's own runtime refuses a call, if it does. */
 function limitError(depth: number, fault: LinkFault | undefined): Error | null {

@@ -19,8 +19,8 @@ export type TravelLimits = Pick<RaftConfig, "heartbeatMs" | "electionMaxMs">;
 
 export class TravelTime {
   readonly #limits: TravelLimits;
-  /** The speed of the last measured message; null before the first. */
-  #msPerByte: number | null = null;
+  /** The last measured message; null before the first. */
+  #last: { readonly bytes: number; readonly ms: number } | null = null;
 
   constructor(limits: TravelLimits) {
     this.#limits = limits;
@@ -28,7 +28,7 @@ export class TravelTime {
 
   /** Records that a message has taken `ms`, or at least that long if it is overdue. */
   record(bytes: number, ms: number): void {
-    if (bytes >= minMeasuredBytes) this.#msPerByte = ms / bytes;
+    if (bytes >= minMeasuredBytes) this.#last = { bytes, ms };
   }
 
   /**
@@ -38,10 +38,13 @@ export class TravelTime {
    */
   allowedMs(bytes: number, inflightBytes: number): number {
     const { heartbeatMs, electionMaxMs } = this.#limits;
-    const ms =
-      this.#msPerByte === null
-        ? inflightBytes / assumedBytesPerMs
-        : tolerance * this.#msPerByte * bytes;
+    const last = this.#last;
+    let ms = inflightBytes / assumedBytesPerMs;
+    if (last !== null) {
+      // A cold start or a stall may have delayed the last message, and such a delay does not grow with the size.
+      const limitMs = Math.max(ms, tolerance * last.ms);
+      ms = Math.min(limitMs, (tolerance * last.ms * bytes) / last.bytes);
+    }
     return Math.min(Math.max(Math.ceil(ms), heartbeatMs), electionMaxMs);
   }
 }

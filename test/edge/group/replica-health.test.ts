@@ -56,25 +56,20 @@ test("A call whose request was cancelled does not count as owed for ever", () =>
 });
 
 test.each([
-  ["is arriving", 0, 3499, true],
-  ["has taken too long, or its request was cancelled", 0, 3500, false],
-  ["has begun after a cold start", 1500, 1, true],
-  ["has begun too late to be its own", 1501, 1, false],
-  ["has begun late, and the call has taken too long", 1500, 2000, false],
-])("[W6] A call is excused or not if a response body %s", (_, untilBodyMs, ms, isExcused) => {
+  ["is arriving for it", 0, 3000, 249, true],
+  ["has stalled, or its request was cancelled", 0, 0, 250, false],
+  ["is arriving for an earlier call", -1000, 0, 0, true],
+  ["is arriving for a later call", 51, 100, 0, false],
+  ["is arriving, but the call has taken too long", 0, 3500, 0, false],
+])("[W6] A call is excused or not if a large response %s", (_, callMs, ms, pauseMs, isExcused) => {
   const health = new ReplicaHealth();
   const startMs = Date.now();
-  vi.advanceTimersByTime(untilBodyMs);
-  health.noteBody("1");
   vi.advanceTimersByTime(ms);
+  health.noteProgress("1", startMs + callMs);
+  health.noteProgress("1", startMs + 5000);
+  vi.advanceTimersByTime(pauseMs);
   expect([health.isSending("1", startMs), health.isSending("2", startMs)]).toEqual([
     isExcused,
     false,
   ]);
-});
-
-test("[W6] A replica is sending until the last of its bodies has ended", () => {
-  const health = new ReplicaHealth();
-  const ends = [health.noteBody("1"), health.noteBody("1")];
-  expect(ends.map((end) => (end(), health.isSending("1", Date.now())))).toEqual([true, false]);
 });

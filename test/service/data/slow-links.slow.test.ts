@@ -206,6 +206,40 @@ describe.each([1, 2, 3])("With seed %i and links of limited rate,", (seed) => {
       ),
   );
 
+  test("[W6] a stalled response does not delay a later read at a silent leader", () =>
+    atRate(
+      3,
+      async (world) => {
+        await putLarge(world, 1);
+        for (let i = 0; i < 3; i++) await world.succeed("apac", "GET", "/keys/a");
+        world.setRate("enam", "apac", 1000);
+        const large = world.succeed("apac", "GET", "/keys/0");
+        await world.pause(400);
+        world.strike("1", "silent");
+        const small = await world.succeed("apac", "GET", "/keys/a");
+        expect((await large).text.length).toBe(megabyte);
+        // Before the middle of the election timeout.
+        expect(small.ms).toBeLessThan(1.5 * Number(deployedTimers.ELECTION_MIN_MS));
+      },
+      { vars: { BATCHERS: "off", SLEEP_AFTER_MS: "0" } },
+    ));
+
+  test("[W6] a batcher repeats a lost large write within a client's timeout", () =>
+    atRate(
+      30,
+      async (world) => {
+        const small = () => world.succeed("weur", "PUT", "/keys/a", { body: "1" });
+        for (let i = 0; i < 10; i++) await small();
+        for (const { name } of world.batchers()) world.links.set(`${name} shop/1`, "large");
+        world.agenda.after(200, () => world.mend());
+        const large = world.succeed("weur", "PUT", "/keys/0", { body: value });
+        await world.pause(250);
+        await small();
+        expect((await large).ms).toBeLessThan(2000);
+      },
+      { vars: { BATCHERS: "on", SLEEP_AFTER_MS: "0" } },
+    ));
+
   test("[W6] a read goes to another replica if a response body takes too long", () =>
     atRate(3, async (world) => {
       await putLarge(world, 1);

@@ -18,6 +18,7 @@ import {
   messageOf,
   takeTurnToLog,
 } from "../../../protocol/error-log.ts";
+import { readBody } from "../../../protocol/large-body.ts";
 import { maxTimeoutMs } from "../../../protocol/limits.ts";
 import { clientProtocolVersion as version } from "../../../protocol/management.ts";
 import { regionOfPlacedId } from "../../../protocol/member-ids.ts";
@@ -111,6 +112,7 @@ async function callDirect<T>(group: ReplicaGroupClient, call: Call): Promise<T> 
   const method = path === replicaPaths.status ? "GET" : "POST";
   const init = { path, method, ...(body && { body: toBytes(body) }) };
   const waitMs = group.request.connections.turnsAhead * maxColdStartMs;
+  const startMs = Date.now();
   const response = await group.request.connections.use(
     deadline.signal,
     priorityOf(group, call),
@@ -120,15 +122,13 @@ async function callDirect<T>(group: ReplicaGroupClient, call: Call): Promise<T> 
       return fetching;
     },
   );
-  const endBody = group.health.noteBody(id);
+  const noteProgress = (): void => group.health.noteProgress(id, startMs);
   // The body is read also after an error status, because an unread body keeps its connection.
-  const bytes = await response.arrayBuffer().catch((cause: unknown) => {
-    endBody();
+  const bytes = await readBody(response, noteProgress).catch((cause: unknown) => {
     noteError(group, id, cause);
     // The call was sent, so this error must not count as a limit of the caller.
     throw new ExpectedError(`the response of replica ${id} was lost`, { cause });
   });
-  endBody();
   group.health.noteResponse(id);
   if (response.headers.has(mixedReleasesHeader)) group.errors.noteMixedReleases();
   if (response.ok) return interpret(group, id, () => fromBytes<T>(bytes));

@@ -9,12 +9,12 @@
  * | _left out_ | it has missed the time for a response without a group | `rememberedMs` have passed | it is avoided, and no creation waits for it |
  * | _shedding_ | the platform has shed a call | `rememberedMs` have passed | it is asked last |
  * | _relayed_ | it has responded through a relay, and not directly | it responds directly | calls take that relay |
- * | _sending_ | the headers of a response have arrived | its body has, or for `maxSendingMs` | a call to it is not late |
+ * | _sending_ | a step of a large response has arrived | `maxPauseMs` have passed | that call and later ones are not late |
  * | _in memory_ | a response, a write, or a sign of an active group | `minInMemoryMs` have passed | it needs no cold start |
  *
  * A wrong judgement costs time or a call, and never affects a result.
  */
-import { maxColdStartMs, minInMemoryMs } from "../../../protocol/cold-starts.ts";
+import { minInMemoryMs } from "../../../protocol/cold-starts.ts";
 
 /** A failure counts for this long, in ms. A relayed replica gets a direct call as often. */
 const rememberedMs = 10_000;
@@ -22,11 +22,14 @@ const rememberedMs = 10_000;
 /** A restart makes the calls to a replica fail for less than this time, in ms. */
 export const maxRestartMs = 500;
 
-/** A response body excuses a call for this long, in ms. If that body hangs, the default timeout leaves time for another call. */
+/** Large responses excuse a call for this long, in ms. The default timeout then leaves time for another call. */
 const maxSendingMs = 3500;
 
-/** A body that begins later than this after a call belongs to another one, in ms. */
-const maxHeadersMs = maxColdStartMs + 500;
+/** A large response that has made no progress for this long has stalled, in ms. */
+const maxPauseMs = 250;
+
+/** The call of an attempt begins within this time, in ms. */
+const maxDispatchMs = 50;
 
 /** The times of the last events at one replica. */
 class Events {
@@ -35,8 +38,8 @@ class Events {
   waitingSinceMs = Infinity;
   /** The start of the first failed call since the last response, and the end of the last one. */
   failures = { firstMs: -Infinity, lastMs: -Infinity };
-  /** The start of each response body that is arriving. A cancelled request never reports its end. */
-  bodiesMs: readonly number[] = [];
+  /** The last progress of each large response, by the start of its call. */
+  readonly progressMs = new Map<number, number>();
   unreachableMs = -Infinity;
   overtakenMs = -Infinity;
   leftOutMs = -Infinity;
@@ -74,20 +77,16 @@ export class ReplicaHealth {
 
   /** True if a call that began at `startMs` may only be waiting for the rest of a large response. */
   isSending(id: string, startMs: number): boolean {
-    return this.#of(id).bodiesMs.some(
-      (ms) => ms <= startMs + maxHeadersMs && isWithin(maxSendingMs, Math.min(ms, startMs)),
-    );
+    const isArriving = ([callMs, atMs]: readonly [number, number]): boolean =>
+      callMs <= startMs + maxDispatchMs && isWithin(maxPauseMs, atMs);
+    return isWithin(maxSendingMs, startMs) && [...this.#of(id).progressMs].some(isArriving);
   }
 
-  /** Records that the headers of a response have arrived. The result must be called when its body has ended. */
-  noteBody(id: string): () => void {
-    const events = this.#of(id);
-    const startMs = Date.now();
-    events.bodiesMs = [...events.bodiesMs.filter((ms) => isWithin(maxSendingMs, ms)), startMs];
-    return () => {
-      const own = events.bodiesMs.indexOf(startMs);
-      events.bodiesMs = events.bodiesMs.filter((_, i) => i !== own);
-    };
+  /** Records that a step of a large response has arrived, for a call that began at `callMs`. */
+  noteProgress(id: string, callMs: number): void {
+    const { progressMs } = this.#of(id);
+    for (const [each, atMs] of progressMs) if (!isWithin(maxPauseMs, atMs)) progressMs.delete(each);
+    progressMs.set(callMs, Date.now());
   }
 
   get sheddingCount(): number {
