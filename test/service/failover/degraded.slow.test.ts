@@ -80,7 +80,9 @@ describe("[G1] [G2] [G4] A degraded leader is replaced, and no call fails afterw
       leader: expect.stringMatching(/[23]/),
     });
     // A failed call looks like a crash, so the degraded replica can win an election before its ejection.
-    expect(result.newTerms).toBeLessThanOrEqual(fault.kind === "errors" ? 3 : 1);
+    // After lost messages it campaigns as a follower, and a sleeping group grants its pre-vote.
+    const mayCampaign = fault.kind === "errors" || (fault.kind === "loss" && perSecond < 1);
+    expect(result.newTerms).toBeLessThanOrEqual(mayCampaign ? 3 : 1);
   });
 
   test("[G10] or stays without failed calls, if calls are rare and only as late as a cold start", async () => {
