@@ -141,7 +141,11 @@ export const compareTimes = (a: RevisionTime, b: RevisionTime): number =>
   a.atMs - b.atMs || a.revision - b.revision;
 
 /** @param isHeld whether an open view prevents deletions. */
-export function historyIn(tables: Tables, write: Write, isHeld: () => boolean): StateStorage["history"] {
+export function historyIn(
+  tables: Tables,
+  write: Write,
+  isHeld: () => boolean,
+): StateStorage["history"] {
   const byAge = (a: ReplacedRow, b: ReplacedRow): number =>
     a.untilRevision - b.untilRevision || compareKeys(a.key, b.key);
   return {
