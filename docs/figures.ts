@@ -21,8 +21,7 @@ function readmeFigures(): Edit[] {
   const worst = (side: number): number =>
     Math.round(Math.max(...cases.map((cells) => Number(cells[3]!.split("/")[side]))));
   const slowestMs = Math.max(...rows(first, ".*").map(([, ms]) => Number(ms) || 0));
-  const gaps = (fault: string): string[] =>
-    ["quorumkv", "etcd"].map((store) => rows(faults, `leader ${fault} \\| ${store}`)[0]![2]!);
+  const gap = (fault: string): string => rows(faults, `leader ${fault} \\| quorumkv`)[0]![2]!;
   const latencies = (method: string, table: number): string[] => {
     const labels = [`${method} with \`REGIONS=auto\``, `plain Durable Object: ${method}`];
     return [4, 1].flatMap((column) => labels.map((label) => rows(first, label)[table]![column]!));
@@ -38,7 +37,6 @@ function readmeFigures(): Edit[] {
     const [rate, , result] = rows(load, label)[0]!;
     return [rate!.split(" ")[0]!, Math.floor(Number(/within 1 s: ([\d.]+) %/.exec(result!)![1]))];
   };
-  const [killed, frozen] = [gaps("killed"), gaps("frozen")];
   const [fast, slow] = [capacity(1), capacity(4)];
 
   return [
@@ -48,8 +46,7 @@ function readmeFigures(): Edit[] {
     row("Later read", latencies("get", 1)),
     row("Later write", latencies("put", 1)),
     passage`Creating a namespace takes up to ${(slowestMs / 1000).toFixed(1)} s`,
-    passage`a killed leader stops writes for ${killed[0]} (etcd: ${killed[1]})`,
-    passage`a frozen one for ${frozen[0]} (etcd: ${frozen[1]})`,
+    passage`a killed leader stops writes for ${gap("killed")}, and a frozen one for ${gap("frozen")}.`,
     row("Reads", prices("get", 2)),
     row("Writes", prices("put", 1)),
     passage`serves ${fast[0]} small requests a second, a tenth of them writes (${fast[1]} % within 1 s)`,
