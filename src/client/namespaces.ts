@@ -58,6 +58,8 @@ export interface NamespaceInfo extends ListedNamespace {
   readonly jurisdiction: string | null;
   readonly replicas: number;
   readonly regions: readonly string[];
+  /** The `regions` whose replica may be elsewhere. Left out if there is none. */
+  readonly uncertainRegions?: readonly string[];
   /** The retention time of replaced values in seconds; null for no history. */
   readonly history: number | null;
   /** Left out unless the client has the permission `admin` or `monitor`. */
@@ -79,9 +81,10 @@ export interface DeleteNamespaceResult {
   readonly deleted: boolean | null;
 }
 
-interface JsonNamespace extends Omit<NamespaceInfo, "name" | "createdAt"> {
+interface JsonNamespace extends Omit<NamespaceInfo, "name" | "createdAt" | "uncertainRegions"> {
   readonly namespace: string;
   readonly created: number | null;
+  readonly uncertain_regions?: readonly string[];
 }
 
 interface JsonPage {
@@ -263,5 +266,10 @@ function toJsonHistory(history: ConfigureOptions["history"]): string | null | un
 function toInfo(json: JsonNamespace): NamespaceInfo {
   const { namespace, created, jurisdiction, replicas, regions, history, placement } = json;
   const info = { name: namespace, createdAt: created, jurisdiction, replicas, regions, history };
-  return placement === undefined ? info : { ...info, placement };
+  const uncertainRegions = json.uncertain_regions;
+  return {
+    ...info,
+    ...(uncertainRegions && { uncertainRegions }),
+    ...(placement && { placement }),
+  };
 }

@@ -25,6 +25,22 @@ describe.skipIf(browserPath === null)("The dashboard of a store with regions", (
 
   afterAll(() => dashboard?.stop());
 
+  test("marks an uncertain region in the list of namespaces", async () => {
+    const { page } = dashboard;
+    await page.route(/\/status\?/, async (route) => {
+      const response = await route.fetch();
+      const json = await response.json();
+      for (const { replicas } of json.namespaces) replicas[0].region_uncertain = true;
+      await route.fulfill({ response, json });
+    });
+    await dashboard.open("");
+    const badges = page.getByRole("row", { name: "default" }).locator(".badge");
+    await badges.first().waitFor();
+    const marks = (await badges.allInnerTexts()).map((text) => text.includes("(uncertain)"));
+    await page.unrouteAll();
+    expect(marks).toEqual([true, false, false]);
+  });
+
   test("shows where the clients are, and offers the next step only to those who may take it", async () => {
     const { page } = dashboard;
     await dashboard.open("#/default/replicas");

@@ -148,6 +148,8 @@ export interface Namespace extends Placement {
   jurisdiction: string | null;
   replicas: Integer;
   regions: readonly string[];
+  /** The `regions` whose replica may be elsewhere. Left out if there is none. */
+  uncertain_regions?: readonly string[];
   history: Seconds | null;
 }
 

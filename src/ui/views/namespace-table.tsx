@@ -96,9 +96,10 @@ function Row({
       {cell(row.bytes, formatBytes)}
       {cell(row.requests_per_second, formatRate)}
       <td>
-        {row.replicas.map(({ region, reachable }) => (
+        {row.replicas.map(({ region, region_uncertain, reachable }) => (
           <span class={reachable ? "badge" : "badge down"}>
             {region}
+            {region_uncertain ? " (uncertain)" : ""}
             {reachable ? "" : " (down)"}
           </span>
         ))}

@@ -1,9 +1,11 @@
 /** Members are in the regions that the store reports: docs/internals/raft-rules.md, B7. `world.run` checks that too. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { Namespaces } from "../../../src/client/namespaces.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { MemoryBucket } from "../../support/memory-bucket.ts";
 import { bearer, rootToken } from "../../world/access-control.ts";
+import { fetchInWorld } from "../../cli/cli-in-world.ts";
 import { Tenants } from "../../world/tenants.ts";
 import { Deployment } from "../deployments/releases.ts";
 import { wakes } from "../../world/wakes.ts";
@@ -177,6 +179,20 @@ describe("The store says that it cannot know a region", () => {
         );
       await store.send("POST", "/cluster/members", '{"replaces":"3"}');
       expect(await membersOf(store)).toEqual(["1 enam", "2 wnam", "4 eeur"]);
+    }));
+
+  test("in the namespace that the client returns, until the replica is replaced", () =>
+    new Tenants().run(["other"], async (store) => {
+      await readMissing(store);
+      store.world.deploy({ REGIONS: "enam,wnam,eeur" });
+      const options = { token: rootToken, fetch: fetchInWorld(store.world) };
+      const namespaces = new Namespaces("http://store.test", options);
+      const uncertain = { regions: ["enam", "wnam", "eeur"], uncertainRegions: ["eeur"] };
+      expect(await namespaces.create("shop")).toMatchObject({ created: true, ...uncertain });
+      expect(await namespaces.get("shop")).toMatchObject(uncertain);
+      expect(await namespaces.configure("shop", { history: "1h" })).toMatchObject(uncertain);
+      await store.send("POST", "/cluster/members", '{"replaces":"3"}');
+      expect(await namespaces.get("shop")).not.toHaveProperty("uncertainRegions");
     }));
 
   test("but not because the registry has other members", () =>
