@@ -41,6 +41,8 @@ export const withResolversOfRequest = <T>(): PromiseWithResolvers<T> =>
 export class WorkerRequest {
   /** The number of steps so far. */
   steps = 0;
+  /** The number of promises that other requests have settled after this one had ended. The runtime warns of each. */
+  lateSettlements = 0;
   readonly context = {
     waitUntil: (work: Promise<unknown>): void => this.#waitUntil(work),
   } as ExecutionContext;
@@ -100,6 +102,8 @@ export class WorkerRequest {
     const { promise, resolve, reject } = withResolvers<T>();
     let isSettled = false;
     const settle = (work: () => void): void => {
+      const isByOther = ![null, this].includes(currentRequest());
+      if (!isSettled && this.#isOver && isByOther) this.lateSettlements++;
       if (!isSettled) this.step(work);
       isSettled = true;
     };

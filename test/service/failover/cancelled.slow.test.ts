@@ -283,6 +283,19 @@ test("A request that is cancelled during its search for the leader delays the ot
   );
 });
 
+test("A shared leader check wakes no request that has ended with its client", () =>
+  atEachStep("disconnect", (fault) =>
+    inWorld({ weather: { jitter: 0 } }, async (world) => {
+      await world.succeed("wnam", "POST", "/cluster/leader", { body: '{"replica":"2"}' });
+      world.strike("1", "dead");
+      const sender = world.begin("enam", "PUT", "/keys/b", { body: "1" });
+      const request = world.begin("enam", "PUT", "/keys/c", { body: "1", fault });
+      await Promise.all([sender.ended, request.ended]);
+      expect(request.lateSettlements, JSON.stringify(fault)).toBe(0);
+      return request;
+    }),
+  ));
+
 test("A request that is cancelled during the check of its token delays the other checks briefly at most", () =>
   withAccessControl(
     async (world) => {

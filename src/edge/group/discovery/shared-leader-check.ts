@@ -56,14 +56,14 @@ export async function checkLeaderShared(
 ): Promise<StatusResult | null> {
   const earlier = group.canBatch ? pendingCheck(group, id) : null;
   if (earlier !== null) {
-    const shared = await waitFor(earlier, deadline, { isOwn: false });
+    const shared = await waitFor(group, earlier, deadline, { isOwn: false });
     if (shared === null && earlier.isCancelled && !deadline.isOver)
       return checkLeaderShared(group, id, deadline);
     if (!(shared instanceof Error) && !isWithoutGroup(shared)) return shared;
   }
   const own = !group.canBatch
     ? await tryCheck(group, id, deadline.within(checkWaitMs))
-    : await waitFor(beginCheck(group, id), deadline, { isOwn: true });
+    : await waitFor(group, beginCheck(group, id), deadline, { isOwn: true });
   if (own instanceof Error) throw own;
   return own;
 }
@@ -102,6 +102,7 @@ function beginCheck(group: ReplicaGroupClient, id: string): PendingCheck {
  * attempts/queue.ts.
  */
 async function waitFor(
+  group: ReplicaGroupClient,
   check: PendingCheck,
   { signal }: Deadline,
   { isOwn }: { readonly isOwn: boolean },
@@ -122,6 +123,8 @@ async function waitFor(
     isStandby: isOwn,
   });
   check.waiters.add(resolve);
+  // The runtime warns if the sender resolves a promise of a request that has ended with its client.
+  if (!isOwn) group.request.waitUntil(promise);
   const status = await promise;
   check.waiters.delete(resolve);
   monitor.stop();
