@@ -1,5 +1,6 @@
 import { createRequire } from "node:module";
-import { dirname, join } from "node:path";
+import { dirname, extname, join } from "node:path";
+import { pathToFileURL } from "node:url";
 import { describeWrongBuild, findBuild } from "./built-environment.ts";
 import { deploy } from "./deploy.ts";
 import { describeWrongModules } from "./modules.ts";
@@ -7,6 +8,9 @@ import { describeKeptOptions } from "./npm-options.ts";
 import { deployOptions, valueOf } from "./options.ts";
 import { findProject } from "./project.ts";
 import { Wrangler } from "./wrangler.ts";
+
+/** `.ts` in the repository, and `.js` in the npm package. */
+const quietWrangler = join(import.meta.dirname, `quiet-wrangler${extname(import.meta.filename)}`);
 
 /**
  * Deploys the Worker of the current directory with wrangler. A new Worker gets a new root token, which is
@@ -33,7 +37,8 @@ export async function runDeploy(args: readonly string[]): Promise<number> {
   // Otherwise the secrets of another Worker would decide whether this one gets a new root token.
   if (build?.environment) process.env["CLOUDFLARE_ENV"] = build.environment;
   const basePath = findProject(process.cwd())?.basePath;
-  const wrangler = new Wrangler([process.execPath, findWrangler()]);
+  const preload = `--import=${pathToFileURL(quietWrangler).href}`;
+  const wrangler = new Wrangler([process.execPath, preload, findWrangler()]);
   // This process goes on, to delete the file with the token and to report whether it is in use.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
     process.on(signal, () => wrangler.interrupt(signal));

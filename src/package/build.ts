@@ -43,6 +43,7 @@ const nodePrograms = {
   guard: "src/cluster/guard.ts",
   "proxy-main": "src/cluster/proxy-main.ts",
   "lock-guard": "src/cli/child/lock-guard.ts",
+  "quiet-wrangler": "src/deploy/quiet-wrangler.ts",
 };
 
 /** The files that users import. */

@@ -38,6 +38,10 @@ export const projectFiles = (project: Project): Readonly<Record<string, string>>
   "test/index.test.ts": workerTest,
 });
 
+/** Runs wrangler without its list of the store's modules, and without its errors for replicas that are killed on purpose. */
+const quietWrangler =
+  "node --import ./node_modules/quorumkv/dist/quiet-wrangler.js node_modules/wrangler/bin/wrangler.js";
+
 function describePackage({ name, packedFile }: Project): object {
   const { devDependencies } = packageJson;
   return {
@@ -46,7 +50,7 @@ function describePackage({ name, packedFile }: Project): object {
     type: "module",
     scripts: {
       predev: "node scripts/dev-token.js",
-      dev: "wrangler dev --tsconfig tsconfig.dev.json",
+      dev: `${quietWrangler} dev --tsconfig tsconfig.dev.json`,
       test: "vitest run",
       types: "wrangler types && tsc",
       deploy: "quorumkv deploy",
