@@ -161,7 +161,7 @@ async function runRows(): Promise<void> {
     );
     writeMeasured("internals/load-simulation.md", await measure(registryRows), "registry");
     writeMeasured("reference/cost.md", await measurePrices(run), "scattered");
-    writeMeasured("reference/cost.md", await measure(tokenPriceRows), "tokens");
+    writeMeasured("internals/benchmarks.md", await measure(tokenPriceRows), "tokens");
   } finally {
     await pool.close();
   }

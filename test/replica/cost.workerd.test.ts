@@ -1,4 +1,5 @@
 import { beforeAll, describe, expect, test } from "vitest";
+import benchmarks from "../../docs/internals/benchmarks.md?raw";
 import doc from "../../docs/reference/cost.md?raw";
 import type { Expiry, PutCommand } from "../../src/kv/command.ts";
 import { allKeys } from "../../src/kv/key-range.ts";
@@ -10,7 +11,7 @@ import { QuietGroup } from "./quiet-group.ts";
 
 /**
  * The operations of all replicas of a group of three. An increase raises the bill: change a number
- * only if the reason is known, and correct docs/reference/cost.md, where the next tests fail.
+ * only if the reason is known, and correct the manual, where the next tests fail.
  */
 const table = `
 | | requests | between replicas | rows written | rows read | alarms set | alarms fired | bytes |
@@ -232,7 +233,7 @@ test("The operations of a group are the same in every run", () => {
   expect(`\n${head}\n${rule}\n${linesOf(rows)}`).toBe(table);
 });
 
-test("docs/reference/cost.md has the operations that users count most", () => {
+test("docs/internals/benchmarks.md has the operations that users count most", () => {
   const rows = [
     oneByOne,
     batched,
@@ -249,7 +250,7 @@ test("docs/reference/cost.md has the operations that users count most", () => {
     const { requests, rowsWritten, alarmsSet, alarmsRung } = counted.get(what)!;
     return [what, requests, rowsWritten, alarmsSet, alarmsRung];
   });
-  expect(doc).toContain(linesOf(rows));
+  expect(benchmarks).toContain(linesOf(rows));
 });
 
 test("A million puts cost less than those of Workers KV", () => {

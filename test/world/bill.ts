@@ -2,10 +2,8 @@
 import { objectPrices, workerDollars } from "../../src/protocol/prices.ts";
 import { Random } from "../../src/raft/random.ts";
 import { peers } from "../replica/prices.ts";
-import { bearer, rootToken } from "./access-control.ts";
 import { difference, type ObjectCounts, sumOf } from "./counts.ts";
 import { Isolates } from "./isolates.ts";
-import { createScopedToken } from "./traffic-tokens.ts";
 import { GeographySimulation, type TimedResponse } from "./world.ts";
 
 type Call = readonly [method: string, path: string, init?: RequestInit];
@@ -16,8 +14,12 @@ export interface Load {
   readonly workersKv: number;
   /** The time until as many values expire as are written, in seconds. */
   readonly warmUpSeconds: number;
-  /** The number of isolates in six regions that send the requests with a scoped token. By default, one sends them without. */
-  readonly scopedIsolates?: number;
+  /** The number of isolates in six regions that send the requests. By default, one beside the leader sends them. */
+  readonly isolates?: number;
+  /** The retention time of the namespace's history. By default, it has none. */
+  readonly history?: string;
+  /** True if an event stream watches a key that no request writes. */
+  readonly hasStream?: boolean;
   /** Returns the request with this number. `draw` returns a random number from 0 to below 1. */
   readonly request: (n: number, perSecond: number, draw: () => number) => Call;
 }
@@ -28,7 +30,7 @@ const increment = (key: string): string =>
   JSON.stringify({ then: [{ op: "increment", key, ttl: "60s" }] });
 
 /** Each eleventh request puts a session. The others get a recent one, of which a fifth has expired, or more at low rates. */
-const sessions = (title: string, putQuery: string, getQuery = ""): Load => ({
+const sessions = (title: string, putQuery: string): Load => ({
   title,
   workersKv: (kvPut + 10 * kvGet) / 11,
   warmUpSeconds: 150,
@@ -36,11 +38,11 @@ const sessions = (title: string, putQuery: string, getQuery = ""): Load => ({
     const newest = Math.floor(n / 11);
     if (n % 11 === 0) return ["PUT", `/keys/s${newest}${putQuery}`, { body }];
     const age = Math.floor(draw() * Math.max(2, (150 * perSecond) / 11));
-    return ["GET", `/keys/s${Math.max(0, newest - age)}${getQuery}`];
+    return ["GET", `/keys/s${Math.max(0, newest - age)}`];
   },
 });
 
-const loadsOfOneIsolate = {
+export const loads = {
   put: {
     title: "put",
     workersKv: kvPut,
@@ -66,13 +68,6 @@ const loadsOfOneIsolate = {
     warmUpSeconds: 0,
     request: (n) => ["PUT", `/keys/k${n}`, { body, headers: { "Idempotency-Key": `"id-${n}"` } }],
   },
-  delete: {
-    title: "put and delete in turn",
-    workersKv: kvPut,
-    warmUpSeconds: 0,
-    request: (n) =>
-      n % 2 === 0 ? ["PUT", `/keys/k${n}`, { body }] : ["DELETE", `/keys/k${n - 1}`],
-  },
   get: {
     title: "get",
     workersKv: kvGet,
@@ -92,25 +87,7 @@ const loadsOfOneIsolate = {
     request: (n) => ["GET", `/keys/hot${n % 10}?consistency=bounded&max_staleness=1s`],
   },
   mixed: sessions("one put with `ttl`, ten gets", "?ttl=120"),
-  "mixed-any": sessions(
-    "one put with `ttl`, ten gets at level `any`",
-    "?ttl=120",
-    "?consistency=any",
-  ),
   "mixed-lasting": sessions("one put without `ttl`, ten gets", ""),
-} satisfies Record<string, Load>;
-
-const withToken = (load: Load): Load => ({
-  ...load,
-  title: `${load.title}, with a scoped token from 300 isolates`,
-  scopedIsolates: 300,
-});
-
-export const loads = {
-  ...loadsOfOneIsolate,
-  "put-token": withToken(loadsOfOneIsolate.put),
-  "get-token": withToken(loadsOfOneIsolate.get),
-  "bounded-token": withToken(loadsOfOneIsolate.bounded),
 } satisfies Record<string, Load>;
 
 export interface Bill {
@@ -136,31 +113,56 @@ export const dollarsOf = (counts: ObjectCounts): number =>
   objectPrices.rowRead * counts.rowsRead +
   (objectPrices.gigabyteSecond * gigabytes * counts.busyMs) / 1000;
 
+const createWorld = (history?: string): GeographySimulation =>
+  new GeographySimulation({
+    regions: ["enam", "wnam", "weur"],
+    vars: { SLEEP_AFTER_MS: "1000", ...(history !== undefined && { DEFAULT_HISTORY: history }) },
+  });
+
+/** Opens an event stream for a key that never changes, in an isolate of its own. */
+async function openStream(world: GeographySimulation): Promise<void> {
+  const init = { headers: { Accept: "text/event-stream" }, isolate: -1 };
+  const response = await world.fetch("enam", "GET", "/watch?key=idle", init);
+  if (!response.ok) throw new Error(`the watch was refused: ${await response.text()}`);
+  response.text().catch(() => {});
+}
+
+export const secondsAMonth = 30 * 24 * 3600;
+
+/** Returns the price of one event stream for a month, in a namespace without requests. */
+export function streamDollarsAMonth(): Promise<number> {
+  const world = createWorld();
+  const seconds = 3600;
+  return world.run(async () => {
+    await world.succeed("enam", "PUT", "/keys/a", { body });
+    await openStream(world);
+    await world.pause(45_000);
+    const before = countsOfAll(world);
+    await world.pause(seconds * 1000);
+    const dollars = dollarsOf(difference(countsOfAll(world), before)) - workerDollars;
+    return (dollars * secondsAMonth) / seconds / 1e6;
+  });
+}
+
 /**
  * Sends a load with Poisson arrivals, by default from one isolate beside the leader, and bills `count` requests after
  * the warm-up. Replicas are evicted after 10 s, and their cold starts take 200 ms. Throws if a request fails.
  */
 export function billOf(load: Load, perSecond: number, count: number): Promise<Bill> {
-  const { scopedIsolates } = load;
-  const hasTokens = scopedIsolates !== undefined;
-  const world = new GeographySimulation({
-    regions: ["enam", "wnam", "weur"],
-    vars: { SLEEP_AFTER_MS: "1000", ...(hasTokens && { KV_ROOT_TOKEN: rootToken }) },
-  });
+  const world = createWorld(load.history);
   const random = new Random(12_345);
   const draw = (): number => random.between(0, 999_999) / 1e6;
   const isolates = new Isolates(world, {
-    count: scopedIsolates ?? 1,
+    count: load.isolates ?? 1,
     lifetimeMs: 600_000,
     hasRetries: false,
     draw,
     onResponse: () => {},
   });
-  let token = "";
   const ask = (...[method, path, init]: Call): Promise<TimedResponse> => {
-    if (!hasTokens) return world.ask("enam", method, path, init);
+    if (load.isolates === undefined) return world.ask("enam", method, path, init);
     const { region, number } = isolates.any();
-    return world.ask(region, method, path, { ...init, ...bearer(token), isolate: number });
+    return world.ask(region, method, path, { ...init, isolate: number });
   };
   const send = async (n: number): Promise<number> => {
     const [method, path, init] = load.request(n, perSecond, draw);
@@ -177,12 +179,10 @@ export function billOf(load: Load, perSecond: number, count: number): Promise<Bi
     return sent;
   };
   return world.run(async () => {
-    const init = { body, ...(hasTokens && bearer(rootToken)) };
-    for (let n = 0; n < 10; n++) await world.succeed("enam", "PUT", `/keys/hot${n}`, init);
-    if (hasTokens) ({ token } = await createScopedToken(world));
+    for (let n = 0; n < 10; n++) await world.succeed("enam", "PUT", `/keys/hot${n}`, { body });
+    if (load.hasStream === true) await openStream(world);
     await world.pause(30_000);
-    // Most isolates should have had their first request.
-    const warmUp = Math.ceil(load.warmUpSeconds * perSecond) + 2 * (scopedIsolates ?? 0);
+    const warmUp = Math.ceil(load.warmUpSeconds * perSecond);
     const early = await run(0, warmUp);
     const before = countsOfAll(world);
     const times = await Promise.all(await run(warmUp, warmUp + count));

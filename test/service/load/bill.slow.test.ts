@@ -31,6 +31,12 @@ test.each([0.2, 1, 3, 8, 100])(
   async (rate) => expect(await priceOf("mixed", rate)).toBeLessThan(1.3 * loads.mixed.workersKv),
 );
 
+test("A stream adds nothing to the price of writes to other keys", async () => {
+  const alone = await billOf(loads.put, 5, 150);
+  const watched = await billOf({ ...loads.put, hasStream: true }, 5, 150);
+  expect(watched.dollars).toBeLessThan(1.03 * alone.dollars);
+});
+
 test("Sessions that all expire before the next write cost one more write each", async () => {
   const tick = (await priceOf("put", 0.02)) / 11;
   expect(await priceOf("mixed", 0.02)).toBeLessThan((await priceOf("mixed-lasting", 0.02)) + tick);
