@@ -1,6 +1,6 @@
 /**
  * Measures the first request of a new isolate to a sleeping namespace, beside one plain Durable Object, in virtual time:
- * `npm run bench -- first`. Without arguments, it updates docs/guides/geography.md. `--help` lists the arguments.
+ * `npm run bench -- first`. Without arguments, it updates docs/internals/benchmarks.md. `--help` lists the arguments.
  */
 import { readArguments } from "./first/arguments.ts";
 import { type Case, plainCases } from "./first/cases.ts";
@@ -20,4 +20,4 @@ for (const each of [...plainCases, ...selected]) {
 
 const measured = tablesOf(results, plan);
 console.log(`\n${measured}`);
-if (args.length === 0) writeMeasured("guides/geography.md", measured, "first");
+if (args.length === 0) writeMeasured("internals/benchmarks.md", measured, "first");

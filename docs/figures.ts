@@ -13,7 +13,7 @@ type Edit = (page: string) => string;
 function readmeFigures(): Edit[] {
   const cost = read("docs/reference/cost.md");
   const scattered = block(cost, "scattered");
-  const first = block(read("docs/guides/geography.md"), "first");
+  const first = block(read("docs/internals/benchmarks.md"), "first");
   const faults = block(read("docs/reference/performance.md"), "regions");
   const load = block(read("docs/reference/load.md"), "measured");
   const cases = rows(block(read("docs/internals/geography-simulation.md"), "cases"), "`.*");

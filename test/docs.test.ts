@@ -77,17 +77,16 @@ test("http-api.cluster.test.ts has a test for each row about the HTTP API", () =
   expect(documentedRows().filter((row) => !tests.includes(`"${row}":`))).toEqual([]);
 });
 
-test("docs/guides/monitoring.md links each alert to the section that its runbook_url names", () => {
-  const alerts = readFileSync(join(root, "docs/monitoring/alerts.yml"), "utf8");
-  const runbooks = alerts
+test("Each alert has a runbook_url that leads to a section of a guide", () => {
+  const alerts = readFileSync(join(root, "docs/monitoring/alerts.yml"), "utf8")
     .split("- alert: ")
-    .slice(1)
-    .map((alert) => [/^\w+/.exec(alert)![0], /runbook_url: docs\/guides\/(\S+)/.exec(alert)?.[1]]);
-  const page = readFileSync(join(root, "docs/guides/monitoring.md"), "utf8");
-  const items = [...page.matchAll(/^- \[`(QuorumKV\w+)`\]\((\S+)\):/gm)];
-  expect(Object.fromEntries(items.map(([, name, link]) => [name, link]))).toEqual(
-    Object.fromEntries(runbooks),
-  );
+    .slice(1);
+  const lacksRunbook = (alert: string): boolean => {
+    const link = /runbook_url: (docs\/guides\/\S+#\S+)/.exec(alert)?.[1];
+    return link === undefined || !leadsSomewhere(join(root, "README.md"), link);
+  };
+  expect(alerts).not.toEqual([]);
+  expect(alerts.filter(lacksRunbook)).toEqual([]);
 });
 
 test("The panels of the Grafana dashboard do not overlap", () => {

@@ -1,4 +1,4 @@
-/** The parts of keys. They are a stored format: docs/reference/collections.md describes it. */
+/** The parts of keys. They are a stored format: docs/internals/api-details.md describes it. */
 import { QuorumKVError } from "../client/error.ts";
 import { isDate } from "./kinds.ts";
 
