@@ -9,6 +9,7 @@ import { z } from "zod";
 import KeyvQuorumKV from "../../src/adapters/keyv.ts";
 import quorumkvDriver from "../../src/adapters/unstorage.ts";
 import { asKVNamespace } from "../../src/adapters/workers-kv.ts";
+import { history } from "../../src/client/history.ts";
 import { hasCode, QuorumKV, QuorumKVError, type QuorumKVOptions } from "../../src/client/index.ts";
 import { Transaction } from "../../src/client/transaction.ts";
 import { Problem, type ProblemCode, problemKinds } from "../../src/edge/problem.ts";
@@ -67,6 +68,7 @@ test.each([
     },
     QuorumKVError,
     hasCode,
+    history,
     collection,
     transact,
     queue,
