@@ -23,6 +23,7 @@ const parameterRows: Readonly<Record<string, Row>> = {
   ],
   at: ["GET /keys/a?at=X", "yesterday", "like 10m ago"],
   backup: ["POST /import?replace&restore=a&piece=1&backup=X", "shop", "namespace and id"],
+  backups: ["DELETE ?confirm=shop&backups=X", "yes", flags],
   confirm: ["DELETE ?confirm=X", "yes", "the name of the namespace"],
   count: ["GET /keys?count=X", "yes", flags],
   cursor: ["GET /keys?cursor=X", "abc", "exactly as received"],

@@ -110,7 +110,7 @@ describe("A full storage", () => {
 
   test("counts a replaced value if the history keeps it", async () => {
     const { write } = await replicaWith({ usedBytes: 1000, keepMs: 60_000 });
-    expect(await write(putOf("old", 1))).toEqual(full);
+    expect(await write(putOf("old", 1))).toEqual({ ...full, historyBytes: 0 });
     expect(await write({ type: "delete", key: "old" })).toMatchObject({ deleted: true });
   });
 
@@ -164,7 +164,7 @@ test("A refused write lets a tick delete history that is too old, without the sl
   await write(putOf("old", 1));
   bench.storage.usedBytes = 1000;
   bench.nowMs += 61_000;
-  expect(await write(putOf("new", 1))).toEqual(full);
+  expect(await write(putOf("new", 1))).toEqual({ ...full, historyBytes: 100 });
   expect(driver.nextDeadlineMs).toBeLessThanOrEqual(bench.nowMs);
   expect(bench.takeTrace().at(-1)).toBe(`arm ${driver.nextDeadlineMs! - 1000}`);
   driver.checkDeadlines();
