@@ -178,10 +178,10 @@ export const slowLinkMutants: readonly PlatformMutant[] = [
     named: "a stalled response",
   },
   {
-    name: "batcher-waits-by-size",
-    what: "a batcher repeats a lost large write only after its client has given up",
+    name: "batcher-waits-too-long",
+    what: "a batcher waits for a lost large write until its timeout",
     in: "BatchExecution.#attemptUntilServed",
-    find: "maxTravelMs",
+    find: "startMs + travelMs",
     replace: "Infinity",
     caughtBy: links,
     named: "repeats a lost large write",

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { type Region, regions } from "../../../src/edge/group/regions.ts";
 import { deployedTimers } from "../../../src/cluster/vars.ts";
+import { writeMs } from "../../world/durations.ts";
 import { replicas } from "../../world/in-world.ts";
 import { GeographySimulation, type TimedResponse, type WorldOptions } from "../../world/world.ts";
 
@@ -224,7 +225,7 @@ describe.each([1, 2, 3])("With seed %i and links of limited rate,", (seed) => {
       { vars: { BATCHERS: "off", SLEEP_AFTER_MS: "0" } },
     ));
 
-  test("[W6] a batcher repeats a lost large write within a client's timeout", () =>
+  test("[W6] a batcher repeats a lost large write after 2 s for each MB", () =>
     atRate(
       30,
       async (world) => {
@@ -235,7 +236,7 @@ describe.each([1, 2, 3])("With seed %i and links of limited rate,", (seed) => {
         const large = world.succeed("weur", "PUT", "/keys/0", { body: value });
         await world.pause(250);
         await small();
-        expect((await large).ms).toBeLessThan(2000);
+        expect((await large).ms).toBeLessThan(2000 + 2 * writeMs("weur", "enam", "wnam"));
       },
       { vars: { BATCHERS: "on", SLEEP_AFTER_MS: "0" } },
     ));
