@@ -139,11 +139,12 @@ const incomplete = "the deployment is not complete";
 const hasFailed = ({ problem }: Exchange): boolean =>
   problem !== null && problem.code !== "key_not_found";
 
-/** True if a new edge fails without naming the deployment. Any restart of a replica can leave an outcome unknown. */
+/** True if a new edge fails without naming the deployment. Any restart of a replica can leave the outcome of a write unknown, or of a part of an upload. */
 const isUnexplained = ({ edge, status, problem }: Exchange): boolean =>
   edge === "present" &&
   status >= 500 &&
   problem!.code !== "outcome_unknown" &&
+  !problem!.detail.includes("could not be uploaded") &&
   !problem!.detail.includes(incomplete);
 
 const describeEach = (exchanges: readonly Exchange[]): string[] =>
@@ -160,13 +161,9 @@ interface Variant {
   readonly isExcused?: (exchange: Exchange) => boolean;
 }
 
-/**
- * An old leader refuses a time floor like any expired floor (O3). That ends an upload whose part was lost before,
- * and a write that has no time for another trip.
- */
+/** An old leader refuses a time floor like any expired floor (O3). That ends a write that has no time for another trip. */
 const mayBeRefusedFloor = ({ request, problem }: Exchange): boolean =>
-  request.startsWith("PUT") &&
-  (problem!.code === "overloaded" || problem!.detail.includes("could not be uploaded"));
+  request.startsWith("PUT") && problem!.code === "overloaded";
 
 const variants: readonly Variant[] = [
   { name: "near clients", since: "0.1", vars: {}, origins: replicas },
