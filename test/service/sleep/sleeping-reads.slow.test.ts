@@ -136,7 +136,8 @@ describe("[R29] A bounded read at an evicted follower", () => {
     ["five replicas", "5", null],
     ["a vote for another replica", "3", "2"],
   ])("leaves the group asleep with slow cold starts and %s", (_, count, vote) =>
-    inWorld({ vars: { ...vars, REPLICAS: count }, coldStartMs: 950 }, async (world) => {
+    inWorld({ vars: { ...vars, REPLICAS: count } }, async (world) => {
+      for (const object of world.objects.values()) object.coldStartMs = 950;
       await world.pause(evictedMs);
       if (vote !== null) world.replica("3").disk.exec(`UPDATE raft SET vote = '${vote}'`);
       const read = async (): Promise<void> =>
