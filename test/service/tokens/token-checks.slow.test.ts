@@ -63,15 +63,22 @@ describe("All requests succeed, and a revoked token is refused within 10 s,", ()
 test.each(["gets", "cached-gets", "puts"] as const)(
   "At one request a second from 30 isolates, token checks add at most $0.40 and 25 ms to %s",
   async (load) => {
-    const measure = async (tokens: number) => {
+    const measure = async (tokens: number, seed: number) => {
       const phases = [{ perSecond: 1, seconds: 120 }];
-      return (await run({ load, isolates: 30, phases, access: { tokens, revoked: 10 } }))
+      return (await run({ load, seed, isolates: 30, phases, access: { tokens, revoked: 10 } }))
         .phases[0]!;
     };
-    const [root, scoped] = [await measure(0), await measure(1)];
-    expect([root.failedShare, scoped.failedShare]).toEqual([0, 0]);
-    expect.soft(scoped.dollars - root.dollars).toBeLessThanOrEqual(0.4);
-    expect(scoped.p50Ms! - root.p50Ms!).toBeLessThanOrEqual(25);
+    const added = { dollars: [] as number[], ms: [] as number[] };
+    // The price and the latency of puts vary between runs by as much as the checks add.
+    for (const seed of load === "puts" ? [1, 2, 3, 4, 5] : [1]) {
+      const [root, scoped] = [await measure(0, seed), await measure(1, seed)];
+      expect([root.failedShare, scoped.failedShare]).toEqual([0, 0]);
+      added.ms.push(scoped.p50Ms! - root.p50Ms!);
+      added.dollars.push(scoped.dollars - root.dollars);
+    }
+    const median = (all: number[]): number => all.toSorted((a, b) => a - b)[all.length >> 1]!;
+    expect.soft(median(added.dollars)).toBeLessThanOrEqual(0.4);
+    expect(median(added.ms)).toBeLessThanOrEqual(25);
   },
   timeoutMs,
 );
