@@ -38,7 +38,7 @@ export const salvageMutants: readonly PlatformMutant[] = [
     find: "range : allKeys",
     replace: "range : range",
     caughtBy,
-    named: "wrong record",
+    named: "a block of records",
   },
   {
     name: "salvage-with-half-a-value",
@@ -146,7 +146,7 @@ export const salvageMutants: readonly PlatformMutant[] = [
     find: 'abort("the rebuild has failed");',
     replace: "",
     caughtBy,
-    named: "INSERT INTO membership",
+    named: "no half of its last step",
   },
   {
     name: "recovery-from-worse-replica",

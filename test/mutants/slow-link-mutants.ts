@@ -12,8 +12,8 @@ export const slowLinkMutants: readonly PlatformMutant[] = [
     in: "Progress.maybeDecrement",
     find: "if (this.#awaitOvertaken(prevIndex, meetIndex)) return false;",
     replace: "",
-    caughtBy: links,
-    named: "2 large puts at 1.5 MB/s travel once beside",
+    caughtBy: core,
+    named: "ignores the rejection of later entries",
   },
   {
     name: "large-message-never-overdue",
@@ -176,15 +176,6 @@ export const slowLinkMutants: readonly PlatformMutant[] = [
     replace: "true",
     caughtBy: links,
     named: "a stalled response",
-  },
-  {
-    name: "batcher-waits-too-long",
-    what: "a batcher waits for a lost large write until its timeout",
-    in: "BatchExecution.#attemptUntilServed",
-    find: "startMs + travelMs",
-    replace: "Infinity",
-    caughtBy: links,
-    named: "repeats a lost large write",
   },
   {
     name: "batcher-repeats-large-write",

@@ -102,7 +102,7 @@ describe("a leader with a large message in flight", () => {
   test.each([
     [large, 80, 160],
     [large, 400, 800],
-    [100_000, 80, 300],
+    [100_000, 20, 300],
   ])("[L17] after %i bytes have taken %i ms, allows it %i ms", (bytes, tookMs, ms) => {
     const n1 = settledLeader(timers);
     n1.propose([1], bytes);

@@ -5,7 +5,9 @@ import { isInRange, joinRanges, type KeyRange } from "../../../src/kv/key-range.
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
+import { Salvage } from "../../../src/replica/storage/salvage.ts";
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
+import { SqlLog } from "../../../src/replica/storage/tables/log.ts";
 import { runInWorld } from "../../cli/cli-in-world.ts";
 import { MemoryBucket } from "../../support/memory-bucket.ts";
 import { createToken, rootToken } from "../../world/access-control.ts";
@@ -426,6 +428,26 @@ describe("[J7] A rebuild from a damaged replica", () => {
         expect(wrongKeys((await exported(world)).values)).toEqual(["k199"]);
       }),
   );
+
+  test("leaves no half of its last step if that throws", () =>
+    withKeys(async (world) => {
+      await damage(world, loseKey("k199"));
+      const termOf = () => world.replica("1").disk.exec("SELECT term FROM raft").toArray();
+      const before = termOf();
+      vi.spyOn(SqlLog.prototype, "reset").mockImplementation(() => {
+        throw new Error("a bug");
+      });
+      expect((await rebuild(world)).status).toBe(500);
+      await world.pause(minute);
+      expect(termOf()).toEqual(before);
+    }));
+
+  test("takes the names in a block of records for no keys", () =>
+    withKeys(async (world) => {
+      const salvage = new Salvage(world.replica("1").disk);
+      salvage.skip({ tree: 0, from: "lease/1", to: "lease/2" });
+      expect(salvage.skipped).toEqual(everything);
+    }));
 
   test("keeps its epoch and its keys if it fails to discard them", () =>
     withKeys(async (world) => {
