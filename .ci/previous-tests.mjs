@@ -32,6 +32,9 @@ const intendedDifferences = [
   "test/client/retries.slow.test.ts: A lost response is reported for a stream, but not for a first write",
   // `put(key, value, 60)` throws instead of storing a key that never expires. The changelog says so.
   "test/client/unknown-options.slow.test.ts: A number in place of the options is reported",
+  // These two tests do not know the function and the command `history`, which are new.
+  "test/client/documentation.test.ts: The examples of docs/reference/client.md work",
+  "test/cli/foreign-responses.slow.test.ts: the table has every command that uses a store",
   // `check` accepts its condition twice, as the `forEach` of a Set passes it.
   "test/client/restrictions.test.ts: txn().check refuses a restriction that it cannot apply, before any request",
 ];
@@ -47,7 +50,7 @@ const skipped = [
 const presentHelpers = ["test/cli/serve.ts"];
 
 /** The paths that these tests import, and that have moved since. */
-const moves = {};
+const moves = { "src/edge/lazy.ts": "src/lazy.ts" };
 
 const [target, ...filters] = process.argv.slice(2);
 mkdirSync(target);

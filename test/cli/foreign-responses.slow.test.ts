@@ -21,6 +21,7 @@ const exported =
 /** Commands that read the body of their first response as JSON. */
 const readingJson = [
   "del --prefix a",
+  "history a",
   "increment a",
   "ls",
   "ls --at 1700000000",
