@@ -13,7 +13,7 @@ export interface HistoryOptions<Type = ListedType | undefined> extends CallOptio
 }
 
 export interface HistoryEntry<Value = string> extends Entry<Value> {
-  /** The time at which the value was replaced or deleted, in seconds since 1970; null for the present value. */
+  /** The time at which the value was replaced or deleted, as a Unix time in seconds; null for the present value. */
   readonly replaced: number | null;
 }
 

@@ -1,4 +1,4 @@
-/** What the export and the rebuild from a damaged replica have in common. */
+/** Code that the export and the rebuild from a damaged replica share. */
 import { hasCode } from "../../client/error.ts";
 import type { Context } from "../context.ts";
 
