@@ -3,7 +3,7 @@ import { allKeys, type KeyRange } from "../../kv/key-range.ts";
 import type { SqlDatabase } from "../ports.ts";
 import { isDamage } from "./damage.ts";
 
-/** The keys that damage may affect. With a `tree`, the range affects clients only if that tree has rows. */
+/** The keys that damage may affect. With a `tree`, the range names keys of clients only if that tree holds their rows. */
 export type Unreadable = KeyRange & { readonly tree?: number };
 
 /** A database whose readers report damage and go on. */
