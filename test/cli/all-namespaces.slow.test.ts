@@ -55,6 +55,17 @@ test("backup verify --all passes backups that together would fill a temporary na
     },
   ));
 
+test("backup verify passes keys, values and metadata with text beyond ASCII", () =>
+  new Tenants({ backups: new MemoryBucket().binding }).run([], async (store) => {
+    await store.send("PUT", "/v1/ns/a", "{}");
+    await store.send("PUT", "/v1/ns/a/keys/large", "ü😀".repeat(300_000));
+    for (const put of ["Straße 1", "value Grüße\u007f😀", 'metadata 1 --metadata {"by":"Zoë"}'])
+      expect((await store.cli(`put -n a ${put}`)).code).toBe(0);
+    await store.backUp();
+    const { code, stderr } = await store.cli("backup verify --all");
+    expect([code, stderr]).toEqual([0, expect.stringContaining("compared 4 keys")]);
+  }));
+
 test("backup verify --all does not count the backup of a deleted namespace of the same name", () =>
   new Tenants({ backups: new MemoryBucket().binding }).run(["a"], async (store) => {
     await store.backUp();

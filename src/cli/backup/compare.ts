@@ -1,4 +1,5 @@
 import { splitLines } from "../../files/text/lines.ts";
+import { toAscii } from "../../protocol/json/text.ts";
 import { exitCodes, Failure } from "../failure.ts";
 import { linesOf } from "../import/lines.ts";
 
@@ -35,9 +36,10 @@ export async function compareExports(
   throw different(`the key ${keyOf(next.value)} is not in the backup`);
 }
 
+/** An export escapes the characters beyond ASCII, and a backup does not. */
 async function* keyLines(texts: AsyncIterable<string>): AsyncGenerator<string, undefined> {
   const lines = linesOf({ format: "export", lines: splitLines(texts) });
-  for await (const { type, text } of lines) if (type === "key") yield text;
+  for await (const { type, text } of lines) if (type === "key") yield toAscii(text);
 }
 
 /** The clocks of this machine and of the store can differ by this time, in seconds. */
