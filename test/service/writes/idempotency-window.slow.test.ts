@@ -122,7 +122,10 @@ test(
       const sinceMs = world.agenda.nowMs - 1000 * replicas[0].load.idempotencyWindowSeconds;
       const kept = 20 * sentMs.filter((ms) => ms >= sinceMs).length;
       expect(kept).toBeGreaterThan(300);
-      expect(warnings).toMatchObject([{ code: "short_idempotency_window" }]);
+      expect(warnings).toMatchObject([
+        { code: "short_idempotency_window" },
+        { code: "nearly_full" },
+      ]);
       expect(await pay(world, longName(1400 - Math.floor(0.8 * kept)))).toBe("replayed");
       expect(await pay(world, longName(1400 - Math.floor(1.2 * kept)))).toBe("executed");
     }),
