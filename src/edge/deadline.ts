@@ -77,6 +77,17 @@ export class Deadline {
     this.#signal = null;
   }
 
+  /** Waits for a call that has a deadline of its own, and fails at this one. The call continues. */
+  limit<T>(call: Promise<T>): Promise<T> {
+    const { signal } = this;
+    const { promise, resolve, reject } = Promise.withResolvers<T>();
+    const giveUp = (): void => reject(signal.reason);
+    if (signal.aborted) giveUp();
+    signal.addEventListener("abort", giveUp);
+    call.then(resolve, reject);
+    return promise.finally(() => signal.removeEventListener("abort", giveUp));
+  }
+
   /** Waits before retry `n` (from 0), at most until the deadline. */
   backOff(n: number, maxBackoffMs: number): Promise<void> {
     return pause(backoffMs(n, maxBackoffMs), this.signal);

@@ -31,14 +31,15 @@ export async function askWhoLeads(
   const open =
     openQuestions.get(connections) ?? openQuestions.set(connections, new Map()).get(connections)!;
   const name = `${group.namespace}/${id}`;
-  if (!open.has(name))
+  const earlier = open.get(name);
+  if (earlier === undefined)
     open.set(
       name,
       sendClientBatch(group, id, [], deadline, { findLeader: true }).finally(() =>
         open.delete(name),
       ),
     );
-  const batch = await open.get(name)!;
+  const batch = await (earlier === undefined ? open.get(name)! : deadline.limit(earlier));
   if (batch.last === undefined && batch.servedBy.role !== "none") group.health.noteActive();
   return batch;
 }
