@@ -60,6 +60,12 @@ test.each([
   expect(after(durationsMs).batchLimit).toBe(limit);
 });
 
+test("The CPU time of large values is no queueing delay", () => {
+  const hasQueue = (extraCalls: number): boolean =>
+    serve(after([80]), [400, 400], { extraCalls }).hasQueue;
+  expect([hasQueue(0), hasQueue(300)]).toEqual([true, false]);
+});
+
 test("The batch limit stays within three times the size of the batches", () => {
   expect(after([80, 80, 80], { requests: 6 }).batchLimit).toBe(18);
 });

@@ -23,8 +23,8 @@ export const creationMutants: readonly PlatformMutant[] = [
     in: "ReplicaHealth.noteFailure",
     find: "isSilent ||",
     replace: "!isSilent &&",
-    caughtBy: routes,
-    named: "After a reservation",
+    caughtBy: "test/edge/group/replica-health.test.ts",
+    named: "call 300 silent",
   },
   {
     name: "reservation-blames-replica",
@@ -104,8 +104,8 @@ export const creationMutants: readonly PlatformMutant[] = [
     in: "waitUnlessLate",
     find: "health.isAvoided(id)",
     replace: "false",
-    caughtBy: hanging,
-    named: "With 3 replicas",
+    caughtBy: "test/edge/group/late-replicas.test.ts",
+    named: "waits only once",
   },
   {
     name: "statuses-end-without-group",
@@ -140,8 +140,8 @@ export const creationMutants: readonly PlatformMutant[] = [
     in: "sendClientBatch",
     find: "canConfirm === true ||",
     replace: "",
-    caughtBy: hanging,
-    named: "is silent, only",
+    caughtBy: "test/edge/group/late-replicas.test.ts",
+    named: "A silent read",
   },
   {
     name: "write-awaits-last-entry",
@@ -150,7 +150,7 @@ export const creationMutants: readonly PlatformMutant[] = [
     find: "++lost",
     replace: "lost",
     caughtBy: signposts,
-    named: "the third hangs (PUT)",
+    named: "the third hangs (DELETE)",
   },
   {
     name: "read-awaits-last-entry",

@@ -38,8 +38,8 @@ export const loadMutants: readonly PlatformMutant[] = [
     in: "Pace.noteCall",
     find: "extraCalls * maxCallMs",
     replace: "0",
-    caughtBy,
-    named: "The time of a large put",
+    caughtBy: "test/batcher/pace.test.ts",
+    named: "The CPU time of large values",
   },
   {
     name: "expiry-is-a-queue",

@@ -19,8 +19,8 @@ export const platformMutants: readonly PlatformMutant[] = [
     in: "unlessReplaced",
     find: " || mayBeStarting(group, leader)",
     replace: "",
-    caughtBy: coldStarts,
-    named: "a rare write from an edge that knows the leader",
+    caughtBy: "test/edge/group/late-replicas.test.ts",
+    named: "may be starting",
   },
   {
     name: "active-leader-may-be-starting",

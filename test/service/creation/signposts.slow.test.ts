@@ -1,5 +1,6 @@
 /** How a new isolate finds a group whose entry replicas are down or empty: docs/internals/raft-rules.md, H8 and B6. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { maxColdStartMs } from "../../../src/protocol/cold-starts.ts";
 import { startingMs } from "../../../src/edge/group/calls/lateness.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
@@ -132,6 +133,18 @@ describe("[H8] A new isolate finds a healthy majority", () => {
         expect([status, ms < 1500]).toEqual([200, true]);
       }),
   );
+
+  // A delete makes no guess, so it asks all entry replicas who leads.
+  test("without a guess, if two entry replicas are gone and the third hangs (DELETE)", () =>
+    inStore({ coldStartMs: 0 }, async (world) => {
+      for (const replaces of ["1", "2", "3"])
+        await add(world, "shop", { replaces, region: "weur" });
+      for (const id of ["1", "2"]) world.strike(id, "dead");
+      world.strike("3", "silent");
+      const { status, ms } = await ask(world, "DELETE", "/keys/a");
+      // The hanging replica counts as silent only after a cold start.
+      expect([status, ms < maxColdStartMs]).toEqual([204, true]);
+    }));
 
   test("for its next reads, while its first read at the level any waits for a hanging entry replica", () =>
     inStore({ coldStartMs: 0 }, async (world) => {

@@ -130,17 +130,26 @@ describe("[B7] An added member is in its region", () => {
       expect((await membersOf(store)).at(-1)).toBe("6 oc");
     }));
 
-  test("if a lost group of the same name had a member with the id that would be next", () =>
-    new Tenants().run(["shop"], async (store) => {
-      await add(store, "oc");
-      await store.world.pause(2 * minuteMs);
-      for (const object of store.world.replicas()) object.wipe();
-      store.world.forget();
-      await ask(store, "DELETE", "/v1/ns/shop?confirm=shop");
-      await store.send("PUT", "/keys/a", "1");
-      await add(store, "eeur");
-      expect((await membersOf(store)).at(-1)).toBe("8 eeur");
-    }));
+  test.each([
+    ["the replicas", false],
+    ["only the first members", true],
+  ])(
+    "if a lost group of the same name had a member with the id that would be next, which %s record",
+    (_, lacksRows) =>
+      new Tenants().run(["shop"], async (store) => {
+        await add(store, "oc");
+        await store.world.pause(2 * minuteMs);
+        for (const object of store.world.replicas()) object.wipe();
+        store.world.forget();
+        await ask(store, "DELETE", "/v1/ns/shop?confirm=shop");
+        await store.send("PUT", "/keys/a", "1");
+        // Replicas that have joined later, or that an earlier release has created, lack the row.
+        for (const id of lacksRows ? ["1", "2", "3"] : [])
+          store.world.replica(id).disk.exec("DELETE FROM meta WHERE name = 'last_used_id'");
+        await add(store, "eeur");
+        expect((await membersOf(store)).at(-1)).toBe("8 eeur");
+      }),
+  );
 
   test("or is cancelled, if a larger creation has lost the race", () =>
     new Tenants().run(["shop"], async (store) => {

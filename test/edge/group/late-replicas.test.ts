@@ -1,0 +1,62 @@
+/** How long the steps of a request wait for a replica, and what they record about it. */
+import { expect, test } from "vitest";
+import { Deadline, pause } from "../../../src/edge/deadline.ts";
+import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
+import { sendClientBatch } from "../../../src/edge/group/calls/client-batch.ts";
+import { waitUnlessLate } from "../../../src/edge/group/calls/hedged-call.ts";
+import { dueMs } from "../../../src/edge/group/calls/lateness.ts";
+import { unlessReplaced } from "../../../src/edge/group/discovery/late-calls.ts";
+import { maxColdStartMs } from "../../../src/protocol/cold-starts.ts";
+import { FakeGroup } from "../../support/fake-group.ts";
+import { inVirtualTime } from "../virtual-time.ts";
+
+/** Replica 1 hangs. The timers are the default ones. */
+function groupOf(namespace: string): { fake: FakeGroup; group: ReplicaGroupClient } {
+  const fake = new FakeGroup(namespace);
+  fake.choose = (id) => (id === "1" ? "hangs" : "follows 1");
+  const env = { ...fake.env(), ELECTION_MIN_MS: "2000", ELECTION_MAX_MS: "4000" };
+  return { fake, group: new ReplicaGroupClient(env, namespace, { clientRegion: null }) };
+}
+
+test("A request waits only once for a replica that others have overtaken", async () => {
+  const { group } = groupOf("overtaken");
+  const never = new Promise(() => {});
+  const { value, tookMs } = await inVirtualTime(async () => [
+    await waitUnlessLate(group, "1", never),
+    await waitUnlessLate(group, "1", never),
+  ]);
+  expect([value, tookMs]).toEqual([[false, false], dueMs(group, "1", "late")]);
+});
+
+test.each([
+  ["that other voters can confirm shows", true],
+  ["that may wait for the other voters does not show", false],
+])("A silent read %s that its replica is unreachable", async (_, canConfirm) => {
+  const { group } = groupOf(`silent-${canConfirm}`);
+  const { value } = await inVirtualTime(async () => {
+    const read = { type: "get", key: "a", metadataOnly: false } as const;
+    const deadline = new Deadline(dueMs(group, "1", "silent") + 1);
+    await sendClientBatch(group, "1", [read], deadline, { canConfirm }).catch(() => null);
+    return group.health.isUnreachable("1");
+  });
+  expect(value).toBe(canConfirm);
+});
+
+test.each([
+  ["no leader checks while its leader may be starting", false, []],
+  ["leader checks once its followers have started", true, ["2", "3"]],
+])("A late write without a takeover sends %s", async (_, haveStarted, checked) => {
+  const { fake, group } = groupOf(`starting-${haveStarted}`);
+  await inVirtualTime(async () => {
+    group.known.leader.observeServer({
+      replica: "1",
+      region: "local",
+      role: "leader",
+      term: 1,
+      epoch: 1,
+    });
+    if (haveStarted) for (const id of ["2", "3"]) group.health.noteInMemory(id);
+    await unlessReplaced(group, "1", pause(maxColdStartMs));
+  });
+  expect([...new Set(fake.pokes)]).toEqual(checked);
+});
