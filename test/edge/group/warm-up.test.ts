@@ -18,9 +18,9 @@ test("A step that shares the call of a warm-up fails at its own deadline", async
   const { fake, group } = groupOf("shared-warm-up");
   const { value, tookMs } = await inVirtualTime(() => {
     warmUpVoters(group, ["1", "3"]);
-    return askWhoLeads(group, "2", new Deadline(200)).catch(({ name }: Error) => name);
+    return askWhoLeads(group, "2", new Deadline(200)).catch((error: unknown) => error);
   });
-  expect([value, tookMs, fake.got.length]).toEqual(["TimeoutError", 200, 1]);
+  expect([value, tookMs, fake.got.length]).toMatchObject([{ name: "TimeoutError" }, 200, 1]);
 });
 
 test("A request stops asking for the leader at its deadline while warm-ups hang", async () => {
