@@ -1,14 +1,19 @@
-/** Serves an operator at a damaged replica: the export of its salvage, and the rebuild from it (docs/internals/raft-rules.md, J6 and J7). */
+/** Serves an operator at a damaged replica: the export of its salvage, and the rebuild from it (docs/internals/raft-rules.md, J6 to J8). */
 import { lastJumpTarget } from "../kv/epochs.ts";
-import { allKeys } from "../kv/key-range.ts";
+import { allKeys, nextKey } from "../kv/key-range.ts";
 import type { MachineState } from "../kv/state-machine.ts";
 import type { ClientRequest, ClientResult } from "../protocol/client.ts";
 import { viewIdleTimeoutMs } from "../protocol/limits.ts";
 import type { RebuildRequest, RebuildResult } from "../protocol/management.ts";
 import { idAbove } from "../protocol/member-ids.ts";
-import { type LogPosition, salvageView } from "../protocol/salvage.ts";
+import { type LogPosition, salvageView, type SummaryResult } from "../protocol/salvage.ts";
 import { anyRegion, type Settings } from "../protocol/settings.ts";
-import { initialConfiguration, membersOf, rebuildConfiguration } from "../raft/membership.ts";
+import {
+  includesMember,
+  initialConfiguration,
+  membersOf,
+  rebuildConfiguration,
+} from "../raft/membership.ts";
 import type { Configuration, Member } from "../raft/types.ts";
 import {
   configurationInMeta,
@@ -22,9 +27,13 @@ import { ifIntact } from "./object/quarantine.ts";
 import { newStorageId } from "./peers/storages.ts";
 import type { Clock, ObjectStorage, SqlDatabase } from "./ports.ts";
 import { ClientViews } from "./reads/client-views.ts";
+import { checksumOfText } from "./storage/checksum.ts";
 import { countersAfterRebuild, Recovery } from "./storage/recovery.ts";
 import { Salvage } from "./storage/salvage.ts";
 import { snapshotRoomBytes } from "./storage/snapshots/room.ts";
+
+/** One call reads about so many bytes for the summary. */
+const summaryBytesPerCall = 4_000_000;
 
 /** The facts that a damaged replica can still read about its group. */
 interface SalvagedGroup {
@@ -49,6 +58,8 @@ export class Salvager {
   #opened: Salvage | null = null;
   #recovery: Recovery | null = null;
   #usedMs = -Infinity;
+  /** The keys up to `last` are counted, or all keys if that is null. */
+  readonly #counted = { last: "" as string | null, count: 0, sum: 0 };
 
   constructor(ports: SalvagerPorts) {
     const { sql } = ports.objectStorage;
@@ -79,10 +90,26 @@ export class Salvager {
     const leases = salvage.stored?.leases ?? { get: () => null };
     const views = new ClientViews(this.#ports.clock, leases, () => view);
     const page = views.readPage({ ...request, view: views.open(0)! });
-    const { counters, skipped } = salvage;
-    return page.type === "page"
-      ? { ...page, salvage: { revision: counters.revision, skipped } }
-      : page;
+    if (page.type !== "page") return page;
+    const { counters, skipped, unreadable } = salvage;
+    const lacksEntries = counters.appliedIndex < this.group.position.lastLogIndex;
+    return { ...page, salvage: { revision: counters.revision, skipped, unreadable, lacksEntries } };
+  }
+
+  /** Reads some keys, and returns the summary after the last. */
+  summarize(): SummaryResult {
+    const [salvage, counted] = [this.#salvage, this.#counted];
+    if (counted.last !== null) {
+      const range = { from: nextKey(counted.last), to: null };
+      const { rows, end } = salvage.rows(range, summaryBytesPerCall);
+      for (const [key, { modRevision }] of rows)
+        counted.sum = (counted.sum + checksumOfText(key, modRevision)) >>> 0;
+      counted.count += rows.length;
+      counted.last = end;
+    }
+    const { last, count, sum } = counted;
+    if (last !== null) return { type: "reading" };
+    return { type: "summary", count, sum, isComplete: salvage.skipped.length === 0 };
   }
 
   /** Returns the counters with which the next epoch begins, or the reason why the replica refuses the rebuild. */
@@ -101,7 +128,10 @@ export class Salvager {
   }
 
   /** Copies some keys, and replaces the storage after the last. For `discards`, the caller has emptied the database. */
-  recoverSome({ discards = false }: RebuildRequest, counters: MachineState): RebuildResult {
+  recoverSome(
+    { discards = false, region = anyRegion }: RebuildRequest,
+    counters: MachineState,
+  ): RebuildResult {
     const { identity, configuration, voters, position } = this.group;
     const { name } = this.#ports;
     const salvage = discards ? null : this.#salvage;
@@ -109,10 +139,8 @@ export class Salvager {
       this.#recovery = new Recovery(this.#sql, counters, salvage);
     if (!this.#recovery.copySome()) return { type: "copying" };
     // A configuration that is unreadable or old may lack this replica.
-    const members = [
-      ...(configuration ? membersOf(configuration) : voters),
-      { id: name.id, region: anyRegion },
-    ];
+    const listed = configuration ? membersOf(configuration) : voters;
+    const members = includesMember(listed, name.id) ? listed : [...listed, { id: name.id, region }];
     const nextId = Math.max(configuration?.nextId ?? 0, idAbove(members));
     const known = { ...initialConfiguration(members), nextId, epoch: position.epoch };
     const next = rebuildConfiguration(known, name.id)!;

@@ -28,8 +28,14 @@ function describeRange({ from, to }: KeyRange): string {
   return `the keys from ${JSON.stringify(from)} to before ${JSON.stringify(to)}`;
 }
 
-/** Names the ranges that a damaged replica could not read. Says nothing for an intact replica. */
-export async function tellSkipped(context: Context, skipped?: readonly KeyRange[]): Promise<void> {
-  for (const range of skipped ?? [])
-    await context.tell(`may be missing or outdated: ${describeRange(range)}`);
+/** Names the ranges in which keys may be wrong, and where in those a replica has located damage. */
+export async function tellSkipped(
+  context: Context,
+  skipped: readonly KeyRange[] = [],
+  unreadable: readonly KeyRange[] = [],
+): Promise<void> {
+  const doubtful = skipped.map(describeRange);
+  for (const keys of doubtful) await context.tell(`may be missing or outdated: ${keys}`);
+  for (const keys of unreadable.map(describeRange))
+    if (!doubtful.includes(keys)) await context.tell(`damage was found in ${keys}`);
 }

@@ -51,6 +51,7 @@ interface RebuildOptions {
   readonly lost: readonly string[];
   readonly confirm: string;
   readonly discard?: boolean;
+  readonly force?: boolean;
   readonly deleted?: boolean;
 }
 
@@ -181,6 +182,7 @@ export function addClusterCommands(program: Command, context: Context): void {
     .requiredOption("--lost <ids>", "all other members, like 1,3", parseList)
     .requiredOption("--confirm <text>", '"I accept that acknowledged writes may be lost"')
     .option("--discard", "continue without any key, if the survivor is damaged")
+    .option("--force", "accept a survivor that lacks data of other replicas")
     .option("--deleted", "accept a deleted namespace, which stays deleted")
     .action(async ({ deleted = false, ...options }: RebuildOptions) => {
       await context.nameStore();

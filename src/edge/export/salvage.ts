@@ -1,14 +1,16 @@
-/** Exports what a damaged replica can still read (docs/internals/raft-rules.md, J6). */
+/** Exports what a damaged replica can still read (docs/internals/raft-rules.md, J6 and J8). */
 import type { Context } from "hono";
-import { allKeys, type KeyRange } from "../../kv/key-range.ts";
+import { allKeys } from "../../kv/key-range.ts";
 import type { ViewPageResult } from "../../protocol/client.ts";
 import { salvageView } from "../../protocol/salvage.ts";
 import { anyRegion } from "../../protocol/settings.ts";
-import { openGroup } from "../access/group-access.ts";
+import { isRoot, openGroup } from "../access/group-access.ts";
 import { damageIn, fetchVerifiedMembers } from "../cluster/damaged-replicas.ts";
+import { hasAllWrites, mayHaveMissedDeletion, toCandidate } from "../cluster/survivor.ts";
 import { Deadline } from "../deadline.ts";
 import type { EdgeEnv } from "../env.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
+import { Problem } from "../problem.ts";
 import { invalidValue } from "../request/invalid-value.ts";
 import { formatLines, readPage, streamView, toLine, type View } from "../response/ndjson.ts";
 import type { NamespaceTarget } from "../target.ts";
@@ -29,29 +31,36 @@ export async function streamSalvage(
   }
   const replica = { replica: id, region: anyRegion, role: "none", term: 0, epoch: 0 } as const;
   const view = { id: salvageView, revision: 0, replica };
-  return streamView(c, group, view, streamLines(group, view, damageIn(status)!));
+  const candidates = members.flatMap(toCandidate);
+  const isCurrent = candidates.some((each) => each.id === id && hasAllWrites(each, candidates));
+  const first = await readPage(group, view, allKeys, true).catch(() => {
+    throw new Problem("unavailable", `replica ${id} did not respond; send the request again`);
+  });
+  const lacksEntries = first.type === "page" && first.salvage?.lacksEntries === true;
+  if (!isRoot(c) && (!isCurrent || lacksEntries)) throw mayHaveMissedDeletion(id);
+  const findings = { damage: damageIn(status), ...(!isCurrent && { skipped: [allKeys] }) };
+  return streamView(c, group, view, streamLines(group, view, first, findings));
 }
 
+/** @param findings the fields of the last line that the edge knows better than the replica. */
 async function* streamLines(
   group: ReplicaGroupClient,
   view: View,
-  damage: string,
+  first: ViewPageResult,
+  findings: object,
 ): AsyncGenerator<string, void> {
-  let count = 0;
-  let salvage: object = {};
-  for (let rest: KeyRange | null = allKeys; rest !== null;) {
-    const page: ViewPageResult = await readPage(group, view, rest, true);
+  for (let [page, count] = [first, 0]; ;) {
     if (page.type === "noView" || page.salvage === undefined)
       throw new Error("the replica has restarted, or runs release 0.8");
-    ({ salvage } = page);
-    if (rest === allKeys)
-      yield toLine({
-        ...describeExportHeader(group.namespace)(page.salvage.revision),
-        partial: true,
-      });
+    const { revision, skipped, unreadable } = page.salvage;
+    if (page === first)
+      yield toLine({ ...describeExportHeader(group.namespace)(revision), partial: true });
     yield* formatLines(group, view, page.items, exportLineFormat);
     count += page.items.length;
-    rest = page.rest;
+    if (page.rest === null) {
+      yield toLine({ done: false, count, revision, skipped, unreadable, ...findings });
+      return;
+    }
+    page = await readPage(group, view, page.rest, true);
   }
-  yield toLine({ done: false, count, damage, ...salvage });
 }

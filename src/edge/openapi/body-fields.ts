@@ -44,6 +44,7 @@ export const bodyFields: Readonly<Record<string, Readonly<Record<string, string>
     survivor: "id of the replica whose data is kept",
     lost: "ids of all other replicas",
     discard: "true to continue without any key, if the survivor is damaged",
+    force: "true to accept a survivor that lacks data of other replicas; needs a root token",
     confirm: "this sentence, word for word",
   },
   createToken: {

@@ -3,7 +3,7 @@ import type { StorageId } from "../../protocol/peer.ts";
 import { isReplicaId } from "../../protocol/replica-call.ts";
 import type { LogPosition } from "../../protocol/salvage.ts";
 import { initialConfiguration, membersOf, rebuildTermIncrement } from "../../raft/membership.ts";
-import type { Configuration, Member } from "../../raft/types.ts";
+import type { Configuration, Member, QuiescenceRecord } from "../../raft/types.ts";
 import type { SqlDatabase } from "../ports.ts";
 import { readMeta, writeMeta } from "./meta.ts";
 import { ifIntact } from "./quarantine.ts";
@@ -71,15 +71,18 @@ export function salvageConfiguration(sql: SqlDatabase): Configuration | null {
 }
 
 /**
- * Returns a configuration of the newest epoch that the meta rows show. After a rebuild by release 0.7, at most a referral shows it.
+ * Returns the newest configuration that the meta rows show. In the first epoch, and after a rebuild by release 0.7, only a referral shows changes.
  * Returns null unless the term rules out a later rebuild.
  */
 export function configurationInMeta(sql: SqlDatabase): Configuration | null {
   const identity = loadIdentity(sql);
   if (identity === null) return null;
-  const known = readMeta<Configuration>(sql, "rebuilt") ?? initialConfiguration(identity.members);
+  const rebuilt = readMeta<Configuration>(sql, "rebuilt");
   const sent = readMeta<{ referral: Referral }>(sql, "referred")?.referral;
-  const newest = sent && sent.epoch > known.epoch ? { ...sent, outgoing: [], learners: [] } : known;
+  const newest =
+    sent && sent.epoch > (rebuilt?.epoch ?? 0)
+      ? { ...sent, outgoing: [], learners: [] }
+      : (rebuilt ?? initialConfiguration(identity.members));
   const [row] = sql.exec<{ term: number }>("SELECT term FROM raft").toArray();
   return row !== undefined && row.term < newest.epoch * rebuildTermIncrement ? newest : null;
 }
@@ -98,7 +101,19 @@ export function salvagePosition(
   const firstTerm = ((configuration?.epoch ?? 1) - 1) * rebuildTermIncrement;
   const term = Math.max(raft["term"] ?? 0, lastLogTerm, firstTerm);
   const epoch = configuration?.epoch ?? 1 + Math.floor(term / rebuildTermIncrement);
-  return { epoch, term, lastLogTerm, lastLogIndex };
+  const position = { epoch, term, lastLogTerm, lastLogIndex };
+  const hasLog = "last" in firstOf("SELECT max(first_index) AS last FROM log");
+  return hasLog && lastLogIndex >= lastKnownIndex(sql) ? position : { ...position, isLogCut: true };
+}
+
+/** The last entry that the log has had according to the checkpoint and the rows of a sleeping replica. */
+export function lastKnownIndex(sql: SqlDatabase): number {
+  const query = "SELECT max(applied_index) AS applied FROM machine";
+  return Math.max(
+    ifIntact(() => sql.exec<{ applied: number | null }>(query).one().applied) ?? 0,
+    ifIntact(() => readMeta<number>(sql, "asleep")) ?? 0,
+    ifIntact(() => readMeta<Partial<QuiescenceRecord>>(sql, "rest"))?.last?.index ?? 0,
+  );
 }
 
 /** Stores the identity, and the initial members as the first configuration of the log. */

@@ -10,11 +10,13 @@ import { type Command, uploadPartBytes } from "../../kv/command.ts";
 import { DedupWindow, dedupWindowSize } from "../../kv/dedup/dedup-window.ts";
 import { IdempotencyRecords } from "../../kv/dedup/idempotency.ts";
 import { allKeys, compareKeys, joinRanges, type KeyRange, nextKey } from "../../kv/key-range.ts";
+import type { CommandResult } from "../../kv/result.ts";
 import { initialMachineState, type MachineState, StateMachine } from "../../kv/state-machine.ts";
 import type { Row } from "../../kv/table.ts";
 import { fromBytes } from "../../protocol/codec.ts";
 import { asIndex } from "../../raft/types.ts";
 import { expectIntact, isDamage } from "../object/damage.ts";
+import { lastKnownIndex } from "../object/identity.ts";
 import { readMeta } from "../object/meta.ts";
 import { ifIntact } from "../object/quarantine.ts";
 import { orSkip, type SkippingSql, type Unreadable } from "../object/skipping.ts";
@@ -31,6 +33,8 @@ const noRows = { toArray: () => [], one: () => new Proxy({}, { get: () => null }
 export class Salvage implements SkippingSql {
   /** The ranges read so far in which keys may be missing, outdated, or back after their deletion. */
   skipped: readonly KeyRange[] = [];
+  /** The ranges in which the salvage has located damage. Unlike `skipped`, they do not bound the loss. */
+  unreadable: readonly KeyRange[] = [];
   /** Null if the replica cannot tell which rows have its keys. */
   stored: StoredState | null = null;
   /** The counters after the last applied entry. */
@@ -40,14 +44,17 @@ export class Salvage implements SkippingSql {
   readonly #check: PageCheck | undefined;
   /** The first key that this instance has not read; null after the last. */
   #unread: string | null = nextKey("");
-  #hasSkippedBlock = false;
 
   /** @param logEnd the first entry that is left out. */
   constructor(sql: SqlDatabase, logEnd = Infinity) {
     this.#sql = sql;
     // An entry that has failed may be half applied, so the next attempt ends before it.
     for (let end: number | null = logEnd; end !== null;) end = this.#replayBefore(end);
-    this.#check = this.stored?.generations.present.keySum.beginCheck(this.counters.revision);
+    // An entry that has met an unreadable key can have written other keys than at first.
+    if (this.skipped.length > 0) this.skip(allKeys);
+    const keySum = this.stored?.generations.present.keySum;
+    if (keySum?.current === null) this.skip(allKeys);
+    this.#check = keySum?.beginCheck(this.counters.revision);
   }
 
   get databaseSize(): number {
@@ -69,9 +76,10 @@ export class Salvage implements SkippingSql {
   skip({ tree, ...range }: Unreadable): void {
     const generations = [...(this.stored?.generations.all ?? [])];
     const isBlockOfRows = generations.some(({ rows }) => rows.number === tree);
-    this.#hasSkippedBlock ||= isBlockOfRows;
     const affected = tree === undefined || isBlockOfRows ? range : allKeys;
     this.skipped = joinRanges([...this.skipped, affected]);
+    if (affected.from !== "" || affected.to !== null)
+      this.unreadable = joinRanges([...this.unreadable, affected]);
   }
 
   /** True if this instance has read all keys before one. Only such a scan can check the key sum. */
@@ -98,9 +106,8 @@ export class Salvage implements SkippingSql {
     };
     // The scan cannot pass a page that SQLite needs to find the next block.
     orSkip(this, read, () => ({ ...range, from: seen.at(-1)?.[0] ?? range.from }));
-    // Unless a skipped block explains a wrong key sum, any key may be the lost one.
-    const affected = (): KeyRange | null => (this.#hasSkippedBlock ? null : allKeys);
-    orSkip(this, () => this.#check?.(range, { rows: seen, end: page.end }), affected);
+    // A wrong key sum puts all keys in doubt, because an unreadable block may not be its only cause.
+    orSkip(this, () => this.#check?.(range, { rows: seen, end: page.end }));
     const next = page.end === null ? range.to : nextKey(page.end);
     if (next === null || !this.hasReadUpTo(next)) this.#unread = next;
     return page;
@@ -149,9 +156,11 @@ export class Salvage implements SkippingSql {
         asIndex(machine.state.appliedIndex + 1),
       )) {
         if (index >= end) break;
-        machine.apply(index, type === "command" ? fromBytes<Command[]>(data) : [], false);
+        const results = machine.apply(index, type === "command" ? fromBytes<Command[]>(data) : []);
+        if (results.some(lacksRecord)) this.skip(allKeys);
         this.counters = machine.state;
       }
+      if (log.last.index < lastKnownIndex(this.#sql)) this.skip(allKeys);
       return null;
     } catch (error) {
       // Code that expects two records to exist together can fail without noticing the damage.
@@ -174,5 +183,9 @@ export class Salvage implements SkippingSql {
     );
   }
 }
+
+/** Records have no sum, so a command that finds none may have succeeded before the damage. */
+const lacksRecord = (result: CommandResult): boolean =>
+  result.type === "refused" && ["no_lease", "no_upload", "no_restore"].includes(result.reason);
 
 const onlyKey = (key: string): KeyRange => ({ from: key, to: nextKey(key) });

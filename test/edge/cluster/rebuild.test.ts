@@ -59,7 +59,7 @@ describe("a group without a quorum", () => {
     ["numbers", { survivor: "2", lost: [1], confirm }],
     ["no confirmation", { survivor: "2", lost: request.lost }],
     ["another confirmation", { ...request, confirm: "yes" }],
-    ["something else", { ...request, force: true }],
+    ["something else", { ...request, hurry: true }],
     ["more than 1 KiB", JSON.stringify(request) + " ".repeat(1024)],
     ["a member is missing", { ...request, lost: ["1", "3", "5"] }],
     ["a replica is named that is not a member", { ...request, lost: ["1", "3", "4", "5", "6"] }],

@@ -211,7 +211,8 @@ test.each<[string, Damage, lost: string[] | number, skipped: readonly KeyRange[]
         const wrong = wrongKeys(values, name.includes("large") ? { ...written, large } : written);
         if (typeof lost === "number") {
           expect(wrong.length).toBeGreaterThan(0);
-          const named = Object.keys(written).filter((key) => isInRange(key, last.skipped[0]));
+          expect(last.skipped).toEqual(everything);
+          const named = Object.keys(written).filter((key) => isInRange(key, last.unreadable[0]));
           expect(named).toEqual(expect.arrayContaining(wrong));
           expect(named.length).toBeLessThanOrEqual(lost);
         } else expect({ wrong, skipped: last.skipped }).toEqual({ wrong: lost, skipped });
@@ -277,7 +278,7 @@ test("[J7] A committed write over an unreadable value survives the rebuild", () 
 
 test.each([
   ["ends as interrupted after a restart", { error: { code: "unavailable" } }],
-  ["outlasts the expiry of the finding", { skipped: [{ from: expect.stringMatching(/^k/) }] }],
+  ["outlasts the expiry of the finding", { unreadable: [{ from: expect.stringMatching(/^k/) }] }],
 ])("[J6] An export %s", (event, last) =>
   withKeys(
     async (world) => {
@@ -385,7 +386,7 @@ describe("[J7] After a rebuild from a damaged replica", () => {
 });
 
 describe("[J7] A rebuild from a damaged replica", () => {
-  test("is refused beside an intact one, but not beside a worse survivor", () =>
+  test("is refused beside an intact one, and needs force for a worse survivor", () =>
     withKeys(async (world) => {
       for (const id of ["1", "2"]) world.replica(id).damage("DELETE FROM membership");
       expect((await rebuild(world)).text).toContain("replica 3 is intact, unlike 1");
@@ -393,7 +394,8 @@ describe("[J7] A rebuild from a damaged replica", () => {
         (await rebuild(world, { survivor: "3", lost: ["1", "2"], discard: true })).text,
       ).toContain("only for a damaged survivor");
       world.replica("3").damage("DROP TABLE log");
-      await rebuilt(world, { survivor: "3", lost: ["1", "2"] });
+      expect((await rebuild(world, { survivor: "3", lost: ["1", "2"] })).status).toBe(409);
+      await rebuilt(world, { survivor: "3", lost: ["1", "2"], force: true });
     }));
 
   test("is refused while a majority is intact", () =>
@@ -548,8 +550,8 @@ describe("The steps of the manual", () => {
   const [, section] = /## All replicas are damaged\n([^]*?)\n## /.exec(
     readFileSync("docs/guides/troubleshooting.md", "utf8"),
   )!;
-  const [usual, discarding] = [...section!.matchAll(/```sh\n([^]*?)\n```/g)].map(([, lines]) =>
-    lines!.split("\n"),
+  const [usual, discarding, forcing] = [...section!.matchAll(/```sh\n([^]*?)\n```/g)].map(
+    ([, lines]) => lines!.split("\n"),
   );
 
   /** The world cannot wait for a real file, so the standard streams stand in for it. */
@@ -595,6 +597,17 @@ describe("The steps of the manual", () => {
       { regions: replicas.slice(0, count) },
     ),
   );
+
+  test("force a survivor if each replica has lost another key", () =>
+    withKeys(async (world) => {
+      const { run, follow } = inShell(world);
+      await damage(world, (object) => (loseKey(`k19${object.name.at(-1)}`) as any)(object));
+      const [exporting, rebuilding, ...adding] = usual!;
+      await follow([exporting!]);
+      expect((await run(rebuilding!)).stderr).toContain("rebuild from 1 with force");
+      await follow([...forcing!, ...adding]);
+      expect(wrongKeys((await exported(world)).values)).toEqual(["k191"]);
+    }));
 
   test.each([3, 1])("fill %i discarded replicas from a salvage, and from a backup", (count) =>
     withKeys(

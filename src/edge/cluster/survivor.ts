@@ -1,0 +1,106 @@
+/** Compares the copies of a namespace that its reachable replicas have (docs/internals/raft-rules.md, J8). */
+import type { ReplicaStatus } from "../../protocol/management.ts";
+import { byNewestLog, type LogPosition, type SalvageSummary } from "../../protocol/salvage.ts";
+import type { Member } from "../../raft/types.ts";
+import type { MemberWithStatus } from "../group/discovery/members.ts";
+import { Problem } from "../problem.ts";
+
+/** A replica from which a group can be rebuilt. */
+export type Candidate = LogPosition &
+  Member &
+  Pick<ReplicaStatus, "revision" | "members" | "outgoing"> & {
+    readonly isDamaged?: true;
+    /** Set once a damaged replica has read all its keys. */
+    readonly summary?: SalvageSummary;
+  };
+
+export function toCandidate({ member, status }: MemberWithStatus): Candidate[] {
+  if (status?.type === "status") return [status];
+  if (status?.type !== "left" || status.position === undefined) return [];
+  const members = status.members.map(
+    (each) => ({ ...each, role: "voter", replaces: null }) as const,
+  );
+  return [{ ...status.position, ...member, revision: 0, members, isDamaged: true }];
+}
+
+export const isBehind = (own: Candidate, all: readonly Candidate[]): boolean =>
+  all.some((other) => byNewestLog(other, own) < 0);
+
+/** True if a log has each acknowledged write: no log is newer, and each majority has a voter that has shown its whole log. */
+export function hasAllWrites(own: Candidate, all: readonly Candidate[]): boolean {
+  const voters = own.members.filter(({ role }) => role === "voter");
+  const witnesses = all.filter(
+    ({ id, isLogCut }) => !isLogCut && voters.some((voter) => voter.id === id),
+  );
+  return witnesses.length >= voters.length / 2 && !isBehind(own, all);
+}
+
+/** The refusal for a scoped token, which may belong to the next owner of the name. */
+export const mayHaveMissedDeletion = (id: string): Problem =>
+  new Problem(
+    "forbidden",
+    `only a root token can use replica ${id}, which may lack writes, and so may have the keys of a deleted namespace of this name`,
+  );
+
+const isComplete = ({ isDamaged, summary }: Candidate): boolean =>
+  !isDamaged || summary?.isComplete === true;
+
+const hasNoKeys = (each: Candidate): boolean => each.summary?.count === 0 && !isComplete(each);
+
+/** True if a rebuild from a replica deletes nothing that only another one can read. */
+export const losesNothing = (own: Candidate, all: readonly Candidate[]): boolean =>
+  all.every((other) => {
+    if (other === own || hasNoKeys(other)) return true;
+    if (byNewestLog(other, own) < 0) return false;
+    // The checkpoint of a replica can be newer than the rest of its log.
+    if (isComplete(own) && (!other.isLogCut || hasAllWrites(own, all))) return true;
+    return own.summary !== undefined && own.summary.sum === other.summary?.sum;
+  });
+
+/** Sorts first the replica that has probably lost the least. */
+const byLeastLoss = (a: Candidate, b: Candidate): number =>
+  Number(isComplete(b)) - Number(isComplete(a)) ||
+  Number(hasNoKeys(a)) - Number(hasNoKeys(b)) ||
+  byNewestLog(a, b) ||
+  Number(!b.isDamaged) - Number(!a.isDamaged) ||
+  (b.summary?.count ?? 0) - (a.summary?.count ?? 0);
+
+/** Throws a Problem that names a better survivor among the intact replicas. */
+export function checkIntactReplicas(
+  chosen: Candidate,
+  all: readonly Candidate[],
+  discards: boolean,
+): void {
+  const [best] = all.filter(({ isDamaged }) => !isDamaged).sort(byNewestLog);
+  if (best === undefined) return;
+  const order = byNewestLog(best, chosen);
+  if (order < 0 || (chosen.isDamaged && (order === 0 || discards))) throw prefer(best, chosen);
+}
+
+/** Throws a Problem that names the best survivor, unless the chosen one loses nothing. */
+export function checkAllReplicas(chosen: Candidate, all: readonly Candidate[]): void {
+  if (losesNothing(chosen, all)) return;
+  const ranked = all.toSorted(byLeastLoss);
+  const best = ranked.find((each) => losesNothing(each, all));
+  if (best !== undefined) throw prefer(best, chosen);
+  const copies = all.map((each) => describeCopy(each, all)).join("; ");
+  throw new Problem(
+    "membership_conflict",
+    `each replica may lack data that another one has (${copies}): export the salvage of each damaged one, then rebuild from ${ranked[0]!.id} with force`,
+  );
+}
+
+function prefer(best: Candidate, chosen: Candidate): Problem {
+  const keysMerit = best.isDamaged ? "can read more keys than" : "is intact, unlike";
+  const merit = byNewestLog(best, chosen) < 0 ? "has more of the log than" : keysMerit;
+  return new Problem(
+    "membership_conflict",
+    `replica ${best.id} ${merit} ${chosen.id}: rebuild from that one`,
+  );
+}
+
+function describeCopy(own: Candidate, all: readonly Candidate[]): string {
+  const amount = isComplete(own) ? "all" : own.summary?.count;
+  const keys = amount === undefined ? "did not report its keys" : `can read ${amount} of its keys`;
+  return `${own.id} ${keys}${isBehind(own, all) ? ", and has an older log" : ""}`;
+}
