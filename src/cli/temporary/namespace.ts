@@ -9,8 +9,6 @@ export interface TemporaryNamespaceOptions {
   readonly action: string;
   /** The namespace whose jurisdiction the data must stay in. */
   readonly like: string;
-  /** The number of replicas; left out for that of the store. */
-  readonly replicas?: number;
   /** The effect of a failed creation, such as "the backup was not verified". */
   readonly failure: string;
 }
@@ -24,7 +22,7 @@ export interface TemporaryNamespaceOptions {
  */
 export function withTemporaryNamespace<Result>(
   context: Context,
-  { action, like, replicas, failure }: TemporaryNamespaceOptions,
+  { action, like, failure }: TemporaryNamespaceOptions,
   use: (namespace: string, signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
   const namespace = nameVerification(like);
@@ -36,7 +34,7 @@ export function withTemporaryNamespace<Result>(
   };
   return withInterruption(onInterrupt, async (signal) => {
     await context.tell(`${action} the temporary namespace ${namespace}`);
-    const problem = await create(context.connect(namespace), replicas);
+    const problem = await create(context.connect(namespace));
     if (problem !== null) {
       // It may exist nevertheless.
       if (problem.outcome !== "not_applied") await remove(context, namespace);
@@ -53,11 +51,8 @@ export function withTemporaryNamespace<Result>(
 }
 
 /** Returns the error if the namespace could not be created. */
-async function create(
-  connection: Connection,
-  replicas: number | undefined,
-): Promise<QuorumKVError | null> {
-  const body = JSON.stringify({ replicas });
+async function create(connection: Connection): Promise<QuorumKVError | null> {
+  const body = "{}";
   try {
     await connection.send({ method: "PUT", path: "", body, isWrite: true, isIdempotent: true });
     return null;
