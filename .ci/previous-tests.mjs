@@ -13,44 +13,21 @@ import {
 } from "node:fs";
 import { join, relative, resolve } from "node:path";
 
-/** Release 0.8. */
-const commit = "ec607541";
+/** Release 0.9. */
+const commit = "7494ff0c";
 const folders = ["test/client/", "test/cli/"];
 
 /** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
-const intendedDifferences = [
-  // The CLI warns of these arguments instead of refusing them, as 0.7 did. The changelog says so.
-  ...[
-    "rm --prefix a --prefix=b",
-    "queue --all --check --prefix eu --prefix us",
-    "-n a backup restore -n b",
-    "put a 1 --if-revision 1 --if-revision 2",
-    "token create --can read --can write",
-    "backup restore --yes --confirm other",
-  ].map((line) => `test/cli/arguments.test.ts: ${line} fails before any request`),
-  // The client retries the put of a stream. The changelog says so.
-  "test/client/retries.slow.test.ts: A lost response is reported for a stream, but not for a first write",
-  // `put(key, value, 60)` throws instead of storing a key that never expires. The changelog says so.
-  "test/client/unknown-options.slow.test.ts: A number in place of the options is reported",
-  // These two tests do not know the function and the command `history`, which are new.
-  "test/client/documentation.test.ts: The examples of docs/reference/client.md work",
-  "test/cli/foreign-responses.slow.test.ts: the table has every command that uses a store",
-  // `check` accepts its condition twice, as the `forEach` of a Set passes it.
-  "test/client/restrictions.test.ts: txn().check refuses a restriction that it cannot apply, before any request",
-];
+const intendedDifferences = [];
 
 /** The titles of intended differences that would hang until their timeout, as patterns. They do not run. */
-const skipped = [
-  // The CLI warns of these too, and then waits for a namespace that the test's store cannot serve.
-  "-n a rm k -n b fails before any request",
-  "ns delete a --yes -n b fails before any request",
-];
+const skipped = [];
 
 /** The helpers in these folders whose present version the tests need. */
-const presentHelpers = ["test/cli/serve.ts"];
+const presentHelpers = [];
 
 /** The paths that these tests import, and that have moved since. */
-const moves = { "src/edge/lazy.ts": "src/lazy.ts" };
+const moves = {};
 
 const [target, ...filters] = process.argv.slice(2);
 mkdirSync(target);

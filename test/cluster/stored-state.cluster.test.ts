@@ -263,6 +263,7 @@ function defineTests(release: (typeof releases)[number]): void {
       "0.6": "4102444802.155",
       "0.7": "4102444801.023",
       "0.8": "4102444801.124",
+      "0.9": "4102444800.403",
     }[release];
     expect(await names()).toContain(`{"name":"${namespace}","created":${created}`);
     const tag = (await client.get("a")).headers.get("ETag")!;

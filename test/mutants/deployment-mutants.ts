@@ -5,7 +5,7 @@ const rollback = "test/service/deployments/rollback.slow.test.ts";
 /** All kinds of data, and the tokens. */
 const rollbackToPrevious = {
   caughtBy: "test/service/deployments/rollback-data.slow.test.ts",
-  named: "rollback to 0.8",
+  named: "rollback to 0.9",
 };
 
 /** Mistakes that hide data or cut off a replica during a gradual deployment, or after a rollback. */

@@ -13,7 +13,8 @@ import {
 } from "../../src/structures/queue.ts";
 import { compile, RecipeUnderTest, sectionsOf, withRecipe } from "../client/recipe-under-test.ts";
 import * as released from "../fixtures/release-0.7/structures.js";
-import * as previous from "../fixtures/release-0.8/structures.js";
+import * as of08 from "../fixtures/release-0.8/structures.js";
+import * as of09 from "../fixtures/release-0.9/structures.js";
 import { withClockLead } from "./store.ts";
 
 const section = sectionsOf("queues-for-tenants").get("Visit only the tenants that have work")!;
@@ -608,7 +609,10 @@ test("A client that is used before its namespace exists keeps the right time", (
     expect(app.received.size).toBe(1);
   }));
 
-test("The waiting jobs of release 0.8 run, and its consumer runs the present ones", () =>
+test.each([
+  ["0.8", of08],
+  ["0.9", of09],
+])("The waiting jobs of release %s run, and its consumer runs the present ones", (_, previous) =>
   Application.run(async (app) => {
     const open = (namespace: string) => new previous.QuorumKV(app.env().KV, { namespace });
     const options = { shared: open("shared"), pointers: "webhook-pointers", open };
@@ -622,7 +626,8 @@ test("The waiting jobs of release 0.8 run, and its consumer runs the present one
     await app.enqueue("tenant-a", "present");
     expect(await old.drain(() => {})).toMatchObject({ done: 1 });
     expect(await app.kv("shared").count()).toBe(0);
-  }));
+  }),
+);
 
 test("A mistake with a scheduler fails before any request", () =>
   Application.run(async (app) => {
