@@ -8,6 +8,7 @@ import { systemNamespace } from "../../../src/protocol/limits.ts";
 import type { SettingsVars } from "../../../src/protocol/settings.ts";
 import {
   type Build,
+  peerReleases,
   previousRelease,
   type Release,
   releasesBefore,
@@ -186,7 +187,8 @@ const deployments = variants.flatMap((variant) =>
 
 describe.each(deployments)("A deployment over release %s with %s", (old, _, variant) => {
   const { vars, origins, isExcused = () => false } = variant;
-  test.for(seeds)("loses nothing, and ends without an operator: seed %i", (seed) =>
+  const tags = peerReleases.includes(old) ? [] : ["soak"];
+  test.for(seeds)("loses nothing, and ends without an operator: seed %i", { tags }, (seed) =>
     new Deployment(old, vars).run(
       async (store) => {
         const { world } = store;
