@@ -18,6 +18,8 @@ export interface LogPosition {
   readonly lastLogIndex: number;
   /** Set if the replica has lost the end of its log, so it may have acknowledged later entries. */
   readonly isLogCut?: true;
+  /** The former voters, if the log ends in a joint configuration. */
+  readonly outgoing?: readonly string[];
 }
 
 /** The state of a salvage after a page of its keys. Release 0.9 leaves out the optional fields. */
@@ -38,6 +40,8 @@ export interface SalvageSummary {
   readonly sum: number;
   /** True if no key is in doubt. */
   readonly isComplete: boolean;
+  /** True if the replica could not apply its whole log. */
+  readonly lacksEntries: boolean;
 }
 
 export type SummaryResult =

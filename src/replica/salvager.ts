@@ -92,7 +92,7 @@ export class Salvager {
     const page = views.readPage({ ...request, view: views.open(0)! });
     if (page.type !== "page") return page;
     const { counters, skipped, unreadable } = salvage;
-    const lacksEntries = counters.appliedIndex < this.group.position.lastLogIndex;
+    const lacksEntries = this.#lacksEntries;
     return { ...page, salvage: { revision: counters.revision, skipped, unreadable, lacksEntries } };
   }
 
@@ -109,7 +109,8 @@ export class Salvager {
     }
     const { last, count, sum } = counted;
     if (last !== null) return { type: "reading" };
-    return { type: "summary", count, sum, isComplete: salvage.skipped.length === 0 };
+    const isComplete = salvage.skipped.length === 0;
+    return { type: "summary", count, sum, isComplete, lacksEntries: this.#lacksEntries };
   }
 
   /** Returns the counters with which the next epoch begins, or the reason why the replica refuses the rebuild. */
@@ -151,6 +152,10 @@ export class Salvager {
       identity ?? { ...name, members: voters, storage: newStorageId() },
     );
     return { type: "rebuilt", epoch: next.epoch, skipped: salvage?.skipped ?? [allKeys] };
+  }
+
+  get #lacksEntries(): boolean {
+    return this.#salvage.counters.appliedIndex < this.group.position.lastLogIndex;
   }
 
   get #salvage(): Salvage {

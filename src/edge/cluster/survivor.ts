@@ -8,7 +8,7 @@ import { Problem } from "../problem.ts";
 /** A replica from which a group can be rebuilt. */
 export type Candidate = LogPosition &
   Member &
-  Pick<ReplicaStatus, "revision" | "members" | "outgoing"> & {
+  Pick<ReplicaStatus, "revision" | "members"> & {
     readonly isDamaged?: true;
     /** Set once a damaged replica has read all its keys. */
     readonly summary?: SalvageSummary;
@@ -23,16 +23,15 @@ export function toCandidate({ member, status }: MemberWithStatus): Candidate[] {
   return [{ ...status.position, ...member, revision: 0, members, isDamaged: true }];
 }
 
-export const isBehind = (own: Candidate, all: readonly Candidate[]): boolean =>
+const isBehind = (own: Candidate, all: readonly Candidate[]): boolean =>
   all.some((other) => byNewestLog(other, own) < 0);
 
 /** True if a log has each acknowledged write: no log is newer, and each majority has a voter that has shown its whole log. */
 export function hasAllWrites(own: Candidate, all: readonly Candidate[]): boolean {
-  const voters = own.members.filter(({ role }) => role === "voter");
-  const witnesses = all.filter(
-    ({ id, isLogCut }) => !isLogCut && voters.some((voter) => voter.id === id),
-  );
-  return witnesses.length >= voters.length / 2 && !isBehind(own, all);
+  const voters = own.members.filter(({ role }) => role === "voter").map(({ id }) => id);
+  const isWitnessed = (ids: readonly string[]): boolean =>
+    all.filter(({ id, isLogCut }) => !isLogCut && ids.includes(id)).length >= ids.length / 2;
+  return isWitnessed(voters) && isWitnessed(own.outgoing ?? []) && !isBehind(own, all);
 }
 
 /** The refusal for a scoped token, which may belong to the next owner of the name. */
@@ -49,9 +48,9 @@ const hasNoKeys = (each: Candidate): boolean => each.summary?.count === 0 && !is
 
 /** True if a rebuild from a replica deletes nothing that only another one can read. */
 export const losesNothing = (own: Candidate, all: readonly Candidate[]): boolean =>
+  !isBehind(own, all) &&
   all.every((other) => {
     if (other === own || hasNoKeys(other)) return true;
-    if (byNewestLog(other, own) < 0) return false;
     // The checkpoint of a replica can be newer than the rest of its log.
     if (isComplete(own) && (!other.isLogCut || hasAllWrites(own, all))) return true;
     return own.summary !== undefined && own.summary.sum === other.summary?.sum;
@@ -59,9 +58,9 @@ export const losesNothing = (own: Candidate, all: readonly Candidate[]): boolean
 
 /** Sorts first the replica that has probably lost the least. */
 const byLeastLoss = (a: Candidate, b: Candidate): number =>
-  Number(isComplete(b)) - Number(isComplete(a)) ||
   Number(hasNoKeys(a)) - Number(hasNoKeys(b)) ||
   byNewestLog(a, b) ||
+  Number(isComplete(b)) - Number(isComplete(a)) ||
   Number(!b.isDamaged) - Number(!a.isDamaged) ||
   (b.summary?.count ?? 0) - (a.summary?.count ?? 0);
 
@@ -80,27 +79,32 @@ export function checkIntactReplicas(
 /** Throws a Problem that names the best survivor, unless the chosen one loses nothing. */
 export function checkAllReplicas(chosen: Candidate, all: readonly Candidate[]): void {
   if (losesNothing(chosen, all)) return;
-  const ranked = all.toSorted(byLeastLoss);
-  const best = ranked.find((each) => losesNothing(each, all));
-  if (best !== undefined) throw prefer(best, chosen);
+  const silent = all.find(({ isDamaged, summary }) => isDamaged && summary === undefined);
+  if (silent !== undefined)
+    throw conflict(
+      `replica ${silent.id} did not report its keys: send the request again, or skip the comparison with force`,
+    );
+  const best = all.toSorted(byLeastLoss)[0]!;
+  if (losesNothing(best, all)) throw prefer(best, chosen);
   const copies = all.map((each) => describeCopy(each, all)).join("; ");
-  throw new Problem(
-    "membership_conflict",
-    `each replica may lack data that another one has (${copies}): export the salvage of each damaged one, then rebuild from ${ranked[0]!.id} with force`,
+  throw conflict(
+    `each replica may lack data that another one has (${copies}): export the salvages, and an intact replica with the consistency any, then rebuild from ${best.id} with force`,
   );
 }
+
+const conflict = (detail: string): Problem => new Problem("membership_conflict", detail);
 
 function prefer(best: Candidate, chosen: Candidate): Problem {
   const keysMerit = best.isDamaged ? "can read more keys than" : "is intact, unlike";
   const merit = byNewestLog(best, chosen) < 0 ? "has more of the log than" : keysMerit;
-  return new Problem(
-    "membership_conflict",
-    `replica ${best.id} ${merit} ${chosen.id}: rebuild from that one`,
+  return conflict(
+    `replica ${best.id} ${merit} ${chosen.id}: rebuild from that one, or give up its data with force`,
   );
 }
 
 function describeCopy(own: Candidate, all: readonly Candidate[]): string {
-  const amount = isComplete(own) ? "all" : own.summary?.count;
-  const keys = amount === undefined ? "did not report its keys" : `can read ${amount} of its keys`;
-  return `${own.id} ${keys}${isBehind(own, all) ? ", and has an older log" : ""}`;
+  const keys = `${own.id} can read ${isComplete(own) ? "all" : own.summary?.count} of its keys`;
+  return isBehind(own, all)
+    ? `${keys}, but lacks writes, perhaps even a deletion of the namespace`
+    : keys;
 }

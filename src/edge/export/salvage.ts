@@ -10,6 +10,7 @@ import { hasAllWrites, mayHaveMissedDeletion, toCandidate } from "../cluster/sur
 import { Deadline } from "../deadline.ts";
 import type { EdgeEnv } from "../env.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
+import type { MemberWithStatus } from "../group/discovery/members.ts";
 import { Problem } from "../problem.ts";
 import { invalidValue } from "../request/invalid-value.ts";
 import { formatLines, readPage, streamView, toLine, type View } from "../response/ndjson.ts";
@@ -36,11 +37,20 @@ export async function streamSalvage(
   const first = await readPage(group, view, allKeys, true).catch(() => {
     throw new Problem("unavailable", `replica ${id} did not respond; send the request again`);
   });
-  const lacksEntries = first.type === "page" && first.salvage?.lacksEntries === true;
+  const { revision = 0, lacksEntries = true } = (first.type === "page" && first.salvage) || {};
   if (!isRoot(c) && (!isCurrent || lacksEntries)) throw mayHaveMissedDeletion(id);
+  // A replica that cannot read its checkpoint does not know its revision.
+  if (revision > 0 && members.some((each) => revision < deletedAtOf(each)))
+    throw new Problem(
+      "bad_parameter",
+      `replica ${id} has missed the deletion of this namespace, so its keys are deleted ones`,
+    );
   const findings = { damage: damageIn(status), ...(!isCurrent && { skipped: [allKeys] }) };
   return streamView(c, group, view, streamLines(group, view, first, findings));
 }
+
+const deletedAtOf = ({ status }: MemberWithStatus): number =>
+  status?.type === "status" ? (status.deletedAt ?? 0) : 0;
 
 /** @param findings the fields of the last line that the edge knows better than the replica. */
 async function* streamLines(

@@ -101,7 +101,8 @@ export function salvagePosition(
   const firstTerm = ((configuration?.epoch ?? 1) - 1) * rebuildTermIncrement;
   const term = Math.max(raft["term"] ?? 0, lastLogTerm, firstTerm);
   const epoch = configuration?.epoch ?? 1 + Math.floor(term / rebuildTermIncrement);
-  const position = { epoch, term, lastLogTerm, lastLogIndex };
+  const outgoing = configuration?.outgoing.map(({ id }) => id) ?? [];
+  const position = { epoch, term, lastLogTerm, lastLogIndex, outgoing };
   const hasLog = "last" in firstOf("SELECT max(first_index) AS last FROM log");
   return hasLog && lastLogIndex >= lastKnownIndex(sql) ? position : { ...position, isLogCut: true };
 }

@@ -110,10 +110,19 @@ describe("[J8] A rebuild names the better survivor", () => {
     }));
 
   test.each([{}, { discard: true }])("instead of one without keys, for %j", (fields) =>
+    withKeys(async (world) => {
+      await damage(world, { ...allHarmless, 1: noKeys });
+      expect((await rebuild(world, "1", fields)).detail).toContain("replica 2 can read more keys");
+    }),
+  );
+
+  test.each([noKeys, harmless])("instead of discarding an intact replica after %s", (statement) =>
     withStaleReplica(async (world) => {
-      await damage(world, { 1: noKeys, 2: noKeys });
-      expect((await rebuild(world, "1", fields)).detail).toContain("replica 3 is intact, unlike 1");
-      expect(await rebuild(world, "3")).toMatchObject({ leader: "3", skipped: everything });
+      await damage(world, { 1: statement, 2: statement });
+      expect((await rebuild(world, "1", { discard: true })).detail).toContain(
+        "3 is intact, unlike 1",
+      );
+      expect(await rebuild(world, "3", { force: true })).toMatchObject({ skipped: everything });
       expect(await get(world, "a")).toBe("1");
     }),
   );
@@ -156,8 +165,20 @@ describe("[J8] A rebuild needs force", () => {
   test("if the newest replicas lack a key of an intact one", () =>
     withStaleReplica(async (world) => {
       await damage(world, { 1: withoutValue("xxx"), 2: withoutValue("xxx") });
-      for (const id of ids) expect((await rebuild(world, id)).detail).toContain("with force");
+      for (const id of ids)
+        expect((await rebuild(world, id)).detail).toContain("from 1 with force");
+      const { stdout } = await runInWorld(world, `export --consistency any`, {
+        env: { QUORUMKV_TOKEN: rootToken },
+      });
+      expect(stdout.includes("xxx"), "the export that the refusal names").toBe(true);
       expect(await rebuild(world, "3", { force: true })).toMatchObject({ skipped: everything });
+    }));
+
+  test("if only a replica with an older log has keys", () =>
+    withStaleReplica(async (world) => {
+      await damage(world, { 1: noKeys, 2: noKeys });
+      for (const id of ids)
+        expect((await rebuild(world, id)).detail).toMatch(/even a deletion.*from 3 with force/);
     }));
 
   test("if the replicas cannot tell what they can read", () =>
@@ -166,7 +187,9 @@ describe("[J8] A rebuild needs force", () => {
       vi.spyOn(Salvager.prototype, "summarize").mockImplementation(() => {
         throw new Error("a bug");
       });
-      expect((await rebuild(world, "1")).detail).toContain("1 did not report its keys");
+      expect((await rebuild(world, "1")).detail).toContain(
+        "1 did not report its keys: send the request again",
+      );
       expect(await rebuild(world, "1", { force: true })).toMatchObject({ skipped: [] });
     }));
 });
@@ -204,6 +227,17 @@ describe("[J8] The next owner of a name", () => {
       expect((await rebuild(world, "3", { force: true }, { token })).code).toBe("forbidden");
       for (const id of ["1", "2"]) world.strike(id, "dead");
       expect((await salvage(world, "3", token)).status).toBe(403);
+      expect((await rebuild(world, "3", {}, { token })).code).toBe("forbidden");
+    }));
+
+  test("gets no old key from its operator either, if an intact replica shows the deletion", () =>
+    withStaleReplica(async (world) => {
+      await world.succeed("enam", "DELETE", "?confirm=shop", root);
+      await world.pause(2 * minute);
+      await put(world, "a", "of the next owner");
+      await damage(world, { 2: harmless, 3: harmless });
+      expect((await salvage(world, "3")).text).toContain("has missed the deletion");
+      expect((await salvage(world, "2")).text).toContain("of the next owner");
     }));
 
   test("gets no key from a replica that cannot read an entry, which may be a deletion", () =>
@@ -211,7 +245,8 @@ describe("[J8] The next owner of a name", () => {
       await put(world, "a", "new");
       const { token } = await createToken(world, { can });
       const wrong = "UPDATE log SET entries = x'00' WHERE instr(entries, CAST('new' AS BLOB))";
-      await damage(world, { ...allHarmless, 1: wrong });
+      await damage(world, { 1: wrong, 2: wrong, 3: wrong });
+      expect((await rebuild(world, "1", {}, { token })).code).toBe("forbidden");
       expect((await salvage(world, "1", token)).status).toBe(403);
       expect(await skippedBy(world, "1")).toEqual(everything);
     }));
