@@ -2,6 +2,7 @@ import type { PlatformMutant } from "./platform-mutants.ts";
 
 const backups = "test/edge/backups/cleanup.slow.test.ts";
 const abandoned = "test/service/data/abandoned-backups.slow.test.ts";
+const outages = "test/service/data/backups-in-outages.slow.test.ts";
 const limits = "test/replica/storage/limits.test.ts";
 
 /** Errors in what follows a failure: the files of a backup, and a limit of the platform (docs/internals/raft-rules.md, V4). */
@@ -131,5 +132,32 @@ export const cleanupMutants: readonly PlatformMutant[] = [
     replace: "false",
     caughtBy: limits,
     named: "gets no memory",
+  },
+  {
+    name: "backup-before-rebuild-deleted",
+    what: "the first backup after a rebuild replaces the last complete one",
+    in: "findObsolete",
+    find: "...findLastBeforeRebuilds(backups),",
+    replace: "",
+    caughtBy: outages,
+    named: "keeps the last backup before a rebuild",
+  },
+  {
+    name: "safety-backup-kept-for-rebuild",
+    what: "a safety backup takes the place of the last backup before a rebuild",
+    in: "findLastBeforeRebuilds",
+    find: "!isSafety",
+    replace: "true",
+    caughtBy: "test/edge/backups/retention.test.ts",
+    named: "before each rebuild",
+  },
+  {
+    name: "emptied-backup-restored",
+    what: "a restore without an id takes the empty backup from after a rebuild",
+    in: "findNewest",
+    find: "restores && larger?.before_rebuild",
+    replace: "false",
+    caughtBy: outages,
+    named: "needs an id",
   },
 ];

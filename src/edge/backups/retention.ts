@@ -1,3 +1,4 @@
+import { epochOf } from "../../kv/epochs.ts";
 import type { KeepRule } from "../../protocol/settings.ts";
 import { type Backup, beginOf } from "./catalog.ts";
 
@@ -23,7 +24,7 @@ const protectedMs = 90 * dayMs;
 
 type ListedBackup = Pick<
   Backup,
-  "createdMs" | "count" | "bytes" | "life" | "isManual" | "isSafety"
+  "createdMs" | "revision" | "count" | "bytes" | "life" | "isManual" | "isSafety"
 >;
 
 /**
@@ -52,9 +53,22 @@ export function findObsolete<Listed extends ListedBackup>(
     ...backups.filter(({ isManual, createdMs }) => isManual && isProtected(createdMs)),
     ...(isDeleted ? [] : backups.slice(-1)),
     ...findLastOfLives(newestFirst, isProtected),
+    ...findLastBeforeRebuilds(backups),
   ]);
   return backups.filter((backup) => !kept.has(backup));
 }
+
+/**
+ * Returns the last backup before each rebuild, which may be the only copy of what the rebuild has lost.
+ *
+ * @param backups from the oldest to the newest.
+ */
+export const findLastBeforeRebuilds = <Listed extends ListedBackup>(
+  backups: readonly Listed[],
+): Listed[] =>
+  backups
+    .filter(({ isSafety }) => !isSafety)
+    .filter(({ revision }, i, all) => epochOf(revision) < epochOf(all[i + 1]?.revision ?? 0));
 
 function findKept<Listed extends ListedBackup>(
   newestFirst: readonly Listed[],

@@ -258,6 +258,8 @@ export interface ListedBackup {
   bytes: Integer | null;
   manual: boolean;
   safety: boolean;
+  /** Marks the last backup before a rebuild, which the schedule never deletes. */
+  before_rebuild?: true;
 }
 
 export interface BackupManifest extends BackupProgress {

@@ -13,6 +13,7 @@ export interface Backup {
   readonly manual: boolean;
   /** True if it was made before the keys were replaced or deleted. */
   readonly safety: boolean;
+  readonly before_rebuild?: true;
 }
 
 /** The time that the store may take to write or restore one file, in ms. */

@@ -130,6 +130,11 @@ export function Backups({ namespace }: { readonly namespace: string }): VNode {
                   {formatCount(backup.count, "key")}, {formatBytes(backup.bytes)}, revision{" "}
                   {formatNumber(backup.revision)}
                 </p>
+                {backup.before_rebuild ? (
+                  <p class="hint">
+                    The last backup before a rebuild. It stays until you delete it.
+                  </p>
+                ) : null}
                 <code class="muted">{backup.id}</code>
               </div>
               {isChanging ? (

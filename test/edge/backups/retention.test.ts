@@ -5,6 +5,7 @@ import { parseSettings } from "../../../src/protocol/settings.ts";
 
 /** The fields in which a backup differs from others: see `Backup`. */
 interface Described {
+  readonly revision?: number;
   readonly count?: number;
   readonly bytes?: number;
   readonly life?: string;
@@ -20,6 +21,7 @@ function keptOf(keep: string, rows: readonly Row[], now = rows.at(-1)?.[0] ?? "2
   const backups = rows.map(([time, described]) => ({
     time,
     createdMs: Date.parse(`${time}Z`),
+    revision: 1,
     count: 5,
     bytes: 300,
     life: "1",
@@ -224,4 +226,20 @@ describe("A safety backup", () => {
     expect(keptOf("7d", rows, "2027-04-01T15:00")).toEqual([source, next]);
     expect(keptOf("7d", rows.slice(1, 2), "2028-01-01T00:00")).toEqual([safety]);
   });
+});
+
+test("The last backup before each rebuild stays, and no safety backup takes its place", () => {
+  const rows: Row[] = [
+    ["2027-01-01T01:00", { revision: 5 }],
+    ["2027-01-01T02:00", { revision: 1e11 + 1 }],
+    ["2027-01-01T03:00", { revision: 1e11 + 2, isSafety: true, isManual: true }],
+    ["2027-01-01T04:00", { revision: 1e14 }],
+    ["2027-01-01T05:00", { revision: 1e14 + 1 }],
+    ["2027-01-01T06:00", { revision: 2e14 }],
+  ];
+  expect(keptOf("1d", rows, "2029-01-01T00:00")).toEqual([
+    "2027-01-01T02:00",
+    "2027-01-01T05:00",
+    "2027-01-01T06:00",
+  ]);
 });
