@@ -15,6 +15,7 @@
  */
 
 import { toBytes } from "../../protocol/codec.ts";
+import { logErrorOf } from "../../protocol/error-log.ts";
 import { clientProtocolVersion, type RetireRequest } from "../../protocol/management.ts";
 import type { DamageFinding, PeerRequest } from "../../protocol/peer.ts";
 import { replicaPaths } from "../../protocol/replica-call.ts";
@@ -131,10 +132,11 @@ export class AbsentReplicas implements SlowTask {
     const ageMs = this.#ports.clock.wallMs() - (this.#absence?.sinceMs ?? Infinity);
     for (const id of this.ids) {
       if (ageMs >= maxRemovalMs && !isMember(log.configuration, id)) this.#drop(id);
-      else if (isRemoved(this.#committed, id)) void this.#informOfRemoval(id);
+      else if (isRemoved(this.#committed, id))
+        this.#informOfRemoval(id).catch(logErrorOf("the notice of a removal"));
       // An active group calls its members anyway. A restarted deputy may not know that a removal is
       // committed.
-      else if (isInactive) void this.#checkMember(id);
+      else if (isInactive) this.#checkMember(id).catch(logErrorOf("the check of a member"));
     }
   }
 

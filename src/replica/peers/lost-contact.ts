@@ -8,6 +8,7 @@
  * the replica, and any message of a peer deletes the stored time.
  */
 
+import { logErrorOf } from "../../protocol/error-log.ts";
 import { replicaPaths } from "../../protocol/replica-call.ts";
 import { votersOf } from "../../raft/membership.ts";
 import type { Raft } from "../../raft/raft.ts";
@@ -94,7 +95,7 @@ export class LostContact implements SlowTask {
   run(): void {
     const { log, config } = this.#ports.raft();
     for (const { id } of votersOf(log.configuration))
-      if (id !== config.id) void this.#checkLeader(id);
+      if (id !== config.id) this.#checkLeader(id).catch(logErrorOf("a leader check"));
   }
 
   /** Ends the effects of pending calls, because this replica has left its group. */

@@ -6,6 +6,7 @@
  * There is no timer: each response of a lost member causes another attempt.
  */
 
+import { logErrorOf } from "../../protocol/error-log.ts";
 import type { DamageFinding, Replacements } from "../../protocol/peer.ts";
 import { anyRegion, type Settings } from "../../protocol/settings.ts";
 import { isJoint, isVoter, type MembershipChange, memberRegion } from "../../raft/membership.ts";
@@ -63,7 +64,8 @@ export class LostMembers {
     if (this.#reported.get(id) !== isAtLimit) this.#log(`replica ${id} ${state}: ${text}`);
     this.#reported.set(id, isAtLimit);
     this.#limit.learn(series);
-    if (change !== null) void driver.changeMembership(change);
+    if (change !== null)
+      driver.changeMembership(change).catch(logErrorOf("the replacement of a member"));
   }
 
   #remedy(

@@ -10,6 +10,7 @@
  */
 
 import { toBytes } from "../../protocol/codec.ts";
+import { logErrorOf } from "../../protocol/error-log.ts";
 import {
   clientProtocolVersion,
   type Referral,
@@ -94,13 +95,13 @@ export class Referrals implements SlowTask {
     const referral = referralOf(raft());
     if (!this.#isNew(referral, receivers)) return;
     const entryCount = this.maxEntryCount;
-    void this.#send({
+    this.#send({
       referral,
       entryCount,
       receivers,
       pending: receivers,
       sinceMs: clock.wallMs(),
-    });
+    }).catch(logErrorOf("a referral"));
   }
 
   nextRunMs(): number | null {
@@ -115,7 +116,7 @@ export class Referrals implements SlowTask {
 
   run(): void {
     const sent = this.#unconfirmed;
-    if (sent !== null && !this.#isSending) void this.#send(sent);
+    if (sent !== null && !this.#isSending) this.#send(sent).catch(logErrorOf("a referral"));
   }
 
   /** Ends the effects of pending calls, because this replica has left its group. */

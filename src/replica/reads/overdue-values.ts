@@ -8,6 +8,7 @@
  * The wait is limited, and the read shows the value after it: the level `any` must work without a majority. After a
  * wait in vain, reads do not wait for a while, so that an outage slows down few of them.
  */
+import { logErrorOf } from "../../protocol/error-log.ts";
 import type { Clock } from "../ports.ts";
 import type { ApplyWait } from "./apply-wait.ts";
 import type { ExpiryScope } from "./follower-reads.ts";
@@ -56,10 +57,12 @@ export class OverdueValues {
     const { clock, applyWait, meetsOverdueValue, requestSweep } = this.#ports;
     // The leader removes nothing if the clock of this replica is ahead.
     let isSwept = false;
-    void requestSweep(wait).then((isApplied) => {
-      isSwept = isApplied;
-      return applyWait.onApplied();
-    });
+    requestSweep(wait)
+      .then((isApplied) => {
+        isSwept = isApplied;
+        return applyWait.onApplied();
+      })
+      .catch(logErrorOf("the removal of expired values"));
     const waitMs = Math.min(wait.maxWaitMs, longestWaitMs);
     const isRemoved = await applyWait.waitFor(() => isSwept || !meetsOverdueValue(wait), waitMs);
     // A client with a short timeout must not end the waits of the others.

@@ -9,6 +9,7 @@
  * removal. Only the edge ends the watch of a polling place, so such a place keeps its timer. The polls keep the object in
  * memory anyway; other watches have no timer, so that the object can hibernate.
  */
+import { logError } from "../../protocol/error-log.ts";
 import { type LockWaiter, waiterMessages } from "../../protocol/watch/lock-waiter.ts";
 import type { ControlledWatch, WatchController } from "./sockets.ts";
 
@@ -128,7 +129,13 @@ export class LockQueue {
   #wakeFirstIfFree(): void {
     const first = this.#first;
     if (first === undefined || first.watches.size === 0 || first.isPolling) return;
-    if (!this.#ports.isHeld()) wake(first);
+    try {
+      if (!this.#ports.isHeld()) wake(first);
+    } catch (error) {
+      // Timers call this too. The next attempt of the waiter reads the key again.
+      logError("the check of a lock", error);
+      wake(first);
+    }
   }
 
   #awaitReturn(place: Place): void {
