@@ -88,8 +88,17 @@ export interface Candidate {
   readonly servedBy: ServedBy;
   /** The newest revision that the replica or its leader had when they last responded. */
   readonly revision: number;
+  /** The revision of the replica itself, if it may be lower. */
+  readonly ownRevision?: number;
   readonly watches?: WatchCounts | undefined;
 }
+
+/** True if a watch could get changes from before a deletion of the namespace, which its replica has missed. */
+const showsDeleted = (
+  { known }: ReplicaGroupClient,
+  { revision, ownRevision = revision }: Candidate,
+  after: number | null,
+): boolean => Math.max(ownRevision, after ?? revision) < known.leader.deletedAt;
 
 /**
  * Opens a watch at the first replica that accepts it.
@@ -108,6 +117,10 @@ export async function openWatch(
   let isAnyFull = false;
   for await (const candidate of findReplicas(group, options)) {
     const { revision } = candidate;
+    // A linearizable read shows whether the deletion was one of the present group.
+    if (compactRevision === null && showsDeleted(group, candidate, after))
+      await readNewestRevision(group);
+    if (showsDeleted(group, candidate, after)) continue;
     if (!isReached && after! > revision) await checkIsReached(group, after!);
     isReached = true;
     // The time to find the first replica is no part of the wait.
@@ -159,7 +172,8 @@ function openSocket(
     if (id === replica) return open(candidate);
     if (overtaken().length === 0 || watchCheckOf(group.known).isStale(id)) return null;
     const status = await statusOrNull(group, id);
-    return !hasResult && canServe(status, term) ? open(toCandidate(status, null)) : null;
+    const other = !hasResult && canServe(status, term) ? toCandidate(status, null) : null;
+    return other === null || showsDeleted(group, other, request.after) ? null : open(other);
   });
 }
 
@@ -292,9 +306,12 @@ async function findExpectedReplica(
   if (!canServe(status, knownTerm)) return null;
   const written = readCacheOf(group.known).ownRevisionFor({ type: "count", range: request.range });
   const lacksOwnWrite = wouldMiss(request, status, written ?? 0);
+  // Stored changes are sent at once, and may be from before a deletion that only the leader knows.
+  const hasStoredChanges = (request.after ?? Infinity) < status.revision;
   // Without a known leader there is no term to compare with, and a poll may end before the next check.
   const isUnchecked =
-    status.leader !== knownLeader || (request.waitMs !== null && !check.hasRecentResult);
+    status.leader !== knownLeader ||
+    ((request.waitMs !== null || hasStoredChanges) && !check.hasRecentResult);
   if (request.after !== null && !isUnchecked && !lacksOwnWrite) return toCandidate(status, null);
   const leader = await statusOf(status.leader);
   if (leader?.type !== "status" || leader.role !== "leader" || leader.diverged) return null;
@@ -398,6 +415,7 @@ const toCandidate = (
 ): Candidate => ({
   servedBy: { replica: id, region, role, term, epoch },
   revision: Math.max(revision, leader?.revision ?? 0),
+  ownRevision: revision,
   watches,
 });
 

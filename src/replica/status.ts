@@ -37,6 +37,7 @@ export function describeStatus(
     nextId: String(nextMemberId),
     epoch: configuration.epoch,
     deleted: isDeleted(machine.state),
+    ...(machine.state.deletedAt !== undefined && { deletedAt: machine.state.deletedAt }),
     lastLogTerm: log.last.term,
     counts,
     storageBytes: storage.usedBytes,

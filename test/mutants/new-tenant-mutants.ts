@@ -2,7 +2,7 @@ import type { PlatformMutant } from "./platform-mutants.ts";
 
 const caughtBy = "test/service/creation/first-write.slow.test.ts";
 
-/** Errors in the write that creates a namespace (B8). */
+/** Errors in the write that creates a namespace (B8), and in the protection of an earlier owner of its name. */
 export const newTenantMutants: readonly PlatformMutant[] = [
   {
     name: "batch-record-ignored",
@@ -84,5 +84,77 @@ export const newTenantMutants: readonly PlatformMutant[] = [
     replace: "",
     caughtBy,
     named: "without an effect",
+  },
+  {
+    name: "watch-shows-deleted-rows",
+    what: "a watch gets the stored changes of a deleted namespace",
+    in: "SqlMachine.changesAfter",
+    find: "revision < deletedAt",
+    replace: "false",
+    caughtBy: "test/service/data/next-owner.slow.test.ts",
+    named: "gets no stored change from a poll",
+  },
+  {
+    name: "walk-watch-shows-deleted-rows",
+    what: "a watch gets the stored changes of a deleted namespace, which the walk must notice",
+    in: "SqlMachine.changesAfter",
+    find: "revision < deletedAt",
+    replace: "false",
+    caughtBy: "test/world/walk/next-owner.slow.test.ts",
+    named: "shows the next owner nothing",
+  },
+  {
+    name: "watch-before-missed-deletion",
+    what: "a replica that has missed a deletion serves a watch",
+    in: "openWatch",
+    find: "if (showsDeleted(group, candidate, after)) continue;",
+    replace: "",
+    caughtBy: "test/service/data/next-owner.slow.test.ts",
+    named: "serves no watch",
+  },
+  {
+    name: "stored-changes-without-leader",
+    what: "a stream gets stored changes without a look at the leader",
+    in: "findExpectedReplica",
+    find: "|| hasStoredChanges",
+    replace: "",
+    caughtBy: "test/service/data/next-owner.slow.test.ts",
+    named: "serves no watch",
+  },
+  {
+    name: "read-before-missed-deletion",
+    what: "a replica that has missed a deletion serves a read",
+    in: "sendAfterDeletion",
+    find: "response.revision < deletedAt",
+    replace: "false",
+    caughtBy: "test/service/data/next-owner.slow.test.ts",
+    named: "informed isolate, with batchers off",
+  },
+  {
+    name: "cache-outlives-deletion",
+    what: "the cache serves results from before a deletion that its isolate knows",
+    in: "ReadCache.read",
+    find: "&& !isDeleted",
+    replace: "",
+    caughtBy: "test/service/data/next-owner.slow.test.ts",
+    named: "informed isolate, with batchers off",
+  },
+  {
+    name: "cache-older-than-token",
+    what: "a new access token gets cached results of the earlier owner",
+    in: "limitToTokenAge",
+    find: "createdMs === undefined",
+    replace: "true",
+    caughtBy: "test/service/data/next-owner.slow.test.ts",
+    named: "gets nothing from the cache",
+  },
+  {
+    name: "deletion-outlives-group",
+    what: "an isolate applies the deletion of a lost group to its successor",
+    in: "sendAfterDeletion",
+    find: "replica === null",
+    replace: "false",
+    caughtBy: "test/service/data/next-owner.slow.test.ts",
+    named: "forgets the deletion",
   },
 ];

@@ -22,6 +22,8 @@ export interface Principal {
   readonly scope: Scope | null;
   /** The end of the token, in ms since 1970; null if it has none. */
   readonly expiresMs: number | null;
+  /** The Unix time in ms at which an access token was created, if it has the claim `created_ms`. */
+  readonly createdMs?: number | undefined;
   /** See src/protocol/grants.ts; null in an open store. */
   readonly grant: string | null;
 }

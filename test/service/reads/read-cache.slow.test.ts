@@ -747,8 +747,9 @@ describe("Permissions", () => {
     withAccessControl(async (world) => {
       const getWith = async (scope: object) =>
         read(world, "/keys/a", bearer((await createToken(world, scope)).token));
+      const { token } = await createToken(world, { prefixes: ["a"] });
       await get(world, "a", bearer(rootToken));
-      expect(sourceOf(await getWith({ prefixes: ["a"] }))).toBe("hit");
+      expect(sourceOf(await read(world, "/keys/a", bearer(token)))).toBe("hit");
       for (const scope of [{ prefixes: ["b"] }, { namespaces: ["other"] }, { can: ["write"] }])
         expect((await getWith(scope)).status).toBe(403);
       expect((await read(world, "/keys/a")).status).toBe(401);

@@ -16,6 +16,7 @@ import {
   checkStatus,
 } from "./checks/healing.ts";
 import { checkWaiters } from "./checks/locks.ts";
+import { checkNextOwner } from "./checks/next-owner.ts";
 import { beginOutage } from "./checks/outage.ts";
 import { checkCancellation, checkProgress, sendFirstAttempts } from "./checks/progress.ts";
 import { Clients } from "./clients/clients.ts";
@@ -235,6 +236,7 @@ export class Walk {
     await checkWaiters(scene, this.#clients);
     await checkHedges(scene, this.#clients);
     await watches.catchUp();
+    await checkNextOwner(scene, this.#clients);
   }
 
   async #useHealedGroup(): Promise<void> {

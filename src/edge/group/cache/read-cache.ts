@@ -128,7 +128,8 @@ class ReadCache {
     const nowMs = this.#time.nowMs();
     this.#rate.note(nowMs);
     const stalenessMs = this.#stalenessAt(nowMs);
-    const isFresh = stalenessMs <= maxStalenessMs && hasRevision(read);
+    const isDeleted = this.#state.revision < group.known.leader.deletedAt;
+    const isFresh = stalenessMs <= maxStalenessMs && hasRevision(read) && !isDeleted;
     const written = this.#ownWrites.revisionFor(read);
     if (isFresh) {
       if (this.#isRenewalDue(nowMs, stalenessMs, maxStalenessMs))

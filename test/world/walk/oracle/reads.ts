@@ -41,6 +41,11 @@ export function checkRead(timeline: Timeline, read: Read): void {
         `${call.name} shows revision ${steps.at(-1)!.revision} (${call.headers.get("KV-Served-By")}, cache ${call.headers.get("KV-Cache")}): ${details}`,
       );
   };
+  for (const deletion of history.deletions)
+    if (deletion.isolate === call.isolate && deletion.ended < call.began && isOk(deletion))
+      require("next owner", ({ revision, rows }) =>
+        rows === null ||
+        revision > timeline.knownBefore(deletion.began), `${deletion.name} has deleted it`);
   if (past !== null) checkHistoryHad(timeline, read, steps.at(-1)!.revision);
   if (past !== null && "revision" in past) return;
   const atMs = past?.atMs ?? Infinity;
