@@ -21,6 +21,12 @@ export const shortJumpsFrom = 40 * revisionsPerEpoch;
  */
 export const lastJumpTarget = 90 * revisionsPerEpoch;
 
+/** A restore follows no file to this revision, so that a wrong number leaves room for ten rebuilds. */
+export const fileRevisionLimit = 80 * revisionsPerEpoch;
+
+/** The most ranges that one `SkipRevisionsCommand` skips: those of an epoch. */
+export const maxSkips = revisionsPerEpoch / revisionsPerRestore;
+
 /** The revisions by which lost replicas may have been ahead of the survivor of a rebuild. */
 const maxLostRevisions = 100 * revisionsPerRestore;
 
@@ -37,6 +43,13 @@ export function firstRevisionAfterRestore(revision: number, canJumpShort = false
   const isShort = canJumpShort && revision >= shortJumpsFrom;
   const range = isShort ? revisionsPerShortJump : revisionsPerRestore;
   return revision - (revision % range) + range;
+}
+
+/** The ranges that a namespace at `revision` must skip, so that its next restore begins above the revision `used`. */
+export function skipsToPass(used: number, revision: number): number {
+  if (firstRevisionAfterRestore(revision, true) > used) return 0;
+  const distance = firstRevisionAfterRestore(used) - firstRevisionAfterRestore(revision);
+  return Math.max(1, distance / revisionsPerRestore);
 }
 
 /**

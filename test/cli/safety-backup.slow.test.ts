@@ -93,7 +93,7 @@ describe("backup restore", () => {
       stdout: "",
       stderr: `${storeLine}quorumkv: warning: replacing the keys of the namespace ${namespace} with the backup ${id} deletes:
   - its 2 keys, with every write that the backup lacks
-  - its leases and locks, except those in the backup
+  - its locks, and its leases except those in the backup
   - its history, if the namespace has more than 1500 keys or 32 MiB of values
   A safety backup keeps the keys. It has no history, and lacks writes that arrive after it: stop the writers first.
 quorumkv: made the safety backup ${safety} of 2 keys

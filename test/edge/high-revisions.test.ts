@@ -13,15 +13,17 @@ async function storeAt(revision: number, voters?: readonly string[]): Promise<St
   return store;
 }
 
-const lines = [
-  { format: "quorumkv-export", version: 1, namespace: "x", revision: 1 },
+const linesAt = (revision: number): object[] => [
+  { format: "quorumkv-export", version: 1, namespace: "x", revision },
   { key: "a", value: "restored" },
-  { done: true, count: 1, revision: 1 },
+  { done: true, count: 1, revision },
 ];
 
-const restore = (store: StoreUnderTest): Promise<Response> =>
+const restore = (store: StoreUnderTest, revision = 1): Promise<Response> =>
   store.send("POST", "/import?replace", {
-    body: lines.map((line) => `${JSON.stringify(line)}\n`).join(""),
+    body: linesAt(revision)
+      .map((line) => `${JSON.stringify(line)}\n`)
+      .join(""),
   });
 
 function rebuild(store: StoreUnderTest): Promise<Response> {
@@ -44,6 +46,21 @@ describe("A restore", () => {
     expect((await restore(store)).status).toBe(200);
     expect((await store.get("a")).headers.get("ETag")).toBe(`"${after}"`);
     expect(await lineOf(await store.get("a", session))).toBe("400 bad_bookmark");
+  });
+
+  test.each([
+    [3_999_800_000_000_007, 4_000_000_300_000_007, 4_000_100_100_000_001],
+    [4_000_000_000_000_007, 4_000_000_100_000_007, 4_000_100_100_000_001],
+    [8_500_000_000_000_007, 8_500_000_000_000_007, 8_500_000_100_000_001],
+  ])("at revision %i passes an export of revision %i", async (before, exported, revision) => {
+    expect(await jsonIn(await restore(await storeAt(before), exported))).toMatchObject({
+      revision,
+    });
+  });
+
+  test("does not follow an export that is too close to the end of the revisions", async () => {
+    const store = await storeAt(7_999_900_000_000_007);
+    expect(await lineOf(await restore(store, 8e15))).toBe("409 revisions_exhausted");
   });
 
   test("is refused before revisions would stop being exact, and writes continue", async () => {

@@ -4,6 +4,8 @@ const revocations = "test/service/tokens/revocations.slow.test.ts";
 const firstCheck = "test/service/tokens/first-check.slow.test.ts";
 const walks = "test/world/walk/revocations.slow.test.ts";
 const restoredData = "test/kv/restored-data.slow.test.ts";
+const restoredRevisions = "test/service/data/restored-revisions.slow.test.ts";
+const restoredLocks = "test/service/data/restored-locks.slow.test.ts";
 const restoredRetries = "test/service/writes/restored-retries.slow.test.ts";
 
 /** Errors that let a revoked token work. */
@@ -181,5 +183,59 @@ export const restoreMutants: readonly PlatformMutant[] = [
     replace: "",
     caughtBy: restoredRetries,
     named: "is applied once more",
+  },
+  {
+    name: "file-revision-ignored",
+    what: "a restore into a new store repeats the fencing tokens of its source",
+    in: "Restorer.begin",
+    find: "await this.#skipTo(used);",
+    replace: "",
+    caughtBy: restoredRevisions,
+    named: "revision 300000000005 continues",
+  },
+  {
+    name: "file-range-reused",
+    what: "a restore begins in the range that its file has just begun",
+    in: "skipsToPass",
+    find: "> used",
+    replace: ">= used",
+    caughtBy: restoredRevisions,
+    named: "revision 100000000000 continues",
+  },
+  {
+    name: "newer-backups-ignored",
+    what: "the restore of an older backup repeats the revisions of a newer one",
+    in: "openBackup",
+    find: "Math.max(highest, revision)",
+    replace: "highest",
+    caughtBy: restoredRevisions,
+    named: "An older backup",
+  },
+  {
+    name: "absurd-revision-followed",
+    what: "a wrong number in a file uses up the revisions of a namespace",
+    in: "Restorer.#skipTo",
+    find: "used >= fileRevisionLimit",
+    replace: "false",
+    caughtBy: "test/edge/high-revisions.test.ts",
+    named: "too close to the end",
+  },
+  {
+    name: "held-lock-taken-over",
+    what: "a lock that was acquired after a restore counts as restored",
+    in: "tokenOfRestoredLock",
+    find: "token < restored",
+    replace: "token > 0",
+    caughtBy: restoredLocks,
+    named: "if its key is present",
+  },
+  {
+    name: "restored-value-taken-for-lock",
+    what: "a request for a lock deletes a restored key without a lease",
+    in: "tokenOfRestoredLock",
+    find: "leaseOfLock(row, restored) === null",
+    replace: "false",
+    caughtBy: restoredLocks,
+    named: "leaves the restored value",
   },
 ];

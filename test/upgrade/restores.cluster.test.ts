@@ -39,3 +39,21 @@ test.each(peerReleases)(
     await cluster.settled("1");
   },
 );
+
+test("A restore passes its file and frees its locks beside the previous release", async () => {
+  cluster = await RollingCluster.halfway(peerReleases.at(-1)!);
+  const [client] = cluster.clients;
+  await client.succeed("POST", "/locks/job?ttl=1h");
+  const saved = (await client.succeed("GET", "/export")).body;
+  for (const [leader, exported] of [
+    ["3", 3e11],
+    ["1", 1e14],
+  ] as const) {
+    await cluster.transferLeadership(leader, "1");
+    const file = saved.replace(/"revision":\d+/, `"revision":${exported}`);
+    const { body } = await client.succeed("POST", "/import?replace", file);
+    expect(JSON.parse(body).revision).toBeGreaterThan(exported + 1e11);
+  }
+  await client.succeed("POST", "/locks/job?ttl=1h");
+  await cluster.settled("1");
+});

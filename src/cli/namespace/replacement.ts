@@ -176,7 +176,7 @@ export class Replacement {
     this.#history = history;
     const losses = [
       `${describeOwnKeys(this.#keys)}, with every write that the ${kind} lacks`,
-      `its leases and locks, except those in the ${kind}`,
+      `its locks, and its leases except those in the ${kind}`,
       ...(history === null
         ? []
         : [describeHistoryLoss(history === "unknown" ? history : this.#keys)]),

@@ -87,7 +87,11 @@ export function useLosses(namespace: string, source: "the backup" | "the file" |
             {total === null ? "all its keys" : formatTotal(total)}
             {source && `, with every write that ${source} lacks`}
           </li>
-          <li>its leases and locks{source && `, except those in ${source}`}</li>
+          <li>
+            {source
+              ? `its locks, and its leases except those in ${source}`
+              : "its leases and locks"}
+          </li>
           {history?.keep === null ? null : (
             <li>its history{isHistoryLost ? "" : ", if it has more than 1,500 keys or 32 MiB"}</li>
           )}

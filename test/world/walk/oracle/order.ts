@@ -206,7 +206,28 @@ export class WriteOrder {
     }
     if (events === undefined) return {};
     if (events.every(({ type }) => type === "expire")) return this.#expired(rows, revision, events);
-    return this.#guessWrite(before, revision, events);
+    return this.#takenOver(rows, revision, events) ?? this.#guessWrite(before, revision, events);
+  }
+
+  /** A request for a lock first deletes its key, if that has a lease and is unchanged since a restore. */
+  #takenOver(before: Rows, revision: number, events: readonly WatchEvent[]): Partial<Step> | null {
+    const { type, key } = events[0]!;
+    const row = before.get(key);
+    if (events.length > 1 || type !== "delete" || !row?.lease) return null;
+    const restore = this.#timeline.steps.findLast(({ cause }) => cause === "restore");
+    if (row.revision !== restore?.revision) return null;
+    const isRequested = this.#history.calls.some(
+      (call) =>
+        call.name.includes(" POST ") &&
+        call.name.includes(`/locks/${key}?`) &&
+        call.beganMs <= this.#timeline.seenMs(revision) &&
+        (call.bookmark ?? Infinity) >= revision,
+    );
+    if (!isRequested) return null;
+    this.#history.count("restored locks that were taken over");
+    const rows = new Map(before);
+    rows.delete(key);
+    return { cause: "write", rows, changed: [key] };
   }
 
   #expired(before: Rows, revision: number, events: readonly WatchEvent[]): Partial<Step> {
