@@ -119,7 +119,7 @@ export const newTenantMutants: readonly PlatformMutant[] = [
     find: "|| hasStoredChanges",
     replace: "",
     caughtBy: "test/service/data/next-owner.slow.test.ts",
-    named: "serves no watch",
+    named: "serves no stream",
   },
   {
     name: "read-before-missed-deletion",

@@ -123,6 +123,13 @@ describe("a replica that has missed the deletion", () => {
     }),
   );
 
+  test("serves no stream while it still names the present leader", () =>
+    inWorld({ vars, weather: { roundTripMs: () => 1, jitter: 0 } }, async (world) => {
+      for (const caller of ["1", "2", "enam"]) world.cut(caller, "3");
+      await changeOwner(world);
+      expect(await firstOf(await world.fetch("weur", "GET", "/watch?from=0"))).toBe("compacted");
+    }));
+
   test.each(["off", "on"])("serves no read of an informed isolate, with batchers %s", (batchers) =>
     withStaleReplica(async (world) => {
       await world.succeed("weur", "GET", "/keys/a");
