@@ -16,6 +16,8 @@ export interface LogPosition {
   readonly term: number;
   readonly lastLogTerm: number;
   readonly lastLogIndex: number;
+  /** The revision of the last checkpoint, read without its checksum. Left out by release 0.9. */
+  readonly revision?: number;
   /** Set if the replica has lost the end of its log, so it may have acknowledged later entries. */
   readonly isLogCut?: true;
   /** The former voters, if the log ends in a joint configuration. */

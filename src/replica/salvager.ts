@@ -114,12 +114,16 @@ export class Salvager {
   }
 
   /** Returns the counters with which the next epoch begins, or the reason why the replica refuses the rebuild. */
-  countersFor({ epoch, discards = false }: RebuildRequest): MachineState | string {
+  countersFor({
+    epoch,
+    discards = false,
+    usedRevision = 0,
+  }: RebuildRequest): MachineState | string {
     const { position } = this.group;
     if (epoch !== position.epoch) return `is in epoch ${position.epoch}`;
     // The last way out must not depend on any entry.
     const salvage = discards ? new Salvage(this.#sql, 0) : this.#salvage;
-    const counters = countersAfterRebuild(salvage.counters, position);
+    const counters = countersAfterRebuild(salvage.counters, position, usedRevision);
     if (counters.revision > lastJumpTarget) return "has no revisions left for another rebuild";
     if (discards) return counters;
     if (salvage.stored === null) return "cannot find any of its keys: rebuild with discard";

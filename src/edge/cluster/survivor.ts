@@ -20,7 +20,7 @@ export function toCandidate({ member, status }: MemberWithStatus): Candidate[] {
   const members = status.members.map(
     (each) => ({ ...each, role: "voter", replaces: null }) as const,
   );
-  return [{ ...status.position, ...member, revision: 0, members, isDamaged: true }];
+  return [{ revision: 0, ...status.position, ...member, members, isDamaged: true }];
 }
 
 const isBehind = (own: Candidate, all: readonly Candidate[]): boolean =>

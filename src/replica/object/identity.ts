@@ -1,3 +1,4 @@
+import { fileRevisionLimit } from "../../kv/epochs.ts";
 import type { Referral } from "../../protocol/management.ts";
 import type { StorageId } from "../../protocol/peer.ts";
 import { isReplicaId } from "../../protocol/replica-call.ts";
@@ -102,7 +103,11 @@ export function salvagePosition(
   const term = Math.max(raft["term"] ?? 0, lastLogTerm, firstTerm);
   const epoch = configuration?.epoch ?? 1 + Math.floor(term / rebuildTermIncrement);
   const outgoing = configuration?.outgoing.map(({ id }) => id) ?? [];
-  const position = { epoch, term, lastLogTerm, lastLogIndex, outgoing };
+  // A damaged number must not use up the revisions.
+  const { revision = 0 } = firstOf(
+    `SELECT CAST(revision AS INTEGER) AS revision FROM machine WHERE revision BETWEEN 0 AND ${fileRevisionLimit} ORDER BY applied_index DESC LIMIT 1`,
+  );
+  const position = { epoch, term, lastLogTerm, lastLogIndex, revision, outgoing };
   const hasLog = "last" in firstOf("SELECT max(first_index) AS last FROM log");
   return hasLog && lastLogIndex >= lastKnownIndex(sql) ? position : { ...position, isLogCut: true };
 }

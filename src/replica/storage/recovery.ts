@@ -34,9 +34,14 @@ const writesPerEpoch = 1e12;
 type Chunks = Generator<Partial<SnapshotChunk>, void, undefined>;
 
 /** Returns the counters with which the next epoch begins. */
-export function countersAfterRebuild(before: MachineState, position: LogPosition): MachineState {
+export function countersAfterRebuild(
+  before: MachineState,
+  position: LogPosition,
+  usedRevision: number,
+): MachineState {
   const { epoch, lastLogIndex } = position;
-  const revision = firstRevisionAfterRebuild(epoch + 1, { revision: before.revision, epoch });
+  const highest = Math.max(before.revision, usedRevision);
+  const revision = firstRevisionAfterRebuild(epoch + 1, { revision: highest, epoch });
   const keepMs = before.retention?.keepMs ?? null;
   return {
     ...before,

@@ -252,6 +252,33 @@ describe("[J8] The next owner of a name", () => {
     }));
 });
 
+test.each([
+  ["has missed", "3", { force: true }],
+  ["cannot read", "1", { force: true, discard: true }],
+])("[J7] Revisions rise after a restore that the survivor %s", (_, survivor, fields) =>
+  withStaleReplica(async (world) => {
+    const { text } = await world.succeed("enam", "GET", "/export", root);
+    const body = text.replaceAll(/"revision":\d+/g, `"revision":${1e14 + 5}`);
+    const restored = await world.succeed("enam", "POST", "/import?replace", { body, ...root });
+    await world.pause(minute);
+    await damage(world, { 1: noKeys, 2: noKeys });
+    const { revision } = await rebuild(world, survivor, fields);
+    expect(revision).toBeGreaterThan(JSON.parse(restored.text).revision);
+  }),
+);
+
+test("[J7] A lock whose token the rebuild has replaced can be acquired, but only once", () =>
+  withKeys(async (world) => {
+    const lock = (method: string, query: string) =>
+      world.ask("enam", method, `/locks/l?${query}`, root);
+    const { token } = JSON.parse((await lock("POST", "ttl=1h")).text);
+    await damage(world, allHarmless);
+    await rebuild(world, "1");
+    expect((await lock("PUT", `token=${token}`)).status).toBe(412);
+    expect(JSON.parse((await lock("POST", "ttl=1h")).text).token).toBeGreaterThan(token);
+    expect((await lock("POST", "ttl=1h")).status).toBe(409);
+  }));
+
 describe("[J7] A rebuilt namespace has its regions again", () => {
   async function follow(world: World, survivor: string, lost: string) {
     expect((await runInWorld(world, `export --salvage ${survivor}`)).code).toBe(0);
