@@ -24,6 +24,9 @@ export const lastJumpTarget = 90 * revisionsPerEpoch;
 /** A restore follows no file to this revision, so that a wrong number leaves room for ten rebuilds. */
 export const fileRevisionLimit = 80 * revisionsPerEpoch;
 
+/** Only an administrator can jump to this revision, since the revisions of a name outlast its owner. */
+export const tenantRevisionLimit = 10 * revisionsPerEpoch;
+
 /** The most ranges that one `SkipRevisionsCommand` skips: those of an epoch. */
 export const maxSkips = revisionsPerEpoch / revisionsPerRestore;
 

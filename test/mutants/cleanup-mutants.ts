@@ -137,7 +137,7 @@ export const cleanupMutants: readonly PlatformMutant[] = [
     name: "backup-before-rebuild-deleted",
     what: "the first backup after a rebuild replaces the last complete one",
     in: "findObsolete",
-    find: "...findLastBeforeRebuilds(backups),",
+    find: "...findLastBeforeRebuilds(backups, nowMs),",
     replace: "",
     caughtBy: outages,
     named: "keeps the last backup before a rebuild",

@@ -157,4 +157,13 @@ export const newTenantMutants: readonly PlatformMutant[] = [
     caughtBy: "test/service/data/next-owner.slow.test.ts",
     named: "forgets the deletion",
   },
+  {
+    name: "backups-of-earlier-owner",
+    what: "a tenant reads the backups of a deleted namespace of its name",
+    in: "backupFilterFor",
+    find: "entry.createdMs ?? 0",
+    replace: "0",
+    caughtBy: "test/service/data/next-owner.slow.test.ts",
+    named: "backups of an earlier owner",
+  },
 ];

@@ -214,7 +214,7 @@ export async function readManifest(
   throw backupNotFound(namespace, id);
 }
 
-function backupNotFound(namespace: string, id: string): Problem {
+export function backupNotFound(namespace: string, id: string): Problem {
   const detail = `there is no complete backup ${id} of ${namespace}; GET /v1/ns/${namespace}/backups lists them`;
   return new Problem("backup_not_found", detail);
 }

@@ -53,22 +53,30 @@ export function findObsolete<Listed extends ListedBackup>(
     ...backups.filter(({ isManual, createdMs }) => isManual && isProtected(createdMs)),
     ...(isDeleted ? [] : backups.slice(-1)),
     ...findLastOfLives(newestFirst, isProtected),
-    ...findLastBeforeRebuilds(backups),
+    ...findLastBeforeRebuilds(backups, nowMs),
   ]);
   return backups.filter((backup) => !kept.has(backup));
 }
 
 /**
- * Returns the last backup before each rebuild, which may be the only copy of what the rebuild has lost.
+ * Returns the last backup before each rebuild, which may be the only copy of what the rebuild has lost. That ends some time
+ * after the name has begun a new life.
  *
  * @param backups from the oldest to the newest.
  */
-export const findLastBeforeRebuilds = <Listed extends ListedBackup>(
+export function findLastBeforeRebuilds<Listed extends ListedBackup>(
   backups: readonly Listed[],
-): Listed[] =>
-  backups
+  nowMs: number,
+): Listed[] {
+  const settledMs =
+    backups
+      .map((each) => beginOf(each) ?? 0)
+      .findLast((ms) => ms > 0 && ms <= nowMs - protectedMs) ?? 0;
+  return backups
     .filter(({ isSafety }) => !isSafety)
+    .filter((each) => (beginOf(each) ?? each.createdMs) >= settledMs)
     .filter(({ revision }, i, all) => epochOf(revision) < epochOf(all[i + 1]?.revision ?? 0));
+}
 
 function findKept<Listed extends ListedBackup>(
   newestFirst: readonly Listed[],

@@ -243,3 +243,14 @@ test("The last backup before each rebuild stays, and no safety backup takes its 
     "2027-01-01T06:00",
   ]);
 });
+
+test("A rebuild keeps no backup of an earlier owner of the name for good", () => {
+  const life = String(Date.parse("2027-01-02T00:00Z"));
+  const rows: Row[] = [
+    ["2027-01-01T01:00", { revision: 5 }],
+    ["2027-01-01T02:00", { revision: 1e14 }],
+    ["2027-01-02T01:00", { revision: 2e14, life }],
+  ];
+  expect(keptOf("1d", rows, "2027-02-01T00:00")).toHaveLength(3);
+  expect(keptOf("1d", rows, "2027-06-01T00:00")).toEqual(["2027-01-02T01:00"]);
+});

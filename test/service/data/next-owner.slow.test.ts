@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import { MemoryBucket } from "../../support/memory-bucket.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import type { GeographySimulation as World, WorldRequest } from "../../world/world.ts";
@@ -158,4 +159,49 @@ test("an isolate forgets the deletion of a group that has lost all its storage",
     await world.succeed("enam", "PUT", "/keys/a", { body: "third", isolate: 2 });
     await world.pause(5000);
     expect((await world.succeed("weur", "GET", "/watch?from=0&wait=0")).text).toContain("third");
+  }));
+
+test("Only an administrator, or a token of all namespaces, reads the backups of an earlier owner", () =>
+  withAccessControl(
+    async (world) => {
+      const root = bearer(rootToken);
+      const backUp = async () =>
+        JSON.parse((await world.succeed("enam", "POST", "/backups", root)).text).id;
+      const tokenFor = async (scope: object) => bearer((await createToken(world, scope)).token);
+      const listedFor = async (token: WorldRequest) =>
+        JSON.parse((await world.succeed("enam", "GET", "/backups", token)).text).backups.map(
+          ({ id }: any) => id,
+        );
+      const tenant = await tokenFor({ can: ["read", "write"] });
+      const earlier = await backUp();
+      await world.succeed("enam", "DELETE", "?confirm=shop", root);
+      expect(await listedFor(tenant)).toEqual([]);
+      await world.succeed("enam", "PUT", "", root);
+      const own = await backUp();
+      expect(await listedFor(tenant)).toEqual([own]);
+      for (const [id, status] of [
+        [earlier, 404],
+        [own, 200],
+      ])
+        for (const [method, path] of [
+          ["GET", `/backups/${id}`],
+          ["GET", `/backups/${id}/0001.ndjson.gz`],
+          ["POST", `/import?replace&restore=r&piece=1&backup=shop/${id}`],
+        ])
+          expect((await world.ask("enam", method!, path!, tenant)).status, path).toBe(status);
+      for (const scope of [{ can: ["read", "admin"] }, { namespaces: ["*"] }])
+        expect(await listedFor(await tokenFor(scope))).toEqual([earlier, own]);
+    },
+    { backups: new MemoryBucket().binding },
+  ));
+
+test("A tenant cannot use up the revisions of its name", () =>
+  withAccessControl(async (world) => {
+    const tenant = bearer((await createToken(world, { can: ["read", "write"] })).token);
+    const { text } = await world.succeed("enam", "GET", "/export", tenant);
+    const statusFor = async (revision: number) => {
+      const body = text.replaceAll(/"revision":\d+/g, `"revision":${revision}`);
+      return (await world.ask("enam", "POST", "/import?replace", { body, ...tenant })).status;
+    };
+    expect([await statusFor(1e15), await statusFor(3e11)]).toEqual([403, 200]);
   }));

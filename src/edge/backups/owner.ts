@@ -1,0 +1,43 @@
+/** Backups outlast the deletion of their namespace, so the next owner of the name must not read them. */
+import type { Context } from "hono";
+import { isAllowed, openRegistry } from "../access/group-access.ts";
+import { Deadline } from "../deadline.ts";
+import type { EdgeEnv } from "../env.ts";
+import { findEntry } from "../namespaces/registry.ts";
+import {
+  type Backup,
+  backupNotFound,
+  beginOf,
+  type Manifest,
+  readCatalog,
+  readManifest,
+} from "./catalog.ts";
+
+const registryTimeoutMs = 5000;
+
+/** Returns the test for the backups that a token may read; null for an administrator, and for a token of all namespaces. */
+export async function backupFilterFor(
+  c: Context<EdgeEnv>,
+  namespace: string,
+): Promise<((backup: Backup) => boolean) | null> {
+  const { registry, visible } = openRegistry(c, { type: "export" });
+  if (visible === null || isAllowed(c, { type: "manage" })) return null;
+  const entry = await findEntry(registry, namespace, new Deadline(registryTimeoutMs));
+  return (backup) =>
+    entry !== null && (beginOf(backup) ?? backup.createdMs) >= (entry.createdMs ?? 0);
+}
+
+/** @throws Problem if the backup is missing, or belongs to an earlier owner. */
+export async function readOwnManifest(
+  c: Context<EdgeEnv>,
+  bucket: R2Bucket,
+  namespace: string,
+  id: string,
+): Promise<Manifest> {
+  const isOwn = await backupFilterFor(c, namespace);
+  if (isOwn !== null) {
+    const { backups } = await readCatalog(bucket, namespace);
+    if (!backups.some((each) => each.id === id && isOwn(each))) throw backupNotFound(namespace, id);
+  }
+  return readManifest(bucket, namespace, id);
+}
