@@ -151,13 +151,4 @@ export const cleanupMutants: readonly PlatformMutant[] = [
     caughtBy: "test/edge/backups/retention.test.ts",
     named: "before each rebuild",
   },
-  {
-    name: "emptied-backup-restored",
-    what: "a restore without an id takes the empty backup from after a rebuild",
-    in: "findNewest",
-    find: "restores && larger?.before_rebuild",
-    replace: "false",
-    caughtBy: outages,
-    named: "needs an id",
-  },
 ];

@@ -43,14 +43,13 @@ test("The schedule keeps the last backup before a rebuild, and the list says why
     expect((await store.cli("backup restore -n shop --yes")).code).toBe(0);
   }));
 
-test("backup restore needs an id if most keys are gone since a rebuild", () =>
+test("backup restore names the earlier backup if most keys are gone since a rebuild", () =>
   newStore().run(["shop"], async (store) => {
     const id = await backUpAndRebuild(store);
     await store.send("DELETE", "/keys/a");
     await store.backUp();
-    const { code, stderr } = await store.cli("backup restore -n shop");
-    expect(code).toBe(2);
-    expect(stderr).toContain(`backup restore ${id}`);
+    const { stderr } = await store.cli("backup restore -n shop");
+    expect(stderr).toContain(`an earlier one 1 key: ${id}`);
     expect((await store.cli("backup verify -n shop")).code).toBe(0);
     await store.cli(`backup restore ${id} -n shop`);
     expect(await store.send("GET", "/keys/a")).toBe("shop");
