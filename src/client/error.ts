@@ -19,21 +19,21 @@ interface ErrorFields {
 export class QuorumKVError extends Error {
   override readonly name = "QuorumKVError";
   /** A stable name, such as `precondition_failed`. Compare it with `hasCode`, which checks the spelling. */
-  declare readonly code: AnyCode;
-  declare readonly outcome: Outcome;
+  readonly code: AnyCode;
+  readonly outcome: Outcome;
   /** The HTTP status; 0 without a response. */
-  declare readonly status: number;
+  readonly status: number;
   /** True if the same call can succeed later. */
-  declare readonly retryable: boolean;
+  readonly retryable: boolean;
   /** The pause that the response asks for before a retry, in ms; 0 if it names none. */
-  declare readonly retryAfterMs: number;
+  readonly retryAfterMs: number;
   /**
    * The revision that the store names: the current one of a key whose condition failed, or the one
    * from which a watch can continue.
    */
-  declare readonly revision: number | null;
+  readonly revision: number | null;
   /** All members of the response. */
-  declare readonly details: Readonly<Record<string, unknown>>;
+  readonly details: Readonly<Record<string, unknown>>;
 
   static {
     // Releases up to 0.6 have no mark.
@@ -102,7 +102,7 @@ export const invalidCall = (code: ErrorCode, message: string): QuorumKVError =>
 
 /** Removes the user, the password and the query, which can have a token, from the URLs in a text. */
 export const withoutCredentials = (text: string): string =>
-  text.replace(/\/\/(?:[^/]*@)?([^\s?]*)\S*/g, "//$1");
+  text.replaceAll(/\/\/(?:[^/]*@)?([^\s?]*)\S*/g, "//$1");
 
 /** Corrects the message of an attempt that was refused, if an earlier one may have been applied. */
 export const afterUnknownAttempt = (message: string): string =>
@@ -120,16 +120,17 @@ export const isTimeFloorUnknown = (error: QuorumKVError): boolean =>
   hasCode(error, "bad_parameter") &&
   /^(unknown|there is no) parameter [^;]*\btime_floor/.test(error.message);
 
+/** The messages with which a Worker's runtime refuses to send a request. They have no error code. */
+const refusals =
+  /Subrequest depth limit|Too many (subrequests|API requests)|Cannot perform I\/O on/;
+
 /** Reports that no response arrived from a store. */
 export const connectionError = (
   address: string,
   outcome: Outcome,
   cause: unknown,
 ): QuorumKVError => {
-  const message = rootMessage(cause);
-  // With these messages, a Worker's runtime refuses to send a request. They have no error code.
-  const refusals =
-    /Subrequest depth limit|Too many (subrequests|API requests)|Cannot perform I\/O on/;
+  const { message } = rootCause(cause);
   // The runtime marks the errors that the called Worker has thrown as `remote`.
   const retryable = !refusals.test(message) || "remote" in Object(cause);
   return new QuorumKVError(
@@ -144,10 +145,4 @@ export const connectionError = (
 export function rootCause(error: unknown): { readonly code: string; readonly message: string } {
   const { cause, code = "", message = String(error) } = error as Partial<Error> & { code?: string };
   return cause instanceof Error ? rootCause(cause) : { code, message: message || code };
-}
-
-/** The `message` of `rootCause`, which the client does not bundle. */
-function rootMessage(error: unknown): string {
-  const { cause, code = "", message = String(error) } = error as Partial<Error> & { code?: string };
-  return cause instanceof Error ? rootMessage(cause) : message || code;
 }

@@ -1,4 +1,4 @@
-/** The export `quorumkv/history`. It is separate from `QuorumKV`, which has a size limit. */
+/** The export `quorumkv/history`: lists the earlier values of a key. */
 import type { CallOptions } from "./deadline.ts";
 import { hasCode, QuorumKVError } from "./error.ts";
 import { keyPath } from "./key-path.ts";

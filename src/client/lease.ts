@@ -1,7 +1,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { Connection } from "./connection.ts";
 import type { CallOptions } from "./deadline.ts";
-import { keepAlive } from "./renewal.ts";
+import { type Grant, keepAlive } from "./renewal.ts";
 
 /** `timeout` and `signal` apply only until the lease is granted. */
 export interface LeaseOptions extends CallOptions {
@@ -43,16 +43,14 @@ export async function grantLease(
     },
     "lease",
   );
-  const { signal: loss, release: revoke } = await keepAlive(
-    {
-      connection,
-      path: `/leases/${id}`,
-      name: "lease",
-      ttlMs: ttlSeconds * 1000,
-      explain: () => "the lease was revoked, or has expired",
-    },
-    requestedMs,
-    signal,
-  );
-  return { id, signal: loss, revoke, [Symbol.asyncDispose]: revoke };
+  const grant: Grant = {
+    connection,
+    path: `/leases/${id}`,
+    name: "lease",
+    ttlMs: ttlSeconds * 1000,
+    describeLoss: () => "the lease was revoked, or has expired",
+  };
+  const renewal = await keepAlive(grant, requestedMs, signal);
+  const revoke = renewal.release;
+  return { id, signal: renewal.signal, revoke, [Symbol.asyncDispose]: revoke };
 }

@@ -1,4 +1,4 @@
-/** The limits of sizes and counts. Like timeouts.ts, this file has no imports, so that esbuild inlines its constants. */
+/** The limits of sizes and counts. */
 
 /** Limits the memory for the warnings about options, if those are made from data. */
 export const maxReported = 1000;
@@ -14,9 +14,3 @@ export const maxUpdateAttempts = 100;
 
 /** The attempts of an update that may fail because the old value is about to expire: clocks differ a little. */
 export const maxUpdateRefusals = 5;
-
-/** The connections that can be lost before a watch has begun, while nobody asks for its changes. */
-export const maxBeginnings = 3;
-
-/** The body of a large write has more bytes than this. */
-export const largeWriteBytes = 2 ** 20;

@@ -26,4 +26,4 @@ export function showMetadata<Metadata>(json: string | null): ShownMetadata<Metad
 
 /** Does the same for metadata in a JSON response that `parseExactJson` has parsed. */
 export const showParsedMetadata = <Metadata>(metadata: unknown): ShownMetadata<Metadata> =>
-  showMetadata(toAsciiJson(metadata));
+  showMetadata(metadata === null ? null : toAsciiJson(metadata));

@@ -1,4 +1,4 @@
-/** The export `quorumkv/namespaces`. It is separate from `QuorumKV`, which has a size limit. */
+/** The export `quorumkv/namespaces`: manages the namespaces of a store. */
 import {
   type Binding,
   type BoundOptions,

@@ -224,8 +224,7 @@ function advise(unknown: string, names: readonly string[]): string {
 /** True if this many added, removed or replaced characters can turn one text into the other. */
 function isNear(one: string, other: string, edits: number): boolean {
   if (edits < 0 || one === other) return edits >= 0;
-  const rest = one.slice(1);
-  const otherRest = other.slice(1);
+  const [rest, otherRest] = [one.slice(1), other.slice(1)];
   return (
     isNear(rest, otherRest, one[0] === other[0] ? edits : edits - 1) ||
     isNear(rest, other, edits - 1) ||

@@ -9,7 +9,6 @@ import type { Connection } from "./connection.ts";
 import type { CallOptions } from "./deadline.ts";
 import { hasCode, invalidCall, QuorumKVError } from "./error.ts";
 import { keyPath } from "./key-path.ts";
-import { maxKeysPerGet } from "./limits.ts";
 import type { Query, StoreRequest } from "./request.ts";
 import { toMs } from "./time.ts";
 import {
@@ -139,6 +138,9 @@ export type AnyReadOptions = ReadOptions<ValueType | undefined>;
 
 type ReadRequest = Omit<StoreRequest, "isWrite" | "headers" | "signal">;
 
+/** The most keys that a request can read. */
+const maxKeysPerGet = 128;
+
 /** Sends the reads of one method call of a client. */
 export class Reader {
   readonly #connection: Connection;
@@ -151,7 +153,7 @@ export class Reader {
   }
 
   /** Describes the responses so far. It is empty unless the client is cached. */
-  get cache(): CacheResult {
+  get cacheResult(): CacheResult {
     return this.#default.consistency === "bounded" ? { cacheHit: this.#cacheHit } : {};
   }
 
@@ -168,10 +170,10 @@ export class Reader {
     timeout,
     ...others
   }: LevelOptions): [LevelOptions, object] {
-    const bound = this.#default.maxStaleness;
+    const { consistency: usual, maxStaleness: bound } = this.#default;
     // A stale replica may not have the requested revision yet.
     const needsRevision = bound && !givenBound && isOfPast({ revision, at });
-    const consistency = given === undefined && !needsRevision ? this.#default.consistency : given;
+    const consistency = given === undefined && !needsRevision ? usual : given;
     const maxStaleness = givenBound ?? (consistency === "bounded" ? bound : undefined);
     return [{ consistency, maxStaleness, revision, at, signal, timeout }, others];
   }
@@ -212,12 +214,12 @@ export class Reader {
       snapshot.pin(part.revision);
       const values = part.keys.map(async (each) => {
         const bytes = bytesIn(each);
-        if (bytes) {
+        if (bytes !== null) {
           found.set(each.name, fromJsonEntry(parseValue(bytes, type, each.name), each));
         } else if (each.found) {
           // The value did not fit into the response.
           const entry = await snapshot.read((level) => this.read(each.name, { ...level, type }));
-          if (entry) found.set(each.name, entry);
+          if (entry !== null) found.set(each.name, entry);
         }
       });
       await Promise.all(values);
@@ -260,7 +262,7 @@ export class Reader {
       );
       snapshot.pin(part.revision);
       count += part.count;
-      cursor = part.cursor;
+      ({ cursor } = part);
     } while (cursor !== null);
     return count;
   }
@@ -274,7 +276,7 @@ export class Reader {
     snapshot.pin(page.revision);
     for (const key of page.keys) {
       const bytes = bytesIn(key);
-      if (bytes) {
+      if (bytes !== null) {
         yield { ...toListKey(key), value: parseValue(bytes, type, key.name) };
         continue;
       }
@@ -282,7 +284,7 @@ export class Reader {
         this.read(key.name, { ...level, type: "arrayBuffer" }),
       );
       // It may have been replaced or deleted since it was listed.
-      if (!entry) continue;
+      if (entry === null) continue;
       const value = entry.value as ArrayBuffer;
       const listed = describeKey(key.name, value.byteLength, entry);
       yield { ...listed, value: parseValue(value, type, key.name) };
@@ -332,8 +334,9 @@ export class Reader {
  */
 class Snapshot {
   #level: LevelOptions;
-  /** The level from before `pin`. It applies again if the store no longer has the revision, unless the caller has requested the past. */
+  /** The level to return to if the store no longer has the revision; none if the caller has requested it. */
   #fallback: LevelOptions | undefined;
+  #isPinned = false;
 
   constructor(level: LevelOptions) {
     this.#level = level;
@@ -341,8 +344,9 @@ class Snapshot {
 
   /** Keeps the revision of the first response. A time like `10m ago` would move on. */
   pin(revision: number): void {
-    if (this.#fallback) return;
-    this.#fallback = this.#level;
+    if (this.#isPinned) return;
+    this.#isPinned = true;
+    if (!isOfPast(this.#level)) this.#fallback = this.#level;
     this.#level = { ...this.#level, revision, at: undefined };
   }
 
@@ -354,8 +358,7 @@ class Snapshot {
       // Only the store's own errors have details.
       const isRefused =
         error instanceof QuorumKVError && "code" in error.details && !error.retryable;
-      if (!isRefused || !this.#fallback || isOfPast(this.#fallback) || level === this.#fallback)
-        throw error;
+      if (!isRefused || !this.#fallback || level === this.#fallback) throw error;
       this.#level = this.#fallback;
       return send(this.#level);
     }

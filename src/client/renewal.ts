@@ -27,7 +27,7 @@ export interface Grant extends Address {
   readonly name: "lock" | "lease";
   readonly ttlMs: number;
   /** Explains why the store has refused a renewal. */
-  explain(error: QuorumKVError): string;
+  describeLoss(error: QuorumKVError): string;
 }
 
 /** A grant that is being renewed. */
@@ -104,8 +104,8 @@ function startRenewals(grant: Grant, firstMs: number): Renewal {
   const method = name === "lock" ? "release" : "revoke";
   const loss = new AbortController();
   const { signal } = loss;
-  let renewalTimer: Timer;
-  let lossTimer: Timer;
+  let renewalTimer: Timer = null;
+  let lossTimer: Timer = null;
   /** The time at which the last successful request was sent. */
   let confirmedMs = firstMs;
   /** The error of the last renewal; undefined after a success. */
@@ -141,7 +141,7 @@ function startRenewals(grant: Grant, firstMs: number): Renewal {
       confirm(sentMs);
     } catch (error) {
       lastError = error;
-      if (isNoLongerHeld(error)) end(grant.explain(error));
+      if (isNoLongerHeld(error)) end(grant.describeLoss(error));
     }
   };
 

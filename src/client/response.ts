@@ -50,7 +50,7 @@ export function toError(
   // The header can also contain a date.
   const retryAfterMs = Number(headers.get("Retry-After")) * 1000 || 0;
   const problem = parseJson(text) as ProblemBody | undefined;
-  const origin = redirected ? `${withoutCredentials(url)} after a redirect` : address;
+  const afterRedirect = `${withoutCredentials(url)} after a redirect`;
   if (
     !ok &&
     problem?.code &&
@@ -58,7 +58,7 @@ export function toError(
     /^(not_)?applied$|^unknown$/.test(problem.outcome)
   ) {
     const note = redirected
-      ? ` (from ${origin}, which can drop the token or change the method)`
+      ? ` (from ${afterRedirect}, which can drop the token or change the method)`
       : "";
     return new QuorumKVError(problem.detail + note, { ...problem, status, retryAfterMs }, problem);
   }
@@ -68,6 +68,7 @@ export function toError(
   const retryable = status >= 500 || status === 429;
   // A custom `fetch` may not follow redirects. The query of a relative target can have a token too.
   const target = status >= 300 && status < 400 && headers.get("Location")?.split("?")[0];
+  const origin = redirected ? afterRedirect : address;
   const hint = target
     ? `; it is a redirect to ${withoutCredentials(target)}`
     : retryable || redirected || !address.includes("/")
@@ -77,7 +78,7 @@ export function toError(
         : "; does the URL lack a base path, like /kv?";
   const message = `the response is not from a quorumkv store: ${status} ${text.slice(0, 200)} (from ${origin})${hint}`;
   // Terminals and logs would interpret control characters.
-  return new QuorumKVError(message.replace(/\p{C}/gu, " "), {
+  return new QuorumKVError(message.replaceAll(/\p{C}/gu, " "), {
     code: "bad_response",
     outcome,
     status,

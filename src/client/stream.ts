@@ -38,7 +38,6 @@ export async function readStream(
   /** Text is held back while it ends within a surrogate pair. */
   let text = "";
   try {
-    // oxlint-disable-next-line no-unmodified-loop-condition -- `append` raises the size.
     while (size <= maxStreamBytes) {
       const { done, value } = await until(signal, Promise.resolve(iterator.next()));
       const isText = !done && typeof value === "string";
@@ -53,19 +52,13 @@ export async function readStream(
   } catch (cause) {
     cancel(source, iterator).catch(ignore);
     signal?.throwIfAborted();
-    throw new QuorumKVError(
-      `the stream has failed: ${String(cause)}`,
-      { code: "bad_value" },
-      {},
-      { cause },
-    );
+    const message = `the stream has failed: ${String(cause)}`;
+    throw new QuorumKVError(message, { code: "bad_value" }, {}, { cause });
   }
   if (size <= maxStreamBytes) return bytes.subarray(0, size);
   cancel(source, iterator).catch(ignore);
-  throw new QuorumKVError(
-    `the value has more than ${maxStreamBytes} bytes; split it over several keys`,
-    { code: "value_too_large", status: 413 },
-  );
+  const message = `the value has more than ${maxStreamBytes} bytes; split it over several keys`;
+  throw new QuorumKVError(message, { code: "value_too_large", status: 413 });
 }
 
 /** An async iterable, with the members that it has if it is a stream of Node. */
@@ -91,16 +84,15 @@ function takeOver(source: Source): AsyncIterator<unknown> {
       // The stream's own iterator would cancel it only after the pending read, and Safari has none.
       return { next: () => reader.read(), return: () => reader.cancel() } as never;
     } catch {
-      // Reported below.
-    }
-  } else {
-    const iterator = source[Symbol.asyncIterator]();
-    if (
-      !(used.has(source) || used.has(iterator) || source.readableEnded || source.readableDidRead)
-    ) {
-      used.add(source).add(iterator);
-      return iterator;
+      throw alreadyRead();
     }
   }
-  throw invalidCall("bad_value", "the stream has already been read: open a new one");
+  const iterator = source[Symbol.asyncIterator]();
+  if (used.has(source) || used.has(iterator) || source.readableEnded || source.readableDidRead)
+    throw alreadyRead();
+  used.add(source).add(iterator);
+  return iterator;
 }
+
+const alreadyRead = (): QuorumKVError =>
+  invalidCall("bad_value", "the stream has already been read: open a new one");

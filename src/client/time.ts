@@ -1,24 +1,25 @@
 import { invalidCall } from "./error.ts";
 
 /** Timers differ in type between platforms. */
-export type Timer = ReturnType<typeof setTimeout> | null | undefined;
+export type Timer = ReturnType<typeof setTimeout> | null;
 
-/** All platforms accept null and undefined, but their types do not. */
-export const stop = (timer: Timer): void => clearTimeout(timer!);
+export function stop(timer: Timer): void {
+  if (timer !== null) clearTimeout(timer);
+}
 
 /** The callbacks that wait for a signal, and their one listener: Node warns of many listeners on a signal. */
-const waiting = new WeakMap<AbortSignal, [callbacks: Set<() => void>, listener: () => void]>();
+const waiting = new WeakMap<AbortSignal, { callbacks: Set<() => void>; listener: () => void }>();
 
 /** Calls a function when a signal aborts, or at once if it has aborted. Returns a function that detaches it. */
 function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
   if (signal?.aborted) callback();
   if (!signal || signal.aborted) return ignore;
-  const [callbacks, listener] = waiting.get(signal) ?? [
-    new Set(),
-    (): void => callbacks.forEach((each) => each()),
-  ];
+  const { callbacks, listener } = waiting.get(signal) ?? {
+    callbacks: new Set(),
+    listener: (): void => callbacks.forEach((each) => each()),
+  };
   signal.addEventListener("abort", listener);
-  waiting.set(signal, [callbacks.add(callback), listener]);
+  waiting.set(signal, { callbacks: callbacks.add(callback), listener });
   return () => {
     callbacks.delete(callback);
     // Node keeps a signal of `AbortSignal.any` or `AbortSignal.timeout` alive while it has a listener.
@@ -49,7 +50,7 @@ export function until<Result>(
 
 /** Waits, or throws the reason of the signal when it aborts. */
 export function pause(ms: number, signal?: AbortSignal): Promise<void> {
-  let timer: Timer;
+  let timer: Timer = null;
   const end = new Promise<void>((resolve) => (timer = setTimeout(resolve, ms)));
   return until(signal, end).finally(() => stop(timer));
 }
@@ -71,10 +72,12 @@ export const backoffMs = (
 
 export const ignore = (): void => {};
 
+const unitsMs = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
+
 /** Converts seconds, or a text with a unit, to ms. Returns NaN for anything else. */
 export function toMs(duration: number | string): number {
   const [, number, unit = "s"] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)?$/.exec(String(duration)) ?? [];
-  return Number(number) * { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }[unit]!;
+  return Number(number) * unitsMs[unit as keyof typeof unitsMs];
 }
 
 /** Converts seconds, or a text with a unit, to ms. */

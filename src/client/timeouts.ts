@@ -9,9 +9,6 @@ export const maxSequenceAgeMs = 5000;
 /** A time floor is this much in the past, so that a store whose clock is a little behind accepts it. */
 export const clockMarginMs = 250;
 
-/** The header `Date` is rounded down to seconds, and takes time to arrive. A clock that is further ahead is wrong. */
-export const dateToleranceMs = 1250;
-
 /** The smallest fraction of a call's remaining time that the store gets. It applies while the travel time is unknown. */
 export const storeShare = 0.8;
 

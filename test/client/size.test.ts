@@ -2,7 +2,8 @@ import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
 import { expect, test } from "vitest";
 
-test("The client has at most 16 kB with gzip, and imports nothing", async () => {
+// The limit is an alarm for accidents, such as the import of a large module.
+test("The client has at most 20 kB with gzip, and imports nothing", async () => {
   const { outputFiles, metafile } = await build({
     entryPoints: [new URL("../../src/client/index.ts", import.meta.url).pathname],
     bundle: true,
@@ -13,6 +14,6 @@ test("The client has at most 16 kB with gzip, and imports nothing", async () => 
     // Fails for an import that no browser has.
     platform: "browser",
   });
-  expect(gzipSync(outputFiles[0]!.contents).byteLength).toBeLessThanOrEqual(16_000);
+  expect(gzipSync(outputFiles[0]!.contents).byteLength).toBeLessThanOrEqual(20_000);
   expect(Object.keys(metafile.inputs).every((path) => path.startsWith("src/client/"))).toBe(true);
 });

@@ -20,14 +20,14 @@ import {
 } from "../timeouts.ts";
 import type { Endpoint } from "./endpoint.ts";
 
-export type AttemptTimes = readonly [
+export interface AttemptTimes {
   /** The parameter `timeout` for the store; undefined for its default. */
-  storeMs: number | undefined,
+  readonly storeMs: number | undefined;
   /** The time that the upload and the wait for a lock may take. */
-  busyMs: number,
+  readonly busyMs: number;
   /** The time that the client waits for the headers of the response, in addition to `busyMs`. */
-  responseMs: number,
-];
+  readonly responseMs: number;
+}
 
 /**
  * @param retryLeftMs the rest of `retryMs`.
@@ -47,11 +47,11 @@ export function planAttempt(
   // The store needs longer for a large value, which a short `retryMs` must not rule out.
   const storeMs = Math.max(minStoreMs, Math.min(leftMs + uploadMs, shareMs));
   const acceptsTimeout = isDataPath(path) && path !== "/watch";
-  return [
-    acceptsTimeout && storeMs < maxStoreMs ? Math.floor(storeMs) : undefined,
-    waitMs + uploadMs,
-    acceptsTimeout ? Math.min(maxAttemptMs, leftMs + minAttemptMs) : silenceTimeoutMs,
-  ];
+  return {
+    storeMs: acceptsTimeout && storeMs < maxStoreMs ? Math.floor(storeMs) : undefined,
+    busyMs: waitMs + uploadMs,
+    responseMs: acceptsTimeout ? Math.min(maxAttemptMs, leftMs + minAttemptMs) : silenceTimeoutMs,
+  };
 }
 
 /** Updates the travel time from a response. It rises at once and falls slowly, since a new connection takes longer. */

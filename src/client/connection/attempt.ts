@@ -34,7 +34,7 @@ export async function sendOnce(
 ): Promise<Response | QuorumKVError> {
   const timeout = new AbortController();
   const end = signalOfAttempt(signal!, timeout.signal, isStreamed);
-  let timer: Timer;
+  let timer: Timer = null;
   const restartTimer = (ms: number): void => {
     stop(timer);
     timer = setTimeout(() => timeout.abort(new Error("timeout")), ms);

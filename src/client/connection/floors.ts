@@ -9,9 +9,8 @@
  * clock can make a write fail, but cannot apply it twice.
  */
 import { hasCode, isTimeFloorUnknown, type QuorumKVError } from "../error.ts";
-import { largeWriteBytes } from "../limits.ts";
 import type { StoreRequest } from "../request.ts";
-import { clockMarginMs, dateToleranceMs, maxSequenceAgeMs } from "../timeouts.ts";
+import { clockMarginMs, maxSequenceAgeMs } from "../timeouts.ts";
 import type { Endpoint } from "./endpoint.ts";
 import { type SharedState, sharedStateOf } from "./shared-state.ts";
 
@@ -22,6 +21,12 @@ export interface Floors {
   /** True if the store has chosen the time. */
   readonly isCorrected?: boolean;
 }
+
+/** The body of a large write has more bytes than this. */
+export const largeWriteBytes = 2 ** 20;
+
+/** `Date` is rounded down to seconds, and takes time to arrive. A clock that is further ahead is wrong, in ms. */
+const dateToleranceMs = 1250;
 
 /** Returns the state whose sequence number is certainly from this store. Two `fetch` options can lead from one URL to two stores. */
 const ownStateOf = ({ shared, remote, fetch, url }: Endpoint): SharedState =>
@@ -38,10 +43,9 @@ export function chooseFloors(
   const own = ownStateOf(endpoint);
   // Without a time floor, a new `fetch` has only the number that another one has got from this URL.
   const sequence = own.sequence ?? (lacksTimeFloors ? shared : own).sequence ?? 0;
-  // The clock may have been set back since.
-  const isRecent = Math.abs(Date.now() - (own.sequenceAtMs ?? -Infinity)) < maxSequenceAgeMs;
   // With an idempotency key, the store chooses a time floor itself.
-  if (isRecent || lacksTimeFloors || headers?.["Idempotency-Key"]) return { sequence };
+  if (hasRecentSequence(own) || lacksTimeFloors || headers?.["Idempotency-Key"])
+    return { sequence };
   // The store's own word counts more than `Date`, which a proxy or a cache may have set.
   const { dateOffsetMs = 0, timeFloorOffsetMs = dateOffsetMs - clockMarginMs } = remote ?? shared;
   return { sequence, timeMs: Math.max(0, Math.floor(Date.now() + timeFloorOffsetMs)) };
@@ -85,6 +89,10 @@ export function recordClock({ remote }: Endpoint, headers: Headers): void {
   const offsetMs = Date.parse(headers.get("Date")!) - Date.now();
   if (remote) remote.dateOffsetMs = offsetMs < -dateToleranceMs ? offsetMs : 0;
 }
+
+/** The clock may have been set back since. */
+const hasRecentSequence = ({ sequenceAtMs = -Infinity }: SharedState): boolean =>
+  Math.abs(Date.now() - sequenceAtMs) < maxSequenceAgeMs;
 
 /**
  * Records the `KV-Sequence` of a response. Only a linearizable result shows that the number is current: a cached read or

@@ -15,6 +15,12 @@ export interface Hold {
 
 export const isActive = ({ endMs }: Hold): boolean => Date.now() < endMs;
 
+export function holdUntil(beginning: Promise<unknown>): Hold {
+  const hold = { endMs: Date.now() + maxHoldMs };
+  void beginning.then(() => (hold.endMs = 0));
+  return hold;
+}
+
 export async function waitForRelease(hold: Hold, signal: AbortSignal): Promise<void> {
   // Also counts the time itself, because the clock can be set back.
   for (let ms = 0; ms < maxHoldMs && isActive(hold); ms += holdPollMs)

@@ -16,7 +16,7 @@ import type { Floors } from "./floors.ts";
 
 export class RetrySafety {
   /** The floors of the next attempt; null if the store could not recognise a retry. Only `replaceFloors` changes them. */
-  declare floors: Floors | null;
+  floors: Floors | null;
   /** The outcome of all attempts so far. Only `noteFailure` changes it. */
   outcome: Outcome = "not_applied";
   readonly #isIdempotent: boolean;

@@ -11,8 +11,10 @@
  * - The retry budget of a binding belongs to the `fetch` method, which all bindings of an isolate have in common. Bindings to
  *   different stores or namespaces therefore share a budget unless their clients name different namespaces. That can only cost a retry.
  */
-import { maxNamespaces } from "../limits.ts";
-import type { RetryBudget } from "./retry-budget.ts";
+import { RetryBudget } from "./retry-budget.ts";
+
+/** Limits the memory for one store. */
+const maxNamespaces = 10_000;
 
 export interface SharedState {
   /** The last `KV-Sequence` of the namespace. A retry sends it as `retry_floor`: see floors.ts. */
@@ -27,7 +29,7 @@ export interface SharedState {
   dateOffsetMs?: number;
   /** The estimated travel time to the store, in ms: see attempt-times.ts. Only the state without a namespace has it. */
   travelMs?: number;
-  readonly budget: RetryBudget;
+  readonly retryBudget: RetryBudget;
 }
 
 /** The states of one store, by namespace. */
@@ -45,12 +47,12 @@ export function sharedStateOf(store: string | object, namespace: string | null):
   if (!stores.has(store)) stores.set(store, new Map());
   const states = stores.get(store)!;
   if (states.size > maxNamespaces) states.clear();
-  if (!states.has(namespace)) states.set(namespace, { budget: budgetOf(store, namespace) });
+  if (!states.has(namespace)) states.set(namespace, { retryBudget: budgetOf(store, namespace) });
   return states.get(namespace)!;
 }
 
 function budgetOf(store: string | object, namespace: string | null): RetryBudget {
   const { fetch } = store as { readonly fetch?: unknown };
   const isBinding = typeof store === "object" && typeof fetch === "function";
-  return isBinding ? sharedStateOf(fetch, namespace).budget : { fullAtMs: 0 };
+  return isBinding ? sharedStateOf(fetch, namespace).retryBudget : new RetryBudget();
 }
