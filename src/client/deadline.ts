@@ -3,7 +3,7 @@
  * signal to all its requests, which find the deadline by it, so they share one timeout without a further parameter.
  */
 import { afterUnknownAttempt, invalidCall, type Outcome, QuorumKVError } from "./error.ts";
-import { abortWith, stop, toMs, until } from "./time.ts";
+import { abortWith, stop, type Timer, toMs, until } from "./time.ts";
 import { maxTimerMs } from "./timeouts.ts";
 
 /** The options that every method accepts. */
@@ -18,7 +18,7 @@ export interface CallOptions {
 
 /** The state that all requests of a call share. */
 export interface Deadline {
-  readonly endMs: number;
+  endMs: number;
   /** The signal of the application. The signal of the call follows it only until the call ends. */
   readonly given: AbortSignal | undefined;
   /** The outcome that the call would report if it failed now. connection/retry.ts updates it. */
@@ -27,6 +27,8 @@ export interface Deadline {
   cause?: QuorumKVError;
   /** Ends the call with the error `timeout`. `retryAfterMs` is a pause that `cause` asks for, and the call has not made. */
   expire(retryAfterMs?: number): void;
+  /** Waits for the next part of the caller's stream, and then starts the timeout again: the store is not to blame for that time. */
+  awaitSender<Part>(next: Promise<Part>): Promise<Part>;
 }
 
 const deadlines = new WeakMap<AbortSignal, Deadline>();
@@ -47,17 +49,26 @@ export function parseTimeout(timeout: CallOptions["timeout"]): number {
 /**
  * Runs a call with a signal that also aborts after a time, and ends the call with that signal even if a step
  * ignores it. If the given signal has a deadline already, that deadline applies instead.
+ *
+ * @param senderMs the limit for each `awaitSender`.
  */
 export async function withDeadline<Result>(
   ms: number,
   given: AbortSignal | undefined,
   address: string,
   run: (signal: AbortSignal) => Promise<Result>,
+  senderMs = ms,
 ): Promise<Result> {
   if (deadlineOf(given)) return run(given!);
   const controller = new AbortController();
   const { signal } = controller;
   const detach = abortWith(given, controller);
+  let timer: Timer = null;
+  let isOver = false;
+  const restartTimer = (afterMs: number, expire = (): void => deadline.expire()): void => {
+    stop(timer);
+    if (afterMs <= maxTimerMs && !isOver) timer = setTimeout(expire, afterMs);
+  };
   const deadline: Deadline = {
     endMs: Date.now() + ms,
     given,
@@ -75,16 +86,30 @@ export async function withDeadline<Result>(
         ),
       );
     },
+    async awaitSender(next) {
+      restartTimer(senderMs, () => controller.abort(senderIsSilent(senderMs)));
+      const part = await next;
+      deadline.endMs = Date.now() + ms;
+      restartTimer(ms);
+      return part;
+    },
   };
   deadlines.set(signal, deadline);
-  const timer = ms > maxTimerMs ? null : setTimeout(() => deadline.expire(), ms);
+  restartTimer(ms);
   try {
     return await until(signal, run(signal));
   } finally {
+    isOver = true;
     stop(timer);
     detach();
   }
 }
+
+const senderIsSilent = (ms: number): QuorumKVError =>
+  invalidCall(
+    "timeout",
+    `the stream of the value has delivered nothing for ${ms} ms, so the value was not stored`,
+  );
 
 /**
  * Returns the signal for a `fetch`, which aborts with its call or its attempt.

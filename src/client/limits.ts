@@ -14,3 +14,6 @@ export const maxUpdateAttempts = 100;
 
 /** The attempts of an update that may fail because the old value is about to expire: clocks differ a little. */
 export const maxUpdateRefusals = 5;
+
+/** The body of a large write has more bytes than this. */
+export const largeWriteBytes = 2 ** 20;

@@ -24,7 +24,7 @@ const optionNames = {
   getWithMetadata: read,
   entry: read,
   has: level,
-  put: `${attributes} ${condition}`,
+  put: `${attributes} length ${condition}`,
   delete: condition,
   deletePrefix: call,
   update: `type ${attributes} ${call}`,

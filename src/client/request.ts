@@ -1,5 +1,6 @@
 /** A request to the store, as the methods of the client, the CLI and the dashboard pass it to a `Connection`. */
 import type { CallOptions } from "./deadline.ts";
+import type { Upload } from "./upload.ts";
 
 export type Query = Readonly<Record<string, string | number | boolean | null | undefined>>;
 
@@ -12,8 +13,8 @@ export interface StoreRequest extends CallOptions {
   readonly path: string;
   readonly query?: Query;
   readonly headers?: HeaderValues;
-  /** Never a stream, whose failure some runtimes hide from the store (stream.ts). */
-  readonly body?: string | Uint8Array | undefined;
+  /** Never a plain stream, whose failure some runtimes hide from the store. */
+  readonly body?: string | Uint8Array | Upload | undefined;
   readonly isWrite: boolean;
   /** True if the request can be applied twice without harm. Default: true for a read. */
   readonly isIdempotent?: boolean;

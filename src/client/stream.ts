@@ -1,9 +1,7 @@
-/**
- * Reads the stream of a `put` to its end before anything is sent. The stream cannot be the body of the request: workerd
- * ends a body normally after its stream has failed, so the store would take the bytes so far for the value.
- */
+/** Reads the stream of a `put`: a web stream, a stream of Node or another async iterable. */
+import { deadlineOf } from "./deadline.ts";
 import { invalidCall, QuorumKVError } from "./error.ts";
-import { ignore, until } from "./time.ts";
+import { abortWith, ignore, until } from "./time.ts";
 import { encode, isBytes, toBytes, typeOf } from "./value.ts";
 
 /** The store's limit for a value. It also ends the reading of an endless stream. */
@@ -12,53 +10,125 @@ export const maxStreamBytes = 25 * 1024 * 1024;
 /** A source or an iterator that has been read looks empty, so a second `put` of it would erase the value. */
 const used = new WeakSet<object>();
 
+/** A stream is collected in blocks of this size, because a list of short parts would take several times their size. */
+const blockBytes = 64 * 1024;
+
 /**
- * Returns the bytes of a web stream, a stream of Node or another async iterable. After an error, the stream is cancelled.
+ * Runs a function with the reader of a stream. After an error, the stream is cancelled, and no read succeeds.
  *
- * @throws QuorumKVError if the stream fails, is too long, or has been read before, even in part; or the reason of the signal.
+ * @param length the option of `put`.
+ * @throws QuorumKVError at once if the stream fails, has a wrong length, or has been read before, even in part; or the reason
+ *   of the signal.
  */
-export async function readStream(
+export async function withStream<Result>(
   source: AsyncIterable<unknown>,
-  signal?: AbortSignal,
-): Promise<Uint8Array<ArrayBuffer>> {
+  length: number | undefined,
+  signal: AbortSignal | undefined,
+  use: (reader: StreamReader) => Promise<Result>,
+): Promise<Result> {
   const iterator = takeOver(source);
-  // One buffer, because a stream of short parts would take several times its size as a list.
-  let bytes = new Uint8Array();
-  let size = 0;
-  const append = (part: Uint8Array): void => {
-    const offset = size;
-    if ((size += part.length) > maxStreamBytes) return;
-    if (size > bytes.length) {
-      const full = bytes;
-      bytes = new Uint8Array(Math.min(2 * size, maxStreamBytes));
-      bytes.set(full);
+  const end = new AbortController();
+  const detach = abortWith(signal, end);
+  const parts = withLength(bytesOf(iterator, end.signal), length);
+  const deadline = deadlineOf(signal);
+  const read = async (): Promise<Uint8Array | undefined> => {
+    try {
+      const next = parts.next();
+      const { value } = await (deadline?.awaitSender(next) ?? next);
+      end.signal.throwIfAborted();
+      return value;
+    } catch (error) {
+      end.abort(error);
+      throw error;
     }
-    bytes.set(part, offset);
   };
+  try {
+    if ((length ?? 0) > maxStreamBytes) throw tooLarge();
+    return await until(end.signal, use({ read }));
+  } catch (error) {
+    end.abort(error);
+    cancel(source, iterator).catch(ignore);
+    throw error;
+  } finally {
+    detach();
+  }
+}
+
+export interface StreamReader {
+  /** Returns at least one byte, or undefined after the last. */
+  read(): Promise<Uint8Array | undefined>;
+}
+
+export async function readAll(reader: StreamReader): Promise<Uint8Array<ArrayBuffer>> {
+  const blocks: Uint8Array[] = [];
+  let size = 0;
+  for (let part; (part = await reader.read());) {
+    while (part.length > 0) {
+      const offset = size % blockBytes;
+      if (offset === 0) blocks.push(new Uint8Array(blockBytes));
+      const fitting = part.subarray(0, blockBytes - offset);
+      blocks.at(-1)!.set(fitting, offset);
+      size += fitting.length;
+      part = part.subarray(fitting.length);
+    }
+  }
+  const bytes = new Uint8Array(size);
+  for (const [i, block] of blocks.entries())
+    bytes.set(block.subarray(0, size - i * blockBytes), i * blockBytes);
+  return bytes;
+}
+
+export const readStream = (source: AsyncIterable<unknown>): Promise<Uint8Array<ArrayBuffer>> =>
+  withStream(source, undefined, undefined, readAll);
+
+/** Converts the option `length`, which can be the header `Content-Length`. */
+export function parseLength(length: number | string | null | undefined): number | undefined {
+  if (length === undefined || length === null) return undefined;
+  if (/^\d+$/.test(String(length))) return Number(length);
+  throw invalidCall("bad_parameter", `length must be a number of bytes, or null, not "${length}"`);
+}
+
+type Parts = AsyncGenerator<Uint8Array, undefined, undefined>;
+
+async function* bytesOf(iterator: AsyncIterator<unknown>, signal: AbortSignal): Parts {
   /** Text is held back while it ends within a surrogate pair. */
   let text = "";
   try {
-    while (size <= maxStreamBytes) {
+    for (;;) {
       const { done, value } = await until(signal, Promise.resolve(iterator.next()));
       const isText = !done && typeof value === "string";
       if (isText && /[\ud800-\udbff]/.test((text += value).slice(-1))) continue;
-      if (text) append(encode(text));
+      if (text) yield encode(text);
       text = "";
-      if (done) break;
-      if (isBytes(value)) append(toBytes(value));
+      if (done) return;
+      if (isBytes(value)) yield toBytes(value);
       else if (!isText)
         throw new TypeError(`its parts must be text or bytes, not ${typeOf(value)}`);
     }
   } catch (cause) {
-    cancel(source, iterator).catch(ignore);
-    signal?.throwIfAborted();
+    signal.throwIfAborted();
     const message = `the stream has failed: ${String(cause)}`;
     throw new QuorumKVError(message, { code: "bad_value" }, {}, { cause });
   }
-  if (size <= maxStreamBytes) return bytes.subarray(0, size);
-  cancel(source, iterator).catch(ignore);
+}
+
+/** Passes the parts on that are not empty, and checks their total size. */
+async function* withLength(parts: Parts, length: number | undefined): Parts {
+  let size = 0;
+  for await (const part of parts) {
+    size += part.length;
+    if (size > (length ?? Infinity))
+      throw invalidCall("bad_value", `the stream has more than its length of ${length} bytes`);
+    if (size > maxStreamBytes) throw tooLarge();
+    if (part.length > 0) yield part;
+  }
+  if (size < (length ?? 0))
+    throw invalidCall("bad_value", `the stream has ended after ${size} of its ${length} bytes`);
+}
+
+function tooLarge(): QuorumKVError {
   const message = `the value has more than ${maxStreamBytes} bytes; split it over several keys`;
-  throw new QuorumKVError(message, { code: "value_too_large", status: 413 });
+  return new QuorumKVError(message, { code: "value_too_large", status: 413 });
 }
 
 /** An async iterable, with the members that it has if it is a stream of Node. */

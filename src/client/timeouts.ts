@@ -31,6 +31,9 @@ export const maxAttemptMs = 8000;
 /** The wait for the response to any other request, and for each part of a body. */
 export const silenceTimeoutMs = 10_000;
 
+/** The stream of a `put` may pause this long, even if the timeout of the client is shorter. */
+export const minSenderMs = 30_000;
+
 /** The slowest transfer that is not taken for a lost connection, in bytes per ms. */
 export const minTransferSpeed = 32;
 

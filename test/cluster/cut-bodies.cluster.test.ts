@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { QuorumKV } from "../../src/client/index.ts";
 import { freePorts } from "../support/free-ports.ts";
 import { createNamespaces } from "../support/retrying-fetch.ts";
 import { steadyTimers } from "../support/steady-timers.ts";
@@ -33,9 +34,9 @@ afterAll(async () => {
   rmSync(folder, { recursive: true });
 });
 
-async function overwrite(query: Record<string, string>): Promise<unknown> {
+async function overwrite(query: Record<string, string>, body = "new"): Promise<unknown> {
   const url = `${workerd.url}/overwrite?${String(new URLSearchParams(query))}`;
-  const response = await fetch(url, { method: "POST", body: "new" });
+  const response = await fetch(url, { method: "POST", body });
   if (!response.ok) throw new Error(workerd.log);
   return response.json();
 }
@@ -82,6 +83,31 @@ describe.each([
         expect(result, source).toMatchObject({ error: { code: "bad_value" } });
     }
   });
+});
+
+test.each(["the client with a length", "the client with a URL and a length"])(
+  "%s stores only a whole stream of that length",
+  async (writer) => {
+    const whole = { error: null, value: "n".repeat(10) };
+    expect(await overwrite({ writer, source: "3 MB" })).toEqual(whole);
+    const body = "n".repeat(3_000_000);
+    expect(await overwrite({ writer, source: "a request's body" }, body)).toEqual(whole);
+    for (const [source, cause] of [
+      ...failures,
+      ["a stream that fails after 2 MB", /the source broke/],
+      ["2 MB", /ended after 2000000/],
+      ["4 MB", /more than its length/],
+    ] as const)
+      expect(await overwrite({ writer, source }), source).toMatchObject(refused(cause));
+  },
+);
+
+test("The client in Node streams a value of known length", async () => {
+  const kv = new QuorumKV(workerd.url, { namespace: "shop", timeout: "2m" });
+  const put = (text: string) => kv.put("node", new Blob([text]).stream(), { length: 2_000_000 });
+  await put("ab".repeat(1_000_000));
+  await expect(put("c".repeat(1_999_999))).rejects.toMatchObject({ code: "bad_value" });
+  expect((await kv.get("node")) === "ab".repeat(1_000_000)).toBe(true);
 });
 
 test("A KVNamespace of workerd stores a whole stream, and keeps the old value if one fails", async () => {

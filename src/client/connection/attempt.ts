@@ -10,6 +10,7 @@ import { type HeaderValues, isDataPath, type Query, type StoreRequest } from "..
 import { isResult, toError } from "../response.ts";
 import { ignore, stop, type Timer, until } from "../time.ts";
 import { foreignBodyMs, silenceTimeoutMs } from "../timeouts.ts";
+import { Upload } from "../upload.ts";
 import type { Endpoint } from "./endpoint.ts";
 
 /**
@@ -47,10 +48,22 @@ export async function sendOnce(
     // The types of browsers exclude memory that is shared between threads.
     body: body as NonNullable<RequestInit["body"]>,
   };
-  restartTimer(responseMs + (retryMs === undefined ? workerLoadMs : 0));
+  const headersMs = responseMs + (retryMs === undefined ? workerLoadMs : 0);
+  restartTimer(headersMs);
+  let isSending = true;
+  if (body instanceof Upload) {
+    const stream = body.open((isWaiting) => {
+      if (isSending && isWaiting) stop(timer);
+      else if (isSending) restartTimer(headersMs);
+    });
+    init.headers.set("Content-Length", String(body.length));
+    // Node needs `duplex` for a stream.
+    Object.assign(init, { body: stream, duplex: "half" });
+  }
   try {
     // Not called as a method, which the global `fetch` of browsers and Workers would reject.
     const response = await until(timeout.signal, fetch(target, init));
+    isSending = false;
     workerLoadMs = 0;
     onHeaders!(response.headers);
     const hasSucceeded = isResult(response, method, isDataPath(path));
@@ -74,6 +87,7 @@ export async function sendOnce(
     if (error instanceof QuorumKVError) return error;
     return connectionError(address, isWrite ? "unknown" : "not_applied", error);
   } finally {
+    isSending = false;
     stop(timer);
   }
 }

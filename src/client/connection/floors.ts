@@ -9,6 +9,7 @@
  * clock can make a write fail, but cannot apply it twice.
  */
 import { hasCode, isTimeFloorUnknown, type QuorumKVError } from "../error.ts";
+import { largeWriteBytes } from "../limits.ts";
 import type { StoreRequest } from "../request.ts";
 import { clockMarginMs, maxSequenceAgeMs } from "../timeouts.ts";
 import type { Endpoint } from "./endpoint.ts";
@@ -21,9 +22,6 @@ export interface Floors {
   /** True if the store has chosen the time. */
   readonly isCorrected?: boolean;
 }
-
-/** The body of a large write has more bytes than this. */
-export const largeWriteBytes = 2 ** 20;
 
 /** `Date` is rounded down to seconds, and takes time to arrive. A clock that is further ahead is wrong, in ms. */
 const dateToleranceMs = 1250;

@@ -40,6 +40,10 @@ const sources = {
     request.body.pipeThrough(new TransformStream({ flush: () => Promise.reject(broken) })),
   "a cut gzip": async () =>
     streamOf((await gzip("new")).slice(0, -4)).pipeThrough(new DecompressionStream("gzip")),
+  "3 MB": () => streamOf(...Array(3).fill("n".repeat(1_000_000))),
+  "2 MB": () => streamOf(...Array(2).fill("n".repeat(1_000_000))),
+  "4 MB": () => streamOf(...Array(4).fill("n".repeat(1_000_000))),
+  "a stream that fails after 2 MB": () => streamOf(new Uint8Array(2_000_000), broken),
   "a body that was read": async (request) => {
     for await (const _ of request.body);
     return request.body;
@@ -61,6 +65,9 @@ const writers = {
   "the client": ({ kv }, key, value) => kv.put(key, value),
   "the client with a URL": ({ url }, key, value) =>
     new QuorumKV(url, { namespace: "shop" }).put(key, value),
+  "the client with a length": ({ kv }, key, value) => kv.put(key, value, { length: 3_000_000 }),
+  "the client with a URL and a length": ({ url }, key, value) =>
+    new QuorumKV(url, { namespace: "shop" }).put(key, value, { length: 3_000_000 }),
   update: ({ kv }, key, value) => kv.update(key, () => value, { type: "arrayBuffer" }),
   asKVNamespace: ({ kv }, key, value) => asKVNamespace(kv).put(key, value),
   "asKVNamespace with conflicts": ({ kv }, key, value) =>
