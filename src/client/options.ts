@@ -4,6 +4,7 @@
  */
 import { invalidCall } from "./error.ts";
 import { maxReported } from "./limits.ts";
+import { toMs } from "./time.ts";
 import { typeOf } from "./value.ts";
 import { expiryNames } from "./write.ts";
 
@@ -90,18 +91,38 @@ export const restrictions: Restrictions = [
   [/count/, /^cursor$/],
 ];
 
-/** Drops what `map` and `forEach` pass after a key: its index, or the key again for a Set. */
-export const afterKey = (key: unknown, given: unknown): unknown =>
-  typeof given === "number" || given === key ? undefined : given;
+/** Drops what `map` and `forEach` pass between a key and its container. */
+export const unlessCallback = <Given>(given: Given, container: unknown): Given | undefined =>
+  /^(Array|Set|Map)$/.test(typeOf(container)) ? undefined : given;
+
+/** Also drops an index, or the key again as from a Set, which cannot be meant as options. */
+export const afterKey = (key: unknown, given: unknown, container?: unknown): unknown =>
+  typeof given === "number" || given === key ? undefined : unlessCallback(given, container);
+
+/** Returns the options of a lock or a lease, for which a duration stands for the TTL. */
+export const withTtl = <Options>(
+  given: Options | number | string,
+): Options | { ttl: number | string } =>
+  typeof given !== "object" && toMs(given as string) > 0
+    ? { ttl: given as string }
+    : (given as Options);
+
+/** True for `null`, `[]`, and the result of `condition && options` without the condition. */
+const isEmpty = (options: unknown): boolean =>
+  !options || (Array.isArray(options) && options.length === 0);
+
+/** The methods that apply to many keys unless their options narrow them. */
+const selectingMethod =
+  /^(list|keys|entries|count|watch|deletePrefix|Namespaces|scanIterator|clear)/;
 
 /** @throws QuorumKVError for an argument such as `300` in `put(key, value, 300)`, which would have no effect. */
 export function checkObject(method: string, options: unknown, names: readonly string[]): void {
-  // `condition && options` can be false. The content of an array or a date is not in named fields.
+  // An empty list of keys must not select all keys. The content of an array or a date is not in named fields.
   const isOptions =
-    !options ||
+    (selectingMethod.test(method) ? !options : isEmpty(options)) ||
     (typeof options === "object" && !/Array|Date|Map|Set|Promise|RegExp|URL/.test(typeOf(options)));
   // `keys.map(get)` passes an index, and `promise.then(release)` passes anything.
-  const isCallback = typeof options === "number" && /get|entry|has|lock|Prefix/.test(method);
+  const isCallback = typeof options === "number" && /get|entry|has|Prefix/.test(method);
   const isDefault = method === "update" && options === "text";
   if (isOptions || isCallback || isDefault || /^re[lv]|commit/.test(method)) return;
   throw invalidCall(
@@ -167,18 +188,19 @@ const normalize = (name: string): string => name.toLowerCase().replace(/[-_]/g, 
 const reported = new Set<string>();
 
 /**
- * Warns about each option that a method does not have.
+ * Warns about each option that a method does not have. Returns the options as an object.
  *
  * @param otherNames the options that the table lacks. They are appended to the text in the table.
  * @throws QuorumKVError for an option that is meant to restrict the call.
  */
-export function checkOptions(
+export function checkOptions<Options>(
   warned: Warned,
   method: Method,
-  options: unknown,
+  options: Options,
   otherNames = "",
-): void {
-  if (!warned) return;
+): NonNullable<Options> {
+  const checked = (isEmpty(options) ? {} : options) as NonNullable<Options>;
+  if (!warned) return checked;
   const given = toObject(options);
   // An entry can be the options of a write.
   const entryNames =
@@ -190,8 +212,7 @@ export function checkOptions(
   refuseRestrictions(method, options, names, restrictions);
   for (const [name, value] of Object.entries(given) as [string, unknown][]) {
     let message = "";
-    // A query would turn `[]` into the empty prefix, and other objects into a prefix of no key.
-    if (name === "prefix" && typeof value === "object" && /^$|,|^\[object/.test(value as never))
+    if (name === "prefix" && lacksOwnText(value))
       throw invalidCall("bad_parameter", `the prefix must be text, not the type ${typeOf(value)}`);
     if (!names.includes(name) && value !== undefined && value !== null) {
       message = `${method} has no option "${name}": use ${advise(name, names)}`;
@@ -207,7 +228,13 @@ export function checkOptions(
       warned.warn(message);
     }
   }
+  return checked;
 }
+
+/** A query would turn `[]` into the empty prefix, and longer arrays and plain objects into a prefix of no key. */
+const lacksOwnText = (value: unknown): boolean =>
+  typeof value === "object" &&
+  (/^$|^\[object/.test(value as never) || (Array.isArray(value) && value.length > 1));
 
 function advise(unknown: string, names: readonly string[]): string {
   const name = normalize(unknown);

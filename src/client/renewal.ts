@@ -150,9 +150,9 @@ function startRenewals(grant: Grant, firstMs: number): Renewal {
     signal,
     graceMs: ttlMs * (1 - lossShare),
     release(options) {
-      checkOptions(connection, method, options);
+      const checked = checkOptions(connection, method, options);
       end(`the ${name} was ${method}d`);
-      return giveUp(grant, options);
+      return giveUp(grant, checked);
     },
   };
 }

@@ -60,7 +60,7 @@ test.each([
   { metadataJson: "{" },
   { metadata: 1n },
   { metadata: () => 1 },
-  { metadata: new Uint8Array(1) },
+  { metadata: new DataView(new ArrayBuffer(1)) },
   ...emptied.map((part) => ({ metadata: { part } })),
 ])("Metadata must be JSON: %o", async (options) => {
   const { kv, requests } = new ClientUnderTest();

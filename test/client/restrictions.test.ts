@@ -140,7 +140,7 @@ test.each<[string, (kv: any, given: any) => unknown, unknown[]]>([
   ["update", (kv, given) => kv.update("a", () => "1", given), ["json", ...scalars]],
   ["increment", (kv, given) => kv.increment("a", 1, given), scalars],
   ["touch", (kv, given) => kv.touch("a", given), scalars],
-  ["lease", (kv, given) => kv.lease(given), scalars],
+  ["lease", (kv, given) => kv.lease(given), texts],
   ["lock", (kv, given) => kv.lock("a", given), texts],
   ["has", (kv, given) => kv.has("a", given), texts],
   ["txn", (kv, given) => kv.txn(given), scalars],

@@ -135,8 +135,8 @@ test("The advice names only options that the method has", async () => {
 test("A number in place of the options is refused, or reported if it can be an index", async () => {
   const { kv, warnings } = open();
   await expect(kv.put("a", 1, 60 as never)).rejects.toMatchObject({ code: "bad_parameter" });
-  await (await kv.lock("a", 60 as never)).release();
-  expect(warnings).toEqual([expect.stringContaining('lock has no option "60": use one of ')]);
+  await kv.has("a", 60 as never);
+  expect(warnings).toEqual([expect.stringContaining('has has no option "60": use one of ')]);
 });
 
 test("A timeout that looks like milliseconds is reported", async () => {
