@@ -1,8 +1,20 @@
 // Builds the npm package after each installation. npm runs the script `prepare` then, and before it packs the
-// package or installs it from a folder or from git. In a clone, `npx quorumkv` needs it.
-import { existsSync } from "node:fs";
+// package or installs it from a folder or from git. In a clone, the first `npx quorumkv` runs it too.
+import { spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
+import process from "node:process";
 
 // Environments that omit development dependencies have no tools to build with.
-if (existsSync(new URL("../node_modules/esbuild", import.meta.url))) {
-  await import("../src/package/build.ts");
+const hasTools = existsSync("node_modules/esbuild");
+// A new shell finds the Node that was just installed. The Node of this process may be too old for TypeScript.
+const isBuilt =
+  hasTools &&
+  spawnSync("node src/package/build.ts", { shell: true, stdio: "inherit" }).status === 0;
+
+if (!isBuilt && process.env.npm_command === "exec") {
+  // npx hides the output of this script, and a failure breaks its cache. So the CLI itself installs the packages.
+  mkdirSync("dist", { recursive: true });
+  writeFileSync("dist/cli.js", '#!/usr/bin/env node\nimport "../.ci/install-and-run.mjs";\n');
+} else if (!isBuilt && hasTools) {
+  process.exitCode = 1;
 }

@@ -3,7 +3,15 @@
 // on every Node version that package.json allows.
 import { execSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  unlinkSync,
+  writeFileSync,
+} from "node:fs";
+import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 
@@ -14,14 +22,42 @@ const lock = createHash("sha256")
   .update(readFileSync(new URL("package-lock.json", root)))
   .digest("hex");
 
-// npm also runs the script `prepare` before it packs a clone, whose packages may be those of an older commit.
-const isPacking = ["pack", "publish"].includes(process.env.npm_command ?? "");
+const {
+  npm_command: command,
+  npm_config_cache: cache,
+  npm_config_local_prefix: project,
+} = process.env;
+const isRoot = (path) =>
+  existsSync(path) && realpathSync(path) === realpathSync(fileURLToPath(root));
 
-if (process.argv.includes("--done") && !isPacking) {
-  // npm has just finished an installation, started by this script or by hand.
-  writeFileSync(stampFile, lock);
-} else if (readStamp() !== lock) {
+// For npx, the script `prepare` must neither fail nor take long: see build-package.mjs.
+const isPreparing = process.argv.includes("--done");
+if (isPreparing && command === "exec") process.exit(0);
+
+// npm also runs `prepare` before it packs a clone or links it into another project. The clone's packages may then be
+// missing, or those of an older commit.
+const isPacking = command === "pack" || command === "publish";
+if (isPreparing && !isPacking && isRoot(project ?? ".")) {
+  // npm has just finished an installation, started by this script or by hand. With --omit=dev, it installs nothing.
+  if (existsSync(new URL("node_modules", root))) writeFileSync(stampFile, lock);
+} else if (process.argv.includes("--force") || readStamp() !== lock) {
   install();
+}
+if (cache !== undefined) repairNpxCache(join(cache, "_npx"));
+
+/**
+ * If the first `npx quorumkv` is interrupted, its cache keeps a link to the clone without a package.json. npx then
+ * fails with ENOENT until that link is removed.
+ */
+function repairNpxCache(folder) {
+  try {
+    for (const entry of readdirSync(folder)) {
+      const link = join(folder, entry, "node_modules/quorumkv");
+      if (isRoot(link) && !existsSync(join(folder, entry, "package.json"))) unlinkSync(link);
+    }
+  } catch {
+    // A missing or read-only cache must not stop an installation.
+  }
 }
 
 function readStamp() {
@@ -36,8 +72,11 @@ function install() {
   console.log("Installing packages (npm ci) ...");
   try {
     // Some environments omit development dependencies, which include the tools and Node itself.
-    // This command would inherit the option of `npm pack --dry-run`.
-    execSync("npm ci --include=dev --no-dry-run", { cwd: fileURLToPath(root), stdio: "inherit" });
+    // This command would inherit the options of `npm pack --dry-run` and `npm install --global`.
+    execSync("npm ci --include=dev --no-dry-run --no-global", {
+      cwd: fileURLToPath(root),
+      stdio: "inherit",
+    });
   } catch {
     console.error("npm ci failed; see above.");
     process.exit(1);
