@@ -10,7 +10,11 @@ const edge = join(import.meta.dirname, "../src/edge");
 /** The file is committed, so that the Worker builds without a build step. */
 export const openApiModulePath = join(edge, "openapi/document.generated.ts");
 
-export const generateDocument = (): object => createOpenApiDocument(operations, readSchemas());
+export const generateDocument = (): object =>
+  JSON.parse(
+    JSON.stringify(createOpenApiDocument(operations, readSchemas())),
+    addNumberFormat,
+  ) as object;
 
 /** Returns the text of that file. The document is a string, which a cold start parses much faster than an object. */
 export const formatOpenApiModule = (document: object): string => `\
@@ -31,10 +35,7 @@ function readSchemas(): ResponseSchemas {
     additionalProperties: true,
   }).createSchema(["JsonBodies", "ProblemBody"]);
   const text = JSON.stringify(definitions).replaceAll("#/definitions/", "#/components/schemas/");
-  const { JsonBodies, ProblemBody, ...named } = JSON.parse(text, toOpenApi) as Record<
-    string,
-    Definition
-  >;
+  const { JsonBodies, ProblemBody, ...named } = JSON.parse(text) as Record<string, Definition>;
   const bodies = Object.entries(JsonBodies!.properties!).map(([id, byStatus]) => [
     id,
     (byStatus as Definition).properties,
@@ -46,7 +47,7 @@ function readSchemas(): ResponseSchemas {
 }
 
 /** Without a format, some generators choose 32 bits, which hold neither a revision nor a time. */
-function toOpenApi(_key: string, value: Definition | null): unknown {
+function addNumberFormat(_key: string, value: Definition | null): unknown {
   const types = new Set([value?.type].flat());
   if (types.has("integer")) return { ...value, format: "int64" };
   return types.has("number") ? { ...value, format: "double" } : value;

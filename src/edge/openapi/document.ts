@@ -137,7 +137,7 @@ const describePathPart = (name: string) =>
     ? z.string().check(z.describe("the complete key, percent-encoded, with %2F for each slash"))
     : z.string();
 
-const anything = z.any();
+const binary = { type: "string", format: "binary" } as const;
 
 const describeContent = (types: readonly string[], json: ZodOpenApiSchemaObject | undefined) =>
   Object.fromEntries(
@@ -146,16 +146,18 @@ const describeContent = (types: readonly string[], json: ZodOpenApiSchemaObject 
 
 /** OpenAPI 3.1 cannot describe the lines or events of a stream. */
 const describeRaw = (type: string): ZodOpenApiSchemaObject =>
-  /^text\/|ndjson$/.test(type) ? { type: "string" } : { type: "string", format: "binary" };
+  /^text\/|ndjson$/.test(type) ? { type: "string" } : binary;
 
 function describeRequestBody(
   operation: ApiOperation,
 ): Pick<ZodOpenApiOperationObject, "requestBody"> {
   const { body } = operation;
   if (body === undefined) return {};
-  if (body === "bytes") return { requestBody: { content: { "*/*": { schema: anything } } } };
-  if (body === "ndjson") {
-    return { requestBody: { content: { "application/x-ndjson": { schema: anything } } } };
+  if (typeof body === "string") {
+    // Generators choose the first media type, and send most others as JSON.
+    const types = ["application/octet-stream", body === "bytes" ? "*/*" : "application/x-ndjson"];
+    const content = Object.fromEntries(types.map((type) => [type, { schema: binary }]));
+    return { requestBody: { content } };
   }
   const content = { schema: body, example: JSON.parse(bodyExampleOf(operation)) as unknown };
   const required = !z.safeParse(body, undefined).success;

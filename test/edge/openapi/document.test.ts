@@ -43,6 +43,27 @@ test("/openapi.json returns the description, and all its references resolve", as
   }
 });
 
+test("Each number of a request or response has 64 bits, so that it holds a revision or a time", () => {
+  const found = new Set<string>();
+  JSON.parse(documentTextAt(""), (_, value: { type?: unknown; format?: string } | null) => {
+    for (const type of [value?.type].flat())
+      if (type === "integer" || type === "number") found.add(`${type} ${value?.format}`);
+    return value;
+  });
+  expect([...found].toSorted()).toEqual(["integer int64", "number double"]);
+});
+
+test.each(operations.filter(({ body }) => typeof body === "string"))(
+  "The body of $id is binary, so that a generated client does not turn it into JSON",
+  ({ path, method }) => {
+    const { content } = JSON.parse(documentTextAt("")).paths[path][method.toLowerCase()]
+      .requestBody;
+    expect(Object.keys(content)[0]).toBe("application/octet-stream");
+    for (const each of Object.values(content))
+      expect(each).toEqual({ schema: { type: "string", format: "binary" } });
+  },
+);
+
 test("/openapi.json differs from the recorded one only in its descriptions", async () => {
   const lines = apiShape(JSON.parse(documentTextAt("")) as object).map(
     (line) => `${JSON.stringify(line)}\n`,
