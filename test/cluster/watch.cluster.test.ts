@@ -69,7 +69,9 @@ test("a reader that pauses receives every event in the end", async () => {
   const last = revision! + 150;
   await eventually("the last event has arrived", () => told.includes(`id: ${last}\n`));
   connection.destroy();
-  const ids = [...told.matchAll(/^event: put\r?\nid: (\d+)$/gm)].map(([, id]) => Number(id));
+  const ids = [...told.matchAll(/^event: put\r?\ndata: [^]*?\nid: (\d+)$/gm)].map(([, id]) =>
+    Number(id),
+  );
   expect(ids).toEqual(Array.from({ length: 150 }, (_, i) => revision! + 1 + i));
 });
 

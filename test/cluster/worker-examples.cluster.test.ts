@@ -188,7 +188,7 @@ test("the live page gets its keys without a token, and resumes after its last ev
   const all = await readEvents("live/events?from=0", "stock/b");
   expect(all.match(/(?<="key":")[^"]+/g)).toContain("stock/a");
   expect(all).not.toContain("secret");
-  const lastId = /id: (\d+)\ndata: .*stock\/a.*\n\n(?![^]*stock\/a)/.exec(all)![1];
+  const lastId = /data: .*stock\/a.*\nid: (\d+)\n\n(?![^]*stock\/a)/.exec(all)![1];
   const rest = await readEvents("live/events?from=0", "stock/b", {
     headers: { "Last-Event-ID": lastId },
   });
@@ -219,7 +219,7 @@ test("the script of the live page shows the current values, and then each change
   await statusOf(`${keys}/stock/gig`, { method: "DELETE", headers });
   await put(`${keys}/stock/play`, "19");
   const events = await readEvents(`live${watched}`, '"value":"19"}\n');
-  for (const [, type, data] of events.matchAll(/^event: (\w+)\n(?:id: .*\n)?data: (.*)$/gm))
+  for (const [, type, data] of events.matchAll(/^event: (\w+)\ndata: (.*)$/gm))
     listeners.get(type!)?.({ data: data! });
   expect(Object.fromEntries(shown)).toEqual({ "stock/gig": null, "stock/play": "19" });
 });

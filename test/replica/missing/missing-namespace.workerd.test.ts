@@ -213,8 +213,8 @@ describe("A watch of a namespace that does not exist receives its first change",
     expect(await stored(group)).toEqual(nothing);
     await group.put("a", "x");
     await group.put("b", "y");
-    expect(await readUntil(response, '"key":"b"')).toContain(
-      'event: put\nid: 1\ndata: {"type":"put","key":"a"',
+    expect(await readUntil(response, '"key":"b"')).toMatch(
+      /event: put\ndata: \{"type":"put","key":"a".*\nid: 1\n/,
     );
   });
 

@@ -38,8 +38,8 @@ describe("A server-sent event", () => {
       formatServerSentEvent(put),
       lines(
         "event: put",
-        "id: 7",
         'data: {"type":"put","key":"a","revision":7,"version":2,"content_type":"text/plain","metadata":{"by":[1]},"value":"x"}',
+        "id: 7",
       ),
     ],
     [
@@ -47,8 +47,8 @@ describe("A server-sent event", () => {
       formatServerSentEvent(event({ metadata: "[9007199254740993]", value: utf8("\u2028\u2029") })),
       lines(
         "event: put",
-        "id: 7",
         'data: {"type":"put","key":"a","revision":7,"version":2,"content_type":"text/plain","metadata":[9007199254740993],"value":"\\u2028\\u2029"}',
+        "id: 7",
       ),
     ],
     [
@@ -62,7 +62,7 @@ describe("A server-sent event", () => {
     [
       "a delete",
       formatServerSentEvent(event({ type: "delete", ...gone })),
-      lines("event: delete", "id: 7", 'data: {"type":"delete","key":"a","revision":7}'),
+      lines("event: delete", 'data: {"type":"delete","key":"a","revision":7}', "id: 7"),
     ],
     [
       "an expiry",
@@ -72,7 +72,7 @@ describe("A server-sent event", () => {
     [
       "progress",
       progressEvent(9),
-      lines("event: progress", "id: 9", 'data: {"type":"progress","revision":9}'),
+      lines("event: progress", 'data: {"type":"progress","revision":9}', "id: 9"),
     ],
     [
       // With an id, a client that reconnects would skip the compacted changes.

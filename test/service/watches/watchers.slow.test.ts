@@ -28,7 +28,7 @@ class Watcher {
       for await (const chunk of response.body!) {
         for (const [, type, id] of Buffer.from(chunk)
           .toString()
-          .matchAll(/event: (\w+)\nid: (\d+)/g)) {
+          .matchAll(/event: (\w+)\ndata: .*\nid: (\d+)/g)) {
           if (type === "put") this.revisions.push(Number(id));
           this.#lastId = id;
         }
