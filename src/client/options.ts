@@ -92,20 +92,29 @@ export const restrictions: Restrictions = [
 ];
 
 /** Drops what `map` and `forEach` pass between a key and its container. */
-export const unlessCallback = <Given>(given: Given, container: unknown): Given | undefined =>
-  /^(Array|Set|Map)$/.test(typeOf(container)) ? undefined : given;
+export function unlessCallback<Given>(
+  key: unknown,
+  given: Given,
+  container: unknown,
+): Given | undefined {
+  if (container instanceof Set) return given === key ? undefined : given;
+  if (container instanceof Map) return container.get(given) === key ? undefined : given;
+  return Array.isArray(container) && typeof given === "number" ? undefined : given;
+}
 
 /** Also drops an index, or the key again as from a Set, which cannot be meant as options. */
 export const afterKey = (key: unknown, given: unknown, container?: unknown): unknown =>
-  typeof given === "number" || given === key ? undefined : unlessCallback(given, container);
+  typeof given === "number" || given === key ? undefined : unlessCallback(key, given, container);
 
 /** Returns the options of a lock or a lease, for which a duration stands for the TTL. */
-export const withTtl = <Options>(
+export function withTtl<Options>(
+  warned: NonNullable<Warned>,
   given: Options | number | string,
-): Options | { ttl: number | string } =>
-  typeof given !== "object" && toMs(given as string) > 0
-    ? { ttl: given as string }
-    : (given as Options);
+): Options | { ttl: number | string } {
+  if (typeof given === "object" || !(toMs(given as string) > 0)) return given as Options;
+  if (typeof given === "number" && given >= 1000) warnOnce(warned, isInSeconds("ttl", given));
+  return { ttl: given as number | string };
+}
 
 /** True for `null`, `[]`, and the result of `condition && options` without the condition. */
 const isEmpty = (options: unknown): boolean =>
@@ -122,7 +131,7 @@ export function checkObject(method: string, options: unknown, names: readonly st
     (selectingMethod.test(method) ? !options : isEmpty(options)) ||
     (typeof options === "object" && !/Array|Date|Map|Set|Promise|RegExp|URL/.test(typeOf(options)));
   // `keys.map(get)` passes an index, and `promise.then(release)` passes anything.
-  const isCallback = typeof options === "number" && /get|entry|has|Prefix/.test(method);
+  const isCallback = typeof options === "number" && /get|entry|has|lock|Prefix/.test(method);
   const isDefault = method === "update" && options === "text";
   if (isOptions || isCallback || isDefault || /^re[lv]|commit/.test(method)) return;
   throw invalidCall(
@@ -187,6 +196,15 @@ const normalize = (name: string): string => name.toLowerCase().replace(/[-_]/g, 
 /** The warnings so far. Shared, because a Worker often creates a client for each request. */
 const reported = new Set<string>();
 
+function warnOnce(warned: NonNullable<Warned>, message: string): void {
+  if (reported.has(message) || reported.size >= maxReported) return;
+  reported.add(message);
+  warned.warn(message);
+}
+
+const isInSeconds = (name: string, value: number): string =>
+  `${name}: ${value} is in seconds: write "${value}ms" or "${value}s"`;
+
 /**
  * Warns about each option that a method does not have. Returns the options as an object.
  *
@@ -211,21 +229,16 @@ export function checkOptions<Options>(
   const names = (usualNames + otherNames + entryNames).split(" ");
   refuseRestrictions(method, options, names, restrictions);
   for (const [name, value] of Object.entries(given) as [string, unknown][]) {
-    let message = "";
     if (name === "prefix" && lacksOwnText(value))
       throw invalidCall("bad_parameter", `the prefix must be text, not the type ${typeOf(value)}`);
     if (!names.includes(name) && value !== undefined && value !== null) {
-      message = `${method} has no option "${name}": use ${advise(name, names)}`;
+      warnOnce(warned, `${method} has no option "${name}": use ${advise(name, names)}`);
     } else if (
       /^(timeout|maxStaleness|wait)$/.test(name) &&
       Number.isFinite(value) &&
       (value as number) >= 100
     ) {
-      message = `${name}: ${value as number} is in seconds: write "${value as number}ms" or "${value as number}s"`;
-    }
-    if (message && !reported.has(message) && reported.size < maxReported) {
-      reported.add(message);
-      warned.warn(message);
+      warnOnce(warned, isInSeconds(name, value as number));
     }
   }
   return checked;

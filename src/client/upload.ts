@@ -29,8 +29,12 @@ export class Upload {
     this.length = length;
   }
 
-  /** @param onWait called with true when the upload begins to wait for its stream, and with false when it continues. */
-  open(onWait: (isWaiting: boolean) => void): ReadableStream<Uint8Array> {
+  /**
+   * Returns the options for `fetch`. No redirect can be followed, since that would need the stream again.
+   *
+   * @param onWait called with true when the upload begins to wait for its stream, and with false when it continues.
+   */
+  open(onWait: (isWaiting: boolean) => void): RequestInit & { readonly duplex?: "half" } {
     let left = this.length;
     const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
       onWait(true);
@@ -43,11 +47,12 @@ export class Upload {
       if (left === 0) controller.close();
     };
     const body = new ReadableStream<Uint8Array>({ pull }, { highWaterMark: 0 });
-    // workerd sends a Content-Length only for its own kind of stream.
     const { FixedLengthStream } = globalThis as Workerd;
-    if (!FixedLengthStream) return body;
+    // Node keeps a copy of the whole body unless redirects are errors.
+    if (!FixedLengthStream) return { body, duplex: "half", redirect: "error" };
+    // workerd sends a Content-Length only for its own kind of stream.
     const { readable, writable } = new FixedLengthStream(this.length);
     body.pipeTo(writable).catch(ignore);
-    return readable;
+    return { body: readable, redirect: "manual" };
   }
 }

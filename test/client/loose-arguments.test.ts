@@ -74,3 +74,21 @@ test("Metadata keeps the numbers of a typed array", async () => {
   await kv.put("a", "1", { metadata: { vector: new Float32Array([0.5, 2]) } });
   expect((await kv.entry("a")).metadata).toEqual({ vector: { 0: 0.5, 1: 2 } });
 });
+
+test("A third argument drops no condition", async () => {
+  const { kv } = open();
+  await kv.put("a", "1");
+  await expect(kv.delete("a", { ifRevision: 99 }, [])).rejects.toThrow("revision");
+  await expect(kv.deletePrefix("a", { limit: 1 }, [])).rejects.toThrow("has no option");
+  expect(await kv.get("a")).toBe("1");
+});
+
+test("A TTL that looks like ms, or is no duration, causes a warning", async () => {
+  const warnings: string[] = [];
+  const { kv } = new ClientUnderTest({ warn: (message) => warnings.push(message) });
+  for (const ttl of [30_000, Infinity]) await (await kv.lock("l", ttl)).release();
+  expect(warnings).toEqual([
+    expect.stringContaining('write "30000ms"'),
+    expect.stringContaining("Infinity"),
+  ]);
+});

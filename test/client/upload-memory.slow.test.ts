@@ -1,4 +1,6 @@
-import { expect, test } from "vitest";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { expect, onTestFinished, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
 import { RetainedMemory } from "../support/retained-memory.ts";
 import { storeHeaders } from "./store-response.ts";
@@ -7,14 +9,15 @@ const [parts, partBytes] = [1700, 10_000];
 
 test.each([
   [null, 19],
-  [parts * partBytes, 3],
+  [parts * partBytes, 8],
 ])("A stream of 17 MB with the length %s holds less than %i MB", async (length, maxMb) => {
-  const fetch = async (_: string, { body }: RequestInit = {}) => {
-    if (body instanceof ReadableStream) await body.pipeTo(new WritableStream());
-    return new Response(null, { status: 201, headers: storeHeaders });
-  };
-  const kv = new QuorumKV({ fetch });
-  await kv.put("a", "loads the code of responses");
+  const server = createServer((request, response) =>
+    request.resume().on("end", () => response.writeHead(201, storeHeaders).end()),
+  );
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => server.close().closeAllConnections());
+  const kv = new QuorumKV(`http://127.0.0.1:${(server.address() as { port: number }).port}`);
+  await kv.put("a", "loads the code of fetch");
   const memory = new RetainedMemory(0);
   async function* stream() {
     for (let i = 0; i < parts; i++) yield new Uint8Array(partBytes);

@@ -126,3 +126,16 @@ test("A browser, which drops the length of a request, reads the stream first", a
   await expect(kv.put("a", sender(half), { length })).rejects.toThrow("ended after");
   expect(received).toEqual([]);
 });
+
+test("The sender's time does not count as the distance of the store", async () => {
+  const headers = { ...storeHeaders, "Server-Timing": "edge;dur=0" };
+  let calls = 0;
+  const fetch = async (url: string, init?: RequestInit) => {
+    await new Request(url, init).arrayBuffer();
+    if (++calls === 2) throw new TypeError("fetch failed");
+    return new Response(null, { status: 201, headers });
+  };
+  const kv = new QuorumKV("http://behind-a-proxy.test", { fetch, timeout: "2s" });
+  await resultOf(kv.put("a", sender(half, 3000, half), { length }));
+  expect((await resultOf(kv.put("a", "retried"))).error).toBe("the call has succeeded");
+});

@@ -52,13 +52,12 @@ export async function sendOnce(
   restartTimer(headersMs);
   let isSending = true;
   if (body instanceof Upload) {
-    const stream = body.open((isWaiting) => {
+    const streamed = body.open((isWaiting) => {
       if (isSending && isWaiting) stop(timer);
       else if (isSending) restartTimer(headersMs);
     });
     init.headers.set("Content-Length", String(body.length));
-    // Node needs `duplex` for a stream.
-    Object.assign(init, { body: stream, duplex: "half" });
+    Object.assign(init, streamed);
   }
   try {
     // Not called as a method, which the global `fetch` of browsers and Workers would reject.
