@@ -10,6 +10,8 @@ import { findDeletion, loadEarlier } from "./versions.ts";
 export interface HistoryOptions<Type = ListedType | undefined> extends CallOptions {
   /** The form of the values. Default `text`. */
   readonly type?: Type;
+  /** Receives each range of revisions, with both ends, in which values may have been missed. Default: a warning. */
+  readonly onGap?: ((gap: { readonly from: number; readonly to: number }) => unknown) | undefined;
 }
 
 export interface HistoryEntry<Value = string> extends Entry<Value> {
@@ -21,6 +23,9 @@ interface Retention {
   readonly readable_from: number | null;
   readonly revision: number;
 }
+
+/** In the search for a deleted value, this many revisions get a request each. */
+const scannedRevisions = 16;
 
 type Entries<Value> = AsyncGenerator<HistoryEntry<Value>, void, undefined>;
 
@@ -47,10 +52,11 @@ export function history(
 export async function* history(
   kv: QuorumKV,
   key: string,
-  options: HistoryOptions = {},
+  given?: HistoryOptions,
 ): Entries<unknown> {
+  const options = given ?? {};
   const [connection, path] = [connectionOf(kv), keyPath("keys", key)];
-  checkOptions(connection, "history", options, "type timeout signal");
+  checkOptions(connection, "history", options, "type onGap timeout signal");
   const type = checkType(options.type, listedTypes);
   const limits = { timeout: options.timeout, signal: options.signal };
   const read = { method: "GET", isWrite: false, ...limits } as const;
@@ -73,10 +79,34 @@ export async function* history(
       "the namespace keeps no history: `quorumkv ns create NAME --history 24h` turns it on";
     throw new QuorumKVError(message, { code: "compacted" }, { compact_revision: null });
   }
+  const onGap: HistoryOptions["onGap"] =
+    options.onGap ??
+    (({ from, to }) =>
+      connection.warn(
+        `the history of the key may lack values of the revisions ${from} to ${to}: a deletion is only sure to be found with the watch permission, among the last writes of the namespace`,
+      ));
   const loadBefore = async (end: number, isDeleted: boolean): ReturnType<typeof load> => {
     const range = { first, before: end };
     const deletion = isDeleted ? await findDeletion(connection, key, range, limits) : null;
-    return loadEarlier({ first, before: deletion ?? end }, load);
+    const before = deletion ?? end;
+    const tried: number[] = [];
+    /** The revision after the newest one that is known to have a value. */
+    let from = first;
+    const probe: typeof load = async (at) => {
+      tried.push(at);
+      const found = await load(at);
+      if (found !== null) from = at + 1;
+      return found;
+    };
+    // Only without the help of a watch can the deletion be just before `end`.
+    const entry = await loadEarlier(
+      { first, before },
+      probe,
+      deletion === null ? scannedRevisions : 1,
+    );
+    if (tried.filter((at) => at >= from).length < before - from)
+      await onGap({ from, to: before - 1 });
+    return entry;
   };
   let entry = (await load(revision)) ?? (await loadBefore(revision + 1, true));
   for (; entry !== null; entry = await loadBefore(entry.revision, entry.version === 1)) yield entry;

@@ -9,8 +9,8 @@ interface Changes {
 }
 
 /**
- * Returns the revision that has last deleted a key, between two revisions. Returns null if that was too long ago, if a restore
- * has removed the key, or if the token cannot watch it.
+ * Returns the revision that has last deleted a key, between two revisions. If the changes that the replicas know have none of
+ * the key, returns the first revision of those changes. Returns null if neither is known, as for a token that cannot watch the key.
  */
 export async function findDeletion(
   connection: Connection,
@@ -19,12 +19,15 @@ export async function findDeletion(
   options: CallOptions = {},
 ): Promise<number | null> {
   let deletion: number | null = null;
+  let isUnchanged = true;
   for (let from = first; ;) {
     try {
       const query = { key, from, wait: 0 };
       const request = { method: "GET", path: "/watch", query, isWrite: false, ...options } as const;
       const { events, revision } = await connection.json<Changes>(request, "events");
       const last = events.findLast((event) => event.revision < before);
+      isUnchanged &&= last === undefined;
+      if (isUnchanged && revision >= before - 1) return Math.min(from + 1, before);
       if (last !== undefined) deletion = last.type === "put" ? null : last.revision;
       if (last === undefined || last !== events.at(-1)) return deletion;
       from = revision;
@@ -44,18 +47,20 @@ export async function findDeletion(
  *
  * @param first the earliest revision that can be read.
  * @param load reads the key at a revision.
+ * @param scanned the number of revisions to read one by one, before the distances grow.
  * @returns null if there is none.
  */
 export async function loadEarlier<Value>(
   { before, first }: { readonly before: number; readonly first: number },
   load: (revision: number) => Promise<Value | null>,
+  scanned = 1,
 ): Promise<Value | null> {
   try {
     /** The key has no value from here to `before`. */
     let end = before;
     let found: Value | null = null;
     let present = before;
-    for (let distance = 1; found === null; distance *= 2) {
+    for (let distance = 1; found === null; distance += distance < scanned ? 1 : distance) {
       if (end <= first) return null;
       present = Math.max(first, before - distance);
       found = await load(present);

@@ -82,3 +82,29 @@ test("throws without history, and for a stream", () =>
       "bad_parameter",
     );
   }));
+
+test("Without watch, it finds the values before a recent deletion, and reports the revisions that it skips", () =>
+  withStore(async (store) => {
+    store.world.beginDeployment({ KV_ROOT_TOKEN: rootToken });
+    store.world.forget();
+    const warnings: string[] = [];
+    const open = (token: string) => store.open({ token, warn: (text) => warnings.push(text) });
+    const [root, reader] = [open(rootToken), open((await createToken(store.world)).token)];
+    const writeOthers = () => Promise.all(Array.from("0123456789", (key) => root.put(key, "")));
+    for (const value of ["1", "2"]) await root.put("k", value);
+    const { revision } = await root.delete("k");
+    await writeOthers();
+    expect(await valuesOf(reader)).toEqual(["2", "1"]);
+    await writeOthers();
+    expect([await valuesOf(root), await valuesOf(root, "never")]).toEqual([["2", "1"], []]);
+    expect(warnings).toEqual([]);
+
+    await valuesOf(reader);
+    expect(warnings).toEqual([expect.stringMatching(/may lack values.*watch permission/)]);
+    const gaps: boolean[] = [];
+    await history(reader, "k", {
+      onGap: ({ from, to }) => gaps.push(from <= revision - 2 && to >= revision),
+    }).next();
+    expect([gaps, warnings.length]).toEqual([[true], 1]);
+    expect((await history(root, "k", null as never).next()).value).toMatchObject({ value: "2" });
+  }, withHistory));
