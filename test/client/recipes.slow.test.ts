@@ -136,6 +136,7 @@ describeRecipe<{ isAllowed: (user: string) => Promise<boolean> }>(
 
 interface Verdict {
   readonly allowed: boolean;
+  readonly duplicate?: true;
   readonly headers: Record<string, string>;
 }
 
@@ -150,7 +151,7 @@ describeRecipe<{
     allowed: false,
     headers: { "X-RateLimit-Remaining": "0", "Retry-After": String(seconds) },
   });
-  const repeated: Verdict = { allowed: true, headers: {} };
+  const repeated: Verdict = { allowed: false, duplicate: true, headers: {} };
   /** Waits for this second of a minute, and returns the seconds that are then left of the day. */
   async function waitForSecond(recipe: RecipeUnderTest<unknown>, second: number) {
     await recipe.pause(((60 + second - ((Date.now() / 1000) % 60)) % 60) + 0.001);
@@ -202,6 +203,13 @@ describeRecipe<{
     expect(await charge("bob", 1, 9, "a")).toEqual(repeated);
     expect(await charge("bob", 1, 9, "b")).toEqual(allowed(0));
     expect(await charge("bob", 99, 9)).toEqual(allowed(6));
+  });
+
+  it("allows one of the requests with the same idempotency key, also after a lost response", async (recipe) => {
+    const { charge, loseResponse } = await recipe.start();
+    loseResponse();
+    const verdicts = await times(4, () => charge("bob", 2, 2, "a"));
+    expect(verdicts.filter((each) => each.allowed)).toHaveLength(1);
   });
 
   inOutage("throws, and counts against both limits or neither", async (recipe, mode) => {
