@@ -164,20 +164,37 @@ export async function withUnknownFields<Output>(
   stored: string,
   known: string,
 ): Promise<Encoded<Output>> {
-  const merged = merge(JSON.parse(encoded.text), parseJson(stored), JSON.parse(known));
-  const text = JSON.stringify(merged);
-  const read = await check(schema, JSON.parse(text));
-  // A schema that migrates an old field would read that field again, instead of the new value.
-  const isSame =
-    !read.issues && findDifference(toJson("the record", read.value), encoded.text) === null;
-  return isSame ? { value: read.value, text } : encoded;
+  const versions = [JSON.parse(encoded.text), parseJson(stored), JSON.parse(known)] as const;
+  let count = 0;
+  /** Adds the unknown fields at some positions. Returns null if a read would then return another value. */
+  const add = async (isKept: (position: number) => boolean): Promise<Encoded<Output> | null> => {
+    count = 0;
+    const text = JSON.stringify(merge(...versions, () => isKept(count++)));
+    const read = await check(schema, JSON.parse(text));
+    const isSame =
+      !read.issues && findDifference(toJson("the record", read.value), encoded.text) === null;
+    return isSame ? { value: read.value, text } : null;
+  };
+  let result = await add(() => true);
+  if (result) return result;
+  // A schema that migrates an old field would read that field again, instead of the new value. Only such fields are dropped.
+  const kept = Array.from({ length: count }, () => false);
+  for (const candidate of kept.keys()) {
+    const larger = await add((position) => position === candidate || kept[position]!);
+    if (larger) [result, kept[candidate]] = [larger, true];
+  }
+  return result ?? encoded;
 }
 
-function merge(next: unknown, stored: unknown, known: unknown): unknown {
+/** @param keepsNext is asked for each unknown field, always in the same order. */
+function merge(next: unknown, stored: unknown, known: unknown, keepsNext: () => boolean): unknown {
   if (!isObject(next) || !isObject(stored) || !isObject(known)) return next;
   return Object.fromEntries([
-    ...Object.entries(stored).filter(([name]) => !Object.hasOwn(known, name)),
-    ...Object.entries(next).map(([name, part]) => [name, merge(part, stored[name], known[name])]),
+    ...Object.entries(stored).filter(([name]) => !Object.hasOwn(known, name) && keepsNext()),
+    ...Object.entries(next).map(([name, part]) => [
+      name,
+      merge(part, stored[name], known[name], keepsNext),
+    ]),
   ]);
 }
 

@@ -24,3 +24,17 @@ test("The conversion in the manual keeps the role of a record that is updated be
     ]);
     expect.assertions(3);
   }));
+
+test("An update of a renamed field keeps the unknown fields, at each depth", () =>
+  withStore(async ({ kv }) => {
+    const Rollout = z
+      .object({ pct: z.number().optional(), percent: z.number().optional() })
+      .transform(({ pct, ...rest }) => (pct === undefined ? rest : { ...rest, percent: pct }));
+    const flags = collection("flags", z.object({ rollout: Rollout }))(kv);
+    await kv.put("flags/a", { pct: 9, rollout: { seed: 7, pct: 1, owner: "ann" } });
+    await flags.update("a", () => ({ rollout: { percent: 5 } }));
+    expect(await kv.get("flags/a", "json")).toEqual({
+      pct: 9,
+      rollout: { seed: 7, percent: 5, owner: "ann" },
+    });
+  }));
