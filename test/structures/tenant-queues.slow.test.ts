@@ -180,11 +180,11 @@ test("A cron run calls only the five tenants that have work", { timeout: tenants
 
 test("Jobs share a pointer, and visits do not multiply the pointer of a delayed job", () =>
   Application.run(async (app) => {
-    // Each producer is a new client, and so reads the clock once.
+    // Each producer is a new client, and only the first reads the clock.
     const requests = async (path: string, delay = 0) =>
-      (await app.called(() => app.enqueue("tenant-a", path, delay))).length - 1;
+      (await app.called(() => app.enqueue("tenant-a", path, delay))).length;
     expect([await requests("later", 900), await requests("a"), await requests("b")]).toEqual([
-      4, 3, 2,
+      5, 3, 2,
     ]);
     for (const n of range(3)) await app.cron().then(() => requests(`${n}`));
     await app.cron();
@@ -595,6 +595,20 @@ test("The jobs of one client keep their order, and it reads the clock once a min
     const urls: unknown[] = [];
     await webhooks(kv).drain(({ data }) => void urls.push(data));
     expect(urls).toEqual(["a", "b", "c", "d"].map(job));
+  }));
+
+test("Producers share the clock of a tenant for a minute, but not with consumers", () =>
+  Application.run(async (app) => {
+    const samples = () => app.calls.filter(({ body }) => body.includes("webhooks:clock")).length;
+    for (const name of "aab") await app.enqueue(`tenant-${name}`, name);
+    const kv = app.kv("tenant-a");
+    await app.scheduler().enqueue("tenant-a", kv, job("c"));
+    expect(samples()).toBe(2);
+    await webhooks(kv).claim();
+    expect(samples()).toBe(3);
+    await app.recipe.pause(60);
+    await app.enqueue("tenant-a", "d");
+    expect(samples()).toBe(4);
   }));
 
 test("A client that is used before its namespace exists keeps the right time", () =>

@@ -15,6 +15,8 @@ interface Sample {
   readonly receivedMs: number;
   /** The end of the request, by `Date.now`. */
   readonly wallMs: number;
+  /** True if another client has taken it. That client may use another store, so only producers rely on it. */
+  readonly isBorrowed?: true;
 }
 
 const maxSampleAgeMs = 60_000;
@@ -24,6 +26,22 @@ const maxDriftMs = 1000;
 
 /** A client belongs to one namespace, and so to one clock. */
 const clocks = new WeakMap<QuorumKV, StoreClock>();
+
+/** The last samples of producers, by queue and tenant, because a Worker often creates a client for each request. */
+const producerSamples = new WeakMap<object, Map<string, Sample | undefined>>();
+
+/** Limits the memory for one queue. */
+const maxTenants = 10_000;
+
+function isRecent(sample: Sample | undefined): boolean {
+  if (!sample) return false;
+  const ageMs = performance.now() - sample.receivedMs;
+  return (
+    ageMs >= 0 &&
+    ageMs < maxSampleAgeMs &&
+    Math.abs(Date.now() - sample.wallMs - ageMs) < maxDriftMs
+  );
+}
 
 export function clockOf(client: QuorumKV): StoreClock {
   const kv = client.uncached();
@@ -42,7 +60,7 @@ export class StoreClock {
 
   /** Asks the store, unless a recent sample exists. The transaction leaves no value at its key, and creates no namespace. */
   async refresh(key: string, limits: Limits): Promise<void> {
-    while (!this.#isRecent()) {
+    while (!isRecent(this.#sample) || this.#sample?.isBorrowed) {
       const sentMs = performance.now();
       const txn = this.#kv.txn(limits()).put(key, "", { ttl: 60 }).get(key).delete(key);
       const { results } = await txn.commit();
@@ -56,12 +74,22 @@ export class StoreClock {
     }
   }
 
-  #isRecent(): boolean {
-    if (!this.#sample) return false;
-    const ageMs = performance.now() - this.#sample.receivedMs;
-    return (
-      ageMs < maxSampleAgeMs && Math.abs(Date.now() - this.#sample.wallMs - ageMs) < maxDriftMs
-    );
+  /** Like `refresh`, but also accepts a recent sample of another producer for this queue and tenant. */
+  async refreshAsProducer(
+    queue: { readonly name: string },
+    tenant: string,
+    limits: Limits,
+  ): Promise<void> {
+    if (isRecent(this.#sample)) return;
+    if (!producerSamples.has(queue)) producerSamples.set(queue, new Map());
+    const samples = producerSamples.get(queue)!;
+    if (isRecent(samples.get(tenant))) {
+      this.#sample = { ...samples.get(tenant)!, isBorrowed: true };
+      return;
+    }
+    await this.refresh(`${queue.name}:clock`, limits);
+    if (samples.size >= maxTenants) samples.clear();
+    samples.set(tenant, this.#sample);
   }
 
   /** The store's time is at least this. Infinity before the first sample, so that a listener takes one. */
@@ -78,7 +106,7 @@ export class StoreClock {
 
   /** The best estimate without a request. */
   get nowMs(): number {
-    return this.#isRecent() ? this.earliestMs : Date.now();
+    return isRecent(this.#sample) ? this.earliestMs : Date.now();
   }
 
   /** Returns an estimate of the store's time at a time of `performance.now`, unless the last sample refutes it. */

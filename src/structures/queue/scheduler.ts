@@ -126,7 +126,7 @@ export class TenantScheduler<Input, Data> {
       const visits = await this.#readList(tx);
       // A visit takes a tenant without any key of the queue for deleted.
       if (visits === null) await tx.kv.put(`${name}:used`, "", tx.limits());
-      await clock.refresh(`${name}:clock`, tx.limits);
+      await clock.refreshAsProducer(this.#settings, tenant, tx.limits);
       const leftMs = Math.max(0, startMs + delayMs - performance.now());
       await this.#plan(tenant, tx, visits ?? [], clock.nowMs, leftMs);
     };
@@ -143,10 +143,8 @@ export class TenantScheduler<Input, Data> {
   }
 
   /** Visits the tenants that have due jobs, and counts the results of their jobs. For a cron trigger. */
-  async drain(
-    handler: TenantHandler<Data>,
-    options: SchedulerDrainOptions = {},
-  ): Promise<DrainResult> {
+  async drain(handler: TenantHandler<Data>, given?: SchedulerDrainOptions): Promise<DrainResult> {
+    const options = given ?? {};
     const visitMs = checkDrain(handler, options);
     const { concurrency = 10, maxVisits, maxTime = "30s", perVisit, signal, onError } = options;
     const total: DrainResult = { done: 0, failed: 0, lost: 0 };
@@ -304,7 +302,7 @@ function checkDrain(handler: unknown, options: SchedulerDrainOptions): number {
   ]);
   const { maxVisits = Infinity, perVisit = {}, onError } = options;
   checkNames("perVisit", perVisit, ["concurrency", "maxJobs", "maxTime"]);
-  const { concurrency = 1, maxJobs = Infinity, maxTime = "20s" } = perVisit;
+  const { concurrency = 1, maxJobs = Infinity, maxTime = "20s" } = perVisit ?? {};
   if (onError !== undefined) checkFunction("onError", onError);
   if (maxVisits !== Infinity) checkCount("maxVisits", maxVisits, 1e9);
   if (maxJobs !== Infinity) checkCount("perVisit.maxJobs", maxJobs, 1e9);
