@@ -39,7 +39,7 @@ export class QuorumKVEvents {
   #writerId: string | undefined;
 
   constructor(kv: QuorumKV, options: QuorumKVEventsOptions) {
-    const { prefix, ttl = "1h" } = options;
+    const { prefix, ttl = "1h" } = options ?? {};
     warnOfIgnored("QuorumKVEvents", options, ["prefix", "ttl"]);
     if (typeof prefix !== "string" || prefix === "") {
       throw new TypeError("the option prefix is required, and must differ for each session");

@@ -48,7 +48,7 @@ export class QuorumKVLimits {
     this.#kv = kv;
     this.prefix = prefix ?? defaultPrefix;
     this.#hasOwnPrefix = prefix !== undefined;
-    this.#policy = new OutagePolicy(options);
+    this.#policy = new OutagePolicy(options ?? {});
   }
 
   /**
@@ -126,7 +126,7 @@ export interface RateLimitBinding {
 
 /** Returns a rate limiting binding that counts in all locations together. */
 export function rateLimitBinding(kv: QuorumKV, settings: RateLimitSettings): RateLimitBinding {
-  const { limit, period, prefix = defaultPrefix } = settings;
+  const { limit, period, prefix = defaultPrefix } = settings ?? {};
   if (!Number.isSafeInteger(limit) || !(period >= 1)) {
     throw new RangeError(
       `limit must be a whole number, and period at least 1 second, not ${limit} and ${period}`,

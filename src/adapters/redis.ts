@@ -66,7 +66,8 @@ export function asRedis(kv: QuorumKV, ...given: [prefix?: string]): RedisClient 
       return (await deleteAll(kv, await toKeys([keys].flat()))).filter(Boolean).length;
     },
     getDel: async (key) => takeValue(kv, await userKey(prefix, key)),
-    scanIterator: async function* (options = {}) {
+    scanIterator: async function* (scan) {
+      const options = scan ?? {};
       refuseUnknown("scanIterator", options, ["MATCH", "COUNT", "TYPE"]);
       const { MATCH = "*", TYPE = "" } = options;
       if (!["", "string"].includes(TYPE.toLowerCase())) return;
@@ -107,7 +108,7 @@ export function asUpstash<Client = UpstashClient>(
   ...given: [prefix?: string, settings?: UpstashOptions]
 ): Client {
   const prefix = keyPrefixOf("the prefix of asUpstash", given);
-  const [, settings = {}] = given;
+  const settings = given[1] ?? {};
   refuseUnknown("asUpstash", settings, ["automaticDeserialization"]);
   const { automaticDeserialization = true } = settings;
   const redis = asRedis(kv, prefix);

@@ -275,7 +275,8 @@ export class Attempt implements Tx {
     return new QuorumKVError(message, { code: "precondition_failed", retryable: true });
   }
 
-  put(key: string, data: string | JsonData, options: TransactionPutOptions = {}): void {
+  put(key: string, data: string | JsonData, given?: TransactionPutOptions): void {
+    const options = given ?? {};
     // The client's builder refuses invalid data now. The copies keep later changes by the caller out of the commit.
     this.kv.txn().put(key, data, options);
     if (ArrayBuffer.isView(data) || tagOf(data) === "ArrayBuffer")

@@ -62,6 +62,6 @@ export function collection<Value>(
   options: AnyOptions<Value> = {},
 ): unknown {
   checkName(name);
-  const layout = new Layout(name, schema, options);
+  const layout = new Layout(name, schema, options ?? {});
   return (store: QuorumKV | Tx) => new Collection(store, layout);
 }

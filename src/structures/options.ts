@@ -35,7 +35,7 @@ export const withoutIndex = (options: CallOptions): CallOptions =>
 /** @throws QuorumKVError for an unknown option: a misspelled `ttl` must not store a record for ever. */
 export function checkNames(method: string, options: object, names: readonly string[]): void {
   checkObject(`the options of ${method}`, options, names.join(", "));
-  const unknown = Object.keys(options).find((name) => !names.includes(name));
+  const unknown = Object.keys(options ?? {}).find((name) => !names.includes(name));
   if (unknown === undefined) return;
   throw badParameter(`${method} has no option "${unknown}": use one of ${names.join(", ")}`);
 }
@@ -83,7 +83,7 @@ export function limitsOf(
   ...names: string[]
 ): Limits {
   checkNames(method, options, [...names, "timeout", "signal"]);
-  const { timeout, signal } = options;
+  const { timeout, signal } = options ?? {};
   if (timeout === undefined || timeout === Infinity) return () => ({ timeout, signal });
   const ms = checkDuration("timeout", timeout, "1ms", "1d");
   warnOfUnit(kv, "timeout", timeout, 100);
@@ -100,7 +100,7 @@ export function limitsOf(
 export const levelOf = (options: LevelOptions): LevelOptions =>
   Object.fromEntries(
     levelNames
-      .filter((name) => (options[name] ?? null) !== null)
+      .filter((name) => (options?.[name] ?? null) !== null)
       .map((name) => [name, options[name]]),
   );
 

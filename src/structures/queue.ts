@@ -53,7 +53,7 @@ export function queue<Input, Data>(
   checkName(name);
   checkSchema(schema);
   checkNames("queue", options, ["timeout", "retries", "onceFor"]);
-  const { timeout = "30s", retries = ["1s", "10s", "1m", "10m"], onceFor = "2d" } = options;
+  const { timeout = "30s", retries = ["1s", "10s", "1m", "10m"], onceFor = "2d" } = options ?? {};
   if (!Array.isArray(retries))
     throw badParameter('retries must be a list of pauses, like ["1s", "1m"]');
   const settings: Settings<Data> = {

@@ -27,7 +27,7 @@ export async function transact<Result>(
     throw badParameter("transactions cannot be nested: pass tx to the inner function");
   checkFunction("the second argument of transact", run);
   const limits = limitsOf(clientOf(kv), "transact", options, "idempotencyKey");
-  const { idempotencyKey } = options;
+  const { idempotencyKey } = options ?? {};
   if (idempotencyKey === undefined) return runAttempts(kv, limits, run);
   if (typeof idempotencyKey !== "string" || idempotencyKey === "")
     throw badParameter("idempotencyKey must be text of at least one character");

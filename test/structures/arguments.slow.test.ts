@@ -4,7 +4,7 @@ import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { collection, transact, type Tx } from "../../src/structures/collection.ts";
-import { queue } from "../../src/structures/queue.ts";
+import { queue, tenantScheduler } from "../../src/structures/queue.ts";
 import { releasedStructures } from "../fixtures/released-structures.ts";
 import { codeOf, withStore } from "./store.ts";
 
@@ -149,3 +149,31 @@ test.each(releasedStructures)("The error for a tx of release %s names the second
     expect(await notes(kv).count()).toBe(0);
   }),
 );
+
+test("null counts as no options", () =>
+  withStore(async ({ kv }) => {
+    const none = null as never;
+    const records = collection("notes", Note, none)(kv);
+    await records.insert("a", {}, none);
+    await records.put("a", {}, none);
+    await records.update("a", () => ({ text: "1" }), none);
+    await records.getMany(["a"], none);
+    await records.list(none);
+    await records.rewrite(none);
+    await records.watch(none).return();
+    expect(await records.get("a", none)).toEqual({ text: "1" });
+    expect(await codeOf(records.touch("a", none))).toBe("bad_parameter");
+    expect([await records.delete("a", none), await records.count(none)]).toEqual([true, 0]);
+    await transact(kv, (tx) => [tx.put("b", "1", none), tx.increment("n", 1, none)], none);
+
+    const tasks = queue("tasks", Note, none)(kv);
+    const id = await tasks.enqueue({}, none);
+    const receipt = await tasks.extend((await tasks.claim(none))!.receipt, "1m", none);
+    expect(await tasks.ack(receipt!, undefined, none)).toBe(true);
+    await tasks.run(id, handler, none);
+    await tasks.drain(handler, none);
+    await tasks.stats(none);
+    const scheduler = tenantScheduler(jobs, { shared: kv, pointers: "p", open: () => kv });
+    await scheduler.enqueue("shop", kv, {}, none);
+    expect(await scheduler.drain(handler, none)).toMatchObject({ done: 1 });
+  }));

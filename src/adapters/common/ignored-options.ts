@@ -20,7 +20,7 @@ export function warnOnce(message: string): void {
  */
 export function warnOfIgnored(method: string, options: object, known: readonly string[]): void {
   checkObject(method, options, known);
-  for (const [name, value] of Object.entries(options)) {
+  for (const [name, value] of Object.entries(options ?? {})) {
     if (value !== undefined && !known.includes(name))
       warnOnce(`${method} ignores the option ${name}; its options are ${known.join(", ")}`);
   }

@@ -68,7 +68,7 @@ export function fastifyStore(
   outage: OutageOptions = {},
 ): new (options: FastifyStoreOptions) => FastifyStore {
   warnOfIgnored("fastifyStore", outage, outageOptionNames);
-  const policy = new OutagePolicy(outage);
+  const policy = new OutagePolicy(outage ?? {});
   return class extends Limiter {
     constructor(options: FastifyStoreOptions) {
       const plugin = { kv, policy, limiters: new Map<string, number>(), isServing: false };

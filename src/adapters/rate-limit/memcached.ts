@@ -30,7 +30,7 @@ export function asMemcached(
   options: OutageOptions = {},
 ): MemcachedClient {
   warnOfIgnored("asMemcached", options, outageOptionNames);
-  const policy = new OutagePolicy(options);
+  const policy = new OutagePolicy(options ?? {});
   /**
    * Set while a callback learns of an outage. The limiter makes its next call from that callback, up to eight in a
    * row. They fail at once, so that a request waits for the timeout only once.

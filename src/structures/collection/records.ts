@@ -123,7 +123,7 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
    * @throws QuorumKVError `invalid_value` or `not_unique`
    */
   put(id: string, given: Input, options: PutOptions = {}): Promise<Value> {
-    return asWrite(this.#store, this.#put("put", id, given, options));
+    return asWrite(this.#store, this.#put("put", id, given, options ?? {}));
   }
 
   /**
@@ -132,7 +132,7 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
    * @throws QuorumKVError `record_exists`
    */
   insert(id: string, given: Input, options: PutOptions = {}): Promise<Value> {
-    return asWrite(this.#store, this.#put("insert", id, given, options));
+    return asWrite(this.#store, this.#put("insert", id, given, options ?? {}));
   }
 
   async #put(
@@ -249,13 +249,13 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
   /** Yields all valid records by id, at once and after each transaction. The collection must fit into memory. */
   watch(options: WatchOptions = {}): AsyncGenerator<Map<string, Value>, void, undefined> {
     checkNames("watch", options, ["signal", "onInvalid"]);
-    if (options.onInvalid !== undefined) checkFunction("onInvalid", options.onInvalid);
-    return watchRecords(clientOf(this.#store), this.#layout, options);
+    if (options?.onInvalid !== undefined) checkFunction("onInvalid", options.onInvalid);
+    return watchRecords(clientOf(this.#store), this.#layout, options ?? {});
   }
 
   /** Migrates a page of records, and repairs their indexes. Repeat it with `cursor` until that is null. */
   rewrite(options: RewriteOptions<Input> = {}): Promise<RewriteResult> {
-    return rewritePage(clientOf(this.#store), this.#layout, options);
+    return rewritePage(clientOf(this.#store), this.#layout, options ?? {});
   }
 
   async #read(keys: readonly string[], limits: Limits): Promise<Read[]> {

@@ -87,7 +87,7 @@ export class Queue<Input, Data> {
   enqueue(data: Input, options: EnqueueOptions = {}, list?: unknown): Promise<string | null> {
     // Only the third argument tells the index of `map` from a delay, as in `enqueue(job, 60)`.
     const given = Array.isArray(list) ? withoutIndex(options) : options;
-    return asWrite(this.#store, this.#enqueue(data, given));
+    return asWrite(this.#store, this.#enqueue(data, given ?? {}));
   }
 
   async #enqueue(data: Input, options: EnqueueOptions): Promise<string | null> {
@@ -129,7 +129,7 @@ export class Queue<Input, Data> {
    */
   async claim(options: CallOptions = {}): Promise<Job<Data> | null> {
     checkNames("claim", options, ["timeout", "signal"]);
-    const { timeout, signal } = options;
+    const { timeout, signal } = options ?? {};
     const timeoutMs = timeout === undefined ? this.#jobs.settings.timeoutMs : checkTimeout(timeout);
     warnOfUnit(this.#jobs.kv, "timeout", timeout);
     const pickOptions = { wanted: () => 1, timeoutMs, signal, commitSignal: signal };
@@ -169,7 +169,7 @@ export class Queue<Input, Data> {
     const [given, timeoutMs] = [checkReceipt(receipt), checkTimeout(timeout)];
     warnOfUnit(this.#jobs.kv, "timeout", timeout);
     const step = (current: Receipt, patience?: Patience): Promise<Hold | undefined> =>
-      this.#jobs.extend(current, timeoutMs, options.signal, patience);
+      this.#jobs.extend(current, timeoutMs, options?.signal, patience);
     return (await (findRunning(given)?.extend(step) ?? step(given)))?.receipt.text ?? null;
   }
 
@@ -211,19 +211,19 @@ export class Queue<Input, Data> {
   ): Promise<DrainResult> {
     this.#checkClient("run");
     checkNames("run", options, ["signal", "onError"]);
-    return new Consumer(this.#jobs, handler, options).run(id);
+    return new Consumer(this.#jobs, handler, options ?? {}).run(id);
   }
 
   /** Runs jobs until none is due, a limit is reached, or the signal aborts. For a cron trigger. */
   async drain(handler: Handler<Data>, options: DrainOptions = {}): Promise<DrainResult> {
     checkNames("drain", options, ["concurrency", "maxJobs", "maxTime", "signal", "onError"]);
-    return new Consumer(this.#jobs, handler, options).drain();
+    return new Consumer(this.#jobs, handler, options ?? {}).drain();
   }
 
   /** Runs jobs as they become due, also across outages, until the signal aborts. For a process. */
   async listen(handler: Handler<Data>, options: ConsumerOptions = {}): Promise<void> {
     checkNames("listen", options, ["concurrency", "signal", "onError"]);
-    return new Consumer(this.#jobs, handler, options).listen();
+    return new Consumer(this.#jobs, handler, options ?? {}).listen();
   }
 
   #admin(method: string, options: CallOptions): QueueAdmin {
