@@ -54,6 +54,8 @@ export interface Need {
   readonly orRight?: Right;
   /** The keys that it concerns; null if the right for any keys of the namespace is enough. */
   readonly range: KeyRange | null;
+  /** True if only a lease makes the operation need all keys. */
+  readonly isForLease?: true;
 }
 
 export const isMet = (scope: Scope, need: Need): boolean =>
