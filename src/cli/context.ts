@@ -1,5 +1,6 @@
 import { Connection, type ConnectionOptions } from "../client/connection.ts";
 import { QuorumKV } from "../client/quorumkv.ts";
+import { Tokens } from "../client/tokens.ts";
 import { parseJson } from "../structures/json.ts";
 import { namespacePattern, systemNamespace } from "../protocol/limits.ts";
 import { usageError } from "./failure.ts";
@@ -76,6 +77,10 @@ export class Context {
 
   get kv(): QuorumKV {
     return this.open(this.namespace);
+  }
+
+  get tokens(): Tokens {
+    return new Tokens(this.#store);
   }
 
   /** @param retryMs the time in which a failed request is repeated. */

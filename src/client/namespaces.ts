@@ -1,19 +1,25 @@
-/** The export `quorumkv/namespaces`: manages the namespaces of a store. */
-import {
-  type Binding,
-  type BoundOptions,
-  Connection,
-  type ConnectionOptions,
-  isBinding,
-} from "./connection.ts";
+/** The export `quorumkv/namespaces`: manages the namespaces and the access tokens of a store. */
+import type { Binding, BoundOptions, Connection, ConnectionOptions } from "./connection.ts";
 import { type CallOptions, deadlineOf } from "./deadline.ts";
 import { hasCode, invalidCall } from "./error.ts";
 import { failUnlessComplete } from "./export-stream.ts";
 import { checkText, toSegment } from "./key-path.ts";
 import { afterKey, checkObject, checkOptions } from "./options.ts";
-import { toSource } from "./quorumkv.ts";
 import type { Query } from "./request.ts";
 import { parseJson, toError } from "./response.ts";
+import {
+  connectToStore,
+  refuseUnknown,
+  type StoreOptions,
+  type StoreSource,
+} from "./store-connection.ts";
+
+export {
+  type CreatedToken,
+  type CreateTokenOptions,
+  type RevokeTokenOptions,
+  Tokens,
+} from "./tokens.ts";
 
 /** The settings that can change after the creation. A setting that is left out stays as it is. */
 export interface ConfigureOptions extends CallOptions {
@@ -100,14 +106,8 @@ export class Namespaces {
   constructor(url: string | URL, options?: Omit<ConnectionOptions, "url">);
   /** @param source the store: its URL with a token, or a service binding. */
   constructor(source: ConnectionOptions | Binding, options?: BoundOptions);
-  constructor(
-    given: string | URL | ConnectionOptions | Binding,
-    options: Omit<ConnectionOptions, "url"> & BoundOptions = {},
-  ) {
-    const source = toSource(given, options);
-    this.#connection = new Connection(source, null, options);
-    if (isBinding(source)) checkOptions(this.#connection, "QuorumKV", options);
-    else checkOptions(this.#connection, "QuorumKV", source, " url fetch");
+  constructor(source: StoreSource, options?: StoreOptions) {
+    this.#connection = connectToStore(source, options ?? {});
   }
 
   /**
@@ -116,8 +116,8 @@ export class Namespaces {
    *
    * @throws QuorumKVError `membership_conflict` if the namespace exists with other `regions` or `replicas`.
    */
-  async create(name: string, options: CreateOptions = {}): Promise<CreateResult> {
-    return this.#connection.limit(options, async (signal) => {
+  async create(name: string, options?: CreateOptions): Promise<CreateResult> {
+    return this.#connection.limit(options ?? {}, async (signal) => {
       const { info, status } = await this.#put(name, { ...options, signal });
       const { outcome = "not_applied" } = deadlineOf(signal)!.cause ?? {};
       return { ...info, created: status === 201 || (outcome === "not_applied" ? false : null) };
@@ -132,11 +132,12 @@ export class Namespaces {
   async configure(name: string, options: ConfigureOptions): Promise<NamespaceInfo> {
     checkObject("configure", options, ["history", "placement"]);
     // A store before release 0.5 rejects the field `create`, and so creates nothing either.
-    return (await this.#put(name, options, { create: false })).info;
+    return (await this.#put(name, { ...options }, { create: false })).info;
   }
 
   /** Returns the settings of a namespace; null if it does not exist. */
-  async get(name: string, { timeout, signal }: CallOptions = {}): Promise<NamespaceInfo | null> {
+  async get(name: string, options?: CallOptions): Promise<NamespaceInfo | null> {
+    const { timeout, signal } = options ?? {};
     const request = { method: "GET", path: pathOf(name), isWrite: false, timeout, signal } as const;
     try {
       return toInfo(await this.#connection.json<JsonNamespace>(request, "namespace"));
@@ -151,12 +152,13 @@ export class Namespaces {
   /** Returns all namespaces that the client may manage, sorted by name. One `timeout` covers all pages. */
   list(options?: ListNamespacesOptions): Promise<ListedNamespace[]>;
   async list(
-    options: ListNamespacesOptions & Partial<NamespacePageOptions> = {},
+    given?: ListNamespacesOptions & Partial<NamespacePageOptions>,
   ): Promise<NamespacePage | ListedNamespace[]> {
+    const options = given ?? {};
     // A list that ignores its filter could make a job delete the namespaces of others.
     refuseUnknown("list", options, ["prefix", "limit", "cursor"]);
-    const { prefix: given = "", limit } = options;
-    const prefix = checkText("prefix", given) || undefined;
+    const { prefix: start = "", limit } = options;
+    const prefix = checkText("prefix", start) || undefined;
     return this.#connection.limit(options, async (signal) => {
       if ("limit" in options || "cursor" in options)
         return this.#listPage({ prefix, limit, cursor: options.cursor }, signal);
@@ -186,7 +188,8 @@ export class Namespaces {
    *
    * @throws QuorumKVError `namespace_not_found` if it does not exist.
    */
-  async export(name: string, options: CallOptions = {}): Promise<ReadableStream<Uint8Array>> {
+  async export(name: string, given?: CallOptions): Promise<ReadableStream<Uint8Array>> {
+    const options = given ?? {};
     refuseUnknown("export", options, []);
     const path = `${pathOf(name)}/export`;
     const request = { ...options, method: "GET", path, isWrite: false, isStreamed: true } as const;
@@ -195,7 +198,8 @@ export class Namespaces {
   }
 
   /** Deletes a namespace with all its data, and on request its backups. A missing namespace is no error. */
-  async delete(name: string, options: DeleteNamespaceOptions = {}): Promise<DeleteNamespaceResult> {
+  async delete(name: string, given?: DeleteNamespaceOptions): Promise<DeleteNamespaceResult> {
+    const options = given ?? {};
     const { timeout, signal, backups = false } = options;
     // A misspelled `backups` must not leave them. Releases up to 0.8 only warn of other unknown options.
     if (typeof backups !== "boolean" || Object.keys(options).some(isLikeBackups))
@@ -248,14 +252,6 @@ export class Namespaces {
 const pathOf = (name: string): string => `/ns/${toSegment("namespace", name)}`;
 
 const isLikeBackups = (name: string): boolean => name !== "backups" && /back_?up/i.test(name);
-
-/** @param own the options of the method besides `timeout` and `signal`. */
-function refuseUnknown(method: string, options: object, own: readonly string[]): void {
-  const names = [...own, "timeout", "signal"];
-  if (typeof options === "object" && Object.keys(options).every((name) => names.includes(name)))
-    return;
-  throw invalidCall("bad_parameter", `${method} accepts only the options ${names.join(", ")}`);
-}
 
 /** A number is sent as text, because JSON would turn NaN and Infinity into null, which deletes the history. */
 function toJsonHistory(history: ConfigureOptions["history"]): string | null | undefined {

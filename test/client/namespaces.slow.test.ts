@@ -1,6 +1,7 @@
 /** `quorumkv/namespaces` against a simulated store. */
 import { expect, test, vi } from "vitest";
-import { Namespaces } from "../../src/client/namespaces.ts";
+import { QuorumKV } from "../../src/client/index.ts";
+import { Namespaces, Tokens } from "../../src/client/namespaces.ts";
 import { fetchInWorld } from "../cli/cli-in-world.ts";
 import { codeOf } from "../structures/store.ts";
 import { MemoryBucket } from "../support/memory-bucket.ts";
@@ -317,3 +318,65 @@ test("The timeout ends a call to a store that does not respond", async () => {
     code: "timeout",
   });
 });
+
+test("null counts as no options", () =>
+  withAccessControl(async (world) => {
+    const none = null as never;
+    const namespaces = new Namespaces({ url, token: rootToken, fetch: fetchInWorld(world) }, none);
+    await namespaces.create("shop", none);
+    await namespaces.configure("shop", none);
+    await Array.fromAsync(await namespaces.export("shop", none));
+    expect(await namespaces.list(none)).toMatchObject([{ name: "shop" }]);
+    expect(await namespaces.delete("a", none)).toEqual({ deleted: false });
+    expect(await namespaces.get("a", none)).toBeNull();
+  }));
+
+const device = { namespaces: ["shop"], prefixes: ["dev/7/"], can: ["write"], ttl: "1h" } as const;
+
+test("A token is created, works for its prefix, and is revoked", () =>
+  withAccessControl(async (world) => {
+    const fetch = fetchInWorld(world);
+    const tokens = new Tokens(url, { token: rootToken, fetch });
+    const { token, id, expires } = await tokens.create({ ...device, timeout: "20s" });
+    expect(expires).toBeCloseTo(Date.now() / 1000 + 3600, -1);
+    const kv = new QuorumKV(url, { token, fetch, namespace: "shop" });
+    await kv.put("dev/7/a", "1");
+    expect(await codeOf(kv.put("dev/8/a", "1"))).toBe("forbidden");
+    expect(await codeOf(new Tokens(url, { token, fetch }).create(device))).toBe("forbidden");
+    await tokens.revoke(id);
+    expect(await tokens.listRevoked()).toEqual([{ id }]);
+    await expect(tokens.revoke("own", { expires: 9e10 })).rejects.toThrow("tokenExpires");
+    await world.pause(10_000);
+    expect(await codeOf(kv.put("dev/7/a", "2"))).toBe("unauthorized");
+  }));
+
+test("No token is created with a missing restriction, and none is revoked without an id", () =>
+  withAccessControl(async (world) => {
+    const tokens = new Tokens(url, { token: rootToken, fetch: fetchInWorld(world) });
+    for (const name of Object.keys(device))
+      for (const value of [undefined, null, "", [], [undefined]])
+        await expect(tokens.create({ ...device, [name]: value })).rejects.toThrow(name);
+    for (const options of [null, { ...device, prefix: "a" }])
+      expect(await codeOf(tokens.create(options as never))).toMatch(/^bad_/);
+    for (const id of [undefined, "", (await tokens.create(device)).token])
+      await expect(tokens.revoke(id!)).rejects.toThrow("revoke needs the id");
+  }));
+
+test("The refusals of a token's TTL, and of a lease for a prefix, name their cause", () =>
+  withAccessControl(async (world) => {
+    for (const ttl of ["5y", "4000d", "367d", 0])
+      await expect(createToken(world, { ttl })).rejects.toThrow("at most 366 d");
+    const { token } = await createToken(world, device);
+    const kv = new QuorumKV(url, { token, fetch: fetchInWorld(world), namespace: "shop" });
+    const cause = /leases need the write permission for all keys.* lock/;
+    await expect(kv.lease()).rejects.toThrow(cause);
+    const root = new QuorumKV(url, {
+      token: rootToken,
+      fetch: fetchInWorld(world),
+      namespace: "shop",
+    });
+    const lease = await root.lease();
+    await expect(kv.put("dev/7/a", "", { lease })).rejects.toThrow(cause);
+    await expect(kv.txn().touch("dev/7/a", { lease }).commit()).rejects.toThrow(cause);
+    await lease.revoke();
+  }));

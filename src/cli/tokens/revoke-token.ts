@@ -19,13 +19,8 @@ interface Target {
 export async function revokeToken(context: Context, argument: string): Promise<void> {
   const text = (argument === "-" ? await readSecret(context) : argument).trim();
   const { id, expiresMs, doubt } = await identify(context, text);
-  // Without `tokenExpires` the store keeps the revocation long enough for other self-signed tokens with this id.
-  await context.connect(null).send({
-    method: "DELETE",
-    path: `/tokens/${encodeURIComponent(id)}`,
-    isWrite: true,
-    isIdempotent: true,
-  });
+  // Without `expires` the store keeps the revocation long enough for other self-signed tokens with this id.
+  await context.tokens.revoke(id);
   if (doubt !== null) await context.tell(`warning: ${doubt}`);
   if (context.json) {
     const expires = expiresMs === null ? null : expiresMs / 1000;

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { QuorumKV, type QuorumKVError } from "../../../src/client/index.ts";
+import { Tokens } from "../../../src/client/namespaces.ts";
 import { createApp } from "../../../src/edge/app.ts";
 import { lifetime } from "../edge-under-test.ts";
 import { GuardedStore } from "./guarded-store.ts";
@@ -218,4 +219,20 @@ test("Requests from the internet have no props", async () => {
   const context = { ...lifetime, props: { namespace: store.namespace } };
   const path = `/v1/ns/${store.namespace}/keys/a`;
   expect((await createApp().request(path, {}, store.env, context)).status).toBe(401);
+});
+
+test("A binding manages tokens only with a root token and without props", async () => {
+  const { env } = new GuardedStore();
+  const app = createApp({ isForBindings: true });
+  const create = (props: object, token?: string) => {
+    const context = { ...lifetime, props } as unknown as ExecutionContext;
+    const fetch = async (url: string, init?: RequestInit) =>
+      app.fetch(new Request(url, init), env, context);
+    const tokens = new Tokens({ fetch }, { token });
+    return tokens.create({ namespaces: ["a"], prefixes: [""], can: ["read"], ttl: "1h" });
+  };
+  expect(await codeOf(create({}, env.KV_ROOT_TOKEN))).toBe("ok");
+  expect(await codeOf(create({}))).toBe("unauthorized not_applied");
+  for (const token of [undefined, env.KV_ROOT_TOKEN])
+    await expect(create({ namespaces: ["*"] }, token)).rejects.toThrow("binding without props");
 });
