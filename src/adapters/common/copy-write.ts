@@ -10,7 +10,7 @@ import { toLossyJson } from "./ignored-options.ts";
 export function copyWrite<Value>(
   value: Value,
   given: PutOptions,
-): { readonly body: Value | ValueBody; readonly options: Omit<PutOptions, "length"> } {
+): { readonly body: Value | ValueBody; readonly options: PutOptions } {
   const options = copyOptions(given);
   if (isBytes(value)) return { body: toBytes(value).slice(), options };
   if (isStream(value)) {
