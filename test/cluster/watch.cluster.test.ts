@@ -3,10 +3,12 @@ import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { EventSource as BrowserEventSource } from "undici";
 import { afterAll, beforeAll, expect, test } from "vitest";
+import * as present from "../../src/client/index.ts";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
+import { releasedStructures } from "../fixtures/released-structures.ts";
 import { asleep, settled } from "../support/cluster-status.ts";
 import { EventSource } from "../support/event-source.ts";
-import { eventually } from "../support/eventually.ts";
+import { eventually, maxWaitMs } from "../support/eventually.ts";
 import { SocketSource } from "../support/socket-source.ts";
 import { steadyTimers } from "../support/steady-timers.ts";
 import { StoreClient, isWritten } from "../support/store-client.ts";
@@ -37,6 +39,31 @@ test("the EventSource of a browser survives an outage of all replicas", async ()
   source.close();
   expect(received).toMatchObject([{ key: "back", value: "x" }]);
 });
+
+test.each([...releasedStructures, ["present", present] as const])(
+  "the %s client gets each change once, although its connections end inside an event",
+  async (release, { QuorumKV }) => {
+    const cuts = [/^[^]*?"value":"b"/, /^[^]*?"value":"b"\}\n/, /^[^]*?"value":"b"\}\nid: \d+\n/];
+    const cutting = async (url: string, init?: RequestInit): Promise<Response> => {
+      const response = await fetch(url, init);
+      const cut = response.ok && url.includes("/watch") && cuts.shift();
+      if (!cut) return response;
+      let text = "";
+      for await (const chunk of response.body!.pipeThrough(new TextDecoderStream()))
+        if ((text += chunk).includes('"value":"c"')) break;
+      return new Response(cut.exec(text)?.[0] ?? text, response);
+    };
+    const kv = new QuorumKV({ url: cluster.url, fetch: cutting, retryMs: maxWaitMs });
+    const { revision } = await kv.txn().put(`${release}/a`, "a").put(`${release}/b`, "b").commit();
+    await kv.put(`${release}/c`, "c");
+    const values: unknown[] = [];
+    for await (const { value } of kv.watch({ prefix: release, from: revision! - 1 })) {
+      values.push(value);
+      if (value === "c") break;
+    }
+    expect({ values, cuts }).toEqual({ values: ["a", "b", "c"], cuts: [] });
+  },
+);
 
 test("a WebSocket of a browser that offers subprotocols gets one without a token", async () => {
   const url = `${cluster.url.replace("http", "ws")}/v1/ns/default/watch`;
