@@ -32,14 +32,17 @@ function createClone() {
   const folder = join(home, "clone");
   const script = ".ci/ensure-installed.mjs";
   cpSync(inRoot(".ci"), join(folder, ".ci"), { recursive: true });
-  const { name, version, type, bin } = packageJson;
+  const { version, type, bin } = packageJson;
   const scripts = { prepare: packageJson.scripts.prepare, check: `node ${script}` };
   const devDependencies = { tool: "file:tool", esbuild: "file:esbuild", node: "file:node" };
   const write = (path: string, text: string): void => {
     mkdirSync(dirname(join(folder, path)), { recursive: true });
     writeFileSync(join(folder, path), text);
   };
-  write("package.json", JSON.stringify({ name, version, type, bin, scripts, devDependencies }));
+  write(
+    "package.json",
+    JSON.stringify({ name: "quorumkv", version, type, bin, scripts, devDependencies }),
+  );
   for (const tool of Object.keys(devDependencies))
     write(`${tool}/package.json`, JSON.stringify({ name: tool, version }));
   symlinkSync(dirname(process.execPath), join(folder, "node/bin"), "junction");
