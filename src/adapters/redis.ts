@@ -61,8 +61,8 @@ export function asRedis(kv: QuorumKV, ...given: [prefix?: string]): RedisClient 
     set: set as RedisClient["set"],
     expire: async (key, seconds, mode) =>
       Number(await expireValue(kv, await userKey(prefix, key), seconds, mode)),
-    del: async (keys, extra?: unknown) => {
-      checkObject("del of a key or an array of keys", afterKey(keys, extra), []);
+    del: async (keys, extra?: unknown, container?: unknown) => {
+      checkObject("del of a key or an array of keys", afterKey(keys, extra, container), []);
       return (await deleteAll(kv, await toKeys([keys].flat()))).filter(Boolean).length;
     },
     getDel: async (key) => takeValue(kv, await userKey(prefix, key)),

@@ -176,11 +176,16 @@ test.each<[string, (kv: any, given: any) => unknown, unknown[]]>([
   expect(requests).toEqual([]);
 });
 
-test("Methods that take one key can be the callbacks of arrays and sets", async () => {
+test("Methods that take one key can be the callbacks of arrays, sets and maps", async () => {
   const { kv } = new ClientUnderTest({ warn: () => {} }) as { kv: any };
   const keys = ["a", "b"];
-  const inTxn = (method: string) => (key: string, extra: unknown) =>
-    kv.txn()[method](key, extra).commit();
+  const inTxn =
+    (method: string) =>
+    (...given: unknown[]) =>
+      kv
+        .txn()
+        [method](...given)
+        .commit();
   const deletions = [
     [kv, kv].map(asKVNamespace as (client: unknown) => any)[1].delete,
     driver(kv).removeItem,
@@ -189,7 +194,7 @@ test("Methods that take one key can be the callbacks of arrays and sets", async 
     inTxn("deletePrefix"),
   ];
   for (const remove of deletions)
-    for (const all of [keys, new Set(keys)]) {
+    for (const all of [keys, new Set(keys), new Map(keys.map((key) => [`id of ${key}`, key]))]) {
       for (const key of keys) await kv.put(key, "1");
       const calls: unknown[] = [];
       all.forEach((...given: unknown[]) => calls.push(remove(...given)));
