@@ -3,7 +3,8 @@ import type { Context } from "hono";
 import { isAllowed, openRegistry } from "../access/group-access.ts";
 import { Deadline } from "../deadline.ts";
 import type { EdgeEnv } from "../env.ts";
-import { findEntry } from "../namespaces/registry.ts";
+import { recordKeyOf } from "../group/discovery/registry-keys.ts";
+import { findEntry, readNote } from "../namespaces/registry.ts";
 import {
   type Backup,
   backupNotFound,
@@ -22,9 +23,13 @@ export async function backupFilterFor(
 ): Promise<((backup: Backup) => boolean) | null> {
   const { registry, visible } = openRegistry(c, { type: "export" });
   if (visible === null || isAllowed(c, { type: "manage" })) return null;
-  const entry = await findEntry(registry, namespace, new Deadline(registryTimeoutMs));
-  return (backup) =>
-    entry !== null && (beginOf(backup) ?? backup.createdMs) >= (entry.createdMs ?? 0);
+  const deadline = new Deadline(registryTimeoutMs);
+  const entry = await findEntry(registry, namespace, deadline);
+  if (entry !== null)
+    return (backup) => (beginOf(backup) ?? backup.createdMs) >= (entry.createdMs ?? 0);
+  // A deleted namespace keeps its record. Without one, the backups are those of another store.
+  const isDeleted = (await readNote(registry, recordKeyOf(namespace), deadline)) !== null;
+  return () => !isDeleted;
 }
 
 /** @throws Problem if the backup is missing, or belongs to an earlier owner. */
