@@ -26,6 +26,8 @@ export interface StoreRequest extends CallOptions {
   readonly onHeaders?: (headers: Headers) => void;
 }
 
+export const isUpload = (body: StoreRequest["body"]): body is Upload => "open" in Object(body);
+
 /** True for a path that a replica serves. The Worker serves the others, such as those of namespaces and tokens. */
 export const isDataPath = (path: string): boolean =>
   /^\/(keys|txn|leases|history|get|locks|watch)\b/.test(path);

@@ -6,11 +6,16 @@
  */
 import { signalOfAttempt } from "../deadline.ts";
 import { connectionError, invalidCall, QuorumKVError } from "../error.ts";
-import { type HeaderValues, isDataPath, type Query, type StoreRequest } from "../request.ts";
+import {
+  type HeaderValues,
+  isDataPath,
+  isUpload,
+  type Query,
+  type StoreRequest,
+} from "../request.ts";
 import { isResult, toError } from "../response.ts";
 import { ignore, stop, type Timer, until } from "../time.ts";
 import { foreignBodyMs, silenceTimeoutMs } from "../timeouts.ts";
-import { Upload } from "../upload.ts";
 import type { Endpoint } from "./endpoint.ts";
 
 /**
@@ -51,7 +56,7 @@ export async function sendOnce(
   const headersMs = responseMs + (retryMs === undefined ? workerLoadMs : 0);
   restartTimer(headersMs);
   let isSending = true;
-  if (body instanceof Upload) {
+  if (isUpload(body)) {
     const streamed = body.open((isWaiting) => {
       if (isSending && isWaiting) stop(timer);
       else if (isSending) restartTimer(headersMs);
