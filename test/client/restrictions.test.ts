@@ -179,13 +179,8 @@ test.each<[string, (kv: any, given: any) => unknown, unknown[]]>([
 test("Methods that take one key can be the callbacks of arrays, sets and maps", async () => {
   const { kv } = new ClientUnderTest({ warn: () => {} }) as { kv: any };
   const keys = ["a", "b"];
-  const inTxn =
-    (method: string) =>
-    (...given: unknown[]) =>
-      kv
-        .txn()
-        [method](...given)
-        .commit();
+  const inTxn = (method: string) => (key: string, extra: unknown, container: unknown) =>
+    kv.txn()[method](key, extra, container).commit();
   const deletions = [
     [kv, kv].map(asKVNamespace as (client: unknown) => any)[1].delete,
     driver(kv).removeItem,

@@ -37,7 +37,7 @@ function adviceFor(chosen: Candidate, all: readonly Candidate[]): string | undef
 test("[J8] The survivors that refusals name never lead in a circle", () => {
   const copies = [{}, damaged(3, 1, true), damaged(3, 1), damaged(2, 2), damaged(0, 0)];
   const kinds = [...copies, { ...damaged(3, 1), isLogCut: true }].flatMap((copy) =>
-    [8, 9].map((lastLogIndex) => ({ ...copy, lastLogIndex })),
+    [8, 9].map((lastLogIndex) => Object.assign({ lastLogIndex }, copy)),
   );
   for (const a of kinds)
     for (const b of kinds)
