@@ -3,8 +3,7 @@ import type { Context } from "hono";
 import { isAllowed, openRegistry } from "../access/group-access.ts";
 import { Deadline } from "../deadline.ts";
 import type { EdgeEnv } from "../env.ts";
-import { recordKeyOf } from "../group/discovery/registry-keys.ts";
-import { findEntry, readNote } from "../namespaces/registry.ts";
+import { findEntry } from "../namespaces/registry.ts";
 import {
   type Backup,
   backupNotFound,
@@ -23,13 +22,11 @@ export async function backupFilterFor(
 ): Promise<((backup: Backup) => boolean) | null> {
   const { registry, visible } = openRegistry(c, { type: "export" });
   if (visible === null || isAllowed(c, { type: "manage" })) return null;
-  const deadline = new Deadline(registryTimeoutMs);
-  const entry = await findEntry(registry, namespace, deadline);
-  if (entry !== null)
-    return (backup) => (beginOf(backup) ?? backup.createdMs) >= (entry.createdMs ?? 0);
-  // A deleted namespace keeps its record. Without one, the backups are those of another store.
-  const isDeleted = (await readNote(registry, recordKeyOf(namespace), deadline)) !== null;
-  return () => !isDeleted;
+  const entry = await findEntry(registry, namespace, new Deadline(registryTimeoutMs));
+  if (entry === null) return () => false;
+  const { createdMs } = entry;
+  if (createdMs === null) return (backup) => beginOf(backup) === null;
+  return (backup) => (beginOf(backup) ?? backup.createdMs) >= createdMs;
 }
 
 /** @throws Problem if the backup is missing, or belongs to an earlier owner. */

@@ -109,7 +109,7 @@ describe("The settings of the namespace", () => {
   test("stay as they are for a token without the right admin", async () => {
     const { store, id } = await withHistory();
     const guarded = new GuardedStore({ BACKUPS: store.bucket.binding });
-    const namespaces = [guarded.namespace, store.store.namespace];
+    const namespaces = ["*"];
     const path = `/import?replace&restore=r&piece=1&backup=${store.store.namespace}/${id}`;
     const keepAfter = async (can: Right[]): Promise<unknown> => {
       const { token } = await guarded.createToken({ namespaces, can });
@@ -179,11 +179,15 @@ test("A restore needs the right to read the namespace of the backup", async () =
   const guarded = new GuardedStore({ BACKUPS: store.bucket.binding });
   const source = store.store.namespace;
   const path = `/import?replace&restore=r&piece=1&backup=${source}/${id}`;
-  const send = async (namespaces: string[], can: ("read" | "write")[]) => {
+  const send = async (namespaces: string[], can: Right[]) => {
     const { token } = await guarded.createToken({ namespaces, can });
     return guarded.send("POST", path, { token });
   };
   expect((await send([guarded.namespace], ["read", "write"])).status).toBe(403);
   expect((await send([guarded.namespace, source], ["write"])).status).toBe(403);
-  expect((await send([guarded.namespace, source], ["read", "write"])).status).toBe(200);
+  expect(
+    (await send([guarded.namespace, source], ["read", "write"])).status,
+    "not of this store",
+  ).toBe(404);
+  expect((await send([guarded.namespace, source], ["read", "write", "admin"])).status).toBe(200);
 });
