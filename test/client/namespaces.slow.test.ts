@@ -360,6 +360,8 @@ test("No token is created with a missing restriction, and none is revoked withou
       expect(await codeOf(tokens.create(options as never))).toMatch(/^bad_/);
     for (const id of [undefined, "", (await tokens.create(device)).token])
       await expect(tokens.revoke(id!)).rejects.toThrow("revoke needs the id");
+    await expect(tokens.revoke(rootToken)).rejects.toThrow("change KV_ROOT_TOKEN");
+    expect(await tokens.listRevoked()).toEqual([]);
   }));
 
 test("The refusals of a token's TTL, and of a lease for a prefix, name their cause", () =>

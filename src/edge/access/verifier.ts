@@ -22,8 +22,7 @@ export class TokenVerifier {
   async verify(token: string): Promise<Principal> {
     const known = this.#verified.get(token);
     if (known !== undefined && !isExpired(known)) return known;
-    const principal =
-      (await this.#verifyRootToken(token)) ?? (await this.#verifyScopedToken(token));
+    const principal = (await this.verifyRootToken(token)) ?? (await this.#verifyScopedToken(token));
     if (this.#verified.size >= maxVerified) this.#verified.clear();
     this.#verified.set(token, principal);
     return principal;
@@ -33,7 +32,7 @@ export class TokenVerifier {
    * Returns null for any other token. Compares digests, so that the time taken does not reveal how much of the
    * token is right.
    */
-  async #verifyRootToken(token: string): Promise<Principal | null> {
+  async verifyRootToken(token: string): Promise<Principal | null> {
     const digest = await digestOf(token);
     const differences = this.#keys.rootDigests.map((root) =>
       root.reduce((difference, byte, i) => difference | (byte ^ digest[i]!), 0),
