@@ -179,10 +179,18 @@ export async function withUnknownFields<Output>(
   if (result) return result;
   // A schema that migrates an old field would read that field again, instead of the new value. Only such fields are dropped.
   const kept = Array.from({ length: count }, () => false);
-  for (const candidate of kept.keys()) {
-    const larger = await add((position) => position === candidate || kept[position]!);
-    if (larger) [result, kept[candidate]] = [larger, true];
-  }
+  const keepHarmless = async (from: number, to: number): Promise<void> => {
+    const larger = await add((position) => (from <= position && position < to) || kept[position]!);
+    if (larger) {
+      result = larger;
+      kept.fill(true, from, to);
+    } else if (to - from > 1) {
+      const middle = Math.floor((from + to) / 2);
+      await keepHarmless(from, middle);
+      await keepHarmless(middle, to);
+    }
+  };
+  await keepHarmless(0, count);
   return result ?? encoded;
 }
 
