@@ -72,3 +72,9 @@ test("Keyv 5 searches beyond a page of other keys only after a write without a p
   expect(await keysIn(ofKeyv5(kv, "").iterator("keyv"))).toEqual([]);
   expect(warn.mock.calls).toEqual([[expect.stringContaining("useKeyPrefix")]]);
 });
+
+test("Keyv 5 finds keys without a prefix beside one that looks prefixed", async () => {
+  const { kv } = new ClientUnderTest();
+  for (const key of ["user:1", "b"]) await ofKeyv5(kv, "", "user").set(key, "1");
+  expect(await keysIn(ofKeyv5(kv, "", "user").iterator("user"))).toEqual(["user:1", "b"]);
+});
