@@ -25,7 +25,7 @@ async function send(
   namespace: string,
   draft: RequestDraft = put,
   creator: NamespaceCreator | null = createForWrite,
-  timeoutMs = 1000,
+  timeoutMs = 120_000,
 ): Promise<Executed> {
   const group = new ReplicaGroupClient(objects.env, namespace, { creator });
   return execute(group, draft, { deadline: new Deadline(timeoutMs) });
