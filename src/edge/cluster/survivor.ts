@@ -52,7 +52,9 @@ export const losesNothing = (own: Candidate, all: readonly Candidate[]): boolean
   all.every((other) => {
     if (other === own || hasNoKeys(other)) return true;
     // The checkpoint of a replica can be newer than the rest of its log.
-    if (isComplete(own) && (!other.isLogCut || hasAllWrites(own, all))) return true;
+    const hasCheckpoint = other.revision > 0 && other.revision <= own.revision;
+    if (isComplete(own) && (!other.isLogCut || hasCheckpoint || hasAllWrites(own, all)))
+      return true;
     return own.summary !== undefined && own.summary.sum === other.summary?.sum;
   });
 
