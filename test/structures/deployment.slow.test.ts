@@ -179,7 +179,11 @@ test("An update by old code keeps the fields of new code, but not a field that t
       .looseObject({})
       .transform((json) => ({ count: Number(json["n"] ?? json["count"]) }));
     await collection("items", Renamed)(kv).update("a", (old) => ({ count: old!.count + 1 }));
-    expect(await kv.get("items/a", "json")).toEqual({ count: 3 });
+    expect(await kv.get("items/a", "json")).toEqual({
+      count: 3,
+      plan: "pro",
+      home: { city: "Oslo", zip: "0150" },
+    });
   }));
 
 test("A cursor from before a deployment does not complete an index of the new code", () =>
