@@ -6,6 +6,7 @@ import page from "../../docs/reference/namespaces-client.md?raw";
 import { QuorumKV } from "../../src/client/index.ts";
 import { Namespaces } from "../../src/client/namespaces.ts";
 import { keepLeader } from "../replica/group-under-test.ts";
+import { maxWaitMs } from "../support/eventually.ts";
 import { exportToR2 } from "./export-to-r2.ts";
 // oxlint-disable-next-line import/default -- Vite gives the text of the file.
 import recipe from "./export-to-r2.ts?raw";
@@ -26,7 +27,7 @@ test("A binding exports a tenant, and deletes it with its backups", async () => 
     props: { namespaces: ["tenant-*"], can: ["admin", "read", "write"] },
   });
   const namespaces = new Namespaces(store);
-  await new QuorumKV(store, { namespace: "tenant-a" }).put("a", "1");
+  await new QuorumKV(store, { namespace: "tenant-a", retryMs: maxWaitMs }).put("a", "1");
   const backup = await store.fetch("http://store/v1/ns/tenant-a/backups", { method: "POST" });
   expect(await backup.json()).toMatchObject({ count: 1 });
   expect(await readAll(await namespaces.export("tenant-a"))).toContain('{"done":true,"count":1,');
