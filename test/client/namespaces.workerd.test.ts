@@ -27,7 +27,7 @@ test("A binding exports a tenant, and deletes it with its backups", async () => 
     props: { namespaces: ["tenant-*"], can: ["admin", "read", "write"] },
   });
   const namespaces = new Namespaces(store);
-  await new QuorumKV(store, { namespace: "tenant-a", retryMs: maxWaitMs }).put("a", "1");
+  await new QuorumKV(store, { namespace: "tenant-a", timeout: `${maxWaitMs}ms` }).put("a", "1");
   const backup = await store.fetch("http://store/v1/ns/tenant-a/backups", { method: "POST" });
   expect(await backup.json()).toMatchObject({ count: 1 });
   expect(await readAll(await namespaces.export("tenant-a"))).toContain('{"done":true,"count":1,');
