@@ -5,13 +5,14 @@ import {
   appendFileSync,
   cpSync,
   existsSync,
+  globSync,
   mkdirSync,
   readFileSync,
   realpathSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { join, relative, resolve } from "node:path";
+import { basename, join, relative, resolve } from "node:path";
 
 /** Release 0.9. */
 const commit = "7494ff0c";
@@ -35,8 +36,10 @@ const skipped = [];
 /** The helpers in these folders whose present version the tests need. */
 const presentHelpers = [];
 
-/** The paths that these tests import, and that have moved since. */
-const moves = {};
+/** The paths that these tests may import, and that have moved since. */
+const moves = Object.fromEntries(
+  globSync("support/*/*.ts", { cwd: "test" }).map((path) => [`support/${basename(path)}`, path]),
+);
 
 const [target, ...filters] = process.argv.slice(2);
 mkdirSync(target);
@@ -51,17 +54,15 @@ for (const path of String(paths).split("\0")) {
 execFileSync("tar", ["-x", "-C", copy], { input: git("archive", commit, ...folders) });
 for (const path of presentHelpers) cpSync(path, join(copy, path));
 // `toBe` knows no equality testers.
-for (const [from, to] of Object.entries({ ...moves, "stderr).toBe(": "stderr).toEqual(" })) {
-  for (const match of String(git("grep", "-lF", from, commit, ...folders))
-    .trim()
-    .split("\n")) {
-    const file = join(copy, match.slice(commit.length + 1));
-    writeFileSync(file, readFileSync(file, "utf8").replaceAll(from, to));
-  }
+const replacements = Object.entries({ ...moves, "stderr).toBe(": "stderr).toEqual(" });
+for (const file of folders.flatMap((folder) => globSync(join(copy, folder, "**/*.ts")))) {
+  let code = readFileSync(file, "utf8");
+  for (const [from, to] of replacements) code = code.replaceAll(from, to);
+  writeFileSync(file, code);
 }
 appendFileSync(
   join(copy, "test/cli/cli-under-test.ts"),
-  'import { loosenStderr } from "../support/loose-stderr.ts";\nloosenStderr(CliUnderTest.prototype);\n',
+  'import { loosenStderr } from "../support/programs/loose-stderr.ts";\nloosenStderr(CliUnderTest.prototype);\n',
 );
 symlinkSync(resolve("node_modules"), join(copy, "node_modules"));
 

@@ -8,8 +8,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Command } from "../src/kv/command.ts";
 import { idempotencyTtlMs } from "../src/kv/dedup/idempotency.ts";
-import { MemoryDatabase } from "../test/support/sqlite.ts";
-import { StoredMachine } from "../test/support/stored-machine.ts";
+import { MemoryDatabase } from "../test/support/storage/sqlite.ts";
+import { StoredMachine } from "../test/support/storage/stored-machine.ts";
 import { median } from "./median.ts";
 
 const records = Number(process.argv[2] ?? 1_000_000);

@@ -26,10 +26,10 @@ import { saveIdentity } from "../src/replica/object/identity.ts";
 import { defaultConsistencyCheck, defaultMaxInFlightEntries } from "../src/replica/settings.ts";
 import { logLimits } from "../src/replica/storage/log-compaction.ts";
 import { DurableStorage } from "../src/replica/storage/storage.ts";
-import { executeBatch } from "../test/support/active-member.ts";
-import { RetainedMemory } from "../test/support/retained-memory.ts";
-import { MemoryDatabase } from "../test/support/sqlite.ts";
-import { startDriver } from "../test/support/start-driver.ts";
+import { executeBatch } from "../test/support/replica/active-member.ts";
+import { RetainedMemory } from "../test/support/measuring/retained-memory.ts";
+import { MemoryDatabase } from "../test/support/storage/sqlite.ts";
+import { startDriver } from "../test/support/replica/start-driver.ts";
 import { table, writeMeasured } from "./markdown.ts";
 
 const values = Number(process.argv[2] ?? 256);

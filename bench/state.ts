@@ -11,9 +11,9 @@ import { GCProfiler } from "node:v8";
 import { initialMachineState } from "../src/kv/state-machine.ts";
 import { asIndex, asTerm } from "../src/raft/types.ts";
 import { DurableStorage } from "../src/replica/storage/storage.ts";
-import { nothing } from "../test/support/persist.ts";
-import { bare } from "../test/support/row-defaults.ts";
-import { MemoryDatabase } from "../test/support/sqlite.ts";
+import { nothing } from "../test/support/raft/persist.ts";
+import { bare } from "../test/support/kv/row-defaults.ts";
+import { MemoryDatabase } from "../test/support/storage/sqlite.ts";
 import { median } from "./median.ts";
 
 const [keys = 500_000, valueBytes = 1950] = process.argv.slice(2).map(Number);

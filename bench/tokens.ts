@@ -2,7 +2,7 @@
  * Measures the processor time that workerd takes to check the token of a request and its rights:
  * `npm run bench -- tokens`.
  */
-import { cpuSeconds } from "../test/support/cpu-seconds.ts";
+import { cpuSeconds } from "../test/support/measuring/cpu-seconds.ts";
 import { median } from "./median.ts";
 import { startTokenChecks } from "./stores.ts";
 

@@ -4,7 +4,7 @@
  */
 import { get } from "node:http";
 import { startSeparately } from "./deployed/start.ts";
-import { cpuSeconds } from "../test/support/cpu-seconds.ts";
+import { cpuSeconds } from "../test/support/measuring/cpu-seconds.ts";
 
 const rounds = 4;
 const store = await startSeparately("quorumkv");

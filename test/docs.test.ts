@@ -3,8 +3,8 @@ import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
 import { outdatedPages } from "../docs/figures.ts";
-import { documentedRows } from "./support/documented-rows.ts";
-import { manualFiles } from "./support/manual-files.ts";
+import { documentedRows } from "./support/manual/documented-rows.ts";
+import { manualFiles } from "./support/manual/manual-files.ts";
 
 const root = join(import.meta.dirname, "..");
 const pages = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"].concat(

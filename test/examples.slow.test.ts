@@ -2,8 +2,8 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { compileExamples } from "./support/examples.ts";
-import { manualFiles } from "./support/manual-files.ts";
+import { compileExamples } from "./support/manual/examples.ts";
+import { manualFiles } from "./support/manual/manual-files.ts";
 
 const root = join(import.meta.dirname, "..");
 const pages = [

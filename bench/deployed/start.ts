@@ -1,9 +1,9 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { freePorts } from "../../test/support/free-ports.ts";
-import { bundleWorker } from "../../test/support/worker-bundle.ts";
-import { Workerd } from "../../test/support/workerd.ts";
+import { freePorts } from "../../test/support/clusters/free-ports.ts";
+import { bundleWorker } from "../../test/support/clusters/worker-bundle.ts";
+import { Workerd } from "../../test/support/clusters/workerd.ts";
 import type { Subject } from "../subject.ts";
 
 /** A store whose edge and objects have a process each. */

@@ -1,4 +1,4 @@
-import { cpuSeconds } from "../../test/support/cpu-seconds.ts";
+import { cpuSeconds } from "../../test/support/measuring/cpu-seconds.ts";
 import { type Load, measure } from "../load/measure.ts";
 import type { SeparateStore } from "./start.ts";
 

@@ -2,7 +2,7 @@ import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { cpuSeconds } from "../../test/support/cpu-seconds.ts";
+import { cpuSeconds } from "../../test/support/measuring/cpu-seconds.ts";
 import type { Subject } from "../subject.ts";
 import type { Job, Measured } from "./job.ts";
 

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { freePorts } from "../../test/support/free-ports.ts";
+import { freePorts } from "../../test/support/clusters/free-ports.ts";
 import type { Subject } from "../subject.ts";
 
 /** The version of the `etcd` on the PATH (Debian package `etcd-server`); null if there is none. */

@@ -2,7 +2,7 @@ import type { ChildProcess } from "node:child_process";
 import { join } from "node:path";
 import { guardRuntime } from "../../src/cluster/runtime-process.ts";
 import { type Region, roundTripMs } from "../../src/edge/group/regions.ts";
-import { freePorts } from "../../test/support/free-ports.ts";
+import { freePorts } from "../../test/support/clusters/free-ports.ts";
 import { type MemberUrls, killMember, leaderOf, spawnMembers, statusOf } from "../peers/etcd.ts";
 import { leaderRegion, replicaRegions } from "./network.ts";
 import {

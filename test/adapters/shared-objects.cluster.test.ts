@@ -4,7 +4,7 @@ import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { createNamespaces } from "../support/retrying-fetch.ts";
+import { createNamespaces } from "../support/clients/retrying-fetch.ts";
 
 const program = `
   import { env } from "cloudflare:workers";

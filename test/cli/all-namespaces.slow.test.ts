@@ -1,6 +1,6 @@
 /** `backup verify --all` and `cluster replace-region`. */
 import { expect, test } from "vitest";
-import { MemoryBucket } from "../support/memory-bucket.ts";
+import { MemoryBucket } from "../support/edge/memory-bucket.ts";
 import { createToken } from "../world/access-control.ts";
 import { Tenants } from "../world/tenants.ts";
 

@@ -1,7 +1,7 @@
 /** `quorumkv backup`, with a bucket in memory. test/cluster has the commands that use several namespaces. */
 import { describe, expect, test } from "vitest";
 import { compareExports } from "../../src/cli/backup/compare.ts";
-import { MemoryBucket } from "../support/memory-bucket.ts";
+import { MemoryBucket } from "../support/edge/memory-bucket.ts";
 import { storeHeaders } from "../client/store-response.ts";
 import { app, lifetime } from "../edge/edge-under-test.ts";
 import { CliUnderTest, storeLine } from "./cli-under-test.ts";

@@ -1,7 +1,7 @@
 import { run } from "../../src/cli/run.ts";
 import { systemNamespace } from "../../src/protocol/limits.ts";
 import { app, lifetime } from "../edge/edge-under-test.ts";
-import { RealStore } from "../support/real-store.ts";
+import { RealStore } from "../support/edge/real-store.ts";
 
 let count = 0;
 

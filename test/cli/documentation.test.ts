@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { exitCodes } from "../../src/cli/failure.ts";
-import { manualFiles } from "../support/manual-files.ts";
+import { manualFiles } from "../support/manual/manual-files.ts";
 import { CliUnderTest } from "./cli-under-test.ts";
 
 const root = join(import.meta.dirname, "../..");

@@ -6,7 +6,7 @@ import { afterAll, expect, onTestFinished, test, vi } from "vitest";
 import { unstable_readConfig as readConfig } from "wrangler";
 import { projectFiles } from "../../src/cli/init/files.ts";
 import { parseSettings } from "../../src/protocol/settings.ts";
-import { manualFiles } from "../support/manual-files.ts";
+import { manualFiles } from "../support/manual/manual-files.ts";
 
 const root = join(import.meta.dirname, "../..");
 const folder = mkdtempSync(join(tmpdir(), "quorumkv-init-"));

@@ -1,6 +1,6 @@
 /** With `--json`, a script can parse the standard error of a failed command. */
 import { expect, test } from "vitest";
-import { MemoryBucket } from "../support/memory-bucket.ts";
+import { MemoryBucket } from "../support/edge/memory-bucket.ts";
 import { Tenants } from "../world/tenants.ts";
 
 test("The error is one JSON object with the earlier warnings, and a success prints them as text", () =>

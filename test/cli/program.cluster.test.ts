@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { CliUnderTest } from "./cli-under-test.ts";
 import { eventually, maxWaitMs } from "../support/eventually.ts";
-import { createNamespaces } from "../support/retrying-fetch.ts";
+import { createNamespaces } from "../support/clients/retrying-fetch.ts";
 
 const main = join(import.meta.dirname, "../../src/cli/main.ts");
 const rootToken = "root-token-of-this-test-with-40-characters";

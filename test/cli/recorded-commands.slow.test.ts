@@ -4,8 +4,8 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { runScripted, type ScriptedCommand } from "../fixtures/scripted-commands.ts";
-import { commandsIn } from "../support/command-line.ts";
-import { type Release, releases, releasesSince } from "../support/rolling-cluster.ts";
+import { commandsIn } from "../support/programs/command-line.ts";
+import { type Release, releases, releasesSince } from "../support/clusters/rolling-cluster.ts";
 import { CliUnderTest } from "./cli-under-test.ts";
 
 const read = <Content>(release: Release, name: string): Content => {

@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { dollarsOf, workerDollars } from "../../src/protocol/prices.ts";
-import { asleep } from "../support/cluster-status.ts";
-import { retryingFetch, createNamespaces } from "../support/retrying-fetch.ts";
+import { asleep } from "../support/clusters/cluster-status.ts";
+import { retryingFetch, createNamespaces } from "../support/clients/retrying-fetch.ts";
 import { CliUnderTest, type Surroundings } from "./cli-under-test.ts";
 
 type Fetch = NonNullable<Surroundings["fetch"]>;

@@ -1,6 +1,6 @@
 /** `quorumkv verify`, with stores that make mistakes. The cluster tests have the replicas, and Ctrl-C. */
 import { expect, test } from "vitest";
-import { RealStore } from "../support/real-store.ts";
+import { RealStore } from "../support/edge/real-store.ts";
 import { app, lifetime } from "../edge/edge-under-test.ts";
 import { CliUnderTest, type Surroundings } from "./cli-under-test.ts";
 

@@ -1,7 +1,7 @@
 import type { EdgeBindings } from "../../src/edge/env.ts";
 import { QuorumKV, type QuorumKVOptions } from "../../src/client/index.ts";
 import { app, lifetime } from "../edge/edge-under-test.ts";
-import { RealStore } from "../support/real-store.ts";
+import { RealStore } from "../support/edge/real-store.ts";
 
 let count = 0;
 

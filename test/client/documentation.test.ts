@@ -21,7 +21,7 @@ import {
   run,
   toProgram,
   withoutImports,
-} from "../support/run-examples.ts";
+} from "../support/manual/run-examples.ts";
 import { ClientUnderTest } from "./client-under-test.ts";
 
 const readPage = (page: string): string =>

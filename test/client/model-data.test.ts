@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { hasCode, QuorumKV } from "../../src/client/index.ts";
 import { collection } from "../../src/structures/collection.ts";
-import { checkedCall, examplesIn, run, toProgram } from "../support/run-examples.ts";
+import { checkedCall, examplesIn, run, toProgram } from "../support/manual/run-examples.ts";
 import { ClientUnderTest } from "./client-under-test.ts";
 
 const page = readFileSync(join(import.meta.dirname, "../../docs/guides/model-data.md"), "utf8");

@@ -4,7 +4,7 @@ import { QuorumKV } from "../../src/client/index.ts";
 import { Namespaces, Tokens } from "../../src/client/namespaces.ts";
 import { fetchInWorld } from "../cli/cli-in-world.ts";
 import { codeOf } from "../structures/store.ts";
-import { MemoryBucket } from "../support/memory-bucket.ts";
+import { MemoryBucket } from "../support/edge/memory-bucket.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../world/access-control.ts";
 import { importRelease } from "../world/releases.ts";
 import type { GeographySimulation } from "../world/world.ts";

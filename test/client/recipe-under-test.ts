@@ -8,7 +8,7 @@ import * as namespaces from "../../src/client/namespaces.ts";
 import * as collection from "../../src/structures/collection.ts";
 import * as queue from "../../src/structures/queue.ts";
 import { type ClientOptions, type Store, withStore } from "../structures/store.ts";
-import { run, toProgram } from "../support/run-examples.ts";
+import { run, toProgram } from "../support/manual/run-examples.ts";
 import type { FailureMode } from "../world/object.ts";
 
 const modules = {

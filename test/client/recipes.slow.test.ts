@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { transact } from "../../src/structures/collection.ts";
 import { codeOf } from "../structures/store.ts";
-import { run, withoutImports } from "../support/run-examples.ts";
+import { run, withoutImports } from "../support/manual/run-examples.ts";
 import type { FailureMode } from "../world/object.ts";
 import { readGuide, type RecipeUnderTest, sectionsOf, withRecipe } from "./recipe-under-test.ts";
 

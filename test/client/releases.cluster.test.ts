@@ -7,9 +7,9 @@ import { Connection } from "../../src/client/connection.ts";
 import { QuorumKV } from "../../src/client/index.ts";
 import { vars as recordedVars } from "../fixtures/stored-state.ts";
 import { eventually, maxWaitMs } from "../support/eventually.ts";
-import { freePorts } from "../support/free-ports.ts";
-import { type Release, releases } from "../support/rolling-cluster.ts";
-import { Workerd } from "../support/workerd.ts";
+import { freePorts } from "../support/clusters/free-ports.ts";
+import { type Release, releases } from "../support/clusters/rolling-cluster.ts";
+import { Workerd } from "../support/clusters/workerd.ts";
 
 async function startRelease(release: Release): Promise<string> {
   const folder = mkdtempSync(join(tmpdir(), "quorumkv-release-"));

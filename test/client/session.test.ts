@@ -3,7 +3,7 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
 import { app, lifetime } from "../edge/edge-under-test.ts";
 import { onRealStores } from "../edge/store-under-test.ts";
-import { RealStore } from "../support/real-store.ts";
+import { RealStore } from "../support/edge/real-store.ts";
 
 onRealStores();
 

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { expect, onTestFinished, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
-import { RetainedMemory } from "../support/retained-memory.ts";
+import { RetainedMemory } from "../support/measuring/retained-memory.ts";
 import { storeHeaders } from "./store-response.ts";
 
 const [parts, partBytes] = [1700, 10_000];

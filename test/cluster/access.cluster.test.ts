@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { eventually } from "../support/eventually.ts";
-import { retryingFetch } from "../support/retrying-fetch.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
+import { retryingFetch } from "../support/clients/retrying-fetch.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
 
 const rootToken = "root-token-".padEnd(40, "x");
 const root = { Authorization: `Bearer ${rootToken}` };

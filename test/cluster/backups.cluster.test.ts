@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { CliUnderTest } from "../cli/cli-under-test.ts";
-import { settled } from "../support/cluster-status.ts";
-import { HttpApi } from "../support/http-api.ts";
+import { settled } from "../support/clusters/cluster-status.ts";
+import { HttpApi } from "../support/clients/http-api.ts";
 
 const docs = join(import.meta.dirname, "../../docs/guides");
 const cli = new CliUnderTest();

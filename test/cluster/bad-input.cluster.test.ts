@@ -1,9 +1,9 @@
 /** Local cluster: invalid requests to the HTTP API and the control endpoints. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { settled } from "../support/cluster-status.ts";
-import { retryingFetch } from "../support/retrying-fetch.ts";
-import { type ProblemResponse, StoreClient, isWritten } from "../support/store-client.ts";
+import { settled } from "../support/clusters/cluster-status.ts";
+import { retryingFetch } from "../support/clients/retrying-fetch.ts";
+import { type ProblemResponse, StoreClient, isWritten } from "../support/clients/store-client.ts";
 
 let cluster: Cluster;
 

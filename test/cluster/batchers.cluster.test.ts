@@ -5,9 +5,14 @@ import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { leaderOf } from "../support/cluster-status.ts";
+import { leaderOf } from "../support/clusters/cluster-status.ts";
 import { eventually } from "../support/eventually.ts";
-import { findMissingKeys, isWritten, StoreClient, Writer } from "../support/store-client.ts";
+import {
+  findMissingKeys,
+  isWritten,
+  StoreClient,
+  Writer,
+} from "../support/clients/store-client.ts";
 
 const state = mkdtempSync(join(tmpdir(), "quorumkv-batchers-"));
 const log: string[] = [];

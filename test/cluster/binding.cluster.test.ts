@@ -3,9 +3,9 @@ import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
-import { createNamespaces } from "../support/retrying-fetch.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
-import { bundleWorker } from "../support/worker-bundle.ts";
+import { createNamespaces } from "../support/clients/retrying-fetch.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
+import { bundleWorker } from "../support/clusters/worker-bundle.ts";
 
 const rootToken = "root-token-".padEnd(40, "x");
 let miniflare: Miniflare;

@@ -2,11 +2,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { settled, asleep, makeLeader } from "../support/cluster-status.ts";
+import { settled, asleep, makeLeader } from "../support/clusters/cluster-status.ts";
 import { eventually } from "../support/eventually.ts";
-import { retryingFetch } from "../support/retrying-fetch.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
-import { type StoreResponse, StoreClient, isWritten } from "../support/store-client.ts";
+import { retryingFetch } from "../support/clients/retrying-fetch.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
+import { type StoreResponse, StoreClient, isWritten } from "../support/clients/store-client.ts";
 
 let cluster: Cluster;
 let client: StoreClient;

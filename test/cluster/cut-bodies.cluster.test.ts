@@ -4,11 +4,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
-import { freePorts } from "../support/free-ports.ts";
-import { createNamespaces } from "../support/retrying-fetch.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
-import { bundleWorker } from "../support/worker-bundle.ts";
-import { Workerd } from "../support/workerd.ts";
+import { freePorts } from "../support/clusters/free-ports.ts";
+import { createNamespaces } from "../support/clients/retrying-fetch.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
+import { bundleWorker } from "../support/clusters/worker-bundle.ts";
+import { Workerd } from "../support/clusters/workerd.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "quorumkv-cut-bodies-"));
 let workerd: Workerd;

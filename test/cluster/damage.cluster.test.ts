@@ -7,8 +7,8 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { isInRange, type KeyRange } from "../../src/kv/key-range.ts";
 import { eventually } from "../support/eventually.ts";
-import { json, PatientClient } from "../support/patient-client.ts";
-import { patientTimers } from "../support/rolling-cluster.ts";
+import { json, PatientClient } from "../support/clients/patient-client.ts";
+import { patientTimers } from "../support/clusters/rolling-cluster.ts";
 
 /** Long values have rows of their own, and the others fill several blocks. */
 const values = Object.fromEntries([

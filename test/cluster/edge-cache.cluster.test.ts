@@ -2,9 +2,9 @@
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
-import { retryingFetch } from "../support/retrying-fetch.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
-import { bundleWorker } from "../support/worker-bundle.ts";
+import { retryingFetch } from "../support/clients/retrying-fetch.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
+import { bundleWorker } from "../support/clusters/worker-bundle.ts";
 
 let miniflare: Miniflare;
 /** The warnings and errors of the runtime and the Workers. */

@@ -4,9 +4,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
-import { retryingFetch } from "../support/retrying-fetch.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
-import { bundleWorker } from "../support/worker-bundle.ts";
+import { retryingFetch } from "../support/clients/retrying-fetch.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
+import { bundleWorker } from "../support/clusters/worker-bundle.ts";
 
 const rootToken = "root-token-of-the-ended-requests-test";
 const key = "/v1/ns/shop/keys/a";

@@ -2,8 +2,8 @@
 import { expect, onTestFinished, test } from "vitest";
 import { startCluster } from "../../src/cluster/start.ts";
 import { eventually } from "../support/eventually.ts";
-import { type ApiResponse, HttpApi } from "../support/http-api.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
+import { type ApiResponse, HttpApi } from "../support/clients/http-api.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
 
 test("Waiters get a lock in their order of arrival, and leave no watch", async () => {
   const cluster = await startCluster({ replicas: 3, vars: steadyTimers });

@@ -2,8 +2,8 @@
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { expect, test } from "vitest";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
-import { withRetries } from "../support/retrying-fetch.ts";
-import { bundleWorker } from "../support/worker-bundle.ts";
+import { withRetries } from "../support/clients/retrying-fetch.ts";
+import { bundleWorker } from "../support/clusters/worker-bundle.ts";
 
 const rootToken = "root-token-of-the-first-requests-test";
 

@@ -4,11 +4,11 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { ApiDescription } from "../support/api-description.ts";
-import { leaderOf, settled, inOneTerm } from "../support/cluster-status.ts";
-import { documentedRows } from "../support/documented-rows.ts";
-import { HttpApi } from "../support/http-api.ts";
-import { retryingFetch, createNamespaces } from "../support/retrying-fetch.ts";
+import { ApiDescription } from "../support/manual/api-description.ts";
+import { leaderOf, settled, inOneTerm } from "../support/clusters/cluster-status.ts";
+import { documentedRows } from "../support/manual/documented-rows.ts";
+import { HttpApi } from "../support/clients/http-api.ts";
+import { retryingFetch, createNamespaces } from "../support/clients/retrying-fetch.ts";
 
 let cluster: Cluster;
 let api: HttpApi;

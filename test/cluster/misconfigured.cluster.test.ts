@@ -2,8 +2,8 @@
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { beforeAll, expect, test } from "vitest";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
-import { type Fetch, withRetries } from "../support/retrying-fetch.ts";
-import { bundleWorker } from "../support/worker-bundle.ts";
+import { type Fetch, withRetries } from "../support/clients/retrying-fetch.ts";
+import { bundleWorker } from "../support/clusters/worker-bundle.ts";
 
 let worker = "";
 beforeAll(async () => {

@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { eventually } from "../support/eventually.ts";
-import { type ApiResponse, HttpApi } from "../support/http-api.ts";
+import { type ApiResponse, HttpApi } from "../support/clients/http-api.ts";
 
 let cluster: Cluster;
 

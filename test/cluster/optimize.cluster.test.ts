@@ -1,10 +1,10 @@
 /** A local cluster whose replicas move to its clients. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { settled } from "../support/cluster-status.ts";
+import { settled } from "../support/clusters/cluster-status.ts";
 import { eventually } from "../support/eventually.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
-import { isWritten, StoreClient, type StoreResponse } from "../support/store-client.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
+import { isWritten, StoreClient, type StoreResponse } from "../support/clients/store-client.ts";
 
 let cluster: Cluster;
 let client: StoreClient;

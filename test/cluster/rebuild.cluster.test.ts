@@ -1,9 +1,9 @@
 /** Local cluster: rebuilding a group that has lost its quorum. */
 import { expect, test } from "vitest";
 import { startCluster } from "../../src/cluster/start.ts";
-import { settled } from "../support/cluster-status.ts";
+import { settled } from "../support/clusters/cluster-status.ts";
 import { eventually } from "../support/eventually.ts";
-import { StoreClient, isWritten } from "../support/store-client.ts";
+import { StoreClient, isWritten } from "../support/clients/store-client.ts";
 
 const confirm = "I accept that acknowledged writes may be lost";
 

@@ -1,11 +1,11 @@
 /** Local cluster: latency between regions. A slow machine fails no test here. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { makeLeader, settled } from "../support/cluster-status.ts";
+import { makeLeader, settled } from "../support/clusters/cluster-status.ts";
 import { eventually } from "../support/eventually.ts";
-import { withRetries, createNamespaces } from "../support/retrying-fetch.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
-import { type StoreResponse, StoreClient, isWritten } from "../support/store-client.ts";
+import { withRetries, createNamespaces } from "../support/clients/retrying-fetch.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
+import { type StoreResponse, StoreClient, isWritten } from "../support/clients/store-client.ts";
 
 let cluster: Cluster;
 let client: StoreClient;

@@ -1,9 +1,9 @@
 /** Local cluster: re-election after restarts. test/service/failover/latency-bounds.slow.test.ts checks who wins, and how soon. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { settled } from "../support/cluster-status.ts";
+import { settled } from "../support/clusters/cluster-status.ts";
 import { eventually } from "../support/eventually.ts";
-import { StoreClient, isWritten } from "../support/store-client.ts";
+import { StoreClient, isWritten } from "../support/clients/store-client.ts";
 
 let cluster: Cluster;
 let client: StoreClient;

@@ -1,7 +1,7 @@
 /** The retries of the tests on real processes must neither repeat a write nor hide a bug. */
 import { expect, test } from "vitest";
 import { ClientUnderTest } from "../client/client-under-test.ts";
-import { withRetries } from "../support/retrying-fetch.ts";
+import { withRetries } from "../support/clients/retrying-fetch.ts";
 
 /** Returns a client whose first request is executed, and then fails with this error. */
 function failingOnce(code: string) {

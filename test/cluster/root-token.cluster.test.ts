@@ -1,8 +1,8 @@
 /** Local cluster: access control. */
 import { afterEach, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { settled } from "../support/cluster-status.ts";
-import { retryingFetch } from "../support/retrying-fetch.ts";
+import { settled } from "../support/clusters/cluster-status.ts";
+import { retryingFetch } from "../support/clients/retrying-fetch.ts";
 
 let cluster: Cluster | undefined;
 afterEach(() => cluster?.stop());

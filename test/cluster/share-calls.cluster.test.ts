@@ -4,8 +4,8 @@
  */
 import { afterEach, expect, test } from "vitest";
 import { type Cluster, type ClusterStatus, startCluster } from "../../src/cluster/start.ts";
-import { retryingFetch } from "../support/retrying-fetch.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
+import { retryingFetch } from "../support/clients/retrying-fetch.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
 
 let cluster: Cluster;
 afterEach(() => cluster.stop());

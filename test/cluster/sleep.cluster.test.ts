@@ -2,12 +2,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { asleep, leaderOf, settled } from "../support/cluster-status.ts";
-import { EventSource } from "../support/event-source.ts";
+import { asleep, leaderOf, settled } from "../support/clusters/cluster-status.ts";
+import { EventSource } from "../support/clients/event-source.ts";
 import { eventually } from "../support/eventually.ts";
-import { retryingFetch } from "../support/retrying-fetch.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
-import { StoreClient, isWritten } from "../support/store-client.ts";
+import { retryingFetch } from "../support/clients/retrying-fetch.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
+import { StoreClient, isWritten } from "../support/clients/store-client.ts";
 
 /** The clusters of this file are mostly idle, so they run at the same time. */
 const concurrent = { concurrent: true };

@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { afterEach, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { unpack } from "../fixtures/stored-state.ts";
-import { releases } from "../support/rolling-cluster.ts";
-import { StoreClient, isWritten } from "../support/store-client.ts";
+import { releases } from "../support/clusters/rolling-cluster.ts";
+import { StoreClient, isWritten } from "../support/clients/store-client.ts";
 
 const state = mkdtempSync(join(tmpdir(), "quorumkv-recorded-"));
 let cluster: Cluster;

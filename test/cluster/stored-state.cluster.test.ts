@@ -30,11 +30,11 @@ import {
   withoutJurisdictions,
 } from "../fixtures/stored-state.ts";
 import { eventually } from "../support/eventually.ts";
-import { freePorts } from "../support/free-ports.ts";
-import { PatientClient, fetchFinal, json } from "../support/patient-client.ts";
-import { patientTimers, releases, releasesSince } from "../support/rolling-cluster.ts";
-import { bundleWorker } from "../support/worker-bundle.ts";
-import { Workerd } from "../support/workerd.ts";
+import { freePorts } from "../support/clusters/free-ports.ts";
+import { PatientClient, fetchFinal, json } from "../support/clients/patient-client.ts";
+import { patientTimers, releases, releasesSince } from "../support/clusters/rolling-cluster.ts";
+import { bundleWorker } from "../support/clusters/worker-bundle.ts";
+import { Workerd } from "../support/clusters/workerd.ts";
 
 const textOf = (body: unknown): string => (typeof body === "string" ? body : JSON.stringify(body));
 

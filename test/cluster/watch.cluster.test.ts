@@ -6,12 +6,12 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import * as present from "../../src/client/index.ts";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { releasedStructures } from "../fixtures/released-structures.ts";
-import { asleep, settled } from "../support/cluster-status.ts";
-import { EventSource } from "../support/event-source.ts";
+import { asleep, settled } from "../support/clusters/cluster-status.ts";
+import { EventSource } from "../support/clients/event-source.ts";
 import { eventually, maxWaitMs } from "../support/eventually.ts";
-import { SocketSource } from "../support/socket-source.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
-import { StoreClient, isWritten } from "../support/store-client.ts";
+import { SocketSource } from "../support/clients/socket-source.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
+import { StoreClient, isWritten } from "../support/clients/store-client.ts";
 
 let cluster: Cluster;
 

@@ -6,9 +6,9 @@ import { build } from "esbuild";
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
-import { withRetries } from "../support/retrying-fetch.ts";
-import { run } from "../support/run-examples.ts";
-import { codeBelow, workerExamples } from "../support/worker-examples.ts";
+import { withRetries } from "../support/clients/retrying-fetch.ts";
+import { run } from "../support/manual/run-examples.ts";
+import { codeBelow, workerExamples } from "../support/manual/worker-examples.ts";
 
 const source = join(import.meta.dirname, "../../src");
 const KV_ROOT_TOKEN = "t".repeat(32);

@@ -15,7 +15,7 @@ import { pathToFileURL } from "node:url";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
 
-const mock = pathToFileURL(join(import.meta.dirname, "../support/mock-wrangler.ts"));
+const mock = pathToFileURL(join(import.meta.dirname, "../support/programs/mock-wrangler.ts"));
 const missing = 'Worker "quorumkv" not found.';
 let project = "";
 

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { Wrangler } from "../../src/deploy/wrangler.ts";
 import { eventually } from "../support/eventually.ts";
 
-const mock = join(import.meta.dirname, "../support/mock-wrangler.ts");
+const mock = join(import.meta.dirname, "../support/programs/mock-wrangler.ts");
 let accountFile = "";
 
 beforeAll(() => {

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { createApp } from "../../src/edge/app.ts";
 import { createApp as createStoreApp } from "../../src/package/worker.ts";
-import { RealStore } from "../support/real-store.ts";
+import { RealStore } from "../support/edge/real-store.ts";
 import { EdgeUnderTest, lifetime } from "./edge-under-test.ts";
 
 const namespace = "below-a-path";

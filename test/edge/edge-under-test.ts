@@ -5,8 +5,8 @@ import type { EdgeBindings } from "../../src/edge/env.ts";
 import { loadAllLazyCode } from "../../src/lazy.ts";
 import type { RequestOutcome, ProblemCode } from "../../src/edge/problem.ts";
 import type { Region } from "../../src/edge/group/regions.ts";
-import { MemoryBucket } from "../support/memory-bucket.ts";
-import { FakeGroup, type FakeTable } from "../support/fake-group.ts";
+import { MemoryBucket } from "../support/edge/memory-bucket.ts";
+import { FakeGroup, type FakeTable } from "../support/edge/fake-group.ts";
 
 let count = 0;
 

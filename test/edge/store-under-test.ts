@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, vi } from "vitest";
 import type { EdgeBindings } from "../../src/edge/env.ts";
-import { MemoryBucket } from "../support/memory-bucket.ts";
-import { RealStore } from "../support/real-store.ts";
+import { MemoryBucket } from "../support/edge/memory-bucket.ts";
+import { RealStore } from "../support/edge/real-store.ts";
 import { app, lifetime, problemIn } from "./edge-under-test.ts";
 
 let count = 0;

@@ -2,9 +2,9 @@
 import { type Browser, chromium, type Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { browserPath, hasSandbox, quietFlags } from "../support/browser.ts";
+import { browserPath, hasSandbox, quietFlags } from "../support/programs/browser.ts";
 import { maxWaitMs } from "../support/eventually.ts";
-import { retryingFetch } from "../support/retrying-fetch.ts";
+import { retryingFetch } from "../support/clients/retrying-fetch.ts";
 
 /** The page's address, for the functions that run in the browser. */
 declare const location: URL;

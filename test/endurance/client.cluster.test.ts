@@ -2,9 +2,9 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { QuorumKV, QuorumKVError } from "../../src/client/index.ts";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { leaderOf, settled } from "../support/cluster-status.ts";
+import { leaderOf, settled } from "../support/clusters/cluster-status.ts";
 import { maxWaitMs } from "../support/eventually.ts";
-import { createNamespaces } from "../support/retrying-fetch.ts";
+import { createNamespaces } from "../support/clients/retrying-fetch.ts";
 
 let cluster: Cluster;
 

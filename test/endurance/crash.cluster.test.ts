@@ -5,8 +5,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
-import { retryingFetch } from "../support/retrying-fetch.ts";
-import { StoreClient, Writer, isWritten, findMissingKeys } from "../support/store-client.ts";
+import { retryingFetch } from "../support/clients/retrying-fetch.ts";
+import {
+  StoreClient,
+  Writer,
+  isWritten,
+  findMissingKeys,
+} from "../support/clients/store-client.ts";
 
 /** A cluster started by `npm start`, in a process of its own. */
 class LocalProcess {

@@ -1,8 +1,8 @@
 /** Longer scenarios of the dashboard in Chromium. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { browserPath } from "../support/browser.ts";
-import { DashboardUnderTest } from "../support/dashboard.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
+import { browserPath } from "../support/programs/browser.ts";
+import { DashboardUnderTest } from "../support/programs/dashboard.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
 
 describe.skipIf(browserPath === null)("The dashboard", () => {
   let dashboard: DashboardUnderTest;

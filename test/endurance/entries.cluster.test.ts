@@ -5,7 +5,7 @@ import { QuorumKVEvents } from "../../src/adapters/mcp.ts";
 import { QuorumKVLimits } from "../../src/adapters/rate-limit.ts";
 import { QuorumKV } from "../../src/client/index.ts";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { leaderOf } from "../support/cluster-status.ts";
+import { leaderOf } from "../support/clusters/cluster-status.ts";
 
 let cluster: Cluster;
 let servers: readonly QuorumKV[];

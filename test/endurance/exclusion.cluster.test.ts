@@ -2,11 +2,11 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { leaderOf, settled } from "../support/cluster-status.ts";
-import { historyAfter } from "../support/event-source.ts";
+import { leaderOf, settled } from "../support/clusters/cluster-status.ts";
+import { historyAfter } from "../support/clients/event-source.ts";
 import { eventually } from "../support/eventually.ts";
-import { RetryingClient } from "../support/retrying-client.ts";
-import { retryingFetch } from "../support/retrying-fetch.ts";
+import { RetryingClient } from "../support/clients/retrying-client.ts";
+import { retryingFetch } from "../support/clients/retrying-fetch.ts";
 
 let cluster: Cluster;
 

@@ -8,11 +8,11 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { Random } from "../../src/raft/random.ts";
 import { maxOpenViews, maxWatchers } from "../../src/protocol/limits.ts";
 import { eventually } from "../support/eventually.ts";
-import { freePorts } from "../support/free-ports.ts";
-import { retryingFetch, createNamespaces } from "../support/retrying-fetch.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
-import { bundleWorker } from "../support/worker-bundle.ts";
-import { Workerd } from "../support/workerd.ts";
+import { freePorts } from "../support/clusters/free-ports.ts";
+import { retryingFetch, createNamespaces } from "../support/clients/retrying-fetch.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
+import { bundleWorker } from "../support/clusters/worker-bundle.ts";
+import { Workerd } from "../support/clusters/workerd.ts";
 
 /** Without a proxy in front, so that it notices when a client disconnects. */
 let workerd: Workerd;

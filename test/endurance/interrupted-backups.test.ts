@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { Manifest } from "../../src/edge/backups/catalog.ts";
-import type { MemoryBucket } from "../support/memory-bucket.ts";
+import type { MemoryBucket } from "../support/edge/memory-bucket.ts";
 import { lifetime } from "../edge/edge-under-test.ts";
 import { startMs } from "../edge/store-under-test.ts";
 import { smallLimits } from "../edge/backups/backups-under-test.ts";

@@ -11,15 +11,15 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { cpuSeconds } from "../support/cpu-seconds.ts";
+import { cpuSeconds } from "../support/measuring/cpu-seconds.ts";
 import { findRuntime } from "../../src/cluster/runtime-process.ts";
 import type { ClusterStatus } from "../../src/cluster/start.ts";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
 import { CliUnderTest } from "../cli/cli-under-test.ts";
-import { freePorts } from "../support/free-ports.ts";
-import { Inspector } from "../support/inspector.ts";
-import { bundleWorker } from "../support/worker-bundle.ts";
-import { Workerd } from "../support/workerd.ts";
+import { freePorts } from "../support/clusters/free-ports.ts";
+import { Inspector } from "../support/measuring/inspector.ts";
+import { bundleWorker } from "../support/clusters/worker-bundle.ts";
+import { Workerd } from "../support/clusters/workerd.ts";
 
 const MiB = 1024 * 1024;
 

@@ -1,9 +1,9 @@
 /** Local cluster: leases whose leader fails. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { leaderOf, settled } from "../support/cluster-status.ts";
+import { leaderOf, settled } from "../support/clusters/cluster-status.ts";
 import { eventually } from "../support/eventually.ts";
-import { retryingFetch, createNamespaces } from "../support/retrying-fetch.ts";
+import { retryingFetch, createNamespaces } from "../support/clients/retrying-fetch.ts";
 
 let cluster: Cluster;
 const ttlMs = 3000;

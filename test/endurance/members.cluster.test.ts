@@ -1,10 +1,15 @@
 /** Local cluster: leadership transfers and membership changes under load. */
 import { expect, test } from "vitest";
 import { startCluster } from "../../src/cluster/start.ts";
-import { leaderOf, settled } from "../support/cluster-status.ts";
+import { leaderOf, settled } from "../support/clusters/cluster-status.ts";
 import { eventually } from "../support/eventually.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
-import { StoreClient, Writer, isWritten, findMissingKeys } from "../support/store-client.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
+import {
+  StoreClient,
+  Writer,
+  isWritten,
+  findMissingKeys,
+} from "../support/clients/store-client.ts";
 
 interface Members {
   readonly id: string;

@@ -1,9 +1,14 @@
 /** Local cluster: partitions with and without a majority. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { leaderOf, settled } from "../support/cluster-status.ts";
+import { leaderOf, settled } from "../support/clusters/cluster-status.ts";
 import { eventually } from "../support/eventually.ts";
-import { StoreClient, Writer, isWritten, findMissingKeys } from "../support/store-client.ts";
+import {
+  StoreClient,
+  Writer,
+  isWritten,
+  findMissingKeys,
+} from "../support/clients/store-client.ts";
 
 let cluster: Cluster;
 let client: StoreClient;

@@ -1,14 +1,14 @@
 /** Local cluster: five replicas with a paused leader, and with two and three of them dead. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { leaderOf, settled } from "../support/cluster-status.ts";
+import { leaderOf, settled } from "../support/clusters/cluster-status.ts";
 import {
   type ProblemResponse,
   StoreClient,
   Writer,
   isWritten,
   findMissingKeys,
-} from "../support/store-client.ts";
+} from "../support/clients/store-client.ts";
 
 let cluster: Cluster;
 let client: StoreClient;

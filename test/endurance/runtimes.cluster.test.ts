@@ -10,9 +10,9 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { runScenario, scenarioResult } from "../client/scenario.ts";
-import { browserPath, hasSandbox, quietFlags } from "../support/browser.ts";
-import { createNamespaces } from "../support/retrying-fetch.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
+import { browserPath, hasSandbox, quietFlags } from "../support/programs/browser.ts";
+import { createNamespaces } from "../support/clients/retrying-fetch.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
 
 let cluster: Cluster;
 

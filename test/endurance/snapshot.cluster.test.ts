@@ -1,10 +1,15 @@
 /** Local cluster: a follower that needs a snapshot. */
 import { expect, test } from "vitest";
 import { startCluster } from "../../src/cluster/start.ts";
-import { settled } from "../support/cluster-status.ts";
+import { settled } from "../support/clusters/cluster-status.ts";
 import { eventually } from "../support/eventually.ts";
-import { shortTimers } from "../support/short-timers.ts";
-import { StoreClient, Writer, isWritten, findMissingKeys } from "../support/store-client.ts";
+import { shortTimers } from "../support/clusters/short-timers.ts";
+import {
+  StoreClient,
+  Writer,
+  isWritten,
+  findMissingKeys,
+} from "../support/clients/store-client.ts";
 
 test("a follower that missed compacted entries catches up during writes, and can become the leader", async () => {
   const cluster = await startCluster({ vars: { ...shortTimers, LOG_BYTES: "20000" } });

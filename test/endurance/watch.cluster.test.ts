@@ -2,13 +2,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { leaderOf, settled, makeLeader } from "../support/cluster-status.ts";
-import { EventSource, historyAfter } from "../support/event-source.ts";
+import { leaderOf, settled, makeLeader } from "../support/clusters/cluster-status.ts";
+import { EventSource, historyAfter } from "../support/clients/event-source.ts";
 import { eventually } from "../support/eventually.ts";
-import { MixedWriter, findWatchError } from "../support/mixed-writer.ts";
-import { shortTimers } from "../support/short-timers.ts";
-import { SocketSource } from "../support/socket-source.ts";
-import { StoreClient } from "../support/store-client.ts";
+import { MixedWriter, findWatchError } from "../support/clients/mixed-writer.ts";
+import { shortTimers } from "../support/clusters/short-timers.ts";
+import { SocketSource } from "../support/clients/socket-source.ts";
+import { StoreClient } from "../support/clients/store-client.ts";
 
 let cluster: Cluster;
 const logs: string[] = [];

@@ -7,8 +7,8 @@ import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
-import { retryingFetch, createNamespaces } from "../support/retrying-fetch.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
+import { retryingFetch, createNamespaces } from "../support/clients/retrying-fetch.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
 
 const root = join(import.meta.dirname, "../..");
 const folder = mkdtempSync(join(tmpdir(), "quorumkv-wrangler-"));
@@ -25,7 +25,7 @@ afterAll(async () => {
 
 /** Runs a command of `wrangler kv`, and returns its output. */
 async function kv(command: string, ...more: readonly string[]): Promise<string> {
-  const guard = pathToFileURL(join(root, "test/support/only-loopback.ts")).href;
+  const guard = pathToFileURL(join(root, "test/support/programs/only-loopback.ts")).href;
   const env = {
     PATH: process.env["PATH"],
     HOME: folder,

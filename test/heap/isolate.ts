@@ -4,10 +4,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Pool } from "undici";
 import type { TestContext } from "vitest";
 import { maxWaitMs } from "../support/eventually.ts";
-import { freePorts } from "../support/free-ports.ts";
-import { Inspector } from "../support/inspector.ts";
-import { diskFolder } from "../support/memory-disk.ts";
-import { Workerd } from "../support/workerd.ts";
+import { freePorts } from "../support/clusters/free-ports.ts";
+import { Inspector } from "../support/measuring/inspector.ts";
+import { diskFolder } from "../support/clusters/memory-disk.ts";
+import { Workerd } from "../support/clusters/workerd.ts";
 
 export interface Reply {
   readonly status: number;

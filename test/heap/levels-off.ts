@@ -1,8 +1,8 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, type TestContext } from "vitest";
-import { createNamespaces } from "../support/retrying-fetch.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
-import { bundleWorker } from "../support/worker-bundle.ts";
+import { createNamespaces } from "../support/clients/retrying-fetch.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
+import { bundleWorker } from "../support/clusters/worker-bundle.ts";
 import { Isolate, patiently, runRounds } from "./isolate.ts";
 import { type Load, loads, namespace } from "./loads.ts";
 

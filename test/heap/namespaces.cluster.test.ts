@@ -1,8 +1,8 @@
 /** Objects of one class can share an isolate, so the replicas of many busy namespaces must fit into one. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { createNamespaces } from "../support/retrying-fetch.ts";
-import { bundleWorker } from "../support/worker-bundle.ts";
+import { createNamespaces } from "../support/clients/retrying-fetch.ts";
+import { bundleWorker } from "../support/clusters/worker-bundle.ts";
 import { Isolate, runRounds } from "./isolate.ts";
 
 const value = "x".repeat(10_000);

@@ -1,6 +1,6 @@
 import { expect, test, vi } from "vitest";
 import type { ClientCommand } from "../../src/kv/command.ts";
-import { StateMachineHarness } from "../support/state-machine-harness.ts";
+import { StateMachineHarness } from "../support/kv/state-machine-harness.ts";
 
 const hourMs = 3_600_000;
 const startMs = 1_000_000;

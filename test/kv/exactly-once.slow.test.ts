@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { PutCommand } from "../../src/kv/command.ts";
 import { dedupWindowSize } from "../../src/kv/dedup/dedup-window.ts";
 import { Random } from "../../src/raft/random.ts";
-import { StateMachineHarness, describeResult, utf8 } from "../support/state-machine-harness.ts";
+import { StateMachineHarness, describeResult, utf8 } from "../support/kv/state-machine-harness.ts";
 
 /** Pending requests. Each is sent once or more; some attempts are delayed, some lost. */
 const clients = 40;

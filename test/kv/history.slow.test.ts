@@ -3,7 +3,7 @@ import type { ClientCommand } from "../../src/kv/command.ts";
 import { allKeys } from "../../src/kv/key-range.ts";
 import { oldestReadableRevision } from "../../src/kv/history.ts";
 import { Random } from "../../src/raft/random.ts";
-import { StateMachineHarness, utf8 } from "../support/state-machine-harness.ts";
+import { StateMachineHarness, utf8 } from "../support/kv/state-machine-harness.ts";
 
 type Draft = ClientCommand extends infer C
   ? C extends ClientCommand

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import type { Command, RecordLimits } from "../../src/kv/command.ts";
 import { idempotencyTtlMs } from "../../src/kv/dedup/idempotency.ts";
 import { id, install, readAll } from "../replica/storage/contract/snapshot-transfer.ts";
-import { StoredMachine } from "../support/stored-machine.ts";
+import { StoredMachine } from "../support/storage/stored-machine.ts";
 
 const wide: RecordLimits = { count: 1e6, bytes: 1e9, responseBytes: 1e9 };
 let requests = 0;

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { ClientCommand, Expiry } from "../../src/kv/command.ts";
 import type { CommandResult } from "../../src/kv/result.ts";
-import { StateMachineHarness, utf8 } from "../support/state-machine-harness.ts";
+import { StateMachineHarness, utf8 } from "../support/kv/state-machine-harness.ts";
 
 type Draft = ClientCommand extends infer T
   ? T extends ClientCommand

@@ -4,7 +4,7 @@ import type { ClientCommand, OpenPieceCommand } from "../../src/kv/command.ts";
 import { firstRevisionOfEpoch } from "../../src/kv/epochs.ts";
 import { allKeys } from "../../src/kv/key-range.ts";
 import { Random } from "../../src/raft/random.ts";
-import { StateMachineHarness } from "../support/state-machine-harness.ts";
+import { StateMachineHarness } from "../support/kv/state-machine-harness.ts";
 
 interface Export {
   readonly revision: number;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { TransactionOperation, PutCommand } from "../../src/kv/command.ts";
-import { StateMachineHarness, describeRow, utf8 } from "../support/state-machine-harness.ts";
+import { StateMachineHarness, describeRow, utf8 } from "../support/kv/state-machine-harness.ts";
 
 /** Commands on an empty store with their results, and the rows at the end. */
 const scenarios: Record<string, { run: [command: string, result: string][]; rows: object }> = {

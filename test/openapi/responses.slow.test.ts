@@ -4,8 +4,8 @@ import { documentTextAt } from "../../src/edge/openapi/document-text.ts";
 import { operations } from "../../src/edge/openapi/operations.ts";
 import { readOperations } from "../edge/access/sample-requests.ts";
 import { EdgeUnderTest } from "../edge/edge-under-test.ts";
-import { ApiDescription } from "../support/api-description.ts";
-import { MemoryBucket } from "../support/memory-bucket.ts";
+import { ApiDescription } from "../support/manual/api-description.ts";
+import { MemoryBucket } from "../support/edge/memory-bucket.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../world/access-control.ts";
 import type { GeographySimulation } from "../world/world.ts";
 

@@ -55,7 +55,7 @@ afterAll(async () => {
 });
 
 test("the package cloudflare works with a store", async () => {
-  const guard = pathToFileURL(join(root, "test/support/only-loopback.ts")).href;
+  const guard = pathToFileURL(join(root, "test/support/programs/only-loopback.ts")).href;
   const url = `${cluster.url}/client/v4`;
   const output = await run(project, process.execPath, "--import", guard, "program.js", url);
   expect(JSON.parse(output)).toEqual({

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, posix, relative } from "node:path";
 import { beforeAll, expect, inject, test } from "vitest";
-import { manualFiles } from "../support/manual-files.ts";
+import { manualFiles } from "../support/manual/manual-files.ts";
 import { run } from "./user-project.ts";
 
 /** The text of each packed file, by its path in the package. */

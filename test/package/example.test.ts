@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { parseEnv } from "node:util";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, inject, onTestFinished, test } from "vitest";
-import { browserPath } from "../support/browser.ts";
-import { launchBrowser } from "../support/dashboard.ts";
-import { freePorts } from "../support/free-ports.ts";
+import { browserPath } from "../support/programs/browser.ts";
+import { launchBrowser } from "../support/programs/dashboard.ts";
+import { freePorts } from "../support/clusters/free-ports.ts";
 import { createProject, root, run, userEnv } from "./user-project.ts";
 
 const patience = { timeout: 120_000, interval: 200 };

@@ -7,7 +7,7 @@ import { QuorumKV } from "../../src/client/index.ts";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { maxWaitMs } from "../support/eventually.ts";
 import { read } from "../support/imports.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
 import { createProject, run } from "./user-project.ts";
 
 let project: string;

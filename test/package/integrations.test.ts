@@ -15,7 +15,7 @@ import { pathToFileURL } from "node:url";
 import { afterAll, beforeAll, expect, inject, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { compareWithPackages } from "../adapters/originals/packages.ts";
-import { compileExamples } from "../support/examples.ts";
+import { compileExamples } from "../support/manual/examples.ts";
 import { createProject, root, run } from "./user-project.ts";
 import { startUserWorker, startWithStore } from "./user-worker.ts";
 import { schemas, usage } from "./validators.ts";
@@ -73,7 +73,7 @@ const types = [
 /** For some hundred packages on a busy machine. */
 const installMs = 20 * 60_000;
 
-const guard = pathToFileURL(join(root, "test/support/only-loopback.ts")).href;
+const guard = pathToFileURL(join(root, "test/support/programs/only-loopback.ts")).href;
 let project: string;
 let cluster: Cluster;
 

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { afterAll, beforeAll, expect, inject, onTestFinished, test } from "vitest";
 import { projectFiles } from "../../src/cli/init/files.ts";
-import { withRetries } from "../support/retrying-fetch.ts";
+import { withRetries } from "../support/clients/retrying-fetch.ts";
 import { createProject, root, run } from "./user-project.ts";
 
 const program = `

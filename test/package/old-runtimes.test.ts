@@ -3,8 +3,8 @@ import { spawn } from "node:child_process";
 import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, inject, onTestFinished, test } from "vitest";
-import { freePorts } from "../support/free-ports.ts";
-import { codeBelow, completeSettings, workerExamples } from "../support/worker-examples.ts";
+import { freePorts } from "../support/clusters/free-ports.ts";
+import { codeBelow, completeSettings, workerExamples } from "../support/manual/worker-examples.ts";
 import { createProject, root, run, userEnv } from "./user-project.ts";
 
 const guide = readFileSync(join(root, "docs/guides/add-to-a-worker.md"), "utf8");

@@ -2,7 +2,7 @@
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, beforeAll, expect, inject, test } from "vitest";
-import { filesIn, workerExamples } from "../support/worker-examples.ts";
+import { filesIn, workerExamples } from "../support/manual/worker-examples.ts";
 import { createProject, run, tools, vitestPlugin } from "./user-project.ts";
 
 const packages = [

@@ -13,7 +13,7 @@ import { join, resolve } from "node:path";
 import { expect, inject, onTestFinished, test } from "vitest";
 import packageJson from "../../package.json" with { type: "json" };
 import { eventually } from "../support/eventually.ts";
-import { freePorts } from "../support/free-ports.ts";
+import { freePorts } from "../support/clusters/free-ports.ts";
 import { install, root, run, runWithStderr, userEnv } from "./user-project.ts";
 
 const page = readFileSync(join(root, "docs/guides/tutorial.md"), "utf8");

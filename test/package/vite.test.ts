@@ -4,9 +4,9 @@ import { once } from "node:events";
 import { appendFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, inject, onTestFinished, test } from "vitest";
-import { freePorts } from "../support/free-ports.ts";
-import { withRetries } from "../support/retrying-fetch.ts";
-import { workerExamples } from "../support/worker-examples.ts";
+import { freePorts } from "../support/clusters/free-ports.ts";
+import { withRetries } from "../support/clients/retrying-fetch.ts";
+import { workerExamples } from "../support/manual/worker-examples.ts";
 import { createProject, run, tools, userEnv } from "./user-project.ts";
 
 const vite = "vite@8.4.6";

@@ -1,8 +1,8 @@
 /** Sections 5.1 and 5.2 of the Raft paper, with a test for each verifiable sentence. */
 import { describe, expect, test } from "vitest";
-import { TestCluster } from "../support/cluster.ts";
-import { candidate, follower, leader, othersOf, preCandidate } from "../support/roles.ts";
-import { LoneReplica } from "../support/lone-replica.ts";
+import { TestCluster } from "../support/raft/cluster.ts";
+import { candidate, follower, leader, othersOf, preCandidate } from "../support/raft/roles.ts";
+import { LoneReplica } from "../support/raft/lone-replica.ts";
 
 const heartbeatMs = 10;
 const electionMinMs = 100;

@@ -1,9 +1,9 @@
 /** Section 5.3 of the Raft paper, with a test for each verifiable sentence. */
 import { describe, expect, test } from "vitest";
 import { describeEntries } from "../../src/raft/describe.ts";
-import { TestCluster } from "../support/cluster.ts";
-import { acceptAll, follower, leader, settledLeader } from "../support/roles.ts";
-import { LoneReplica } from "../support/lone-replica.ts";
+import { TestCluster } from "../support/raft/cluster.ts";
+import { acceptAll, follower, leader, settledLeader } from "../support/raft/roles.ts";
+import { LoneReplica } from "../support/raft/lone-replica.ts";
 
 describe("5.3: log replication", () => {
   test("[L1] 5.3: a leader appends a command and sends it with the previous entry's id", () => {

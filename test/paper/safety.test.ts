@@ -1,7 +1,7 @@
 /** Section 5.4 of the Raft paper, with a test for each verifiable sentence. */
 import { describe, expect, test } from "vitest";
-import { acceptAll, candidate, leader } from "../support/roles.ts";
-import { LoneReplica } from "../support/lone-replica.ts";
+import { acceptAll, candidate, leader } from "../support/raft/roles.ts";
+import { LoneReplica } from "../support/raft/lone-replica.ts";
 
 describe("5.4.1: election restriction", () => {
   test.each([

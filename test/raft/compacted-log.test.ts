@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { acceptAll, leader, sentTo, settledLeader } from "../support/roles.ts";
+import { acceptAll, leader, sentTo, settledLeader } from "../support/raft/roles.ts";
 
 describe("a log that begins after 1/100, as after a snapshot", () => {
   const start = { term: 1, base: "1/100", log: [1, 1] };

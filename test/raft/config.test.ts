@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { type RaftConfig, checkConfig } from "../../src/raft/config.ts";
-import { testConfig } from "../support/test-config.ts";
+import { testConfig } from "../support/raft/test-config.ts";
 
 test("[P8] accepts a usable configuration", () => {
   expect(() => checkConfig(testConfig("n1"))).not.toThrow();

@@ -1,7 +1,7 @@
 /** Partially connected networks, and the expected leaders. */
 import { describe, expect, test } from "vitest";
-import { TestCluster } from "../support/cluster.ts";
-import type { TestReplica } from "../support/test-replica.ts";
+import { TestCluster } from "../support/raft/cluster.ts";
+import type { TestReplica } from "../support/raft/test-replica.ts";
 
 const ids = ["n1", "n2", "n3", "n4", "n5"];
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { LoneReplica } from "../support/lone-replica.ts";
-import { acceptAll, follower, progressOf, sentTo, settledLeader } from "../support/roles.ts";
+import { LoneReplica } from "../support/raft/lone-replica.ts";
+import { acceptAll, follower, progressOf, sentTo, settledLeader } from "../support/raft/roles.ts";
 
 /** Before a measurement, a message of this size is overdue after 300 ms. */
 const large = 300_000;

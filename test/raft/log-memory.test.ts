@@ -1,9 +1,9 @@
 /** Which entries the core keeps in memory, and that a healthy group reads none from storage. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { asIndex } from "../../src/raft/types.ts";
-import type { LoneReplica } from "../support/lone-replica.ts";
-import { MemoryLog } from "../support/memory-log.ts";
-import { acceptAll, follower, progressOf, sentTo, settledLeader } from "../support/roles.ts";
+import type { LoneReplica } from "../support/raft/lone-replica.ts";
+import { MemoryLog } from "../support/raft/memory-log.ts";
+import { acceptAll, follower, progressOf, sentTo, settledLeader } from "../support/raft/roles.ts";
 
 function inMemory({ raft: { log } }: LoneReplica): number[] {
   const indexes = Array.from({ length: log.last.index }, (_, i) => asIndex(i + 1));

@@ -3,10 +3,10 @@ import { InvariantViolation } from "../../src/assert.ts";
 import { describeConfiguration, describeEntries, describeId } from "../../src/raft/describe.ts";
 import { type LogChange, RaftLog } from "../../src/raft/log.ts";
 import { type EntryPayload, type Entry, asIndex, asTerm } from "../../src/raft/types.ts";
-import { MemoryLog, MemoryRaftStorage } from "../support/memory-log.ts";
-import { foundedBy } from "../support/members.ts";
-import { entries, entry, id, logOfTerms } from "../support/notation.ts";
-import { nothing } from "../support/persist.ts";
+import { MemoryLog, MemoryRaftStorage } from "../support/raft/memory-log.ts";
+import { foundedBy } from "../support/raft/members.ts";
+import { entries, entry, id, logOfTerms } from "../support/raft/notation.ts";
+import { nothing } from "../support/raft/persist.ts";
 
 /**
  * A log on a disk with durable entries of these `terms` after `base`. `write` writes changes to

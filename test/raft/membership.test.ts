@@ -12,7 +12,7 @@ import {
 } from "../../src/raft/membership.ts";
 import { Random } from "../../src/raft/random.ts";
 import { isQuorum, reachedByQuorum, voteOutcome } from "../../src/raft/quorum.ts";
-import { foundedBy } from "../support/members.ts";
+import { foundedBy } from "../support/raft/members.ts";
 import type { Configuration } from "../../src/raft/types.ts";
 
 const add = (replaces: string | null = null): MembershipChange => ({

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import { Random } from "../../src/raft/random.ts";
 import { committedIndex, majority, voteOutcome } from "../../src/raft/quorum.ts";
 import { asIndex } from "../../src/raft/types.ts";
-import { foundedBy } from "../support/members.ts";
+import { foundedBy } from "../support/raft/members.ts";
 
 const votersNamed = (size: number): string[] => Array.from({ length: size }, (_, i) => `n${i + 1}`);
 

@@ -2,8 +2,8 @@ import { describe, expect, test } from "vitest";
 import { InvariantViolation } from "../../src/assert.ts";
 import { Raft } from "../../src/raft/raft.ts";
 import { asIndex, asTerm } from "../../src/raft/types.ts";
-import { TestCluster } from "../support/cluster.ts";
-import { MemoryRaftStorage } from "../support/memory-log.ts";
+import { TestCluster } from "../support/raft/cluster.ts";
+import { MemoryRaftStorage } from "../support/raft/memory-log.ts";
 import {
   acceptAll,
   candidate,
@@ -11,10 +11,10 @@ import {
   leader,
   preCandidate,
   settledLeader,
-} from "../support/roles.ts";
-import { testConfig } from "../support/test-config.ts";
-import { LoneReplica } from "../support/lone-replica.ts";
-import { type Start, storageOf } from "../support/replica-start.ts";
+} from "../support/raft/roles.ts";
+import { testConfig } from "../support/raft/test-config.ts";
+import { LoneReplica } from "../support/raft/lone-replica.ts";
+import { type Start, storageOf } from "../support/raft/replica-start.ts";
 
 const roles: [string, (start: Start) => LoneReplica][] = [
   ["follower", follower],

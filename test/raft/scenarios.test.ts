@@ -5,7 +5,7 @@
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { play } from "../support/scenario.ts";
+import { play } from "../support/raft/scenario.ts";
 
 const folder = join(import.meta.dirname, "..", "scenarios");
 const files = readdirSync(folder).filter((name) => name.endsWith(".txt"));

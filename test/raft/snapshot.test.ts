@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import type { LoneReplica } from "../support/lone-replica.ts";
-import { acceptAll, follower, leader, progressOf, sentTo } from "../support/roles.ts";
+import type { LoneReplica } from "../support/raft/lone-replica.ts";
+import { acceptAll, follower, leader, progressOf, sentTo } from "../support/raft/roles.ts";
 
 describe("a leader whose log begins after 1/100", () => {
   const start = { term: 1, base: "1/100", log: [1, 1] };

@@ -6,9 +6,9 @@ import { toBytes } from "../../src/protocol/codec.ts";
 import { asIndex } from "../../src/raft/types.ts";
 import { Applier } from "../../src/replica/applier.ts";
 import { DurableStorage } from "../../src/replica/storage/storage.ts";
-import { DriverHarness, append, entryId, put } from "../support/driver-harness.ts";
-import { nothing } from "../support/persist.ts";
-import { MemoryDatabase } from "../support/sqlite.ts";
+import { DriverHarness, append, entryId, put } from "../support/replica/driver-harness.ts";
+import { nothing } from "../support/raft/persist.ts";
+import { MemoryDatabase } from "../support/storage/sqlite.ts";
 import { readAll, row, state } from "./storage/contract/snapshot-transfer.ts";
 
 const entry = (index: number) => ({

@@ -4,8 +4,8 @@ import type { ClientRequest } from "../../src/protocol/client.ts";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import { maxBatchBytes, maxKeyBytes, maxValueBytes } from "../../src/protocol/limits.ts";
 import { asIndex } from "../../src/raft/types.ts";
-import { activeMember, executeBatch } from "../support/active-member.ts";
-import { get, DriverHarness, put } from "../support/driver-harness.ts";
+import { activeMember, executeBatch } from "../support/replica/active-member.ts";
+import { get, DriverHarness, put } from "../support/replica/driver-harness.ts";
 
 /** An upper bound of the requests that an edge sends in one call. */
 const largestBatch = 1024;

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import type { PeerResponse } from "../../src/protocol/peer.ts";
 import { eventually } from "../support/eventually.ts";
-import { type ClientOperation, type Request, checkHistory } from "../support/history.ts";
+import { type ClientOperation, type Request, checkHistory } from "../support/clients/history.ts";
 import { evict } from "./evict.ts";
 import { GroupUnderTest, keepAwake, putRequest, within, sleepSoon } from "./group-under-test.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";

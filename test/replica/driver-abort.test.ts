@@ -9,7 +9,7 @@ import {
   put,
   promiseState,
   withMembers,
-} from "../support/driver-harness.ts";
+} from "../support/replica/driver-harness.ts";
 
 const entries = [{ ...entryId(1, 1), type: "command" as const, data: toBytes([put("a")]) }];
 

@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { asTerm } from "../../src/raft/types.ts";
-import { DriverHarness } from "../support/driver-harness.ts";
-import { MemoryDisk } from "../support/memory-storage.ts";
-import { nothing } from "../support/persist.ts";
+import { DriverHarness } from "../support/replica/driver-harness.ts";
+import { MemoryDisk } from "../support/replica/memory-storage.ts";
+import { nothing } from "../support/raft/persist.ts";
 
 /** A driver that starts with this vote in term 3. */
 async function booted(vote: string | null): Promise<DriverHarness> {

@@ -1,7 +1,7 @@
 /** An overloaded leader still sends its heartbeats on time. */
 import { expect, test } from "vitest";
-import { executeBatch } from "../support/active-member.ts";
-import { DriverHarness, put } from "../support/driver-harness.ts";
+import { executeBatch } from "../support/replica/active-member.ts";
+import { DriverHarness, put } from "../support/replica/driver-harness.ts";
 
 const heartbeatMs = 50;
 

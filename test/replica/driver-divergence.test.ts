@@ -2,8 +2,14 @@ import { describe, expect, test } from "vitest";
 import { toBytes } from "../../src/protocol/codec.ts";
 import type { Message } from "../../src/raft/messages.ts";
 import { type Entry, asIndex, asTerm } from "../../src/raft/types.ts";
-import { DriverHarness, append, entryId, put, promiseState } from "../support/driver-harness.ts";
-import { MemoryDisk } from "../support/memory-storage.ts";
+import {
+  DriverHarness,
+  append,
+  entryId,
+  put,
+  promiseState,
+} from "../support/replica/driver-harness.ts";
+import { MemoryDisk } from "../support/replica/memory-storage.ts";
 
 const firstEntries: readonly Entry[] = [1, 2, 3, 4].map((index) => {
   const data = toBytes([put(`r${index}`)]);

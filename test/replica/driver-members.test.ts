@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { DriverHarness } from "../support/driver-harness.ts";
+import { DriverHarness } from "../support/replica/driver-harness.ts";
 
 const replacement = { type: "add", region: "weur", replaces: "2" } as const;
 

@@ -2,7 +2,13 @@ import { describe, expect, test } from "vitest";
 import { toBytes } from "../../src/protocol/codec.ts";
 import type { Message } from "../../src/raft/messages.ts";
 import type { Entry } from "../../src/raft/types.ts";
-import { DriverHarness, append, entryId, put, promiseState } from "../support/driver-harness.ts";
+import {
+  DriverHarness,
+  append,
+  entryId,
+  put,
+  promiseState,
+} from "../support/replica/driver-harness.ts";
 
 const entry = (term: number, index: number, ...commands: ReturnType<typeof put>[]): Entry => ({
   ...entryId(term, index),

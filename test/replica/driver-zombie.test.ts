@@ -1,6 +1,12 @@
 import { describe, expect, test } from "vitest";
-import { DriverHarness, append, entryId, put, promiseState } from "../support/driver-harness.ts";
-import { MemoryDisk } from "../support/memory-storage.ts";
+import {
+  DriverHarness,
+  append,
+  entryId,
+  put,
+  promiseState,
+} from "../support/replica/driver-harness.ts";
+import { MemoryDisk } from "../support/replica/memory-storage.ts";
 
 /**
  * An instance that does not know that another one has replaced it: it continues with its state in

@@ -1,8 +1,8 @@
 /** Client requests that reach a replica during its election. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { asTerm } from "../../src/raft/types.ts";
-import { executeBatch } from "../support/active-member.ts";
-import { get, DriverHarness, put } from "../support/driver-harness.ts";
+import { executeBatch } from "../support/replica/active-member.ts";
+import { get, DriverHarness, put } from "../support/replica/driver-harness.ts";
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] }));
 afterEach(() => void vi.useRealTimers());

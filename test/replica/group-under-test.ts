@@ -23,7 +23,7 @@ import { asIndex, type Member } from "../../src/raft/types.ts";
 import type { Replica } from "../../src/replica/replica.ts";
 import { DurableStorage } from "../../src/replica/storage/storage.ts";
 import { eventually } from "../support/eventually.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
 
 const crashReason = "the test crashes this object";
 let groups = 0;

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { type BootEvent, decideBoot } from "../../src/replica/lifecycle.ts";
-import { DriverHarness } from "../support/driver-harness.ts";
+import { DriverHarness } from "../support/replica/driver-harness.ts";
 
 const batch = (facts = {}): BootEvent => ({
   type: "batch",

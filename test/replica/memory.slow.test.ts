@@ -21,12 +21,12 @@ import type { Driver } from "../../src/replica/driver.ts";
 import type { Storage } from "../../src/replica/ports.ts";
 import { logLimits } from "../../src/replica/storage/log-compaction.ts";
 import { DurableStorage } from "../../src/replica/storage/storage.ts";
-import { executeBatch } from "../support/active-member.ts";
-import { DriverHarness, withMembers } from "../support/driver-harness.ts";
-import { MemoryDisk } from "../support/memory-storage.ts";
-import { RetainedMemory } from "../support/retained-memory.ts";
-import { MemoryDatabase } from "../support/sqlite.ts";
-import { startDriver } from "../support/start-driver.ts";
+import { executeBatch } from "../support/replica/active-member.ts";
+import { DriverHarness, withMembers } from "../support/replica/driver-harness.ts";
+import { MemoryDisk } from "../support/replica/memory-storage.ts";
+import { RetainedMemory } from "../support/measuring/retained-memory.ts";
+import { MemoryDatabase } from "../support/storage/sqlite.ts";
+import { startDriver } from "../support/replica/start-driver.ts";
 
 const longValue = new Uint8Array(1024 * 1024).fill(7);
 const shortValue = new Uint8Array(1);

@@ -6,7 +6,7 @@ import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
 import { eventually } from "../support/eventually.ts";
 import { GroupUnderTest, keepLeader, putRequest } from "./group-under-test.ts";
-import { get } from "../support/driver-harness.ts";
+import { get } from "../support/replica/driver-harness.ts";
 
 afterEach(() => reset());
 

@@ -8,15 +8,15 @@ import { parseSettings } from "../../src/protocol/settings.ts";
 import { contactWith } from "../../src/raft/follower/leader-contact.ts";
 import type { Message } from "../../src/raft/messages.ts";
 import { asTerm } from "../../src/raft/types.ts";
-import { executeBatch, memberOf } from "../support/active-member.ts";
+import { executeBatch, memberOf } from "../support/replica/active-member.ts";
 import { MonotonicClock } from "../../src/replica/time/clock.ts";
 import { createDriverCounters } from "../../src/replica/object/counters.ts";
 import { saveIdentity } from "../../src/replica/object/identity.ts";
 import { type ReplicaRuntime, startRuntime } from "../../src/replica/runtime.ts";
 import { describeServer } from "../../src/replica/status.ts";
 import { DurableStorage } from "../../src/replica/storage/storage.ts";
-import { MemoryDatabase } from "../support/sqlite.ts";
-import { get } from "../support/driver-harness.ts";
+import { MemoryDatabase } from "../support/storage/sqlite.ts";
+import { get } from "../support/replica/driver-harness.ts";
 
 const settings = parseSettings({ REPLICAS: "3", REGIONS: "wnam,enam,weur" });
 const replicas = new Map<string, ReplicaRuntime>();

@@ -2,8 +2,8 @@ import { expect, test } from "vitest";
 import type { ClientBatch, ServedBy } from "../../src/protocol/client.ts";
 import { FormerMember, type MembershipState } from "../../src/replica/membership-state.ts";
 import { describeServer } from "../../src/replica/status.ts";
-import { activeMember } from "../support/active-member.ts";
-import { RealStore } from "../support/real-store.ts";
+import { activeMember } from "../support/replica/active-member.ts";
+import { RealStore } from "../support/edge/real-store.ts";
 
 test("A replica reports the number of voters if edges assume fewer", () => {
   const { driver } = new RealStore("status", ["1", "2", "3"]);

@@ -9,7 +9,7 @@ import { KnownGroup } from "../../src/edge/group/known/known-group.ts";
 import { ReplicaGroupClient } from "../../src/edge/group/calls/client.ts";
 import type { Completed, FinalResult } from "../../src/edge/group/result.ts";
 import { type RequestDraft, isWrite } from "../../src/edge/group/draft.ts";
-import { memberRegions } from "../support/members.ts";
+import { memberRegions } from "../support/raft/members.ts";
 import type { ClientBatch, ConsistencyLevel } from "../../src/protocol/client.ts";
 import { fromBytes } from "../../src/protocol/codec.ts";
 import type { CountsByRegion } from "../../src/protocol/metrics.ts";

@@ -1,6 +1,6 @@
 /** Simulator: by which clock expired keys must be gone. */
 import { describe, expect, test } from "vitest";
-import { foundedBy } from "../support/members.ts";
+import { foundedBy } from "../support/raft/members.ts";
 import { checkNothingOverdue } from "./expiry-checks.ts";
 
 const expiresMs = 100_000;

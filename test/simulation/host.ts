@@ -1,6 +1,6 @@
 import { idempotencyTtlMs } from "../../src/kv/dedup/idempotency.ts";
 import type { Random } from "../../src/raft/random.ts";
-import { PackedDisk } from "../support/packed-storage.ts";
+import { PackedDisk } from "../support/storage/packed-storage.ts";
 import { SimulatedIncarnation } from "./incarnation.ts";
 import type { World } from "./world.ts";
 

@@ -1,7 +1,7 @@
 /** Simulator: a thousand quiescent groups. */
 import { expect, test } from "vitest";
 import type { ClientBatchResult } from "../../src/protocol/client.ts";
-import { put } from "../support/driver-harness.ts";
+import { put } from "../support/replica/driver-harness.ts";
 import { awaitQuiescence, describeActivity } from "./quiescence.ts";
 import { type RunPlan, runPlanOf } from "./run.ts";
 import { Trace } from "./trace.ts";

@@ -4,7 +4,7 @@ import type { Command, Expiry, TransactionOperation } from "../../src/kv/command
 import type { Condition } from "../../src/kv/condition.ts";
 import { allKeys, prefixRange } from "../../src/kv/key-range.ts";
 import { Random } from "../../src/raft/random.ts";
-import { utf8 } from "../support/state-machine-harness.ts";
+import { utf8 } from "../support/kv/state-machine-harness.ts";
 import { ModelComparison } from "./model-comparison.ts";
 
 /** A command without its request id and floor. */

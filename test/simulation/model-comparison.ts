@@ -4,7 +4,7 @@ import { IdempotencyRecords } from "../../src/kv/dedup/idempotency.ts";
 import { DedupWindow } from "../../src/kv/dedup/dedup-window.ts";
 import type { CommandResult } from "../../src/kv/result.ts";
 import { StateMachine } from "../../src/kv/state-machine.ts";
-import { MemoryDisk, type MemoryStorage } from "../support/memory-storage.ts";
+import { MemoryDisk, type MemoryStorage } from "../support/replica/memory-storage.ts";
 import { Corruptions } from "./corruptions.ts";
 import { ModelHistory } from "./model-history.ts";
 import { StorageChecker } from "./storage-checker.ts";

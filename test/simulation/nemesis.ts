@@ -2,7 +2,7 @@ import type { Random } from "../../src/raft/random.ts";
 import { type MembershipChange, membersOf } from "../../src/raft/membership.ts";
 import type { SimulatedEdge } from "./edge.ts";
 import type { Host } from "./host.ts";
-import { regionOf } from "../support/members.ts";
+import { regionOf } from "../support/raft/members.ts";
 import type { PlacementReviewer } from "./placement-reviewer.ts";
 import type { World } from "./world.ts";
 

@@ -1,6 +1,6 @@
 import type { RaftConfig } from "../../src/raft/config.ts";
 import type { Random } from "../../src/raft/random.ts";
-import { regionOf } from "../support/members.ts";
+import { regionOf } from "../support/raft/members.ts";
 
 /** The timers of simulated replicas, in ms. */
 export interface Timing {

@@ -12,7 +12,7 @@ import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import { Violation, check } from "../invariants/check.ts";
 import { Invariants } from "../invariants/invariants.ts";
 import type { Incarnation, Step } from "../invariants/incarnation.ts";
-import { foundedBy } from "../support/members.ts";
+import { foundedBy } from "../support/raft/members.ts";
 import { Scheduler } from "./scheduler.ts";
 import { Corruptions, corruptRow, corruptState } from "./corruptions.ts";
 import { Host } from "./host.ts";

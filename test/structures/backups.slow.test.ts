@@ -5,7 +5,7 @@ import type { QuorumKV } from "../../src/client/index.ts";
 import { collection, transact } from "../../src/structures/collection.ts";
 import { queue } from "../../src/structures/queue.ts";
 import { fetchInWorld, runInWorld } from "../cli/cli-in-world.ts";
-import { MemoryBucket } from "../support/memory-bucket.ts";
+import { MemoryBucket } from "../support/edge/memory-bucket.ts";
 import { codeOf, type Store, withStore } from "./store.ts";
 
 const User = z.object({ email: z.string(), team: z.string() });

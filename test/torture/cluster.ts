@@ -5,12 +5,12 @@ import { replicaPaths } from "../../src/protocol/replica-call.ts";
 import { fromBytes } from "../../src/protocol/codec.ts";
 import { Random } from "../../src/raft/random.ts";
 import type { Mutant } from "../mutants/mutant.ts";
-import { freePorts } from "../support/free-ports.ts";
+import { freePorts } from "../support/clusters/free-ports.ts";
 import { call } from "./http.ts";
 import { FaultyLinks } from "./links.ts";
-import { diskFolder } from "../support/memory-disk.ts";
-import { Workerd } from "../support/workerd.ts";
-import { bundleWorker } from "../support/worker-bundle.ts";
+import { diskFolder } from "../support/clusters/memory-disk.ts";
+import { Workerd } from "../support/clusters/workerd.ts";
+import { bundleWorker } from "../support/clusters/worker-bundle.ts";
 
 export const namespace = "torture";
 const secret = "only-for-this-torture";

@@ -1,6 +1,6 @@
 /** Torture run: the check of gets and events against the expiry of values. */
 import { expect, test } from "vitest";
-import type { ReceivedEvent } from "../support/event-source.ts";
+import type { ReceivedEvent } from "../support/clients/event-source.ts";
 import { type ExpiringValue, type ExpiryRead, type Period, checkExpiry } from "./expiry-check.ts";
 
 const found = (ms: number): ExpiryRead => ({ startMs: ms, endMs: ms + 10, isFound: true });

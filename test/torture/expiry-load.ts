@@ -3,7 +3,7 @@
  * of the main one, whose steady requests and watchers would leave nothing to lazy expiry.
  */
 import { Random } from "../../src/raft/random.ts";
-import type { ReceivedEvent } from "../support/event-source.ts";
+import type { ReceivedEvent } from "../support/clients/event-source.ts";
 import type { TortureCluster } from "./cluster.ts";
 import { type ExpiringValue, type ExpiryCounts, type Period, checkExpiry } from "./expiry-check.ts";
 import { type HttpResponse, call } from "./http.ts";

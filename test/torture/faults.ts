@@ -4,7 +4,7 @@ import { call } from "./http.ts";
 import { pause } from "./pause.ts";
 import type { RequestGate } from "./request-gate.ts";
 import type { StallCheck } from "./stall-check.ts";
-import type { Workerd } from "../support/workerd.ts";
+import type { Workerd } from "../support/clusters/workerd.ts";
 
 /** A fault that lasts for a limited time. */
 export interface Fault {

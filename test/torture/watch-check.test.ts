@@ -1,7 +1,7 @@
 /** Torture run: the check of watch events against the history. */
 import { describe, expect, test } from "vitest";
 import type { Operation } from "../../src/linearizability/operation.ts";
-import type { ReceivedEvent } from "../support/event-source.ts";
+import type { ReceivedEvent } from "../support/clients/event-source.ts";
 import { type WatchHistory, checkWatched } from "./watch-check.ts";
 
 /**

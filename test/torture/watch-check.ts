@@ -4,7 +4,7 @@ import {
   changedKey,
   writtenValue,
 } from "../../src/linearizability/operation.ts";
-import type { ReceivedEvent } from "../support/event-source.ts";
+import type { ReceivedEvent } from "../support/clients/event-source.ts";
 
 /** The events that one watcher received, from the first revision on. */
 export interface WatchHistory {

@@ -1,5 +1,5 @@
 import type { Random } from "../../src/raft/random.ts";
-import { EventSource } from "../support/event-source.ts";
+import { EventSource } from "../support/clients/event-source.ts";
 import type { WatchHistory } from "./watch-check.ts";
 
 /** Replicas send a keep-alive every ten seconds. */

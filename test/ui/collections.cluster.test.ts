@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { z } from "zod";
 import { collection } from "../../src/structures/collection.ts";
-import { browserPath } from "../support/browser.ts";
-import { DashboardUnderTest } from "../support/dashboard.ts";
+import { browserPath } from "../support/programs/browser.ts";
+import { DashboardUnderTest } from "../support/programs/dashboard.ts";
 
 const User = z.object({ email: z.string(), number: z.number() });
 const define = (name: string) =>

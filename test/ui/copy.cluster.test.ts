@@ -1,7 +1,7 @@
 /** The copy buttons of the dashboard in Chromium, with a clock and a clipboard that the test controls. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { browserPath } from "../support/browser.ts";
-import { DashboardUnderTest } from "../support/dashboard.ts";
+import { browserPath } from "../support/programs/browser.ts";
+import { DashboardUnderTest } from "../support/programs/dashboard.ts";
 
 describe.skipIf(browserPath === null)("A copy button", () => {
   let dashboard: DashboardUnderTest;

@@ -1,9 +1,9 @@
 /** The dashboard in Chromium. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { browserPath } from "../support/browser.ts";
-import { DashboardUnderTest, rootToken } from "../support/dashboard.ts";
+import { browserPath } from "../support/programs/browser.ts";
+import { DashboardUnderTest, rootToken } from "../support/programs/dashboard.ts";
 import { eventually } from "../support/eventually.ts";
-import { retryingFetch } from "../support/retrying-fetch.ts";
+import { retryingFetch } from "../support/clients/retrying-fetch.ts";
 
 describe.skipIf(browserPath === null)("The dashboard", () => {
   let dashboard: DashboardUnderTest;

@@ -2,8 +2,8 @@
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { NamespaceStatus, StatusPage } from "../../src/protocol/store-status.ts";
-import { browserPath } from "../support/browser.ts";
-import { launchBrowser } from "../support/dashboard.ts";
+import { browserPath } from "../support/programs/browser.ts";
+import { launchBrowser } from "../support/programs/dashboard.ts";
 import { LargeStore } from "./large-store.ts";
 import { maxWaitMs } from "../support/eventually.ts";
 

@@ -4,7 +4,7 @@ import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import { app, lifetime } from "../edge/edge-under-test.ts";
-import { RealStore } from "../support/real-store.ts";
+import { RealStore } from "../support/edge/real-store.ts";
 
 /** The Worker behind a loopback server, with one replica in memory for each namespace. Far cheaper than workerd. */
 export class LargeStore {

@@ -2,11 +2,11 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
 import { maxKeptState } from "../../src/kv/history.ts";
-import { browserPath } from "../support/browser.ts";
-import { asleep } from "../support/cluster-status.ts";
-import { DashboardUnderTest, rootToken } from "../support/dashboard.ts";
+import { browserPath } from "../support/programs/browser.ts";
+import { asleep } from "../support/clusters/cluster-status.ts";
+import { DashboardUnderTest, rootToken } from "../support/programs/dashboard.ts";
 import { eventually } from "../support/eventually.ts";
-import { retryingFetch } from "../support/retrying-fetch.ts";
+import { retryingFetch } from "../support/clients/retrying-fetch.ts";
 
 describe.skipIf(browserPath === null)("The dashboard", () => {
   let dashboard: DashboardUnderTest;

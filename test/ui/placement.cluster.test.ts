@@ -1,11 +1,11 @@
 /** The map of replicas and clients on the dashboard, in Chromium. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
-import { browserPath } from "../support/browser.ts";
-import { leaderOf, settled } from "../support/cluster-status.ts";
-import { DashboardUnderTest, rootToken } from "../support/dashboard.ts";
+import { browserPath } from "../support/programs/browser.ts";
+import { leaderOf, settled } from "../support/clusters/cluster-status.ts";
+import { DashboardUnderTest, rootToken } from "../support/programs/dashboard.ts";
 import { maxWaitMs } from "../support/eventually.ts";
-import { steadyTimers } from "../support/steady-timers.ts";
+import { steadyTimers } from "../support/clusters/steady-timers.ts";
 
 describe.skipIf(browserPath === null)("The dashboard of a store with regions", () => {
   let dashboard: DashboardUnderTest;

@@ -2,8 +2,8 @@
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { z } from "zod";
 import { queue } from "../../src/structures/queue.ts";
-import { browserPath } from "../support/browser.ts";
-import { DashboardUnderTest } from "../support/dashboard.ts";
+import { browserPath } from "../support/programs/browser.ts";
+import { DashboardUnderTest } from "../support/programs/dashboard.ts";
 
 describe.skipIf(browserPath === null)("The page Queues", () => {
   let dashboard: DashboardUnderTest;

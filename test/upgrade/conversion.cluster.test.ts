@@ -1,9 +1,9 @@
 /** Workers of their own: a large state of release 0.2 is converted while replicas are killed and written to. */
 import { afterEach, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
-import { type PatientClient, json } from "../support/patient-client.ts";
-import { RollingCluster } from "../support/rolling-cluster.ts";
-import { Writer, findMissingKeys, isWritten } from "../support/store-client.ts";
+import { type PatientClient, json } from "../support/clients/patient-client.ts";
+import { RollingCluster } from "../support/clusters/rolling-cluster.ts";
+import { Writer, findMissingKeys, isWritten } from "../support/clients/store-client.ts";
 
 let cluster: RollingCluster;
 afterEach(() => cluster.stop());

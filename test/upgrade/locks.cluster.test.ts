@@ -1,7 +1,7 @@
 /** Workers of their own: locks of the present client during an upgrade from a release. */
 import { afterEach, expect, test } from "vitest";
 import type { QuorumKV } from "../../src/client/index.ts";
-import { previousRelease, RollingCluster } from "../support/rolling-cluster.ts";
+import { previousRelease, RollingCluster } from "../support/clusters/rolling-cluster.ts";
 
 let cluster: RollingCluster;
 

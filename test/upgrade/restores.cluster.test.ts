@@ -1,7 +1,7 @@
 /** Workers of their own: retries after a restore, during an upgrade. */
 import { afterEach, expect, test } from "vitest";
-import { peerReleases, RollingCluster } from "../support/rolling-cluster.ts";
-import type { StoreClient } from "../support/store-client.ts";
+import { peerReleases, RollingCluster } from "../support/clusters/rolling-cluster.ts";
+import type { StoreClient } from "../support/clients/store-client.ts";
 
 let cluster: RollingCluster;
 afterEach(() => cluster.stop());

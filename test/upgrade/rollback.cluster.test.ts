@@ -1,7 +1,11 @@
 /** Workers of their own: a rollback under load, to each release that docs/guides/upgrade.md#roll-back calls safe, and to those that refuse to start. */
 import { afterEach, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
-import { peerReleases, releasesBefore, RollingCluster } from "../support/rolling-cluster.ts";
+import {
+  peerReleases,
+  releasesBefore,
+  RollingCluster,
+} from "../support/clusters/rolling-cluster.ts";
 import { expectNoLoss, progress, smallLog, start } from "./suites/writers.ts";
 
 let cluster: RollingCluster;

@@ -1,8 +1,12 @@
 /** Workers of their own: groups that are upgraded from a release, or whose members change then. */
 import { afterEach, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
-import { type Build, previousRelease, RollingCluster } from "../support/rolling-cluster.ts";
-import { isWritten } from "../support/store-client.ts";
+import {
+  type Build,
+  previousRelease,
+  RollingCluster,
+} from "../support/clusters/rolling-cluster.ts";
+import { isWritten } from "../support/clients/store-client.ts";
 import { expectNoLoss, progress, smallLog, start } from "./suites/writers.ts";
 
 let cluster: RollingCluster;

@@ -1,6 +1,6 @@
 import type { Random } from "../../src/raft/random.ts";
 import type { Scheduler } from "../simulation/scheduler.ts";
-import { MemoryDatabase } from "../support/sqlite.ts";
+import { MemoryDatabase } from "../support/storage/sqlite.ts";
 import { flushRangeMs } from "./durations.ts";
 
 /** A journal of this length is replaced by a checkpoint, which limits its memory. */

@@ -3,9 +3,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { compatibilityDate } from "../../../src/cluster/runtime-version.ts";
-import { freePorts } from "../../support/free-ports.ts";
-import { bundleWorker } from "../../support/worker-bundle.ts";
-import { Workerd } from "../../support/workerd.ts";
+import { freePorts } from "../../support/clusters/free-ports.ts";
+import { bundleWorker } from "../../support/clusters/worker-bundle.ts";
+import { Workerd } from "../../support/clusters/workerd.ts";
 
 /** The results of the scenarios, by name. */
 export type Results = Readonly<Record<string, unknown>>;

@@ -1,7 +1,7 @@
 import type { EdgeBindings } from "../../../src/edge/env.ts";
 import type { Right } from "../../../src/edge/access/principal.ts";
-import { MemoryBucket } from "../../support/memory-bucket.ts";
-import { RealStore } from "../../support/real-store.ts";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
+import { RealStore } from "../../support/edge/real-store.ts";
 import { app, lifetime } from "../edge-under-test.ts";
 
 export const rootToken = "root-token-".padEnd(40, "x");

@@ -5,7 +5,7 @@ import { toBytes } from "../../../src/protocol/codec.ts";
 import type { ReplicaStatus } from "../../../src/protocol/management.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { CliUnderTest } from "../../cli/cli-under-test.ts";
-import { statusOf } from "../../support/fake-group.ts";
+import { statusOf } from "../../support/edge/fake-group.ts";
 import { EdgeUnderTest } from "../edge-under-test.ts";
 
 const ids = ["1", "2", "3"];

@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { ReplicaStatus } from "../../../src/protocol/management.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { createUsageCounts } from "../../../src/replica/object/metering.ts";
-import { votersNamed } from "../../support/fake-group.ts";
+import { votersNamed } from "../../support/edge/fake-group.ts";
 import { EdgeUnderTest, gist } from "../edge-under-test.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 

@@ -6,7 +6,7 @@ import type { ErasureRequest, ErasureStage } from "../../../src/protocol/erasure
 import type { ReplicaStatus } from "../../../src/protocol/management.ts";
 import type { RelayRequest } from "../../../src/protocol/relay.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
-import { statusOf, votersNamed } from "../../support/fake-group.ts";
+import { statusOf, votersNamed } from "../../support/edge/fake-group.ts";
 import { EdgeUnderTest, gist } from "../edge-under-test.ts";
 
 /** A stage, or the text of a 404. */

@@ -3,7 +3,7 @@ import { handleWriterCall } from "../../../src/edge/backups/jurisdiction.ts";
 import type { WriteLimits } from "../../../src/edge/backups/writer.ts";
 import type { EdgeBindings } from "../../../src/edge/env.ts";
 import { backupWriterId } from "../../../src/protocol/replica-call.ts";
-import { MemoryBucket } from "../../support/memory-bucket.ts";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { GuardedStore } from "../access/guarded-store.ts";
 import { lifetime } from "../edge-under-test.ts";
 import { smallLimits } from "./backups-under-test.ts";

@@ -4,7 +4,7 @@ import { BackupRunner } from "../../../src/edge/backups/run.ts";
 import { runScheduledBackups } from "../../../src/edge/backups/scheduled.ts";
 import type { EdgeBindings } from "../../../src/edge/env.ts";
 import { nameVerification } from "../../../src/protocol/limits.ts";
-import { MemoryBucket } from "../../support/memory-bucket.ts";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { app, lifetime, problemIn } from "../edge-under-test.ts";
 import { startMs } from "../store-under-test.ts";
 import { Scheduled } from "./scheduled-under-test.ts";

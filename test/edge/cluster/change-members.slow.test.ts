@@ -4,7 +4,7 @@ import type {
   MembershipChangeResult,
   MemberStatus,
 } from "../../../src/protocol/management.ts";
-import { statusOf, votersNamed } from "../../support/fake-group.ts";
+import { statusOf, votersNamed } from "../../support/edge/fake-group.ts";
 import { EdgeUnderTest, gist, problemIn } from "../edge-under-test.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 

@@ -1,7 +1,7 @@
 /** The load of the replicas in the cluster status and the metrics. */
 import { expect, test } from "vitest";
 import type { ReplicaLoad } from "../../../src/protocol/load.ts";
-import { statusOf } from "../../support/fake-group.ts";
+import { statusOf } from "../../support/edge/fake-group.ts";
 import { EdgeUnderTest } from "../edge-under-test.ts";
 
 const idle: ReplicaLoad = {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { MemberStatus } from "../../../src/protocol/management.ts";
-import { statusOf, votersNamed } from "../../support/fake-group.ts";
+import { statusOf, votersNamed } from "../../support/edge/fake-group.ts";
 import { EdgeUnderTest, gist } from "../edge-under-test.ts";
 
 const confirm = "I accept that acknowledged writes may be lost";

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { RebuildResult } from "../../../src/protocol/management.ts";
-import { statusOf, votersNamed } from "../../support/fake-group.ts";
+import { statusOf, votersNamed } from "../../support/edge/fake-group.ts";
 import { EdgeUnderTest, gist, problemIn } from "../edge-under-test.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 

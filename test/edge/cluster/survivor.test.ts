@@ -5,7 +5,7 @@ import {
   checkIntactReplicas,
   hasAllWrites,
 } from "../../../src/edge/cluster/survivor.ts";
-import { votersNamed } from "../../support/fake-group.ts";
+import { votersNamed } from "../../support/edge/fake-group.ts";
 
 const replica = (id: string, fields: object = {}): Candidate => ({
   id,

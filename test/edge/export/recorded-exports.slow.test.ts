@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { readPacked, recordedAtMs } from "../../fixtures/stored-state.ts";
-import { releases, releasesSince } from "../../support/rolling-cluster.ts";
+import { releases, releasesSince } from "../../support/clusters/rolling-cluster.ts";
 import { StoreUnderTest, jsonIn, onRealStores } from "../store-under-test.ts";
 
 onRealStores();

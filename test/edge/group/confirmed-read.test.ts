@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
-import type { FakeBehavior, FakeState } from "../../support/fake-group.ts";
+import type { FakeBehavior, FakeState } from "../../support/edge/fake-group.ts";
 import { EdgeUnderTest } from "../edge-under-test.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 

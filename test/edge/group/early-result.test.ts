@@ -1,7 +1,7 @@
 /** The early results of a follower, and when they do not count. */
 import { expect, test } from "vitest";
 import type { CommandResult } from "../../../src/kv/result.ts";
-import type { FakeBehavior, FakeState } from "../../support/fake-group.ts";
+import type { FakeBehavior, FakeState } from "../../support/edge/fake-group.ts";
 import { EdgeUnderTest } from "../edge-under-test.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { dedupWindowSize } from "../../../src/kv/dedup/dedup-window.ts";
-import { type FakeBehavior, statusOf } from "../../support/fake-group.ts";
+import { type FakeBehavior, statusOf } from "../../support/edge/fake-group.ts";
 import { EdgeUnderTest, gist } from "../edge-under-test.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 

@@ -7,7 +7,7 @@ import { waitUnlessLate } from "../../../src/edge/group/calls/hedged-call.ts";
 import { dueMs } from "../../../src/edge/group/calls/lateness.ts";
 import { unlessReplaced } from "../../../src/edge/group/discovery/late-calls.ts";
 import { maxColdStartMs } from "../../../src/protocol/cold-starts.ts";
-import { FakeGroup } from "../../support/fake-group.ts";
+import { FakeGroup } from "../../support/edge/fake-group.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 
 /** Replica 1 hangs. The timers are the default ones. */

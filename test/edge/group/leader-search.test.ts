@@ -1,7 +1,7 @@
 /** The statuses that an edge believes when it searches for the leader. More searches are in forward.test.ts. */
 import { expect, test } from "vitest";
 import type { StatusResult } from "../../../src/protocol/management.ts";
-import { statusOf, votersNamed } from "../../support/fake-group.ts";
+import { statusOf, votersNamed } from "../../support/edge/fake-group.ts";
 import { EdgeUnderTest } from "../edge-under-test.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 

@@ -9,7 +9,7 @@ import { toBytes } from "../../../src/protocol/codec.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import type { StatusResult } from "../../../src/protocol/management.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
-import { statusOf, votersNamed } from "../../support/fake-group.ts";
+import { statusOf, votersNamed } from "../../support/edge/fake-group.ts";
 import { EdgeUnderTest, gist } from "../edge-under-test.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import type { FakeBehavior } from "../../support/fake-group.ts";
+import type { FakeBehavior } from "../../support/edge/fake-group.ts";
 import { EdgeUnderTest, gist } from "../edge-under-test.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 

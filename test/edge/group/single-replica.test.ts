@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { createApp } from "../../../src/edge/app.ts";
-import { type FakeBehavior, statusOf, votersNamed } from "../../support/fake-group.ts";
-import { RealStore } from "../../support/real-store.ts";
+import { type FakeBehavior, statusOf, votersNamed } from "../../support/edge/fake-group.ts";
+import { RealStore } from "../../support/edge/real-store.ts";
 import { EdgeUnderTest, gist, lifetime } from "../edge-under-test.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 

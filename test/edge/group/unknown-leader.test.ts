@@ -1,6 +1,6 @@
 /** Linearizable reads of an edge that knows no leader, and reads of sleeping groups: R18 to R24. */
 import { expect, test } from "vitest";
-import type { FakeBehavior, FakeState } from "../../support/fake-group.ts";
+import type { FakeBehavior, FakeState } from "../../support/edge/fake-group.ts";
 import { EdgeUnderTest } from "../edge-under-test.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 

@@ -4,7 +4,7 @@ import { Deadline } from "../../../src/edge/deadline.ts";
 import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
 import { askWhoLeads, warmUpVoters } from "../../../src/edge/group/calls/warm-up.ts";
 import { askForLeader } from "../../../src/edge/group/discovery/leader-hint.ts";
-import { FakeGroup } from "../../support/fake-group.ts";
+import { FakeGroup } from "../../support/edge/fake-group.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 
 /** Replica 1 starts slowly and knows no leader. The others hang. */

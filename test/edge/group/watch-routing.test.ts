@@ -5,7 +5,7 @@ import { fromBytes } from "../../../src/protocol/codec.ts";
 import type { StatusResult } from "../../../src/protocol/management.ts";
 import { replicaPaths, watchRequestHeader } from "../../../src/protocol/replica-call.ts";
 import type { WatchRequest } from "../../../src/protocol/watch/messages.ts";
-import { statusOf, votersNamed } from "../../support/fake-group.ts";
+import { statusOf, votersNamed } from "../../support/edge/fake-group.ts";
 import { EdgeUnderTest, problemIn } from "../edge-under-test.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 

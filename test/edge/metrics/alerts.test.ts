@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { findProgram } from "../../support/program.ts";
+import { findProgram } from "../../support/programs/program.ts";
 
 const promtool = findProgram("promtool");
 const rules = join(import.meta.dirname, "../../../docs/monitoring/alerts.yml");

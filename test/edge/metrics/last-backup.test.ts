@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { EdgeBindings } from "../../../src/edge/env.ts";
 import { fetchLastBackup } from "../../../src/edge/metrics/last-backup.ts";
-import { MemoryBucket } from "../../support/memory-bucket.ts";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { app, lifetime } from "../edge-under-test.ts";
 import { onRealStores, StoreUnderTest } from "../store-under-test.ts";
 

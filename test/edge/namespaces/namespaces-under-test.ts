@@ -12,8 +12,8 @@ import { replicaOrigin, replicaPaths } from "../../../src/protocol/replica-call.
 import type { Member } from "../../../src/raft/types.ts";
 import { executeOnEmptyState } from "../../../src/replica/missing/empty-state.ts";
 import { parseClientBatch } from "../../../src/replica/validate.ts";
-import { idleMetrics } from "../../support/idle-metrics.ts";
-import { RealStore } from "../../support/real-store.ts";
+import { idleMetrics } from "../../support/edge/idle-metrics.ts";
+import { RealStore } from "../../support/edge/real-store.ts";
 import { app, lifetime } from "../edge-under-test.ts";
 
 /** Tests share the leader cache of the process, so each has namespaces of its own. */

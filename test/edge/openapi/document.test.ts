@@ -6,7 +6,7 @@ import { documentTextAt } from "../../../src/edge/openapi/document-text.ts";
 import { operations } from "../../../src/edge/openapi/operations.ts";
 import { Problem, type ProblemCode, problemKinds } from "../../../src/edge/problem.ts";
 import { parameters } from "../../../src/edge/request/parameters.ts";
-import { apiShape } from "../../support/api-description.ts";
+import { apiShape } from "../../support/manual/api-description.ts";
 import { EdgeUnderTest, gist, type ProblemBody, problemIn } from "../edge-under-test.ts";
 
 const edge = EdgeUnderTest.withLeader();

@@ -2,7 +2,7 @@
 import { type Browser, type BrowserContextOptions, chromium, type Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../../src/cluster/start.ts";
-import { browserPath, hasSandbox, quietFlags } from "../../support/browser.ts";
+import { browserPath, hasSandbox, quietFlags } from "../../support/programs/browser.ts";
 import { maxWaitMs } from "../../support/eventually.ts";
 
 describe.skipIf(browserPath === null)("/docs", () => {

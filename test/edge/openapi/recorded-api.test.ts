@@ -3,8 +3,8 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { documentTextAt } from "../../../src/edge/openapi/document-text.ts";
-import { type ApiFeatures, featuresOf } from "../../support/api-description.ts";
-import { releases } from "../../support/rolling-cluster.ts";
+import { type ApiFeatures, featuresOf } from "../../support/manual/api-description.ts";
+import { releases } from "../../support/clusters/rolling-cluster.ts";
 import { EdgeUnderTest } from "../edge-under-test.ts";
 
 test.each(releases)(

@@ -18,8 +18,8 @@ import type {
 } from "../../../src/protocol/management.ts";
 import type { CountsByRegion, ReplicaMetrics } from "../../../src/protocol/metrics.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
-import { FakeGroup, statusOf } from "../../support/fake-group.ts";
-import { RealStore } from "../../support/real-store.ts";
+import { FakeGroup, statusOf } from "../../support/edge/fake-group.ts";
+import { RealStore } from "../../support/edge/real-store.ts";
 import { app } from "../edge-under-test.ts";
 
 let count = 0;

@@ -8,8 +8,8 @@ import { systemNamespace } from "../../../src/protocol/limits.ts";
 import type { MemberStatus, ReplicaStatus } from "../../../src/protocol/management.ts";
 import type { CountsByRegion, ReplicaMetrics } from "../../../src/protocol/metrics.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
-import { statusOf } from "../../support/fake-group.ts";
-import { RealStore } from "../../support/real-store.ts";
+import { statusOf } from "../../support/edge/fake-group.ts";
+import { RealStore } from "../../support/edge/real-store.ts";
 import { EdgeUnderTest } from "../edge-under-test.ts";
 
 interface Replica {

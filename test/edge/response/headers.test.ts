@@ -1,7 +1,7 @@
 /** The complete headers of responses, route by route. */
 import { expect, test } from "vitest";
 import { createApp } from "../../../src/edge/app.ts";
-import { FakeGroup, statusOf } from "../../support/fake-group.ts";
+import { FakeGroup, statusOf } from "../../support/edge/fake-group.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { EdgeUnderTest, lifetime } from "../edge-under-test.ts";

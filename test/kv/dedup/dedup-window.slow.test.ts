@@ -6,9 +6,9 @@ import {
   dedupWindowSize,
 } from "../../../src/kv/dedup/dedup-window.ts";
 import { estimateRecordBytes } from "../../../src/kv/dedup/recorded-result.ts";
-import { RetainedMemory } from "../../support/retained-memory.ts";
-import { StateMachineHarness, describeRow } from "../../support/state-machine-harness.ts";
-import { StoredMachine } from "../../support/stored-machine.ts";
+import { RetainedMemory } from "../../support/measuring/retained-memory.ts";
+import { StateMachineHarness, describeRow } from "../../support/kv/state-machine-harness.ts";
+import { StoredMachine } from "../../support/storage/stored-machine.ts";
 
 describe.each([
   ["without a restart", () => {}],

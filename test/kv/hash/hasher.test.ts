@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { Command } from "../../../src/kv/command.ts";
 import { Hasher } from "../../../src/kv/hash/hasher.ts";
 import { dedupWindowSize } from "../../../src/kv/dedup/dedup-window.ts";
-import { StateMachineHarness, utf8 } from "../../support/state-machine-harness.ts";
+import { StateMachineHarness, utf8 } from "../../support/kv/state-machine-harness.ts";
 
 const put: Command = {
   type: "put",

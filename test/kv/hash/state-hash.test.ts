@@ -3,8 +3,8 @@ import type { Command } from "../../../src/kv/command.ts";
 import { initialStateHash, nextStateHash } from "../../../src/kv/hash/state-hash.ts";
 import type { RowChange } from "../../../src/kv/write-set.ts";
 import type { Row } from "../../../src/kv/table.ts";
-import { StateMachineHarness, utf8 } from "../../support/state-machine-harness.ts";
-import { bare } from "../../support/row-defaults.ts";
+import { StateMachineHarness, utf8 } from "../../support/kv/state-machine-harness.ts";
+import { bare } from "../../support/kv/row-defaults.ts";
 
 const put = (requestId: string, key = "k"): Command => ({
   type: "put",

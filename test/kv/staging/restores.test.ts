@@ -5,7 +5,7 @@ import { allKeys } from "../../../src/kv/key-range.ts";
 import { maxLeases } from "../../../src/kv/leases.ts";
 import { restoreTimeoutMs } from "../../../src/kv/staging/restores.ts";
 import type { CommandResult } from "../../../src/kv/result.ts";
-import { StateMachineHarness, describeRow, utf8 } from "../../support/state-machine-harness.ts";
+import { StateMachineHarness, describeRow, utf8 } from "../../support/kv/state-machine-harness.ts";
 
 type Draft = ClientCommand extends infer C
   ? C extends unknown

@@ -7,7 +7,7 @@ import {
   retiredUploadTtlMs,
   uploadTimeoutMs,
 } from "../../../src/kv/staging/uploads.ts";
-import { StateMachineHarness } from "../../support/state-machine-harness.ts";
+import { StateMachineHarness } from "../../support/kv/state-machine-harness.ts";
 
 type Draft = ClientCommand extends infer C
   ? C extends unknown

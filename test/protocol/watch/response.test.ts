@@ -5,8 +5,8 @@ import { watchProgressIntervalMs, watchWindowEvents } from "../../../src/protoco
 import { ping, pong, watchVersion } from "../../../src/protocol/watch/messages.ts";
 import { respondToWatch } from "../../../src/protocol/watch/response.ts";
 import type { ChangeFeed } from "../../../src/replica/watch/change-feed.ts";
-import { put } from "../../support/driver-harness.ts";
-import { RealStore } from "../../support/real-store.ts";
+import { put } from "../../support/replica/driver-harness.ts";
+import { RealStore } from "../../support/edge/real-store.ts";
 
 let store: RealStore;
 let requests = 0;

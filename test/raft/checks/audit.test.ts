@@ -1,8 +1,8 @@
 import { describe, expect, test } from "vitest";
 import { describeRaft } from "../../../src/raft/describe.ts";
 import { asIndex } from "../../../src/raft/types.ts";
-import type { LoneReplica } from "../../support/lone-replica.ts";
-import { acceptAll, follower, leader, progressOf, sentTo } from "../../support/roles.ts";
+import type { LoneReplica } from "../../support/raft/lone-replica.ts";
+import { acceptAll, follower, leader, progressOf, sentTo } from "../../support/raft/roles.ts";
 
 const good = "4=1:good";
 const bad = "4=1:bad";

@@ -3,9 +3,9 @@ import { prevails } from "../../../src/raft/checks/opinions.ts";
 import type { Message } from "../../../src/raft/messages.ts";
 import { asIndex } from "../../../src/raft/types.ts";
 import { needsOperator } from "../../invariants/divergence.ts";
-import { TestCluster } from "../../support/cluster.ts";
-import { digest } from "../../support/notation.ts";
-import type { TestReplica } from "../../support/test-replica.ts";
+import { TestCluster } from "../../support/raft/cluster.ts";
+import { digest } from "../../support/raft/notation.ts";
+import type { TestReplica } from "../../support/raft/test-replica.ts";
 
 const digestEvery = 32;
 

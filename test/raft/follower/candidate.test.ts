@@ -2,9 +2,9 @@ import { describe, expect, test } from "vitest";
 import { grantsVote } from "../../../src/raft/follower/candidate.ts";
 import type { PreVoteRequest, RequestVoteRequest } from "../../../src/raft/messages.ts";
 import { asTerm } from "../../../src/raft/types.ts";
-import { candidate, leader, preCandidate } from "../../support/roles.ts";
-import { LoneReplica } from "../../support/lone-replica.ts";
-import { id as entryId, message } from "../../support/notation.ts";
+import { candidate, leader, preCandidate } from "../../support/raft/roles.ts";
+import { LoneReplica } from "../../support/raft/lone-replica.ts";
+import { id as entryId, message } from "../../support/raft/notation.ts";
 
 test("[E17] the bootstrap replica of a group requests votes without pre-votes, but only in term 0", () => {
   const found = { type: "campaign", isBootstrap: true } as const;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
-import { follower } from "../../support/roles.ts";
-import { LoneReplica } from "../../support/lone-replica.ts";
-import type { Start } from "../../support/replica-start.ts";
+import { follower } from "../../support/raft/roles.ts";
+import { LoneReplica } from "../../support/raft/lone-replica.ts";
+import type { Start } from "../../support/raft/replica-start.ts";
 
 const electionMinMs = 100;
 

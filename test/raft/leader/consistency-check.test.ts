@@ -1,8 +1,8 @@
 import { describe, expect, test } from "vitest";
 import { DigestTally } from "../../../src/raft/leader/consistency-check.ts";
 import { asIndex, type Verdict } from "../../../src/raft/types.ts";
-import { foundedBy } from "../../support/members.ts";
-import { digest } from "../../support/notation.ts";
+import { foundedBy } from "../../support/raft/members.ts";
+import { digest } from "../../support/raft/notation.ts";
 
 /** The verdict after digests like `n1 8=1:abc`, with these `voters`. */
 function verdictOf(voters: string, ...said: string[]): string | null {

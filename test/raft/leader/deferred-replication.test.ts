@@ -1,8 +1,8 @@
 /** Followers that a majority does not need get several entries in one message. */
 import { describe, expect, test } from "vitest";
-import type { LoneReplica } from "../../support/lone-replica.ts";
-import type { Start } from "../../support/replica-start.ts";
-import { acceptAll, sentTo, settledLeader } from "../../support/roles.ts";
+import type { LoneReplica } from "../../support/raft/lone-replica.ts";
+import type { Start } from "../../support/raft/replica-start.ts";
+import { acceptAll, sentTo, settledLeader } from "../../support/raft/roles.ts";
 
 /** A leader whose follower n2 has responded first. */
 const leading = (start: Start = {}): LoneReplica =>

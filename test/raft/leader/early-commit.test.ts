@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import type { Context } from "../../../src/raft/context.ts";
 import { EarlyCommit } from "../../../src/raft/leader/early-commit.ts";
 import { asIndex } from "../../../src/raft/types.ts";
-import { RetainedMemory } from "../../support/retained-memory.ts";
+import { RetainedMemory } from "../../support/measuring/retained-memory.ts";
 
 test("A busy leader forgets the entries that it has withheld, also if no client waits at a follower", () => {
   const log = { last: { index: 0 }, commitIndex: 0 };

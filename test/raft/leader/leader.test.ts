@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { acceptAll, leader, progressOf, settledLeader } from "../../support/roles.ts";
+import { acceptAll, leader, progressOf, settledLeader } from "../../support/raft/roles.ts";
 
 describe("a new leader", () => {
   test("[C3] [E2] begins its term with an empty entry, and with unknown match indexes", () => {

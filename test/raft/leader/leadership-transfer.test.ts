@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import type { LoneReplica } from "../../support/lone-replica.ts";
+import type { LoneReplica } from "../../support/raft/lone-replica.ts";
 import {
   acceptAll,
   candidate,
@@ -7,7 +7,7 @@ import {
   preCandidate,
   sentTo,
   settledLeader,
-} from "../../support/roles.ts";
+} from "../../support/raft/roles.ts";
 
 const told = "send n1->n2 timeoutNowRequest t1 last 1/1";
 

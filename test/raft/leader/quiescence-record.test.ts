@@ -1,10 +1,10 @@
 /** Writes that leave a group asleep, and leaders that continue their term after a restart. */
 import { describe, expect, test } from "vitest";
 import { asIndex } from "../../../src/raft/types.ts";
-import type { LoneReplica } from "../../support/lone-replica.ts";
-import { message as parse } from "../../support/notation.ts";
-import type { Start } from "../../support/replica-start.ts";
-import { acceptAll, follower, othersOf, settledLeader } from "../../support/roles.ts";
+import type { LoneReplica } from "../../support/raft/lone-replica.ts";
+import { message as parse } from "../../support/raft/notation.ts";
+import type { Start } from "../../support/raft/replica-start.ts";
+import { acceptAll, follower, othersOf, settledLeader } from "../../support/raft/roles.ts";
 
 const quiesceAfterMs = 50;
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import type { LoneReplica } from "../../support/lone-replica.ts";
+import type { LoneReplica } from "../../support/raft/lone-replica.ts";
 import {
   acceptAll,
   follower,
@@ -7,8 +7,8 @@ import {
   othersOf,
   sentTo,
   settledLeader,
-} from "../../support/roles.ts";
-import type { Start } from "../../support/replica-start.ts";
+} from "../../support/raft/roles.ts";
+import type { Start } from "../../support/raft/replica-start.ts";
 
 const quiesceAfterMs = 50;
 const flag = (to: string, round = 1): string =>

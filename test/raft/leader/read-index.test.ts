@@ -1,8 +1,8 @@
 import { describe, expect, test } from "vitest";
 import { ReadIndex, maxReadRounds } from "../../../src/raft/leader/read-index.ts";
 import { asIndex } from "../../../src/raft/types.ts";
-import { acceptAll, leader, sentTo, settledLeader } from "../../support/roles.ts";
-import type { LoneReplica } from "../../support/lone-replica.ts";
+import { acceptAll, leader, sentTo, settledLeader } from "../../support/raft/roles.ts";
+import type { LoneReplica } from "../../support/raft/lone-replica.ts";
 
 /** An applied index beyond that of every round. */
 const applied = asIndex(99);

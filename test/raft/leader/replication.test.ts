@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
-import { LoneReplica } from "../../support/lone-replica.ts";
-import { acceptAll, leader, progressOf, sentTo, settledLeader } from "../../support/roles.ts";
+import { LoneReplica } from "../../support/raft/lone-replica.ts";
+import { acceptAll, leader, progressOf, sentTo, settledLeader } from "../../support/raft/roles.ts";
 
 describe("the inflight limit of a follower", () => {
   test.each([

@@ -4,7 +4,7 @@ import type { ClientBatch, ClientRequest } from "../../../src/protocol/client.ts
 import { emptyView, emptyViewPage } from "../../../src/protocol/empty-view.ts";
 import type { Member } from "../../../src/raft/types.ts";
 import { WithoutGroup } from "../../../src/replica/membership-state.ts";
-import { get } from "../../support/driver-harness.ts";
+import { get } from "../../support/replica/driver-harness.ts";
 
 /** @param referral the voters in the referral that the replica has stored. */
 function execute(id: string, batch: Partial<ClientBatch>, referral: Member[] | null = null) {

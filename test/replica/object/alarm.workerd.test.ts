@@ -5,7 +5,7 @@ import { eventually } from "../../support/eventually.ts";
 import { evict } from "../evict.ts";
 import { GroupUnderTest, keepLeader, putRequest, toBatch } from "../group-under-test.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
-import { get } from "../../support/driver-harness.ts";
+import { get } from "../../support/replica/driver-harness.ts";
 
 afterEach(() => reset());
 

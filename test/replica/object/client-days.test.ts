@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { ClientCounts, CountsByRegion } from "../../../src/protocol/metrics.ts";
 import { CountersOfIsolate } from "../../../src/replica/object/counters.ts";
-import { MemoryDatabase } from "../../support/sqlite.ts";
+import { MemoryDatabase } from "../../support/storage/sqlite.ts";
 
 const hourMs = 3_600_000;
 

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { createHistogram } from "../../../src/protocol/metrics.ts";
 import { CountersOfIsolate } from "../../../src/replica/object/counters.ts";
 import { createUsageCounts } from "../../../src/replica/object/metering.ts";
-import { DriverHarness, append } from "../../support/driver-harness.ts";
+import { DriverHarness, append } from "../../support/replica/driver-harness.ts";
 
 const once = (ms: number) => [ms, 1, ...createHistogram().slice(2)];
 

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { createUsageCounts, MeteredStorage } from "../../../src/replica/object/metering.ts";
 import type { ObjectStorage } from "../../../src/replica/ports.ts";
-import { MemoryDatabase } from "../../support/sqlite.ts";
+import { MemoryDatabase } from "../../support/storage/sqlite.ts";
 
 test("MeteredStorage counts alarms and rows without changing the storage it wraps", async () => {
   const storage: ObjectStorage = Object.freeze({

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { isSameHistory, respondAsRemoved } from "../../../src/replica/object/removal.ts";
 import { asIndex, asTerm } from "../../../src/raft/types.ts";
-import { foundedBy } from "../../support/members.ts";
+import { foundedBy } from "../../support/raft/members.ts";
 
 const asks = (from: string) =>
   ({

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { putRequest } from "../group-under-test.ts";
 import { QuietGroup } from "../quiet-group.ts";
-import { get } from "../../support/driver-harness.ts";
+import { get } from "../../support/replica/driver-harness.ts";
 
 const settings = {
   HEARTBEAT_MS: "500",

@@ -6,13 +6,13 @@ import type {
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import type { Message } from "../../../src/raft/messages.ts";
 import { asIndex } from "../../../src/raft/types.ts";
-import { executeBatch } from "../../support/active-member.ts";
+import { executeBatch } from "../../support/replica/active-member.ts";
 import type { Driver } from "../../../src/replica/driver.ts";
 import type { ConfirmedIndex } from "../../../src/replica/ports.ts";
 import type { DriverLimits } from "../../../src/replica/settings.ts";
 import { describeServer } from "../../../src/replica/status.ts";
-import { MemoryDisk, type MemoryStorage } from "../../support/memory-storage.ts";
-import { startDriver } from "../../support/start-driver.ts";
+import { MemoryDisk, type MemoryStorage } from "../../support/replica/memory-storage.ts";
+import { startDriver } from "../../support/replica/start-driver.ts";
 
 /** A request or a response in transit between two replicas. */
 export interface Parcel {

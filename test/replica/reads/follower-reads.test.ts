@@ -9,7 +9,7 @@ import type {
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { type Entry, asIndex, asTerm } from "../../../src/raft/types.ts";
 import type { ConfirmedIndex } from "../../../src/replica/ports.ts";
-import { DriverHarness, append, entryId, put } from "../../support/driver-harness.ts";
+import { DriverHarness, append, entryId, put } from "../../support/replica/driver-harness.ts";
 import { lineOf, turn } from "./driver-group.ts";
 
 beforeEach(() => {

@@ -13,7 +13,7 @@ import {
   stateOf,
   utf8,
 } from "./driver-group.ts";
-import { get } from "../../support/driver-harness.ts";
+import { get } from "../../support/replica/driver-harness.ts";
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { asIndex, asTerm, type Entry } from "../../../src/raft/types.ts";
-import { append, DriverHarness, entryId, get, put } from "../../support/driver-harness.ts";
+import { append, DriverHarness, entryId, get, put } from "../../support/replica/driver-harness.ts";
 import { lineOf, stateOf } from "./driver-group.ts";
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] }));

@@ -6,7 +6,7 @@ import type { ReplicaCall } from "../../../src/protocol/replica-call.ts";
 import { UnknownVersion } from "../../../src/protocol/version.ts";
 import { parseClientBatch } from "../../../src/replica/validate.ts";
 import { FetchTransport } from "../../../src/replica/peers/transport.ts";
-import { get, put } from "../../support/driver-harness.ts";
+import { get, put } from "../../support/replica/driver-harness.ts";
 
 const request = { type: "readIndex", keys: ["a"], isWide: false } as const;
 

@@ -2,9 +2,9 @@
 import { expect, test, vi } from "vitest";
 import { StateMachine } from "../../../src/kv/state-machine.ts";
 import { Random } from "../../../src/raft/random.ts";
-import { CommandGenerator } from "../../support/command-generator.ts";
-import { CommandShapes } from "../../support/command-shapes.ts";
-import { StateMachineHarness } from "../../support/state-machine-harness.ts";
+import { CommandGenerator } from "../../support/kv/command-generator.ts";
+import { CommandShapes } from "../../support/kv/command-shapes.ts";
+import { StateMachineHarness } from "../../support/kv/state-machine-harness.ts";
 import { Walk } from "../../world/walk/walk.ts";
 
 /** Shapes that the edge or the leader sends, and that few walks reach. */

@@ -14,13 +14,13 @@ import type { RowsView, StateStorage, Storage } from "../../../src/replica/ports
 import { unpackChunk } from "../../../src/replica/storage/snapshots/chunk.ts";
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
 import type { StorageScan } from "../../../src/replica/storage/verification.ts";
-import { CommandGenerator } from "../../support/command-generator.ts";
-import { expectIntactStorage } from "../../support/intact-storage.ts";
-import { legacyDatabase } from "../../support/legacy-tables.ts";
-import { foundedBy } from "../../support/members.ts";
-import { nothing } from "../../support/persist.ts";
-import { MemoryDatabase } from "../../support/sqlite.ts";
-import { StateMachineHarness } from "../../support/state-machine-harness.ts";
+import { CommandGenerator } from "../../support/kv/command-generator.ts";
+import { expectIntactStorage } from "../../support/storage/intact-storage.ts";
+import { legacyDatabase } from "../../support/storage/legacy-tables.ts";
+import { foundedBy } from "../../support/raft/members.ts";
+import { nothing } from "../../support/raft/persist.ts";
+import { MemoryDatabase } from "../../support/storage/sqlite.ts";
+import { StateMachineHarness } from "../../support/kv/state-machine-harness.ts";
 import { drawStorageLimits, resetStorageLimits } from "./random-limits.ts";
 
 class Crash extends Error {}

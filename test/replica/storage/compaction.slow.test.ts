@@ -6,9 +6,9 @@ import { toBytes } from "../../../src/protocol/codec.ts";
 import { asIndex, asTerm, type Entry } from "../../../src/raft/types.ts";
 import { Applier } from "../../../src/replica/applier.ts";
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
-import { nothing } from "../../support/persist.ts";
-import { MemoryDatabase } from "../../support/sqlite.ts";
-import { utf8 } from "../../support/state-machine-harness.ts";
+import { nothing } from "../../support/raft/persist.ts";
+import { MemoryDatabase } from "../../support/storage/sqlite.ts";
+import { utf8 } from "../../support/kv/state-machine-harness.ts";
 
 class Crash extends Error {}
 

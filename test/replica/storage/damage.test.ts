@@ -5,12 +5,12 @@ import { allKeys, nextKey } from "../../../src/kv/key-range.ts";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import { asIndex, asTerm } from "../../../src/raft/types.ts";
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
-import { expectIntactStorage } from "../../support/intact-storage.ts";
-import { foundedBy } from "../../support/members.ts";
-import { nothing } from "../../support/persist.ts";
-import type { MemoryDatabase } from "../../support/sqlite.ts";
-import { utf8 } from "../../support/state-machine-harness.ts";
-import { StoredMachine } from "../../support/stored-machine.ts";
+import { expectIntactStorage } from "../../support/storage/intact-storage.ts";
+import { foundedBy } from "../../support/raft/members.ts";
+import { nothing } from "../../support/raft/persist.ts";
+import type { MemoryDatabase } from "../../support/storage/sqlite.ts";
+import { utf8 } from "../../support/kv/state-machine-harness.ts";
+import { StoredMachine } from "../../support/storage/stored-machine.ts";
 
 const damage = expect.objectContaining({ name: "DamagedStorage" });
 

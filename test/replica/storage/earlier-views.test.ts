@@ -10,11 +10,11 @@ import { Applier } from "../../../src/replica/applier.ts";
 import type { KeyedRow, RowsView } from "../../../src/replica/ports.ts";
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
 import { deployedLimits } from "../../../src/replica/storage/lsm/tree.ts";
-import { legacyDatabase } from "../../support/legacy-tables.ts";
-import { nothing } from "../../support/persist.ts";
-import { bare } from "../../support/row-defaults.ts";
-import { MemoryDatabase } from "../../support/sqlite.ts";
-import { StateMachineHarness, utf8 } from "../../support/state-machine-harness.ts";
+import { legacyDatabase } from "../../support/storage/legacy-tables.ts";
+import { nothing } from "../../support/raft/persist.ts";
+import { bare } from "../../support/kv/row-defaults.ts";
+import { MemoryDatabase } from "../../support/storage/sqlite.ts";
+import { StateMachineHarness, utf8 } from "../../support/kv/state-machine-harness.ts";
 
 type Draft = ClientCommand extends infer T
   ? T extends ClientCommand

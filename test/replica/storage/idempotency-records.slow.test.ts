@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { Command, RecordLimits } from "../../../src/kv/command.ts";
 import { knownMs } from "../../../src/kv/dedup/idempotency.ts";
-import { StoredMachine } from "../../support/stored-machine.ts";
+import { StoredMachine } from "../../support/storage/stored-machine.ts";
 
 const wide: RecordLimits = { count: 1e6, bytes: 1e9, responseBytes: 1e9 };
 let requests = 0;

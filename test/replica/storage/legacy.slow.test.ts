@@ -5,12 +5,12 @@ import { initialMachineState } from "../../../src/kv/state-machine.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { asIndex, asTerm } from "../../../src/raft/types.ts";
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
-import { legacyDatabase } from "../../support/legacy-tables.ts";
-import { MemoryDisk } from "../../support/memory-storage.ts";
-import { nothing } from "../../support/persist.ts";
-import { bare } from "../../support/row-defaults.ts";
+import { legacyDatabase } from "../../support/storage/legacy-tables.ts";
+import { MemoryDisk } from "../../support/replica/memory-storage.ts";
+import { nothing } from "../../support/raft/persist.ts";
+import { bare } from "../../support/kv/row-defaults.ts";
 import { id, install, readAll, state } from "./contract/snapshot-transfer.ts";
-import type { MemoryDatabase } from "../../support/sqlite.ts";
+import type { MemoryDatabase } from "../../support/storage/sqlite.ts";
 
 const keys = Array.from({ length: 300 }, (_, i) => `key ${String(i).padStart(3, "0")}`);
 

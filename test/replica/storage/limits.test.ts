@@ -6,7 +6,7 @@ import { writeMeta } from "../../../src/replica/object/meta.ts";
 import type { SqlDatabase } from "../../../src/replica/ports.ts";
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
 import { prepareTables } from "../../../src/replica/storage/tables/schema.ts";
-import { MemoryDatabase } from "../../support/sqlite.ts";
+import { MemoryDatabase } from "../../support/storage/sqlite.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 

@@ -2,9 +2,15 @@ import { describe, expect, test } from "vitest";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { asTerm } from "../../../src/raft/types.ts";
 import type { LogLimits } from "../../../src/replica/storage/log-compaction.ts";
-import { DriverHarness, append, entryId, put, promiseState } from "../../support/driver-harness.ts";
-import { MemoryDisk } from "../../support/memory-storage.ts";
-import { foundedBy } from "../../support/members.ts";
+import {
+  DriverHarness,
+  append,
+  entryId,
+  put,
+  promiseState,
+} from "../../support/replica/driver-harness.ts";
+import { MemoryDisk } from "../../support/replica/memory-storage.ts";
+import { foundedBy } from "../../support/raft/members.ts";
 
 const short: LogLimits = { maxBytes: 100, keepBytes: 0, hardLimitBytes: 10_000 };
 

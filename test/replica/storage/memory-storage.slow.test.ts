@@ -1,4 +1,4 @@
-import { MemoryDisk } from "../../support/memory-storage.ts";
+import { MemoryDisk } from "../../support/replica/memory-storage.ts";
 import { describeStorage } from "./contract/storage.ts";
 
 describeStorage("memory", () => {

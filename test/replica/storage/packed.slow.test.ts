@@ -1,6 +1,6 @@
 /** The storage of a replica, on SQLite in Node. */
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
-import { MemoryDatabase } from "../../support/sqlite.ts";
+import { MemoryDatabase } from "../../support/storage/sqlite.ts";
 import { describeStorage } from "./contract/storage.ts";
 
 describeStorage("SQLite in memory", () => {

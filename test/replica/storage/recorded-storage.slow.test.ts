@@ -6,10 +6,10 @@ import { expect, onTestFinished, test } from "vitest";
 import { hasTables } from "../../../src/replica/storage/tables/schema.ts";
 import { asIndex } from "../../../src/raft/types.ts";
 import { unpack } from "../../fixtures/stored-state.ts";
-import { expectIntactStorage } from "../../support/intact-storage.ts";
-import { releases } from "../../support/rolling-cluster.ts";
-import { MemoryDatabase } from "../../support/sqlite.ts";
-import { StoredMachine } from "../../support/stored-machine.ts";
+import { expectIntactStorage } from "../../support/storage/intact-storage.ts";
+import { releases } from "../../support/clusters/rolling-cluster.ts";
+import { MemoryDatabase } from "../../support/storage/sqlite.ts";
+import { StoredMachine } from "../../support/storage/stored-machine.ts";
 
 const hasMeta = (sql: MemoryDatabase, name: string): boolean =>
   sql.exec("SELECT 1 FROM meta WHERE name = ?", name).toArray().length > 0;

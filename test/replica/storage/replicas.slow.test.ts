@@ -11,12 +11,12 @@ import { Applier } from "../../../src/replica/applier.ts";
 import type { RowsView, StateStorage, Storage } from "../../../src/replica/ports.ts";
 import { deployedLimits } from "../../../src/replica/storage/lsm/tree.ts";
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
-import { expectIntactStorage } from "../../support/intact-storage.ts";
-import { legacyDatabase } from "../../support/legacy-tables.ts";
-import { foundedBy } from "../../support/members.ts";
-import { nothing } from "../../support/persist.ts";
-import { MemoryDatabase } from "../../support/sqlite.ts";
-import { StateMachineHarness, utf8 } from "../../support/state-machine-harness.ts";
+import { expectIntactStorage } from "../../support/storage/intact-storage.ts";
+import { legacyDatabase } from "../../support/storage/legacy-tables.ts";
+import { foundedBy } from "../../support/raft/members.ts";
+import { nothing } from "../../support/raft/persist.ts";
+import { MemoryDatabase } from "../../support/storage/sqlite.ts";
+import { StateMachineHarness, utf8 } from "../../support/kv/state-machine-harness.ts";
 
 type Draft = ClientCommand extends infer T
   ? T extends ClientCommand

@@ -7,9 +7,9 @@ import { Random } from "../../../src/raft/random.ts";
 import { deployedLimits } from "../../../src/replica/storage/lsm/tree.ts";
 import { Salvage } from "../../../src/replica/storage/salvage.ts";
 import { checkpointLimits } from "../../../src/replica/storage/state.ts";
-import type { MemoryDatabase } from "../../support/sqlite.ts";
-import { utf8 } from "../../support/state-machine-harness.ts";
-import { StoredMachine } from "../../support/stored-machine.ts";
+import type { MemoryDatabase } from "../../support/storage/sqlite.ts";
+import { utf8 } from "../../support/kv/state-machine-harness.ts";
+import { StoredMachine } from "../../support/storage/stored-machine.ts";
 import { resetStorageLimits } from "./random-limits.ts";
 
 afterAll(resetStorageLimits);

@@ -11,9 +11,9 @@ import { dedupWindowSize } from "../../../src/kv/dedup/dedup-window.ts";
 import { unpackChunk } from "../../../src/replica/storage/snapshots/chunk.ts";
 import { LsmTree } from "../../../src/replica/storage/lsm/tree.ts";
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
-import { nothing } from "../../support/persist.ts";
+import { nothing } from "../../support/raft/persist.ts";
 import type { Row } from "../../../src/kv/table.ts";
-import { bare } from "../../support/row-defaults.ts";
+import { bare } from "../../support/kv/row-defaults.ts";
 import { initialConfiguration } from "../../../src/raft/membership.ts";
 
 afterEach(() => reset());

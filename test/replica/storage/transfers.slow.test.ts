@@ -12,13 +12,13 @@ import { asTerm } from "../../../src/raft/types.ts";
 import type { KeyedRow } from "../../../src/replica/ports.ts";
 import type { StoredState } from "../../../src/replica/storage/state.ts";
 import type { Generation } from "../../../src/replica/storage/tables/generation.ts";
-import { CommandGenerator } from "../../support/command-generator.ts";
-import { expectIntactStorage } from "../../support/intact-storage.ts";
-import { foundedBy } from "../../support/members.ts";
-import { nothing } from "../../support/persist.ts";
-import { MemoryDatabase } from "../../support/sqlite.ts";
-import { StateMachineHarness } from "../../support/state-machine-harness.ts";
-import { StoredMachine } from "../../support/stored-machine.ts";
+import { CommandGenerator } from "../../support/kv/command-generator.ts";
+import { expectIntactStorage } from "../../support/storage/intact-storage.ts";
+import { foundedBy } from "../../support/raft/members.ts";
+import { nothing } from "../../support/raft/persist.ts";
+import { MemoryDatabase } from "../../support/storage/sqlite.ts";
+import { StateMachineHarness } from "../../support/kv/state-machine-harness.ts";
+import { StoredMachine } from "../../support/storage/stored-machine.ts";
 import { drawStorageLimits, resetStorageLimits } from "./random-limits.ts";
 
 /** Sends one chunk or page with each step, and compares the states at its end. */

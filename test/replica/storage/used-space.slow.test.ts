@@ -7,9 +7,9 @@ import { emptyAudit } from "../../../src/raft/checks/audit.ts";
 import type { PersistBatch } from "../../../src/raft/io.ts";
 import { type Entry, asIndex, asTerm } from "../../../src/raft/types.ts";
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
-import { nothing } from "../../support/persist.ts";
-import { bare } from "../../support/row-defaults.ts";
-import { MemoryDatabase } from "../../support/sqlite.ts";
+import { nothing } from "../../support/raft/persist.ts";
+import { bare } from "../../support/kv/row-defaults.ts";
+import { MemoryDatabase } from "../../support/storage/sqlite.ts";
 import { id, install, readAll } from "./contract/snapshot-transfer.ts";
 
 const open = (sql: MemoryDatabase): DurableStorage =>

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { initialConfiguration } from "../../../src/raft/membership.ts";
 import { MajorityClock, PeerClocks } from "../../../src/replica/time/peer-clocks.ts";
-import { testConfig } from "../../support/test-config.ts";
+import { testConfig } from "../../support/raft/test-config.ts";
 
 const hourMs = 3_600_000;
 

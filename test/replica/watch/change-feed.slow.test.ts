@@ -11,9 +11,9 @@ import { maxWatchPageBytes, maxWatchedValueBytes } from "../../../src/protocol/l
 import type { WatchEvent } from "../../../src/protocol/watch/messages.ts";
 import { Random } from "../../../src/raft/random.ts";
 import type { EventsPage } from "../../../src/replica/watch/change-feed.ts";
-import { utf8 } from "../../support/state-machine-harness.ts";
-import { nothing } from "../../support/persist.ts";
-import { RealStore } from "../../support/real-store.ts";
+import { utf8 } from "../../support/kv/state-machine-harness.ts";
+import { nothing } from "../../support/raft/persist.ts";
+import { RealStore } from "../../support/edge/real-store.ts";
 
 let store: RealStore;
 

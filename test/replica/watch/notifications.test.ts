@@ -2,8 +2,14 @@
 import { describe, expect, test } from "vitest";
 import { allKeys } from "../../../src/kv/key-range.ts";
 import { asTerm } from "../../../src/raft/types.ts";
-import { DriverHarness, append, entryId, put, promiseState } from "../../support/driver-harness.ts";
-import { foundedBy } from "../../support/members.ts";
+import {
+  DriverHarness,
+  append,
+  entryId,
+  put,
+  promiseState,
+} from "../../support/replica/driver-harness.ts";
+import { foundedBy } from "../../support/raft/members.ts";
 
 /** Returns a leader whose state has revision 1. */
 async function leading(): Promise<DriverHarness> {

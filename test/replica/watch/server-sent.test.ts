@@ -8,7 +8,7 @@ import {
   toJsonEvent,
   toServerSentEvent,
 } from "../../../src/protocol/watch/messages.ts";
-import { utf8 } from "../../support/state-machine-harness.ts";
+import { utf8 } from "../../support/kv/state-machine-harness.ts";
 
 const put: WatchEvent = {
   type: "put",

@@ -7,10 +7,10 @@ import { type WatchRequest, watchVersion } from "../../../src/protocol/watch/mes
 import { WatchReader } from "../../../src/protocol/watch/reader.ts";
 import { respondToWatch } from "../../../src/protocol/watch/response.ts";
 import { Watches } from "../../../src/replica/watch/watches.ts";
-import { put } from "../../support/driver-harness.ts";
+import { put } from "../../support/replica/driver-harness.ts";
 import { maxWaitMs } from "../../support/eventually.ts";
-import { stateWithSockets } from "../../support/memory-sockets.ts";
-import { RealStore } from "../../support/real-store.ts";
+import { stateWithSockets } from "../../support/replica/memory-sockets.ts";
+import { RealStore } from "../../support/edge/real-store.ts";
 
 let store: RealStore;
 

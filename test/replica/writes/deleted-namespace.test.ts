@@ -6,7 +6,13 @@ import { allKeys } from "../../../src/kv/key-range.ts";
 import type { ReadRequest } from "../../../src/protocol/client.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { asTerm } from "../../../src/raft/types.ts";
-import { DriverHarness, append, entryId, promiseState, put } from "../../support/driver-harness.ts";
+import {
+  DriverHarness,
+  append,
+  entryId,
+  promiseState,
+  put,
+} from "../../support/replica/driver-harness.ts";
 
 const deletion: ClientCommand = { type: "deleteNamespace", requestId: "d", floor: 0 };
 

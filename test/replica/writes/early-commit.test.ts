@@ -8,7 +8,7 @@ import { dedupWindowSize } from "../../../src/kv/dedup/dedup-window.ts";
 import { allKeys } from "../../../src/kv/key-range.ts";
 import { fromBytes } from "../../../src/protocol/codec.ts";
 import { asIndex, asTerm } from "../../../src/raft/types.ts";
-import { DriverHarness, put } from "../../support/driver-harness.ts";
+import { DriverHarness, put } from "../../support/replica/driver-harness.ts";
 
 const awaited = { awaitedAt: ["3"] };
 

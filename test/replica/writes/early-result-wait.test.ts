@@ -8,7 +8,7 @@ import {
   entryId,
   promiseState,
   put,
-} from "../../support/driver-harness.ts";
+} from "../../support/replica/driver-harness.ts";
 
 const created = {
   type: "outcome",

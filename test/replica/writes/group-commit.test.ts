@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { fromBytes } from "../../../src/protocol/codec.ts";
 import type { Command } from "../../../src/kv/command.ts";
-import { get, DriverHarness, put, withMembers } from "../../support/driver-harness.ts";
+import { get, DriverHarness, put, withMembers } from "../../support/replica/driver-harness.ts";
 
 const kib = 1024;
 

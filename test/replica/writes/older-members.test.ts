@@ -5,13 +5,13 @@ import type {
   ClientCommand,
   TransactionOperation,
 } from "../../../src/kv/command.ts";
-import { DriverHarness, put } from "../../support/driver-harness.ts";
+import { DriverHarness, put } from "../../support/replica/driver-harness.ts";
 import { maxWaitMs } from "../../support/eventually.ts";
 import {
   nextVersion as next,
   presentVersion as older,
   pretendNextRelease,
-} from "../../support/next-release.ts";
+} from "../../support/replica/next-release.ts";
 
 beforeEach(() =>
   pretendNextRelease({

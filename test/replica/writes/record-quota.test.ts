@@ -1,7 +1,7 @@
 /** How a leader makes the records of idempotency keys give way to other data. */
 import { expect, test } from "vitest";
 import type { ClientCommand } from "../../../src/kv/command.ts";
-import { DriverHarness } from "../../support/driver-harness.ts";
+import { DriverHarness } from "../../support/replica/driver-harness.ts";
 
 let requests = 0;
 

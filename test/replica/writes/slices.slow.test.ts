@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { ClientCommand } from "../../../src/kv/command.ts";
 import { allKeys } from "../../../src/kv/key-range.ts";
-import { DriverHarness, get, promiseState, put } from "../../support/driver-harness.ts";
+import { DriverHarness, get, promiseState, put } from "../../support/replica/driver-harness.ts";
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] }));
 afterEach(() => void vi.useRealTimers());

@@ -1,7 +1,7 @@
 /** A leader whose storage is full rejects writes that add data, and executes all others. */
 import { describe, expect, test } from "vitest";
 import type { ClientCommand } from "../../../src/kv/command.ts";
-import { DriverHarness, put } from "../../support/driver-harness.ts";
+import { DriverHarness, put } from "../../support/replica/driver-harness.ts";
 
 const full = { type: "storageFull" };
 let requests = 0;

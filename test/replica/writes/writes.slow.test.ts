@@ -8,8 +8,8 @@ import {
   entryId,
   put,
   promiseState,
-} from "../../support/driver-harness.ts";
-import { bare } from "../../support/row-defaults.ts";
+} from "../../support/replica/driver-harness.ts";
+import { bare } from "../../support/kv/row-defaults.ts";
 
 const created = (revision: number) => ({ type: "put", created: true, revision }) as const;
 

@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { StateMachine } from "../../../src/kv/state-machine.ts";
 import { parseSettings } from "../../../src/protocol/settings.ts";
-import { MemoryBucket } from "../../support/memory-bucket.ts";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { inWorld } from "../../world/in-world.ts";
 import type { GeographySimulation } from "../../world/world.ts";
 

@@ -1,7 +1,7 @@
 /** Backups whose Worker is killed, in a store without a cron trigger. */
 import { expect, test } from "vitest";
 import worker, { Replica } from "../../../src/worker.ts";
-import { MemoryBucket } from "../../support/memory-bucket.ts";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { inWorld } from "../../world/in-world.ts";
 import type { GeographySimulation, OtherWorker } from "../../world/world.ts";
 

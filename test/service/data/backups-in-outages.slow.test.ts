@@ -1,6 +1,6 @@
 /** Backups during the loss of a region, and after a rebuild. */
 import { expect, test } from "vitest";
-import { MemoryBucket } from "../../support/memory-bucket.ts";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { replicas } from "../../world/in-world.ts";
 import { Tenants } from "../../world/tenants.ts";
 

@@ -5,7 +5,7 @@ import { fileKey, type Manifest } from "../../../src/edge/backups/catalog.ts";
 import { BackupRunner } from "../../../src/edge/backups/run.ts";
 import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
 import store, { Replica } from "../../../src/worker.ts";
-import { MemoryBucket } from "../../support/memory-bucket.ts";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { importRelease } from "../../world/releases.ts";
 import type { GeographySimulation, OtherWorker } from "../../world/world.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { MemoryBucket } from "../../support/memory-bucket.ts";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import type { GeographySimulation as World, WorldRequest } from "../../world/world.ts";

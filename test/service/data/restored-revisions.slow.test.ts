@@ -1,6 +1,6 @@
 /** A restore continues above the revisions of its source, also in a namespace that has never had them. */
 import { expect, test } from "vitest";
-import { MemoryBucket } from "../../support/memory-bucket.ts";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { bearer, rootToken } from "../../world/access-control.ts";
 import { Tenants } from "../../world/tenants.ts";
 

@@ -9,7 +9,7 @@ import { Salvage } from "../../../src/replica/storage/salvage.ts";
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
 import { SqlLog } from "../../../src/replica/storage/tables/log.ts";
 import { runInWorld } from "../../cli/cli-in-world.ts";
-import { MemoryBucket } from "../../support/memory-bucket.ts";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { createToken, rootToken } from "../../world/access-control.ts";
 import { Disk } from "../../world/disk.ts";
 import { replicas } from "../../world/in-world.ts";

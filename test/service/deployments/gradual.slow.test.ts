@@ -1,7 +1,7 @@
 /** A gradual deployment hides no data, and cuts off no healthy replica: docs/internals/raft-rules.md, B7 and "Mixed releases". */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
-import { pretendNextRelease } from "../../support/next-release.ts";
+import { pretendNextRelease } from "../../support/replica/next-release.ts";
 import { Deployment, minuteMs } from "./releases.ts";
 
 beforeEach(() => void vi.spyOn(console, "warn").mockImplementation(() => {}));

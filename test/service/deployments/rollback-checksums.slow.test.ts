@@ -1,6 +1,6 @@
 /** An older release changes data that has checksums. The world fails a test in which an undamaged replica reports damage. */
 import { expect, test } from "vitest";
-import { releasesSince } from "../../support/rolling-cluster.ts";
+import { releasesSince } from "../../support/clusters/rolling-cluster.ts";
 import { expectIntactReplicas } from "./intact.ts";
 import { Deployment, minuteMs } from "./releases.ts";
 

@@ -16,7 +16,7 @@ import {
   type Release,
   releases,
   releasesSince,
-} from "../../support/rolling-cluster.ts";
+} from "../../support/clusters/rolling-cluster.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
 import { expectIntactReplicas } from "./intact.ts";
 import { Deployment, minuteMs } from "./releases.ts";

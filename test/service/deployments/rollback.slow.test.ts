@@ -1,6 +1,6 @@
 /** A rollback of the Worker: docs/guides/upgrade.md#roll-back. rollback-data.slow.test.ts has all kinds of data. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { releasesSince } from "../../support/rolling-cluster.ts";
+import { releasesSince } from "../../support/clusters/rolling-cluster.ts";
 import { Deployment, minuteMs } from "./releases.ts";
 
 beforeEach(() => {

@@ -3,7 +3,7 @@ import type { Region } from "../../../src/edge/group/regions.ts";
 import { checkLinearizability } from "../../../src/linearizability/checker.ts";
 import type { Operation, OperationStatus } from "../../../src/linearizability/operation.ts";
 import { checkRevisions } from "../../../src/linearizability/revisions.ts";
-import type { Build } from "../../support/rolling-cluster.ts";
+import type { Build } from "../../support/clusters/rolling-cluster.ts";
 import type { Dice } from "../../world/walk/dice.ts";
 import type { TimedResponse } from "../../world/world.ts";
 import type { Deployment } from "./releases.ts";

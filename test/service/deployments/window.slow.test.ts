@@ -13,7 +13,7 @@ import {
   type Release,
   releasesBefore,
   releasesSince,
-} from "../../support/rolling-cluster.ts";
+} from "../../support/clusters/rolling-cluster.ts";
 import { replicas } from "../../world/in-world.ts";
 import { Dice } from "../../world/walk/dice.ts";
 import { GeographySimulation as World } from "../../world/world.ts";

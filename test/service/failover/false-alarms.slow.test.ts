@@ -4,7 +4,7 @@
  */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { Random } from "../../../src/raft/random.ts";
-import type { Build } from "../../support/rolling-cluster.ts";
+import type { Build } from "../../support/clusters/rolling-cluster.ts";
 import { Disk } from "../../world/disk.ts";
 import { expectIntactReplicas } from "../deployments/intact.ts";
 import { Deployment, minuteMs } from "../deployments/releases.ts";

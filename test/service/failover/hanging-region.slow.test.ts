@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { maxDelayMs, startingMs } from "../../../src/edge/group/calls/lateness.ts";
 import { statusTimeoutMs } from "../../../src/edge/group/discovery/members.ts";
 import { maxCreationMs } from "../../../src/protocol/cold-starts.ts";
-import { MemoryBucket } from "../../support/memory-bucket.ts";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import {
   bearer,
   createToken,

@@ -1,7 +1,7 @@
 /** Rates and latencies of scenarios that also run on real clusters, where they depend on the machine. */
 import { expect, test } from "vitest";
 import { maxBaseLatencyMs } from "../../../src/edge/group/attempts/limits.ts";
-import { steadyTimers } from "../../support/steady-timers.ts";
+import { steadyTimers } from "../../support/clusters/steady-timers.ts";
 import { contactTimeoutMs, flushMs, hangNoticeMs } from "../../world/durations.ts";
 import { inWorld, served } from "../../world/in-world.ts";
 import type { GeographySimulation } from "../../world/world.ts";

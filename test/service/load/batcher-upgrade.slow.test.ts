@@ -5,7 +5,7 @@ import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import { batcherPath } from "../../../src/protocol/replica-call.ts";
 import present, { Replica } from "../../../src/worker.ts";
 import { loadRecordedCode } from "../../fixtures/recorded-code.ts";
-import { previousRelease } from "../../support/rolling-cluster.ts";
+import { previousRelease } from "../../support/clusters/rolling-cluster.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import type { GeographySimulation, OtherWorker } from "../../world/world.ts";
 

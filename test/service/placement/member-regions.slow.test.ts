@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { Namespaces } from "../../../src/client/namespaces.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
-import { MemoryBucket } from "../../support/memory-bucket.ts";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { bearer, rootToken } from "../../world/access-control.ts";
 import { fetchInWorld } from "../../cli/cli-in-world.ts";
 import { Tenants } from "../../world/tenants.ts";

@@ -1,6 +1,6 @@
 /** The platform drops an alarm after six failed attempts. The next request must replace it, even a read. */
 import { afterEach, expect, test, vi } from "vitest";
-import { MemoryBucket } from "../../support/memory-bucket.ts";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { inWorld } from "../../world/in-world.ts";
 import { findInRows } from "../../world/stored-text.ts";
 import { Tenants } from "../../world/tenants.ts";

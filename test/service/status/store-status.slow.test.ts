@@ -6,7 +6,7 @@ import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
 import { execute } from "../../../src/edge/group/execute.ts";
 import { defaultTimeoutMs, systemNamespace } from "../../../src/protocol/limits.ts";
 import { mainSignpostsOf, signpostsOf } from "../../../src/protocol/signposts.ts";
-import { MemoryBucket } from "../../support/memory-bucket.ts";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { bearer, createToken, rootToken } from "../../world/access-control.ts";
 import { Tenants } from "../../world/tenants.ts";
 import { wakes } from "../../world/wakes.ts";

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import present, { Replica } from "../../../src/worker.ts";
 import { loadRecordedCode } from "../../fixtures/recorded-code.ts";
-import { peerReleases } from "../../support/rolling-cluster.ts";
+import { peerReleases } from "../../support/clusters/rolling-cluster.ts";
 import { bearer, rootToken, withAccessControl } from "../../world/access-control.ts";
 import type { GeographySimulation as World, OtherWorker } from "../../world/world.ts";
 

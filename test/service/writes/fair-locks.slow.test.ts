@@ -6,7 +6,7 @@ import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import type { QueuedAttempt } from "../../../src/protocol/watch/lock-waiter.ts";
 import present, { Replica } from "../../../src/worker.ts";
-import { previousRelease } from "../../support/rolling-cluster.ts";
+import { previousRelease } from "../../support/clusters/rolling-cluster.ts";
 import { flushMs, oceanMs } from "../../world/durations.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { SimulatedSocket } from "../../world/socket.ts";

@@ -1,6 +1,6 @@
 /** Retries of writes whose first attempt was before a restore. */
 import { describe, expect, test } from "vitest";
-import { MemoryBucket } from "../../support/memory-bucket.ts";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { inWorld } from "../../world/in-world.ts";
 import type { GeographySimulation as World } from "../../world/world.ts";
 

@@ -1,10 +1,10 @@
 /** Workers of their own: every kind of request to a mix of a release and the present build. */
 import { afterEach, expect, test } from "vitest";
-import { EventSource } from "../../support/event-source.ts";
+import { EventSource } from "../../support/clients/event-source.ts";
 import { eventually } from "../../support/eventually.ts";
-import { PatientClient, fetchFinal, json } from "../../support/patient-client.ts";
-import { type Release, RollingCluster } from "../../support/rolling-cluster.ts";
-import { type StoreResponse, isWritten } from "../../support/store-client.ts";
+import { PatientClient, fetchFinal, json } from "../../support/clients/patient-client.ts";
+import { type Release, RollingCluster } from "../../support/clusters/rolling-cluster.ts";
+import { type StoreResponse, isWritten } from "../../support/clients/store-client.ts";
 
 let cluster: RollingCluster;
 

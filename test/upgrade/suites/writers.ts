@@ -1,8 +1,8 @@
 /** Writers that run during an upgrade or a rollback. */
 import { expect } from "vitest";
-import type { PatientClient } from "../../support/patient-client.ts";
-import type { RollingCluster } from "../../support/rolling-cluster.ts";
-import { Writer, findMissingKeys } from "../../support/store-client.ts";
+import type { PatientClient } from "../../support/clients/patient-client.ts";
+import type { RollingCluster } from "../../support/clusters/rolling-cluster.ts";
+import { Writer, findMissingKeys } from "../../support/clients/store-client.ts";
 
 /** Enough for a machine that is much slower, on which a log is compacted late. */
 export const smallLog = { LOG_BYTES: "20000" };

@@ -1,7 +1,7 @@
 import type { BatcherRequest } from "../../../src/edge/group/calls/batcher-messages.ts";
 import { batcherPath } from "../../../src/protocol/replica-call.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
-import { MemoryBucket } from "../../support/memory-bucket.ts";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { rootToken } from "../access-control.ts";
 import type { ObservedCall } from "../network.ts";
 import { GeographySimulation } from "../world.ts";

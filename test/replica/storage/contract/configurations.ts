@@ -4,8 +4,8 @@ import { describeConfiguration } from "../../../../src/raft/describe.ts";
 import type { PersistBatch } from "../../../../src/raft/io.ts";
 import { type Entry, asIndex, asTerm } from "../../../../src/raft/types.ts";
 import type { Storage } from "../../../../src/replica/ports.ts";
-import { foundedBy } from "../../../support/members.ts";
-import { nothing } from "../../../support/persist.ts";
+import { foundedBy } from "../../../support/raft/members.ts";
+import { nothing } from "../../../support/raft/persist.ts";
 import type { ContractDisk } from "./storage.ts";
 
 /** Tests the configurations that the Storage port keeps. */

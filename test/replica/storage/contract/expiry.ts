@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { Lease, Row } from "../../../../src/kv/table.ts";
-import { bare } from "../../../support/row-defaults.ts";
+import { bare } from "../../../support/kv/row-defaults.ts";
 import type { ContractDisk } from "./storage.ts";
 
 /** Tests the expiry of keys and leases on the Storage port. */

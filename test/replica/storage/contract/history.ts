@@ -8,8 +8,8 @@ import type {
 import { type KeyRange, allKeys } from "../../../../src/kv/key-range.ts";
 import type { SortOrder, Row } from "../../../../src/kv/table.ts";
 import type { Storage } from "../../../../src/replica/ports.ts";
-import { replacedInfoOf } from "../../../support/memory-tables.ts";
-import { bare } from "../../../support/row-defaults.ts";
+import { replacedInfoOf } from "../../../support/kv/memory-tables.ts";
+import { bare } from "../../../support/kv/row-defaults.ts";
 import { restore } from "./restores.ts";
 import { id, install, readAll, state } from "./snapshot-transfer.ts";
 import type { ContractDisk } from "./storage.ts";

@@ -5,7 +5,7 @@ import type {
 } from "../../../../src/kv/dedup/idempotency.ts";
 import type { ExecutionResult, VersionedValue } from "../../../../src/kv/result.ts";
 import type { StateStorage } from "../../../../src/replica/ports.ts";
-import { bare } from "../../../support/row-defaults.ts";
+import { bare } from "../../../support/kv/row-defaults.ts";
 import type { ContractDisk } from "./storage.ts";
 
 /** Returns a record of this ordinal, as large as its result. */

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { type KeyRange, allKeys, nextKey, prefixRange } from "../../../../src/kv/key-range.ts";
 import type { KvTable, SortOrder, Row } from "../../../../src/kv/table.ts";
-import { bare } from "../../../support/row-defaults.ts";
+import { bare } from "../../../support/kv/row-defaults.ts";
 import type { ContractDisk } from "./storage.ts";
 
 /**

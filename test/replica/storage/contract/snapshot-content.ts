@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { allKeys } from "../../../../src/kv/key-range.ts";
 import type { MachineState } from "../../../../src/kv/state-machine.ts";
 import type { Storage } from "../../../../src/replica/ports.ts";
-import { nothing } from "../../../support/persist.ts";
+import { nothing } from "../../../support/raft/persist.ts";
 import { allAfter, changed, save } from "./changes.ts";
 import { ordinals, outcome } from "./idempotency-records.ts";
 import { id, install, readAll, record, row, state } from "./snapshot-transfer.ts";

@@ -4,9 +4,9 @@ import type { Row } from "../../../../src/kv/table.ts";
 import type { SnapshotExport } from "../../../../src/raft/io.ts";
 import { type EntryId, asIndex, asTerm } from "../../../../src/raft/types.ts";
 import type { Storage } from "../../../../src/replica/ports.ts";
-import { foundedBy } from "../../../support/members.ts";
-import { nothing } from "../../../support/persist.ts";
-import { bare } from "../../../support/row-defaults.ts";
+import { foundedBy } from "../../../support/raft/members.ts";
+import { nothing } from "../../../support/raft/persist.ts";
+import { bare } from "../../../support/kv/row-defaults.ts";
 
 /** Reads every chunk from `place` on. */
 export function readAll(source: SnapshotExport, place = 0): Uint8Array[] {

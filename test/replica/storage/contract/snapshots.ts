@@ -6,7 +6,7 @@ import { emptyAudit } from "../../../../src/raft/checks/audit.ts";
 import type { SnapshotExport } from "../../../../src/raft/io.ts";
 import { type Entry, asIndex, asTerm } from "../../../../src/raft/types.ts";
 import type { Storage } from "../../../../src/replica/ports.ts";
-import { nothing } from "../../../support/persist.ts";
+import { nothing } from "../../../support/raft/persist.ts";
 import { id, install, readAll, record, row, state } from "./snapshot-transfer.ts";
 import type { ContractDisk } from "./storage.ts";
 import { describeSnapshotContent } from "./snapshot-content.ts";

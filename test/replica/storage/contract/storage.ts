@@ -12,9 +12,9 @@ import {
   zeroEntryId,
 } from "../../../../src/raft/types.ts";
 import type { Storage } from "../../../../src/replica/ports.ts";
-import { nothing } from "../../../support/persist.ts";
+import { nothing } from "../../../support/raft/persist.ts";
 import { areEqualBytes } from "../../../support/equal-bytes.ts";
-import { bare } from "../../../support/row-defaults.ts";
+import { bare } from "../../../support/kv/row-defaults.ts";
 import { describeChanges } from "./changes.ts";
 import { describeConfigurations } from "./configurations.ts";
 import { describeHistory } from "./history.ts";

@@ -3,7 +3,7 @@ import { uploadPartBytes } from "../../../../src/kv/command.ts";
 import type { Row } from "../../../../src/kv/table.ts";
 import { type Upload, Uploads } from "../../../../src/kv/staging/uploads.ts";
 import type { StateStorage, Storage } from "../../../../src/replica/ports.ts";
-import { bare } from "../../../support/row-defaults.ts";
+import { bare } from "../../../support/kv/row-defaults.ts";
 import { id, install, readAll, state } from "./snapshot-transfer.ts";
 import type { ContractDisk } from "./storage.ts";
 

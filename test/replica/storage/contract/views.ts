@@ -3,7 +3,7 @@ import { type KeyRange, allKeys, nextKey } from "../../../../src/kv/key-range.ts
 import { type MachineState, initialMachineState } from "../../../../src/kv/state-machine.ts";
 import type { Row } from "../../../../src/kv/table.ts";
 import type { RowsView } from "../../../../src/replica/ports.ts";
-import { bare } from "../../../support/row-defaults.ts";
+import { bare } from "../../../support/kv/row-defaults.ts";
 import type { ContractDisk } from "./storage.ts";
 
 /** Tests views on the Storage port. */

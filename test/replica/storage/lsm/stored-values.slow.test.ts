@@ -4,7 +4,7 @@ import { allKeys, compareKeys, isInRange } from "../../../../src/kv/key-range.ts
 import { Random } from "../../../../src/raft/random.ts";
 import { type LegacyLevel, LsmTree, newest } from "../../../../src/replica/storage/lsm/tree.ts";
 import { prepareTables } from "../../../../src/replica/storage/tables/schema.ts";
-import { MemoryDatabase } from "../../../support/sqlite.ts";
+import { MemoryDatabase } from "../../../support/storage/sqlite.ts";
 import { compactFully } from "./compact-fully.ts";
 
 interface Version {

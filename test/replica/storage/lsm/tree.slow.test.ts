@@ -10,7 +10,7 @@ import {
 import { LsmTree } from "../../../../src/replica/storage/lsm/tree.ts";
 import { prepareTables } from "../../../../src/replica/storage/tables/schema.ts";
 import { Random } from "../../../../src/raft/random.ts";
-import { MemoryDatabase } from "../../../support/sqlite.ts";
+import { MemoryDatabase } from "../../../support/storage/sqlite.ts";
 import { compactFully } from "./compact-fully.ts";
 
 const limits = { blockBytes: 200, firstLevelBlocks: 3, growth: 2, cacheBytes: 1000 };

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { DurableStorage } from "../../../../src/replica/storage/storage.ts";
-import { MemoryDatabase } from "../../../support/sqlite.ts";
+import { MemoryDatabase } from "../../../support/storage/sqlite.ts";
 import { id, install, readAll, row, state } from "../contract/snapshot-transfer.ts";
 
 const openStorage = (): DurableStorage =>

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import type { InstallSnapshotRequest } from "../../../../src/raft/messages.ts";
 import { asIndex, asTerm, zeroEntryId } from "../../../../src/raft/types.ts";
 import { SnapshotRoom, snapshotRoomBytes } from "../../../../src/replica/storage/snapshots/room.ts";
-import { append, DriverHarness } from "../../../support/driver-harness.ts";
+import { append, DriverHarness } from "../../../support/replica/driver-harness.ts";
 
 const chunkOf = (size: number): InstallSnapshotRequest => ({
   type: "installSnapshotRequest",

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { initialMachineState } from "../../../../src/kv/state-machine.ts";
 import { StoredState } from "../../../../src/replica/storage/state.ts";
 import { prepareTables } from "../../../../src/replica/storage/tables/schema.ts";
-import { MemoryDatabase } from "../../../support/sqlite.ts";
+import { MemoryDatabase } from "../../../support/storage/sqlite.ts";
 
 test("A page of leases continues in the order of their ids", () => {
   const sql = new MemoryDatabase();

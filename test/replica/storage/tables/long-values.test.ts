@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
 import { initialMachineState } from "../../../../src/kv/state-machine.ts";
 import { DurableStorage } from "../../../../src/replica/storage/storage.ts";
-import { bare } from "../../../support/row-defaults.ts";
-import { MemoryDatabase } from "../../../support/sqlite.ts";
+import { bare } from "../../../support/kv/row-defaults.ts";
+import { MemoryDatabase } from "../../../support/storage/sqlite.ts";
 
 test("A long value is stored although the free rows were deleted with the state", () => {
   const sql = new MemoryDatabase();

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { initialMachineState } from "../../../../src/kv/state-machine.ts";
 import { DurableStorage } from "../../../../src/replica/storage/storage.ts";
-import { MemoryDatabase } from "../../../support/sqlite.ts";
+import { MemoryDatabase } from "../../../support/storage/sqlite.ts";
 
 test("A row has less than 2 MB although the results of many long transactions follow each other", () => {
   const sql = new MemoryDatabase();

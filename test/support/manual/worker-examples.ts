@@ -1,0 +1,26 @@
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+
+const read = (page: string): string =>
+  readFileSync(join(import.meta.dirname, "../../../docs/guides", page), "utf8");
+
+/** Returns the whole files in these guides, by path. Each follows its path and a colon. */
+export function filesIn(...pages: readonly string[]): ReadonlyMap<string, string> {
+  const text = pages.map(read).join("\n");
+  const files = text.matchAll(/`([\w./]+)`:\n\n```\w+\n([^]*?)^```/gm);
+  return new Map(Array.from(files, ([, name, code]) => [name!, code!]));
+}
+
+/** Returns the first code block below a heading of a guide. */
+export const codeBelow = (page: string, heading: string): string =>
+  /^```\w+\n([^]*?)^```/m.exec(read(page).split(`\n## ${heading}\n`)[1]!)![1]!;
+
+/** The whole files in the guides about Workers. */
+export const workerExamples = filesIn("add-to-a-worker.md", "live-page.md", "model-data.md");
+
+/** The guide's wrangler.toml after all of its steps. */
+export const completeSettings = [
+  codeBelow("add-to-a-worker.md", "Shorten cold starts"),
+  workerExamples.get("wrangler.toml"),
+  codeBelow("add-to-a-worker.md", "Deploy it"),
+].join("\n");
