@@ -17,7 +17,7 @@ const dashboard = "src/edge/ui/assets.generated.ts";
 /** The files and folders that a test names in a string, because it reads, bundles or starts them. */
 function pathsNamedIn({ path, code, imports }) {
   // The mutants name the files that they change, and the tests that catch them.
-  if (/^(src\/|test\/mutants\/(symbol|.*mutants)\.ts$)/.test(path)) return [];
+  if (/^(src\/|test\/mutants\/(symbol|lists\/.*|random-mutants)\.ts$)/.test(path)) return [];
   const strings = captures(code, /["`]([\w./-]+)(?:["`]|(?<=\/)\$\{)/g);
   const paths = strings.filter((text) => /^docs$|\w\/|\.(ts|json|md)$/.test(text));
   return paths

@@ -1,6 +1,6 @@
 /** Torture run: it must notice reads that no other voter has confirmed. */
 import { expect, test } from "vitest";
-import { confirmedReadMutants } from "../mutants/confirmed-read-mutants.ts";
+import { mutantsNamed } from "../mutants/mutants.ts";
 import { faultPlanOf } from "../torture/families.ts";
 import { torture } from "../torture/run.ts";
 
@@ -15,7 +15,7 @@ async function run(mutantName: string | null, seed: number): Promise<string> {
     seconds: 12,
     plan: faultPlanOf("deposed"),
     history: null,
-    mutant: confirmedReadMutants.find(({ name }) => name === mutantName) ?? null,
+    mutant: mutantName === null ? null : mutantsNamed(mutantName)[0]!,
     log: () => {},
     seed,
   });

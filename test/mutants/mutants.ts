@@ -1,30 +1,25 @@
-import { confirmedReadMutants } from "./confirmed-read-mutants.ts";
-import { coreMutants } from "./core-mutants.ts";
-import { divergenceMutants } from "./divergence-mutants.ts";
-import { earlyCommitMutants } from "./early-commit-mutants.ts";
-import { hostMutants } from "./host-mutants.ts";
-import { kvMutants } from "./kv-mutants.ts";
-import { lazyExpiryMutants } from "./lazy-expiry-mutants.ts";
-import { membershipMutants } from "./membership-mutants.ts";
+/** Loads the lists of mutants. `lists/edge-group.ts` changes `src/edge/group`, and those of its subfolders that have no list. */
+import { readdirSync } from "node:fs";
+import { basename, join } from "node:path";
 import type { Mutant } from "./mutant.ts";
-import { quiescenceMutants } from "./quiescence-mutants.ts";
-import { rareWriteMutants } from "./rare-write-mutants.ts";
-import { storageMutants } from "./storage-mutants.ts";
 
-/**
- * Plausible mistakes, many of them known from other systems. The simulator must catch each within a
- * few seeds (`npm run sim:mutants`), and a torture run the first.
- */
-export const mutants: readonly Mutant[] = [
-  ...coreMutants,
-  ...membershipMutants,
-  ...hostMutants,
-  ...storageMutants,
-  ...kvMutants,
-  ...divergenceMutants,
-  ...quiescenceMutants,
-  ...rareWriteMutants,
-  ...confirmedReadMutants,
-  ...earlyCommitMutants,
-  ...lazyExpiryMutants,
-];
+/** By the name of the file, without its extension. */
+export const lists = new Map<string, readonly Mutant[]>();
+for (const file of readdirSync(join(import.meta.dirname, "lists/"))) {
+  const name = basename(file, ".ts");
+  lists.set(name, (await import(`./lists/${name}.ts`)).mutants);
+}
+
+export const allMutants = [...lists.values()].flat();
+
+/** `npm run sim:mutants` runs these, and tested-mutants.test.ts the others. */
+export const simulatorMutants = allMutants.filter(({ caughtBy }) => caughtBy === undefined);
+
+/** Returns the mutant of this name, or the mutants of a source folder and its subfolders, such as `edge-group`. */
+export function mutantsNamed(name: string): readonly Mutant[] {
+  const named = [...lists].flatMap(([list, mutants]) =>
+    `${list}-`.startsWith(`${name}-`) ? mutants : mutants.filter((each) => each.name === name),
+  );
+  if (named.length > 0) return named;
+  throw new Error(`"${name}" names neither a mutant nor a list in test/mutants/lists`);
+}

@@ -2,14 +2,15 @@
 import { availableParallelism } from "node:os";
 import { test, vi } from "vitest";
 import { mutate } from "./mutant.ts";
+import { allMutants, mutantsNamed } from "./mutants.ts";
 import { runTests, verdictOf } from "./run-tests.ts";
-import { allTestedMutants, mutantsNamed } from "./select-mutants.ts";
 
 vi.setConfig({ maxConcurrency: availableParallelism(), testTimeout: 1_200_000 });
 
-const wanted = process.env["MUTANTS"]?.split(",").flatMap(mutantsNamed) ?? allTestedMutants;
+const selected = process.env["MUTANTS"]?.split(",").flatMap(mutantsNamed) ?? allMutants;
+const wanted = selected.filter(({ caughtBy }) => caughtBy !== undefined);
 // The longest jobs begin first, so that no processor is left idle at the end.
-const byFile = [...Map.groupBy(wanted, ({ caughtBy }) => caughtBy)].toSorted(
+const byFile = [...Map.groupBy(wanted, ({ caughtBy }) => caughtBy!)].toSorted(
   ([, a], [, b]) => b.length - a.length,
 );
 

@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { mutate } from "../mutants/mutant.ts";
-import { mutants } from "../mutants/mutants.ts";
+import { simulatorMutants as mutants } from "../mutants/mutants.ts";
 
 interface Ended {
   readonly code: number;

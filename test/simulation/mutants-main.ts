@@ -3,7 +3,7 @@ import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { type Mutant, mutate } from "../mutants/mutant.ts";
-import { mutants } from "../mutants/mutants.ts";
+import { simulatorMutants as mutants } from "../mutants/mutants.ts";
 import { firstFailure } from "../mutants/run-seeds.ts";
 import { type Seed, searchOrder } from "../mutants/seed-search.ts";
 

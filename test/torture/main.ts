@@ -1,7 +1,7 @@
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { mutants } from "../mutants/mutants.ts";
+import { simulatorMutants as mutants } from "../mutants/mutants.ts";
 import { type BatcherMode, batcherModes } from "./cluster.ts";
 import { type Family, familyNames, faultPlanOf, fullPlan } from "./families.ts";
 import { describeFamily, describeTortureResult, familyHead, isGood } from "./report.ts";
