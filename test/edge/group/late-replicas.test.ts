@@ -5,7 +5,7 @@ import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
 import { sendClientBatch } from "../../../src/edge/group/calls/client-batch.ts";
 import { waitUnlessLate } from "../../../src/edge/group/calls/hedged-call.ts";
 import { dueMs } from "../../../src/edge/group/calls/lateness.ts";
-import { unlessReplaced } from "../../../src/edge/group/discovery/late-calls.ts";
+import { mayTakeOverFrom, unlessReplaced } from "../../../src/edge/group/discovery/late-calls.ts";
 import { maxColdStartMs } from "../../../src/protocol/cold-starts.ts";
 import { FakeGroup } from "../../support/edge/fake-group.ts";
 import { inVirtualTime } from "../virtual-time.ts";
@@ -17,6 +17,15 @@ function groupOf(namespace: string): { fake: FakeGroup; group: ReplicaGroupClien
   const env = { ...fake.env(), ELECTION_MIN_MS: "2000", ELECTION_MAX_MS: "4000" };
   return { fake, group: new ReplicaGroupClient(env, namespace, { clientRegion: null }) };
 }
+
+test("[G10] No follower takes over from a leader whose load explains the delay", async () => {
+  const { group } = groupOf("loaded");
+  await inVirtualTime(async () => {
+    expect(mayTakeOverFrom(group, "1")).toBe(true);
+    group.known.load.noteResponse({ isLoaded: true });
+    expect(mayTakeOverFrom(group, "1")).toBe(false);
+  });
+});
 
 test("A request waits only once for a replica that others have overtaken", async () => {
   const { group } = groupOf("overtaken");

@@ -63,4 +63,14 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/tokens/revocations.slow.test.ts",
     named: "loses its open watch",
   },
+  {
+    name: "token-check-wakes-ended-request",
+    what: "a shared check of a token wakes a request that has ended",
+    in: "waitFor",
+    file: "src/edge/access/revocations.ts",
+    find: "registry.request.waitUntil(promise);",
+    replace: "",
+    caughtBy: "test/service/failover/cancelled.slow.test.ts",
+    named: "A shared check of a token",
+  },
 ];

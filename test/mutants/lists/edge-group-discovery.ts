@@ -291,4 +291,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/placement/member-regions.slow.test.ts",
     named: "the first write completes",
   },
+  {
+    name: "takeover-under-load",
+    what: "a follower takes over from a leader that only has a queue",
+    in: "mayTakeOverFrom",
+    find: "!group.known.load.explainsDelays &&",
+    replace: "",
+    caughtBy: "test/edge/group/late-replicas.test.ts",
+    named: "whose load explains",
+  },
 ];

@@ -161,4 +161,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "a follower that has responded",
   },
+  {
+    name: "takeover-after-error",
+    what: "one failed call moves the leader",
+    in: "Takeover.targetAfter",
+    find: "!wasLate &&",
+    replace: "false &&",
+    caughtBy: "test/service/failover/takeover.slow.test.ts",
+    named: "has failed at once",
+  },
 ];

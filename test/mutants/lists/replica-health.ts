@@ -154,4 +154,22 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "keeps a leader that alone needs",
   },
+  {
+    name: "active-follower-takes-over",
+    what: "an active follower ignores its leader on the request of an edge",
+    in: "LeaderExamination.takeOver",
+    find: "!driver.raft.isInactive ||",
+    replace: "",
+    caughtBy: "test/service/failover/takeover.slow.test.ts",
+    named: "has restarted and booted",
+  },
+  {
+    name: "takeover-is-final",
+    what: "the entry of a started leader does not end a takeover",
+    in: "LeaderExamination.takeOver",
+    find: "leader, true",
+    replace: "leader, false",
+    caughtBy: "test/service/failover/takeover.slow.test.ts",
+    named: "ends a takeover",
+  },
 ];

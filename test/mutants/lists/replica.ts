@@ -490,4 +490,22 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/sleep/wrong-clocks.slow.test.ts",
     named: "replica 1 leads by -3600000 ms",
   },
+  {
+    name: "restarted-follower-takes-over",
+    what: "a restarted follower takes its active group for a sleeping one",
+    in: "ActiveMember.execute",
+    find: "&& !(isPassive(driver.phase) && (await this.#host.hasActiveGroup()))",
+    replace: "",
+    caughtBy: "test/service/failover/takeover.slow.test.ts",
+    named: "has restarted since",
+  },
+  {
+    name: "heard-leader-is-hidden",
+    what: "a new isolate waits for the cold start of a leader that is in memory",
+    in: "ActiveMember.execute",
+    find: "!peers.mayBeEvicted(named)",
+    replace: "false",
+    caughtBy: "test/service/failover/takeover.slow.test.ts",
+    named: "have just heard their leader",
+  },
 ];

@@ -319,6 +319,19 @@ test("A request that is cancelled during the check of its token delays the other
     { weather: { jitter: 0 } },
   ));
 
+test("A shared check of a token wakes no request that has ended with its client", () =>
+  withAccessControl(async (world) => {
+    const options = bearer((await createToken(world)).token);
+    await atEachStep("disconnect", async (fault) => {
+      world.forget();
+      const sender = world.begin("apac", "GET", "/keys/a", options);
+      const request = world.begin("apac", "GET", "/keys/a", { ...options, fault });
+      await Promise.all([sender.ended, request.ended]);
+      expect(request.lateSettlements, JSON.stringify(fault)).toBe(0);
+      return request;
+    });
+  }));
+
 test("Uploads that are cancelled at any step leave room for the next one", () =>
   inCalmWorld(async (world) => {
     const body = "x".repeat(1024 * 1024 + 1);

@@ -3,9 +3,11 @@ import { describe, expect, test } from "vitest";
 import { takeoverAfterMs } from "../../../src/edge/group/discovery/late-calls.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import type { ClientBatch } from "../../../src/protocol/client.ts";
+import { toBytes } from "../../../src/protocol/codec.ts";
 import { maxColdStartMs } from "../../../src/protocol/cold-starts.ts";
 import type { PeerRequest, PeerResponse } from "../../../src/protocol/peer.ts";
-import { contactTimeoutMs, electionMs, writeMs } from "../../world/durations.ts";
+import { replicaPaths } from "../../../src/protocol/replica-call.ts";
+import { contactTimeoutMs, electionMs, heartbeatMs, writeMs } from "../../world/durations.ts";
 import { replicas } from "../../world/in-world.ts";
 import { leadershipOf } from "../../world/scenario-run.ts";
 import { wakes } from "../../world/wakes.ts";
@@ -139,6 +141,54 @@ describe("[G10] No follower takes over", () => {
       expect(takeovers).toEqual([]);
     }));
 
+  test("after a call that has failed at once", () =>
+    asleep("wnam", async (world) => {
+      const fault = world.degrade({
+        from: "wnam",
+        to: "enam",
+        callers: "edges",
+        kind: "errors",
+        degree: 1,
+      });
+      world.agenda.after(50, () => world.recover(fault));
+      world.forget();
+      await increment(world, "wnam");
+      expect(fault.hits).toBeGreaterThan(0);
+      expect(takeovers).toEqual([]);
+      expect(await outcome(world)).toEqual({ ...first, count: 1 });
+    }));
+
+  test("if the followers have just heard their leader: a new isolate sends leader checks, which are faster", () =>
+    asleep("wnam", async (world) => {
+      await increment(world, "enam");
+      world.forget();
+      world.strikeRegion("enam", "silent");
+      await increment(world, "wnam");
+      expect(takeovers).toEqual([]);
+      expect(await outcome(world)).toEqual({ ...replaced, count: 2 });
+    }));
+
+  test.each([
+    ["has restarted", false],
+    ["has restarted and booted", true],
+  ])("in an active group, although it %s since the last heartbeat", (_, boots) =>
+    asleep(
+      "wnam",
+      async (world) => {
+        world.links.set("shop/1 shop/2", "request");
+        world.restart("2");
+        if (boots) await world.callObject("shop/2", replicaPaths.status, { method: "GET" });
+        const body = toBytes({ version: 2, requests: [], takeOverFrom: "1" });
+        await world.callObject("shop/2", replicaPaths.client, { method: "POST", body });
+        expect(await world.describe(world.replica("2"))).toMatchObject({ role: "follower" });
+        world.mend();
+        await world.pause(2 * heartbeatMs);
+        expect(await world.describe(world.replica("2"))).toMatchObject(first);
+      },
+      { vars: { SLEEP_AFTER_MS: "0" } },
+    ),
+  );
+
   test("if the other follower is dead", () =>
     asleep("wnam", async (world) => {
       world.strikeRegion("weur", "dead");
@@ -183,6 +233,17 @@ test("[G10] Among five replicas, a follower that has responded takes over instea
     },
     { regions: [...replicas, "eeur", "apac"] },
   ));
+
+test("[G10] The entry of a leader that has only been starting ends a takeover", () =>
+  asleep("wnam", async (world) => {
+    // The entry reaches replica 2 before the response to its pre-vote request, and never reaches replica 3.
+    world.replica("1").coldStartMs = takeoverAfterMs;
+    world.cut("1", "3");
+    await increment(world, "wnam");
+    world.mend();
+    expect(await outcome(world)).toEqual({ ...first, count: 1 });
+    expect(takeovers).toEqual(["shop/2 from 1"]);
+  }));
 
 test("[G10] A granted pre-vote holds against the late entry of the old leader", () =>
   asleep("wnam", async (world) => {
