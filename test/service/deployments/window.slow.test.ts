@@ -4,6 +4,7 @@
  */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";
+import type { ClientBatch, ClientBatchResult } from "../../../src/protocol/client.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import type { SettingsVars } from "../../../src/protocol/settings.ts";
 import {
@@ -140,13 +141,30 @@ const incomplete = "the deployment is not complete";
 const hasFailed = ({ problem }: Exchange): boolean =>
   problem !== null && problem.code !== "key_not_found";
 
-/** True if a new edge fails without naming the deployment. Any restart of a replica can leave the outcome of a write unknown, or of a part of an upload. */
+/** True if a new edge fails without naming the deployment. Any restart of a replica can leave the outcome of a write unknown. */
 const isUnexplained = ({ edge, status, problem }: Exchange): boolean =>
   edge === "present" &&
   status >= 500 &&
   problem!.code !== "outcome_unknown" &&
-  !problem!.detail.includes("could not be uploaded") &&
   !problem!.detail.includes(incomplete);
+
+/** Returns a function that is true for an upload that has failed after a crash or an election had left the outcome of a part unknown. */
+function observeLostParts(world: World): (exchange: Exchange) => boolean {
+  const lossesMs: number[] = [];
+  world.observeCalls(({ request, response }) => {
+    const index =
+      (request as ClientBatch | null)?.requests?.findIndex(({ type }) => type === "stage") ?? -1;
+    if (index < 0) return;
+    if (
+      response instanceof Error ||
+      (response as ClientBatchResult).results?.[index]?.type === "unknown"
+    )
+      lossesMs.push(world.agenda.nowMs);
+  });
+  return ({ problem, sentMs, ms }) =>
+    problem!.detail.includes("could not be uploaded") &&
+    lossesMs.some((atMs) => atMs >= sentMs && atMs <= sentMs + ms);
+}
 
 const describeEach = (exchanges: readonly Exchange[]): string[] =>
   exchanges.map(({ request, text }) => `${request}: ${text}`);
@@ -203,6 +221,7 @@ describe.each(deployments)("A deployment over release %s with %s", (old, _, vari
           expect(describeEach(clients.exchanges.filter(hasFailed))).toEqual([]);
         }
 
+        const hasLostPart = observeLostParts(world);
         beginWindow(store, old, dice);
         await sendTraffic(world, clients, old, dice);
         await world.pause(minuteMs);
@@ -218,7 +237,9 @@ describe.each(deployments)("A deployment over release %s with %s", (old, _, vari
         );
         await clients.useLock(() => "present", "busy");
         expect(clients.violations).toEqual([]);
-        const unexplained = during.filter((each) => isUnexplained(each) && !isExcused(each));
+        const unexplained = during.filter(
+          (each) => isUnexplained(each) && !hasLostPart(each) && !isExcused(each),
+        );
         expect(describeEach(unexplained)).toEqual([]);
         expect(describeEach(clients.exchanges.filter(hasFailed))).toEqual([]);
         // Release 0.1 creates namespaces without the registry.

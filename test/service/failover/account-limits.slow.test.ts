@@ -1,6 +1,6 @@
 /** Quotas and spending limits of the Cloudflare account, and other errors of calls. */
 import { afterEach, describe, expect, test, vi } from "vitest";
-import { maxTimeoutMs } from "../../../src/protocol/limits.ts";
+import type { PeerRequest } from "../../../src/protocol/peer.ts";
 import { Replica, type ReplicaEnv } from "../../../src/replica/replica.ts";
 import { handleGatewayRequest } from "../../../src/replica/gateway.ts";
 import { bearer, createToken, withAccessControl } from "../../world/access-control.ts";
@@ -222,10 +222,15 @@ describe("With separate Workers", () => {
     withGateways(async (world, limited) => {
       limited.add(id);
       world.strike(id, "dead");
+      const candidates = new Set<string>();
+      world.observeCalls(({ request }) => {
+        for (const { type, from, term } of (request as PeerRequest | null)?.messages ?? [])
+          if (type === "requestVoteRequest" && term === 2) candidates.add(from);
+      });
       // A gateway's error shows no crash, so the followers wait for their timers. After a split vote, one request is too short.
       const first = await put(world);
-      const hasWaited = first.status === 500 && first.ms >= maxTimeoutMs;
-      expect((hasWaited ? await put(world) : first).status).toBe(200);
+      const isVoteSplit = candidates.size === 2;
+      expect((isVoteSplit ? await put(world) : first).status).toBe(200);
       expect((await world.ask("weur", "GET", "/keys/a")).text).toBe("2");
       expect((await lastErrorsOf(world))[Number(id) - 1]).toContain(spendingCap);
     }),
