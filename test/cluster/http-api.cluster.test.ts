@@ -788,13 +788,6 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     expect((await api.put("k".repeat(2049), "a")).status).toBe(414);
     expect((await api.put("", "a")).status).toBe(400);
   },
-  "limits: value": async () => {
-    const big = new Uint8Array(25 * MiB).fill(7);
-    expect((await api.put("l1", big)).status).toBe(201);
-    expect((await api.get("l1")).size).toBe(big.byteLength);
-    expect((await api.put("l1", new Uint8Array(25 * MiB + 1))).status).toBe(413);
-    expect((await api.delete("l1")).status).toBe(204);
-  },
   "limits: metadata": async () => {
     const json = (length: number): string => `"${"m".repeat(length - 2)}"`;
     expect((await api.put("l2", "a", { "KV-Metadata": json(1024) })).status).toBe(201);
@@ -1048,7 +1041,8 @@ const elsewhere: Readonly<Record<string, string>> = {
   "errors: too_many_leases": "test/edge/api/leases.test.ts",
   "errors: too_many_uploads": "test/edge/group/large-value.slow.test.ts",
   "errors: upload_lost": "test/edge/group/large-value.slow.test.ts",
-  "errors: value_too_large": "limits: value",
+  "errors: value_too_large": "test/cluster/largest-value.cluster.test.ts",
+  "limits: value": "test/cluster/largest-value.cluster.test.ts",
   "limits: access token": "test/edge/access/tokens.slow.test.ts",
   "limits: last writes": "test/kv/dedup/dedup-window.slow.test.ts",
   "limits: leases": "test/edge/api/leases.test.ts",
