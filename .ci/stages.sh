@@ -2,8 +2,6 @@
 
 scratch=$(mktemp -d)
 job_groups=
-# The stage to which `finish` compares the total time. CONTRIBUTING.md states the limit.
-yardstick="npm test"
 # A script can replace this function.
 before_exit() { :; }
 trap 'stop_jobs; before_exit; rm -rf "$scratch"' EXIT
@@ -28,12 +26,6 @@ has_failed() {
   [[ -e $scratch/failed-stages ]]
 }
 
-print_ratio() {
-  awk -v total=$SECONDS -v name="$yardstick" '
-    $0 ~ " s  " name "$" && $1 > 0 { printf "%7.1f  times as long as %s\n", total / $1, name }
-  ' "$scratch/stage-times"
-}
-
 # Prints the times and all failures, and ends the script.
 finish() {
   printf '\n=== Ten slowest test files\n'
@@ -41,7 +33,6 @@ finish() {
   printf '\n=== Times of the stages, some of which overlap\n'
   cat "$scratch/stage-times"
   printf '%5d s  in total\n' $SECONDS
-  print_ratio
   if has_failed; then
     printf '\n=== Failures\n'
     cat "$scratch/failed-stages" "$TEST_FAILURES"

@@ -52,10 +52,10 @@ describe.skipIf(process.platform === "win32")("Stages that run side by side", ()
     expect(code).toBe(1);
   });
 
-  test("print the ratio of the total time to that of npm test", () => {
+  test("print the time of each stage, and the total time", () => {
     const script = `source .ci/stages.sh; SECONDS=0; stage "npm test" eval SECONDS=1000; SECONDS=11500; finish`;
     const output = execFileSync("bash", ["-c", script], { cwd: inRoot("."), encoding: "utf8" });
-    expect(output).toMatch(/ s {2}in total\n +11\.5 {2}times as long as npm test\n/);
+    expect(output).toMatch(/ 10\d\d s {2}npm test\n115\d\d s {2}in total\n/);
   });
 
   test("fail if a job is killed", async () => {

@@ -186,41 +186,45 @@ const rollBackAndUpgrade = (release: Release): Promise<void> =>
     await expectNoDamage(store);
   });
 
+const tagsOf = (release: string) => ({ tags: release === releases.at(-1) ? "merge" : "soak" });
+
 for (const release of releasesSince("0.6")) {
   test(
     `After a rollback to ${release}, and after the next upgrade, the store has all data`,
-    { tags: release === releases.at(-1) ? [] : ["soak"] },
+    tagsOf(release),
     () => rollBackAndUpgrade(release),
   );
 }
 
-test.for(releasesSince("0.6"))(
-  "A token is valid until it is revoked, across a rollback to %s and the next upgrade",
-  (release) =>
-    new Deployment("present").run(
-      async (store) => {
-        const { world } = store;
-        const tokens = [];
-        for (let i = 0; i < 4; i++) tokens.push(await createToken(world));
-        for (const [phase, build] of (["present", release, "present"] as const).entries()) {
-          store.deploy(build);
-          world.forget();
-          await world.succeed(
-            "enam",
-            "DELETE",
-            `/v1/tokens/${tokens[phase]!.id}`,
-            bearer(rootToken),
-          );
-          await world.pause(minuteMs);
-          const statuses = [];
-          for (const { token } of tokens)
-            statuses.push((await world.ask("enam", "GET", "/keys/a", bearer(token))).status);
-          expect(statuses, build).toEqual(tokens.map((_, i) => (i <= phase ? 401 : 200)));
-        }
-      },
-      (options, work) => withAccessControl(work, options),
-    ),
-);
+for (const release of releasesSince("0.6"))
+  test(
+    `A token is valid until it is revoked, across a rollback to ${release} and the next upgrade`,
+    tagsOf(release),
+    () =>
+      new Deployment("present").run(
+        async (store) => {
+          const { world } = store;
+          const tokens = [];
+          for (let i = 0; i < 4; i++) tokens.push(await createToken(world));
+          for (const [phase, build] of (["present", release, "present"] as const).entries()) {
+            store.deploy(build);
+            world.forget();
+            await world.succeed(
+              "enam",
+              "DELETE",
+              `/v1/tokens/${tokens[phase]!.id}`,
+              bearer(rootToken),
+            );
+            await world.pause(minuteMs);
+            const statuses = [];
+            for (const { token } of tokens)
+              statuses.push((await world.ask("enam", "GET", "/keys/a", bearer(token))).status);
+            expect(statuses, build).toEqual(tokens.map((_, i) => (i <= phase ? 401 : 200)));
+          }
+        },
+        (options, work) => withAccessControl(work, options),
+      ),
+  );
 
 test("After a rollback to 0.5, each read has its result or fails", { tags: "soak" }, () =>
   new Deployment("present", { LOG_BYTES: "20000" }).run(async (store) => {
