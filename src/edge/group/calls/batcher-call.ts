@@ -105,12 +105,14 @@ export async function callBatcher(
   } catch (error) {
     const failed = failedAttempt(error, "toBatcher");
     const { type } = failed.result;
+    // The result of another attempt can cancel the call at any time.
+    const heldMs = holdMsOf(Date.now() - body.sentMs);
     if (type === "batcherShed") known.batchers.noteShed(batcher);
     else if (type === "declined" || (type === "batcherLost" && !deadline.isOver))
       known.batchers.avoid(batcher.region, avoidMs.error);
     // A short timeout is weak evidence that the batcher hangs, and the end of a request's time is none.
-    else if (type === "batcherLost" && holdMs >= maxDelayMs)
-      known.batchers.avoid(batcher.region, avoidMs.timeout * (holdMs / maxHoldMs));
+    else if (type === "batcherLost" && heldMs >= maxDelayMs)
+      known.batchers.avoid(batcher.region, avoidMs.timeout * (heldMs / maxHoldMs));
     return failed;
   } finally {
     const hasArrived = response !== null && hasResponse(response.attempt);
