@@ -99,26 +99,46 @@ describe("a leader with a large message in flight", () => {
     expect(untilResentMs(n1, 1)).toBe(ms);
   });
 
-  test.each([
-    [large, 80, 160],
-    [large, 400, 800],
-    [100_000, 20, 300],
-  ])("[L17] after %i bytes have taken %i ms, allows it %i ms", (bytes, tookMs, ms) => {
+  /** Returns a leader whose messages of one size have taken these times. */
+  function measured(bytes: number, timesMs: readonly number[]): LoneReplica {
     const n1 = settledLeader(timers);
-    n1.propose([1], bytes);
-    n1.wait(tookMs);
-    acceptAll(n1, 2);
-    n1.propose([2], large);
-    expect(untilResentMs(n1, 2)).toBe(ms);
+    for (const [id, ms] of timesMs.entries()) {
+      n1.propose([id], bytes);
+      n1.wait(ms);
+      acceptAll(n1, id + 2);
+    }
+    return n1;
+  }
+
+  test.each([
+    [large, [80], 160],
+    [large, [400, 400], 800],
+    [large, [400], 300],
+    [large, [80, 400], 300],
+    [100_000, [20], 300],
+  ])("[L17] after %i bytes have taken %j ms, allows it %i ms", (bytes, timesMs, ms) => {
+    const n1 = measured(bytes, timesMs);
+    n1.propose([9], large);
+    expect(untilResentMs(n1, timesMs.length + 1)).toBe(ms);
   });
 
   test("[L17] does not multiply the delay of one message by the size of the next", () => {
-    const n1 = settledLeader(timers);
-    n1.propose([1], large);
-    n1.wait(350);
-    acceptAll(n1, 2);
-    n1.propose([2], 2 * large);
-    expect(untilResentMs(n1, 2)).toBe(700);
+    const n1 = measured(large, [350, 350]);
+    n1.propose([9], 2 * large);
+    expect(untilResentMs(n1, 3)).toBe(700);
+  });
+
+  test.each([
+    ["waits on an unknown link to a needed follower", [], true, 0],
+    ["waits on a slow link to a needed follower", [51], true, 0],
+    ["follows at once on a fast link", [50], true, 1],
+    ["follows at once if the other follower suffices", [], false, 1],
+  ])("[L20] the next message %s", (_, timesMs, isNeeded, atOnce) => {
+    const n1 = measured(large, timesMs);
+    if (isNeeded) n1.unreachable("n3");
+    n1.propose([8], large);
+    expect(withEntries(n1.propose([9], large))).toHaveLength(atOnce);
+    expect(withEntries(acceptAll(n1, timesMs.length + 2, ["n2"]))).toHaveLength(1 - atOnce);
   });
 
   test("[L17] allows it a heartbeat interval on the fastest link", () => {
