@@ -111,6 +111,44 @@ describe.each([1, 2, 3])("With seed %i and links of limited rate,", (seed) => {
       }),
   );
 
+  test.each(loads)(
+    "[L20] %i large puts at %d MB/s travel once to the only follower",
+    (count, rate) =>
+      atRate(rate, async (world) => {
+        world.strike("3", "dead");
+        await besideSmallPuts(world, () => expectPutsTravelOnce(world, count, ["wnam"]));
+      }),
+  );
+
+  test.each([
+    ["two values", "dead", 2, false],
+    ["two values", "silent", 2, false],
+    ["one value after a slow flush", "dead", 1, true],
+    ["two values after a slow flush", "dead", 2, true],
+  ] as const)(
+    "[L17] [L20] the loss of %s beside a %s follower costs about a second",
+    (_, fate, count, stalls) =>
+      atRate(20, async (world) => {
+        world.strike("3", fate);
+        await besideSmallPuts(world, async () => {
+          if (stalls) {
+            const fault = world.degrade({ region: "wnam", kind: "flush", degree: 1200 });
+            world.agenda.after(150, () => world.recover(fault));
+            await putLarge(world, 1);
+            await world.pause(3000);
+          }
+          world.links.set("shop/1 shop/2", "large");
+          world.agenda.after(150, () => world.mend());
+          const puts = await putLarge(world, count);
+          expect(failures(puts)).toEqual([]);
+          // After the time of 1 MB at 1 MB/s, a heartbeat shows the loss. Each value then passes two links, in 50 ms each.
+          expect(Math.max(...puts.map(({ ms }) => ms))).toBeLessThan(
+            1000 + (count + 1) * (writeMs("enam", "enam", "wnam") + 100),
+          );
+        });
+      }),
+  );
+
   test("[L17] large puts travel once to each of four followers", () => {
     const five: readonly Region[] = [...replicas, "eeur", "apac-se"];
     return atRate(
@@ -225,21 +263,27 @@ describe.each([1, 2, 3])("With seed %i and links of limited rate,", (seed) => {
       { vars: { BATCHERS: "off", SLEEP_AFTER_MS: "0" } },
     ));
 
-  test("[W6] a batcher repeats a lost large write after 2 s for each MB", () =>
+  test.each([
+    ["2 s for each MB", false],
+    ["twice the time of the last one", true],
+  ])("[W6] a batcher repeats a lost large write after %s", (_, isMeasured) =>
     atRate(
       30,
       async (world) => {
         const small = () => world.succeed("weur", "PUT", "/keys/a", { body: "1" });
         for (let i = 0; i < 10; i++) await small();
+        const put = () => world.succeed("weur", "PUT", "/keys/0", { body: value });
+        const allowedMs = isMeasured ? 2 * (await put()).ms : 2000;
         for (const { name } of world.batchers()) world.links.set(`${name} shop/1`, "large");
         world.agenda.after(200, () => world.mend());
-        const large = world.succeed("weur", "PUT", "/keys/0", { body: value });
+        const large = put();
         await world.pause(250);
         await small();
-        expect((await large).ms).toBeLessThan(2000 + 2 * writeMs("weur", "enam", "wnam"));
+        expect((await large).ms).toBeLessThan(allowedMs + 2 * writeMs("weur", "enam", "wnam"));
       },
       { vars: { BATCHERS: "on", SLEEP_AFTER_MS: "0" } },
-    ));
+    ),
+  );
 
   test("[W6] a read goes to another replica if a response body takes too long", () =>
     atRate(3, async (world) => {

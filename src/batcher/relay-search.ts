@@ -1,0 +1,29 @@
+/**
+ * The search for a relay that all late batches of a batcher share (docs/internals/raft-rules.md, N9). If the leader hangs, the
+ * search and those batches take all connections. So it is short and rare, and the leader checks get through.
+ */
+import { Deadline } from "../edge/deadline.ts";
+import type { ReplicaGroupClient } from "../edge/group/calls/client.ts";
+import { findRelay } from "../edge/group/calls/find-relay.ts";
+import { mayBeEvicted } from "../edge/group/calls/lateness.ts";
+import { perGroup } from "../edge/group/known/known-group.ts";
+import { maxColdStartMs } from "../protocol/cold-starts.ts";
+
+const lastSearchOf = perGroup(() => ({ isFound: Promise.resolve(false), pause: new Deadline(0) }));
+
+/** Returns true if calls to the leader now take a relay. */
+export async function searchRelay(group: ReplicaGroupClient, leader: string): Promise<boolean> {
+  const last = lastSearchOf(group.known);
+  const { contactTimeoutMs } = group.settings;
+  if (last.pause.isOver) {
+    const isCold = group.voters.some(({ id }) => mayBeEvicted(group, id));
+    // The followers replace a hanging leader within this time.
+    last.pause = new Deadline(3 * contactTimeoutMs);
+    last.isFound = findRelay(
+      group,
+      leader,
+      new Deadline(isCold ? maxColdStartMs : contactTimeoutMs),
+    );
+  }
+  return (await last.isFound) && group.health.relayTo(leader) !== null;
+}
