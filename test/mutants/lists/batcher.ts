@@ -139,4 +139,22 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "in flight are lost",
   },
+  {
+    name: "relay-searches-block-checks",
+    what: "each late batch searches for a relay, which leaves no connection for leader checks",
+    in: "searchRelay",
+    find: "last.pause.isOver",
+    replace: "true",
+    caughtBy: "test/service/failover/failover-time.slow.test.ts",
+    named: "(BATCHERS=on)",
+  },
+  {
+    name: "batcher-measures-no-write",
+    what: "a batcher waits 2 s for each MB on a fast link too",
+    in: "BatchExecution.#attemptUntilServed",
+    find: "travelTime.record(size, Date.now() - startMs)",
+    replace: "void 0",
+    caughtBy: "test/service/data/slow-links.slow.test.ts",
+    named: "twice the time of the last one",
+  },
 ];

@@ -587,4 +587,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/model/floors.slow.test.ts",
     named: "A small search of a write without mustExist finds",
   },
+  {
+    name: "cancelled-hedge-forgets-leader",
+    what: "a read takes its cancelled hedge for a lost call",
+    in: "ConfirmedRead.#noteLoss",
+    find: "this.#deadline.isOver",
+    replace: "false",
+    caughtBy: "test/service/failover/failover-time.slow.test.ts",
+    named: "A far edge",
+  },
 ];

@@ -300,4 +300,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/edge/group/late-replicas.test.ts",
     named: "whose load explains",
   },
+  {
+    name: "edge-awaits-election",
+    what: "a late write moves only after the end of the election",
+    in: "LateCalls.checkLeader",
+    find: "isElecting && status.lastLogTerm < status.term",
+    replace: "false",
+    caughtBy: "test/service/failover/failover-time.slow.test.ts",
+    named: "A single write",
+  },
 ];

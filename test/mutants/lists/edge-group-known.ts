@@ -109,4 +109,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/load/applications.slow.test.ts",
     named: "Retries do not prolong",
   },
+  {
+    name: "timeout-forgets-leader",
+    what: "one timeout makes an isolate forget a leader that responds",
+    in: "KnownGroup.noteAbandonedCall",
+    find: "!this.health.hasRespondedSince(id, startMs)",
+    replace: "true",
+    caughtBy: "test/service/failover/failover-time.slow.test.ts",
+    named: "while a PUT times out",
+  },
 ];

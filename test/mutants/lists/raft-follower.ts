@@ -178,4 +178,22 @@ export const mutants: readonly Mutant[] = [
     find: 'if (!isKnown) return { type: "restart" };\n    if (chunk < this.#nextChunk) return { type: "stored" }',
     replace: 'if (!isKnown && chunk === 0) return { type: "restart" }',
   },
+  {
+    name: "early-timeout-is-discarded",
+    what: "a follower needs a second contact if the first has timed out before a heartbeat was overdue",
+    in: "Follower.reportUnreachable",
+    find: "return contact.noteLost();",
+    replace: "return void (this.#contact = null);",
+    caughtBy: "test/service/failover/failover-time.slow.test.ts",
+    named: "needs no second contact",
+  },
+  {
+    name: "early-timeout-counts-at-once",
+    what: "a follower campaigns before a heartbeat is overdue",
+    in: "Follower.reportUnreachable",
+    find: "&& !this.#isLeaderSilent",
+    replace: "&& false",
+    caughtBy: "test/raft/follower/follower.test.ts",
+    named: "[E24]",
+  },
 ];

@@ -99,8 +99,8 @@ export const mutants: readonly Mutant[] = [
     name: "vote-before-durable",
     what: "a vote is sent before it is durable",
     in: "Raft.#handleVoteRequest",
-    find: 'sendAfterPersist({ ...header, type: "requestVoteResponse", term, granted })',
-    replace: 'sendNow({ ...header, type: "requestVoteResponse", term, granted })',
+    find: 'sendAfterPersist({ ...header, type: "requestVoteResponse",',
+    replace: 'sendNow({ ...header, type: "requestVoteResponse",',
   },
   {
     name: "newer-term-not-stored",
@@ -281,5 +281,14 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "[L8]",
+  },
+  {
+    name: "read-commits-in-any-term",
+    what: "a follower commits its old entries up to the index of a newer leader",
+    in: "Raft.#dispatch",
+    find: "input.term === this.#term &&",
+    replace: "",
+    caughtBy: "test/raft/follower/follower.test.ts",
+    named: "[C8]",
   },
 ];

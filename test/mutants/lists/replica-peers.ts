@@ -136,4 +136,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/replica/peers/transport.test.ts",
     named: "two flushes on a slow disk",
   },
+  {
+    name: "relays-delay-election",
+    what: "relayed calls keep the connections that an election needs",
+    in: "Relay.abortAll",
+    find: "this.#deadlines.abortAll();",
+    replace: "",
+    caughtBy: "test/service/failover/failover-time.slow.test.ts",
+    named: "At 20 writes a second (BATCHERS=off)",
+  },
 ];

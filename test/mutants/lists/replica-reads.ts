@@ -250,4 +250,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/sleep/quiescent-reads.slow.test.ts",
     named: "only a follower has acknowledged",
   },
+  {
+    name: "read-awaits-heartbeat",
+    what: "a follower does not commit the index of its read",
+    in: "FollowerReads.#send",
+    find: "this.#ports.noteCommitted(index, confirmed.term ?? 0)",
+    replace: "void 0",
+    caughtBy: "test/service/failover/failover-time.slow.test.ts",
+    named: "[C8]",
+  },
 ];

@@ -192,4 +192,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/writes/overtaken.slow.test.ts",
     named: "150 ms later",
   },
+  {
+    name: "held-writes-commit-in-turn",
+    what: "the writes that have waited for an election get entries of their own",
+    in: "Writes.write",
+    find: "if (isHeld)",
+    replace: "if (false)",
+    caughtBy: "test/service/failover/failover-time.slow.test.ts",
+    named: "share one commit",
+  },
 ];

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "vitest";
+import { asIndex } from "../../../src/raft/types.ts";
 import { follower } from "../../support/raft/roles.ts";
 import { LoneReplica } from "../../support/raft/lone-replica.ts";
 import type { Start } from "../../support/raft/replica-start.ts";
@@ -358,6 +359,17 @@ describe("a follower whose leader has ended", () => {
   });
 });
 
+test.each([
+  ["commits the index", [1, 2, 2], 2, 2, 2],
+  ["commits as far as its log reaches", [1, 2], 2, 5, 2],
+  ["commits no entry that may be from a deposed leader", [1, 1], 2, 2, 0],
+  ["ignores the index of a newer leader", [1, 2], 3, 2, 0],
+])("[C8] After the confirmation of a read, a follower %s", (_, log, term, index, committed) => {
+  const n1 = follower({ term: 2, log });
+  n1.step({ type: "committed", term, index: asIndex(index) });
+  expect(n1.raft.log.commitIndex).toBe(committed);
+});
+
 describe("a follower whose leader hangs", () => {
   const preVote = "send n1->n3 preVoteRequest t2 last 0/0";
 
@@ -378,6 +390,32 @@ describe("a follower whose leader hangs", () => {
     const n1 = contacting(silentMs);
     n1.wait(contactMs);
     expect(n1.unreachable("n2").includes(preVote)).toBe(campaigns);
+  });
+
+  function afterEarlyTimeout(): LoneReplica {
+    const n1 = contacting(0);
+    n1.wait(10);
+    n1.unreachable("n2");
+    return n1;
+  }
+
+  test("[E24] keeps an early timeout until the heartbeat is overdue", () => {
+    const n1 = afterEarlyTimeout();
+    expect(n1.raft.nextDeadlineMs).toBe(n1.clock.nowMs + 3);
+    expect([...n1.checkLeader(), ...n1.wait(2)]).toEqual([]);
+    expect(n1.wait(1)).toContain(preVote);
+  });
+
+  test("[E24] drops an early timeout if that heartbeat arrives", () => {
+    const n1 = afterEarlyTimeout();
+    n1.receive("n2->n1 appendEntriesRequest t1 prev 0/0 commit 0");
+    expect([...n1.wait(3), ...n1.wait(10)]).toEqual([]);
+  });
+
+  test("[E24] drops an early timeout if its own machine was suspended since", () => {
+    const n1 = afterEarlyTimeout();
+    expect(n1.wait(10)).toEqual([]);
+    expect(n1.raft.nextDeadlineMs).toBeGreaterThan(n1.clock.nowMs);
   });
 
   test("[E24] waits if it has heard the leader since the contact", () => {

@@ -1,0 +1,154 @@
+/** Each step of the replacement of an active leader that hangs, and what the edges and followers must not wait for. */
+import { expect, test } from "vitest";
+import { maxDelayMs } from "../../../src/edge/group/calls/lateness.ts";
+import type { Region } from "../../../src/edge/group/regions.ts";
+import type { ClientBatch } from "../../../src/protocol/client.ts";
+import { medianOf } from "../../world/clients.ts";
+import {
+  commitMs,
+  contactTimeoutMs,
+  electionMs,
+  heartbeatMs,
+  tripMs,
+  writeMs,
+} from "../../world/durations.ts";
+import { replicas } from "../../world/in-world.ts";
+import { leadershipOf } from "../../world/scenario-run.ts";
+import { runScenario } from "../../world/scenario.ts";
+import { GeographySimulation as World, type WorldOptions } from "../../world/world.ts";
+
+const seeds = [1, 2, 3, 4, 5, 6];
+
+/** The latency of a put. */
+const put = async (world: World, from: Region, isolate = 0): Promise<number> =>
+  (await world.succeed(from, "PUT", "/keys/a", { body: "1", isolate })).ms;
+
+/** Runs a test in an active group that replica 1 in enam leads. Two isolates in each region know that. */
+function inGroup<T>(
+  options: Partial<WorldOptions>,
+  work: (world: World) => Promise<T>,
+): Promise<T> {
+  const world = new World({ regions: replicas, ...options });
+  return world.run(async () => {
+    for (const isolate of [0, 1, 0]) for (const from of replicas) await put(world, from, isolate);
+    return work(world);
+  });
+}
+
+/** A write becomes late, and the contact of replica 2 times out. An election and one commit follow. */
+const failoverMs = (from: Region): number =>
+  maxDelayMs + contactTimeoutMs + electionMs("wnam", "weur") + writeMs(from, "wnam", "weur");
+
+test.each(["enam", "wnam"] as const)(
+  "[E29] [L21] A single write from %s is part of the first commit",
+  async (from) => {
+    for (const seed of seeds)
+      await inGroup({ seed }, async (world) => {
+        await world.pause(600 + 83 * seed);
+        world.strike("1", "silent");
+        expect(await put(world, from)).toBeLessThanOrEqual(
+          failoverMs(from) + tripMs("enam", "wnam"),
+        );
+      });
+  },
+);
+
+test.each(["off", "on"])(
+  "[F1] [N9] At 20 writes a second (BATCHERS=%s), a write waits for one election",
+  async (BATCHERS) => {
+    const longestMs: number[] = [];
+    for (const seed of seeds)
+      await inGroup({ seed, vars: { BATCHERS } }, async (world) => {
+        world.agenda.after(600 + 83 * seed, () => world.strike("1", "silent"));
+        const writes: Promise<number>[] = [];
+        for (let i = 0; i < 36; i++) {
+          writes.push(put(world, replicas[i % 3]!, i % 2));
+          await world.pause(Math.ceil(100 * Math.random()));
+        }
+        longestMs.push(Math.max(...(await Promise.all(writes))));
+      });
+    // The longest write has left before the hang, and may just miss the first commit.
+    const usualMs = writeMs("weur", "enam", "wnam") + failoverMs("weur");
+    expect(medianOf(longestMs)).toBeLessThanOrEqual(usualMs + tripMs("enam", "wnam"));
+    expect(Math.max(...longestMs)).toBeLessThanOrEqual(usualMs + commitMs("wnam", "weur"));
+  },
+);
+
+test("[E29] The writes that a candidate has held share one commit", () =>
+  inGroup({}, async (world) => {
+    const isolates = [0, 1, 2, 3];
+    for (const isolate of isolates) await put(world, "wnam", isolate);
+    await world.pause(2 * heartbeatMs);
+    world.strike("1", "silent");
+    const timesMs = await Promise.all(isolates.map((isolate) => put(world, "wnam", isolate)));
+    expect(Math.max(...timesMs)).toBeLessThanOrEqual(failoverMs("wnam") + tripMs("wnam", "enam"));
+  }));
+
+test("[E24] A leader check just after the leader's last message needs no second contact", async () => {
+  for (const writes of [7, 8, 9, 10, 11, 12])
+    await inGroup({}, async (world) => {
+      // One write is already late when the leader hangs, as under load.
+      world.cut("wnam", "1");
+      const puts = [put(world, "wnam")];
+      for (let i = 0; i < writes; i++, await world.pause(30)) puts.push(put(world, "enam", 1));
+      world.strike("1", "silent");
+      const { nowMs } = world.agenda;
+      while ((await leadershipOf(world)).leader === null) await world.pause(10);
+      expect(world.agenda.nowMs - nowMs).toBeLessThanOrEqual(
+        maxDelayMs + contactTimeoutMs + tripMs("enam", "wnam") + electionMs("wnam", "weur"),
+      );
+      await Promise.all(puts);
+    });
+});
+
+test.each([
+  ["weur", "3", 50],
+  ["weur", "3", 290],
+  ["wnam", "2", 290],
+] as const)(
+  "[C8] A confirmed read in %s at replica %s waits for no heartbeat, with a write every %i ms",
+  (from, id, gapMs) =>
+    inGroup({}, async (world) => {
+      const puts = Array.from({ length: 6000 / gapMs }, (_, i) =>
+        world.pause(i * gapMs).then(() => put(world, "enam")),
+      );
+      const path = `/replicas/${id}/keys/a?consistency=bounded&max_staleness=100ms`;
+      for (let i = 0; i < 8; i++) {
+        await world.pause(heartbeatMs);
+        const { ms } = await world.succeed(from, "GET", path);
+        expect(ms).toBeLessThanOrEqual(tripMs(from, from) + writeMs(from, "enam", "wnam"));
+      }
+      await Promise.all(puts);
+    }),
+);
+
+test("[W7] A far edge keeps its leader after it has cancelled a hedge", async () => {
+  const { late } = await runScenario({
+    seconds: 60,
+    timeout: "1s",
+    faults: [{ from: "*", to: "*", callers: "edges", kind: "latency", degree: 450 }],
+  });
+  expect(late.failures).toEqual([]);
+});
+
+test("[W7] An isolate keeps a leader that responds while a PUT times out", () =>
+  inGroup({}, async (world) => {
+    const fault = world.degrade({
+      from: "enam",
+      to: "enam",
+      callers: "edges",
+      kind: "loss",
+      degree: 1,
+    });
+    const lost = world.ask("enam", "PUT", "/keys/a?timeout=200");
+    await world.pause(20);
+    world.recover(fault);
+    await world.succeed("enam", "GET", "/keys/a");
+    expect((await lost).status).toBeGreaterThanOrEqual(500);
+    let questions = 0;
+    world.observeCalls(
+      ({ request }) => void ((request as ClientBatch | null)?.findLeader && questions++),
+    );
+    await put(world, "enam");
+    expect(questions).toBe(0);
+  }));
