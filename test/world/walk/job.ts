@@ -11,10 +11,19 @@ const tracer =
         hasCalls: trace === "calls",
       };
 
-process.on(
-  "message",
-  ({ seed, batchers, replicas }: { seed: number; batchers?: BatcherMode; replicas?: string }) => {
-    const fixed = replicas === undefined ? {} : { regions: homes.slice(0, Number(replicas)) };
-    void new Walk(seed, tracer, batchers, fixed).run().then((result) => process.send!(result));
-  },
-);
+interface Job {
+  readonly seed: number;
+  readonly batchers?: BatcherMode;
+  readonly replicas?: string;
+  readonly mixed: boolean;
+}
+
+async function run({ seed, batchers, replicas, mixed }: Job): Promise<void> {
+  const fixed = {
+    ...(replicas !== undefined && { regions: homes.slice(0, Number(replicas)) }),
+    ...(mixed && { worker: (await import("./mixed-worker.ts")).mixedWorker(seed) }),
+  };
+  process.send!(await new Walk(seed, tracer, batchers, fixed).run());
+}
+
+process.on("message", (job: Job) => void run(job));

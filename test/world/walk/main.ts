@@ -18,6 +18,7 @@ Runs random walks over the whole service, and checks each response.
   --jobs N           the number of processes (default: one for each core)
   --batchers on|off  whether requests go through batchers (default: on for every third seed)
   --replicas 5       gives all walks five replicas (default: about one in five)
+  --mixed            lets half of the isolates and objects run the previous release
   --unavailable N    passes although N walks fail only for availability (default: none)
   --bail             starts no walk after a failure
   --trace            prints the requests and faults of --seed
@@ -48,6 +49,7 @@ function readOptions() {
     batchers: { type: "string" } as const,
     replicas: number,
     unavailable: number,
+    mixed: flag,
     bail: flag,
     trace: flag,
     calls: flag,
@@ -79,7 +81,7 @@ if (options.help) {
 }
 const isTraced = options.trace || options.calls;
 if (isTraced && options.seed === undefined) refuse("--trace and --calls need --seed");
-const { batchers, replicas } = options;
+const { batchers, replicas, mixed } = options;
 if (replicas !== undefined && replicas !== "5") refuse("--replicas must be 5");
 if (batchers !== undefined && !["on", "off"].includes(batchers))
   refuse("--batchers must be on or off");
@@ -101,7 +103,9 @@ function report(result: WalkResult): void {
   results.push(result);
   if (findings.length === 0) return;
   const forced =
-    (batchers ? ` --batchers ${batchers}` : "") + (replicas ? ` --replicas ${replicas}` : "");
+    (batchers ? ` --batchers ${batchers}` : "") +
+    (replicas ? ` --replicas ${replicas}` : "") +
+    (mixed ? " --mixed" : "");
   const unsafe = findings.filter((finding) => !isAvailabilityFinding(finding));
   const shown = (unsafe.length > 0 ? unsafe : findings).slice(0, maxFindings);
   const how = unsafe.length > 0 ? "is unsafe" : "fails only for availability";
@@ -118,7 +122,7 @@ async function runJob(): Promise<void> {
   while (nextSeed < first + runs && !(options.bail && !verdict().passes)) {
     const seed = nextSeed++;
     const timer = setTimeout(() => child.kill("SIGKILL"), maxWalkMs);
-    child.send({ seed, batchers, replicas });
+    child.send({ seed, batchers, replicas, mixed });
     const message = await Promise.race([once(child, "message"), crash]);
     clearTimeout(timer);
     report(

@@ -1,6 +1,7 @@
 import type { Region } from "../../../src/edge/group/regions.ts";
 import type { SettingsVars } from "../../../src/protocol/settings.ts";
 import { drawsFor } from "../draws.ts";
+import type { OtherWorker } from "../world.ts";
 import type { Dice } from "./dice.ts";
 import { second } from "./time.ts";
 
@@ -63,6 +64,8 @@ export interface Plan {
   readonly newcomerPercent: number;
   /** True if the walk begins with more writes than the dedup window holds, so that the floor 0 has expired. */
   readonly isBeyondWindow: boolean;
+  /** Replaces the present code of the edges and objects. */
+  readonly worker?: OtherWorker;
 }
 
 const shortTtls = [

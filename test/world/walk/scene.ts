@@ -61,6 +61,7 @@ export class Scene {
       vars: { ...vars, ...(hasTokens && { KV_ROOT_TOKEN: rootToken }) },
       weather: { lost, bytesPerSecond: this.plan.bytesPerSecond },
       backups: this.bucket.binding,
+      worker: this.plan.worker,
     });
     this.group = new GroupView(this.world);
     tracer?.write(show(this.plan));
