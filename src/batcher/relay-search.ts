@@ -1,11 +1,12 @@
 /**
  * The search for a relay that all late batches of a batcher share (docs/internals/raft-rules.md, N9). If the leader hangs, the
- * search and those batches take all connections. So it is short and rare, and the leader checks get through.
+ * search and those batches take all connections. So it follows the first leader checks, and ends before the election.
  */
 import { Deadline } from "../edge/deadline.ts";
 import type { ReplicaGroupClient } from "../edge/group/calls/client.ts";
 import { findRelay } from "../edge/group/calls/find-relay.ts";
-import { mayBeEvicted } from "../edge/group/calls/lateness.ts";
+import { mayBeEvicted, roundTripTo } from "../edge/group/calls/lateness.ts";
+import { checkOtherVoters } from "../edge/group/discovery/late-calls.ts";
 import { perGroup } from "../edge/group/known/known-group.ts";
 import { maxColdStartMs } from "../protocol/cold-starts.ts";
 
@@ -15,15 +16,14 @@ const lastSearchOf = perGroup(() => ({ isFound: Promise.resolve(false), pause: n
 export async function searchRelay(group: ReplicaGroupClient, leader: string): Promise<boolean> {
   const last = lastSearchOf(group.known);
   const { contactTimeoutMs } = group.settings;
-  if (last.pause.isOver) {
-    const isCold = group.voters.some(({ id }) => mayBeEvicted(group, id));
+  if (last.pause.isOver && !group.known.load.explainsDelays) {
     // The followers replace a hanging leader within this time.
     last.pause = new Deadline(3 * contactTimeoutMs);
-    last.isFound = findRelay(
-      group,
-      leader,
-      new Deadline(isCold ? maxColdStartMs : contactTimeoutMs),
-    );
+    const isCold = group.voters.some(({ id }) => mayBeEvicted(group, id));
+    if (!isCold) checkOtherVoters(group, leader);
+    const farthestMs = Math.max(...group.voters.map(({ id }) => roundTripTo(group, id)));
+    const limitMs = isCold ? maxColdStartMs : Math.max(contactTimeoutMs, 3 * farthestMs);
+    last.isFound = findRelay(group, leader, new Deadline(limitMs));
   }
   return (await last.isFound) && group.health.relayTo(leader) !== null;
 }

@@ -27,6 +27,21 @@ test("[G10] No follower takes over from a leader whose load explains the delay",
   });
 });
 
+test("[E29] A candidate counts as the leader once, and gives way to the winner of its term", () => {
+  const { leader } = groupOf("candidate").group.known;
+  leader.observeHint("1", 1);
+  leader.observeCandidate("2", 2);
+  expect(leader.successorOf("1", 1)).toBe("2");
+  leader.forget("2");
+  leader.observeServer({ replica: "1", region: "local", role: "leader", term: 1, epoch: 1 });
+  leader.observeCandidate("2", 2);
+  expect(leader.id).toBe("1");
+  leader.observeCandidate("2", 3);
+  const { term } = leader;
+  leader.observeHint("3", 3);
+  expect(leader.successorOf("2", term)).toBe("3");
+});
+
 test("A request waits only once for a replica that others have overtaken", async () => {
   const { group } = groupOf("overtaken");
   const never = new Promise(() => {});

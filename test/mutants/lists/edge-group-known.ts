@@ -118,4 +118,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "while a PUT times out",
   },
+  {
+    name: "candidate-hides-winner",
+    what: "an isolate ignores the winner of the term whose candidate it knows",
+    in: "KnownLeader.observeCandidate",
+    find: "term - 0.5",
+    replace: "term",
+    caughtBy: "test/edge/group/late-replicas.test.ts",
+    named: "[E29]",
+  },
 ];

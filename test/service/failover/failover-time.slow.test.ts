@@ -84,6 +84,22 @@ test("[E29] The writes that a candidate has held share one commit", () =>
     expect(Math.max(...timesMs)).toBeLessThanOrEqual(failoverMs("wnam") + tripMs("wnam", "enam"));
   }));
 
+test("[E29] A replica that has lost its election takes no late write from the leader", () =>
+  inGroup({}, async (world) => {
+    // Replica 3 is cut off as soon as a transfer has made it a candidate.
+    const transfer = world.ask("enam", "POST", "/cluster/leader?timeout=2s", {
+      body: '{"replica":"3"}',
+    });
+    for (const id of ["1", "2"]) world.links.set(`shop/3 shop/${id}`, "request");
+    while ((await leadershipOf(world)).term < 2) await world.pause(3);
+    for (const id of ["1", "2"]) world.cut(id, "3");
+    await Promise.all([transfer, world.pause(5000)]);
+    await put(world, "weur");
+    const slowMs = 600;
+    world.replica("2").disk.slowMs = slowMs;
+    expect(await put(world, "weur")).toBeLessThanOrEqual(slowMs + writeMs("weur", "enam", "wnam"));
+  }));
+
 test("[E24] A leader check just after the leader's last message needs no second contact", async () => {
   for (const writes of [7, 8, 9, 10, 11, 12])
     await inGroup({}, async (world) => {
