@@ -5,15 +5,23 @@
 import { Deadline } from "../edge/deadline.ts";
 import type { ReplicaGroupClient } from "../edge/group/calls/client.ts";
 import { findRelay } from "../edge/group/calls/find-relay.ts";
-import { mayBeEvicted, roundTripTo } from "../edge/group/calls/lateness.ts";
+import { mayBeEvicted } from "../edge/group/calls/lateness.ts";
 import { checkOtherVoters } from "../edge/group/discovery/late-calls.ts";
 import { perGroup } from "../edge/group/known/known-group.ts";
 import { maxColdStartMs } from "../protocol/cold-starts.ts";
 
 const lastSearchOf = perGroup(() => ({ isFound: Promise.resolve(false), pause: new Deadline(0) }));
 
-/** Returns true if calls to the leader now take a relay. */
-export async function searchRelay(group: ReplicaGroupClient, leader: string): Promise<boolean> {
+/**
+ * Returns true if calls to the leader now take a relay.
+ *
+ * @param callMs the usual duration of a direct call.
+ */
+export async function searchRelay(
+  group: ReplicaGroupClient,
+  leader: string,
+  callMs: number,
+): Promise<boolean> {
   const last = lastSearchOf(group.known);
   const { contactTimeoutMs } = group.settings;
   if (last.pause.isOver && !group.known.load.explainsDelays) {
@@ -21,8 +29,7 @@ export async function searchRelay(group: ReplicaGroupClient, leader: string): Pr
     last.pause = new Deadline(3 * contactTimeoutMs);
     const isCold = group.voters.some(({ id }) => mayBeEvicted(group, id));
     if (!isCold) checkOtherVoters(group, leader);
-    const farthestMs = Math.max(...group.voters.map(({ id }) => roundTripTo(group, id)));
-    const limitMs = isCold ? maxColdStartMs : Math.max(contactTimeoutMs, 3 * farthestMs);
+    const limitMs = isCold ? maxColdStartMs : Math.max(contactTimeoutMs, 2 * callMs);
     last.isFound = findRelay(group, leader, new Deadline(limitMs));
   }
   return (await last.isFound) && group.health.relayTo(leader) !== null;
