@@ -25,8 +25,8 @@ export const mutants: readonly Mutant[] = [
     in: "sendClientBatch",
     find: "canConfirm === true ||",
     replace: "",
-    caughtBy: "test/edge/group/late-replicas.test.ts",
-    named: "A silent read",
+    caughtBy: "test/service/failover/hanging-region.slow.test.ts",
+    named: "After the silent call",
   },
   {
     name: "creation-confirmed-late",
@@ -62,7 +62,7 @@ export const mutants: readonly Mutant[] = [
     find: "group.known.load.mayHedge",
     replace: "false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
-    named: "takes at most 1.3 s",
+    named: "waits only until the replica is late",
   },
   {
     name: "statuses-wait-again",
@@ -70,8 +70,8 @@ export const mutants: readonly Mutant[] = [
     in: "waitUnlessLate",
     find: "health.isAvoided(id)",
     replace: "false",
-    caughtBy: "test/edge/group/late-replicas.test.ts",
-    named: "waits only once",
+    caughtBy: "test/service/failover/hanging-region.slow.test.ts",
+    named: "With 3 replicas",
   },
   {
     name: "slow-start-is-late",

@@ -70,8 +70,8 @@ export const mutants: readonly Mutant[] = [
     in: "unlessReplaced",
     find: " || mayBeStarting(group, leader)",
     replace: "",
-    caughtBy: "test/edge/group/late-replicas.test.ts",
-    named: "may be starting",
+    caughtBy: "test/service/failover/takeover.slow.test.ts",
+    named: "while all replicas start",
   },
   {
     name: "active-leader-may-be-starting",
@@ -317,5 +317,14 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "has lost its election",
+  },
+  {
+    name: "creation-awaits-left-out-member",
+    what: "a creation waits for a hanging member if another one is still joining",
+    in: "fetchMemberStatuses",
+    find: "health.isAvoided(each.id)",
+    replace: "health.isUnreachable(each.id)",
+    caughtBy: "test/service/failover/hanging-region.slow.test.ts",
+    named: "has not joined yet",
   },
 ];

@@ -4,7 +4,7 @@ import type { PeerRequest } from "../../../src/protocol/peer.ts";
 import { Replica, type ReplicaEnv } from "../../../src/replica/replica.ts";
 import { handleGatewayRequest } from "../../../src/replica/gateway.ts";
 import { bearer, createToken, withAccessControl } from "../../world/access-control.ts";
-import { firstBackoffMs, oceanMs } from "../../world/durations.ts";
+import { coldStartMs, firstBackoffMs, flushMs, oceanMs, tripMs } from "../../world/durations.ts";
 import { inWorld } from "../../world/in-world.ts";
 import type { SimulatedObject } from "../../world/object.ts";
 import { GeographySimulation, type TimedResponse } from "../../world/world.ts";
@@ -117,7 +117,7 @@ test("Replicas that have restarted too often at a limit of rows still name it", 
     for (let n = 0; n < 30; n++) {
       const { text, ms } = await put(world);
       expect(text, `put ${n}`).toContain(rowQuota);
-      expect(ms, `put ${n}`).toBeLessThan(atOnceMs);
+      expect(ms, `put ${n}`).toBeLessThanOrEqual(coldStartMs + flushMs);
     }
     for (const limit of limits) limit.mockRestore();
     // The longest pause of a replica.
@@ -131,7 +131,7 @@ test("The check of an access token quotes the limit", () =>
     const calls = refuseCalls();
     const response = await world.ask("weur", "GET", "/keys/a", bearer(token));
     expect(problemOf(response)).toMatchObject(quoting(spendingCap, "not_applied"));
-    expect(response.ms).toBeLessThan(atOnceMs);
+    expect(response.ms).toBeLessThan(2 * tripMs("weur", "wnam") + firstBackoffMs);
     calls.mockRestore();
     expect((await world.ask("weur", "GET", "/keys/a", bearer(token))).status).toBe(200);
   }));

@@ -7,7 +7,7 @@ import type { Region } from "../../../src/edge/group/regions.ts";
 import { whileWorking } from "../../world/clients.ts";
 import type { DegradationOptions } from "../../world/degradation.ts";
 import { leadershipOf, runDegraded } from "../../world/degraded-traffic.ts";
-import { coldStartMs, commitMs, silentMs, writeMs } from "../../world/durations.ts";
+import { coldStartMs, commitMs, lateMs, writeMs } from "../../world/durations.ts";
 import { replicas } from "../../world/in-world.ts";
 import { runTraffic } from "../../world/traffic.ts";
 import { GeographySimulation, type WorldOptions } from "../../world/world.ts";
@@ -341,7 +341,10 @@ describe("Behind batchers, no call fails", () => {
       world.recover("enam");
       await put();
       expect(fault.hits).toBe(2);
-      expect(Math.max((await first).ms, (await second).ms)).toBeLessThan(1200);
+      // The third batch leaves when both are late. Their repetition follows its response.
+      expect(Math.max((await first).ms, (await second).ms)).toBeLessThan(
+        lateMs("weur", "enam") + 3 * writeMs("weur", "enam", "wnam"),
+      );
     }));
 });
 
@@ -534,12 +537,14 @@ describe("Beside a hanging region, long after the failover", () => {
     ["GET", "?consistency=any"],
     ["GET", "?consistency=bounded&max_staleness=1s"],
   ])(
-    "a new isolate's %s /keys/a%s takes at most 1.3 s, and the next one avoids that region",
+    "a new isolate's %s /keys/a%s waits only until the replica is late, and the next one avoids that region",
     (method, query) =>
       duringOutage(async (world) => {
         const send = () =>
           world.succeed("enam", method, `/keys/a${query}`, method === "PUT" ? { body: "3" } : {});
-        expect((await send()).ms).toBeLessThanOrEqual(silentMs("enam", "enam"));
+        expect((await send()).ms).toBeLessThanOrEqual(
+          lateMs("enam", "enam") + coldStartMs + commitMs("enam", "weur"),
+        );
         expect((await send()).ms).toBeLessThanOrEqual(writeMs("enam", "weur", "wnam"));
       }),
   );

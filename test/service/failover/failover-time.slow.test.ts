@@ -69,8 +69,8 @@ test.each(["off", "on"])(
       });
     // The longest write has left before the hang, and may just miss the first commit.
     const usualMs = writeMs("weur", "enam", "wnam") + failoverMs("weur");
-    expect(medianOf(longestMs)).toBeLessThanOrEqual(usualMs + tripMs("enam", "wnam"));
-    expect(Math.max(...longestMs)).toBeLessThanOrEqual(usualMs + commitMs("wnam", "weur"));
+    expect(medianOf(longestMs)).toBeLessThanOrEqual(usualMs + commitMs("enam", "wnam"));
+    expect(Math.max(...longestMs)).toBeLessThanOrEqual(usualMs + writeMs("enam", "wnam", "weur"));
   },
 );
 

@@ -1,9 +1,16 @@
 /** Writes while the leader hangs, is slow, or cannot be reached by some. */
 import { afterEach, describe, expect, test, vi } from "vitest";
+import { takeoverAfterMs } from "../../../src/edge/group/discovery/late-calls.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { medianOf } from "../../world/clients.ts";
-import { failoverWriteMs } from "../../world/durations.ts";
+import {
+  electionMs,
+  failoverWriteMs,
+  flushMs,
+  hangNoticeMs,
+  tripMs,
+} from "../../world/durations.ts";
 import { replicas } from "../../world/in-world.ts";
 import { GeographySimulation, type TimedResponse } from "../../world/world.ts";
 import { wakes } from "../../world/wakes.ts";
@@ -57,13 +64,14 @@ async function finalTerm(world: GeographySimulation): Promise<number> {
 }
 
 describe.each(states)("In a group that is %s", (state) => {
-  // The edge and the followers each allow for a cold start of a sleeping leader.
-  const usualMs = state === "active" ? 1500 : 3100;
-  // In one run of thirty, a write from Asia takes about 150 ms longer.
-  const maxMs = state === "active" ? usualMs + 150 : usualMs;
+  // The edge allows for the cold start of a sleeping leader. An active one gets a leader check, and a contact.
+  const noticeMs = state === "active" ? hangNoticeMs : takeoverAfterMs;
+  const usualMs = noticeMs + tripMs("enam", "weur") + electionMs("wnam", "weur") + 4 * flushMs;
+  // A write from Asia can miss the first commit.
+  const maxMs = usualMs + tripMs("wnam", "weur");
 
   test.each(origins)(
-    `[E24] a hanging leader delays a write from %s by ${usualMs} ms`,
+    "[E24] a hanging leader delays a write from %s by one wait and one election",
     async (from) => {
       const delaysMs: number[] = [];
       for (let seed = 1; seed <= (state === "active" ? 15 : 3); seed++) {

@@ -1,8 +1,7 @@
 /** Requests of new isolates beside a region that is down, usually long after the failover. */
 import { expect, test } from "vitest";
-import { maxDelayMs, startingMs } from "../../../src/edge/group/calls/lateness.ts";
+import { startingMs } from "../../../src/edge/group/calls/lateness.ts";
 import { statusTimeoutMs } from "../../../src/edge/group/discovery/members.ts";
-import { maxCreationMs } from "../../../src/protocol/cold-starts.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import {
   bearer,
@@ -15,7 +14,7 @@ import {
   coldStartMs,
   commitMs,
   electionMs,
-  hangNoticeMs,
+  flushMs,
   lateMs,
   silentMs,
   tripMs,
@@ -31,14 +30,8 @@ const withJson = (body: object) => ({
   body: JSON.stringify(body),
 });
 
-/** A request that waits until the hanging replica counts as unreachable takes longer. */
-const givenUpMs = silentMs("enam", "enam");
-
 /** A write from enam after the failover. */
 const putMs = writeMs("enam", "wnam", "weur");
-
-/** The time for the first status of a new replica: `firstStatusMs` in src/edge/namespaces/ensure.ts. */
-const firstStatusMs = maxCreationMs + 200;
 
 /** Lets the region of replica 1 fail, and the namespace and the registry replace their leaders. */
 async function failOver(world: GeographySimulation, fate: "dead" | "silent"): Promise<void> {
@@ -67,31 +60,35 @@ test.each([3, 5])("With %i replicas, requests do not wait for one that hangs", (
         const { ms } = await world.succeed("enam", method, path, more);
         expect(ms, `${method} ${path}`).toBeLessThanOrEqual(maxMs);
       };
-      for (const token of [root, scoped]) {
-        for (const level of ["linearizable", "session", "any", "bounded&max_staleness=1s"])
-          await check(givenUpMs, "GET", `/keys/a?consistency=${level}`, token);
-        await check(givenUpMs, "PUT", "/keys/a", { ...token, body: "2" });
-      }
       // The live replicas that complete a majority, and all live replicas.
       const majorityMs = tripMs("enam", regions[(count + 1) / 2]!);
       const farthestMs = commitMs("enam", regions[count - 1]!);
       const coldCallMs = coldStartMs + majorityMs;
       // The edge waits until replica 1 is late, and starts the namespace and the registry one after the other.
       const statusesMs = coldCallMs + lateMs("enam", "enam");
+      for (const token of [root, scoped]) {
+        // Two groups of five need more than six connections, so they start one after the other.
+        const tokenMs = token === root ? 0 : count === 5 ? coldCallMs : startingMs;
+        const readMs = tokenMs + startingMs + coldCallMs;
+        for (const level of ["linearizable", "bounded&max_staleness=1s"])
+          await check(readMs + 2 * flushMs, "GET", `/keys/a?consistency=${level}`, token);
+        // These reads ask one replica at a time.
+        for (const level of ["session", "any"])
+          await check(Math.max(readMs, statusesMs), "GET", `/keys/a?consistency=${level}`, token);
+        await check(tokenMs + coldCallMs + putMs + flushMs, "PUT", "/keys/a", {
+          ...token,
+          body: "2",
+        });
+      }
       await check(statusesMs + farthestMs + coldCallMs + 3 * majorityMs, "POST", "/backups");
-      // The hanging replica may have the only copy of the namespace, so a creation waits for it once.
-      // Then it finds the registry's leader, records the group, and bootstraps it. Its first write awaits the election.
-      const recordMs = coldCallMs + putMs;
-      const beginMs =
-        commitMs("enam", "wnam") + electionMs("wnam", "weur") + commitMs("wnam", "weur");
-      await check(firstStatusMs + recordMs + beginMs + tripMs("enam", "wnam"), "PUT", "/v1/ns/new");
-      // The response needs the statuses of all live replicas and three reads. A second wait for the hanging one would add `lateMs`.
-      const responseMs = farthestMs + 3 * majorityMs;
-      const settingMs = statusesMs + startingMs + recordMs + putMs + responseMs;
+      // A creation waits once for the hanging replica, while the registry starts. The record and the bootstrap follow.
+      const registryMs = count === 5 ? coldCallMs + majorityMs : 0;
+      await check(statusesMs + registryMs + putMs + 3 * majorityMs, "PUT", "/v1/ns/new");
+      // The response needs the statuses of all live replicas. A second wait for the hanging one would add `lateMs`.
+      const settingMs = statusesMs + coldCallMs + putMs + farthestMs + 2 * majorityMs;
       await check(settingMs, "PUT", "/v1/ns/new", withJson({ history: "1h" }));
       // The deletion is one write to the namespace, and two to the registry.
-      // Two groups of five need more than six connections, so the registry can have a start and a wait of its own.
-      await check(2 * statusesMs + 3 * putMs, "DELETE", "/v1/ns/new?confirm=new");
+      await check(statusesMs + coldStartMs + 3 * putMs, "DELETE", "/v1/ns/new?confirm=new");
     },
     {
       regions: regions.slice(0, count),
@@ -114,11 +111,44 @@ test.each(["auto", "on"])(
         await world.pause(1000);
         world.forget();
         const { ms } = await world.succeed("wnam", "PUT", "/keys/a", { ...scoped, body: "3" });
-        expect(ms).toBeLessThanOrEqual(silentMs("wnam", "wnam"));
+        // The check asks replica 3 as soon as replica 1 is late.
+        const tokenMs = lateMs("wnam", "enam") + commitMs("wnam", "weur");
+        // The batchers of the registry and of the namespace each need a start, and a trip to find their leader.
+        const batchersMs = BATCHERS === "on" ? 2 * (coldStartMs + tripMs("wnam", "weur")) : 0;
+        expect(ms).toBeLessThanOrEqual(batchersMs + tokenMs + writeMs("wnam", "wnam", "weur"));
       },
       { vars: { ...vars, BATCHERS } },
     ),
 );
+
+test("A creation asks a member again that has not joined yet, instead of waiting for one that hangs", () =>
+  withAccessControl(
+    async (world) => {
+      await failOver(world, "silent");
+      world.forget();
+      // The edge's call for the status then reaches replica 3 before the first call of its leader.
+      world.degrade({ from: "wnam", to: "weur", callers: "objects", kind: "latency", degree: 30 });
+      const { ms } = await world.succeed("enam", "PUT", "/v1/ns/new", root);
+      expect(ms).toBeLessThanOrEqual(
+        coldStartMs + lateMs("enam", "enam") + putMs + 5 * tripMs("enam", "weur"),
+      );
+    },
+    { vars },
+  ));
+
+test("After the silent call of one read, the next read does not wait for that replica", () =>
+  withAccessControl(
+    async (world) => {
+      await failOver(world, "silent");
+      await world.pause(150_000);
+      world.forget();
+      await world.succeed("enam", "GET", "/keys/a", root);
+      await world.pause(silentMs("enam", "enam"));
+      const { ms } = await world.succeed("enam", "GET", "/keys/a?consistency=any", root);
+      expect(ms).toBeLessThanOrEqual(tripMs("enam", "weur"));
+    },
+    { vars },
+  ));
 
 const slowStartMs = 700;
 
@@ -145,17 +175,14 @@ test.each(["apac", "oc", "afr"] as const)(
         await world.pause(150_000);
         world.strikeRegion("enam", "silent");
         const { ms } = await world.succeed(from, "PUT", "/v1/ns/new/keys/a", root);
-        const trips = [tripMs(from, "wnam"), tripMs(from, "weur")];
-        const [nearMs, farMs] = [Math.min(...trips), Math.max(...trips)];
-        // The search for the new namespace begins after one call. Once it is late, a follower names the registry's leader.
-        const hintMs = coldStartMs + farMs + 2 * maxDelayMs + coldStartMs + nearMs;
-        // A leader check starts the registry's election. That hides the wait for replica 1 of the new namespace.
-        const electedMs = farMs + hangNoticeMs + electionMs("wnam", "weur");
-        // The reservation, and the record at either successor.
-        const recordMs = 2 * farMs + commitMs("wnam", "weur");
-        // The write travels beside the bootstrap, and awaits the vote and the leader's first entry.
-        const firstWriteMs = 2 * commitMs("wnam", "weur") + writeMs(from, "wnam", "weur");
-        expect(ms).toBeLessThanOrEqual(hintMs + electedMs + recordMs + firstWriteMs);
+        const farMs = Math.max(tripMs(from, "wnam"), tripMs(from, "weur"));
+        // The edge waits until replica 1 of the new namespace is late, and starts the registry meanwhile.
+        const missingMs = coldStartMs + farMs + lateMs(from, "enam");
+        // A follower of the registry takes over at once, and records the group.
+        const recordMs = electionMs("wnam", "weur") + writeMs(from, "wnam", "weur");
+        // The write travels beside the bootstrap, and awaits one vote.
+        const firstWriteMs = commitMs("wnam", "weur") + writeMs(from, "wnam", "weur");
+        expect(ms).toBeLessThanOrEqual(missingMs + recordMs + firstWriteMs);
       },
       { vars },
     ),
@@ -184,14 +211,24 @@ test.each(["dead", "silent"] as const)(
         await createSingle(world);
         await failOver(world, fate);
         world.forget();
-        for (const path of ["/v1/ns/new", "/v1/ns/newer/keys/a"]) {
+        const coldCallMs = coldStartMs + tripMs("enam", "weur");
+        const registryMs = writeMs("enam", "wnam", "weur");
+        const isSilent = fate === "silent";
+        for (const [path, maxMs] of [
+          // The statuses, a read through a new batcher of the registry, and the last read.
+          ["/v1/ns/new", (isSilent ? statusTimeoutMs : coldCallMs) + 2 * coldCallMs + registryMs],
+          // A get waits for replica 1 only until it is late, and only once.
+          [
+            "/v1/ns/newer/keys/a",
+            (isSilent ? lateMs("enam", "enam") : 0) +
+              coldCallMs +
+              registryMs +
+              2 * tripMs("wnam", "weur"),
+          ],
+        ] as const) {
           const missing = await world.ask("enam", "GET", path, root);
           expect(missing.status).toBe(404);
-          // One wait for replica 1, a leader check, a read through a new batcher of the registry, and the last read.
-          const registryMs = 2 * coldStartMs + tripMs("enam", "wnam") + commitMs("wnam", "weur");
-          expect(missing.ms).toBeLessThan(
-            statusTimeoutMs + 2 * tripMs("enam", "weur") + registryMs,
-          );
+          expect(missing.ms, path).toBeLessThan(maxMs);
         }
         expect((await world.ask("enam", "GET", "/v1/ns/single", root)).status).toBe(503);
       },

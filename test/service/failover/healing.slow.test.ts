@@ -1,7 +1,7 @@
 /** Work that an outage leaves undone in a sleeping group, which must finish without any request. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";
-import { electionMinMs } from "../../world/durations.ts";
+import { coldStartMs, electionMs, firstBackoffMs, writeMs } from "../../world/durations.ts";
 import type { FailureMode } from "../../world/object.ts";
 import { GroupView } from "../../world/walk/group-view.ts";
 import { GeographySimulation } from "../../world/world.ts";
@@ -408,7 +408,12 @@ describe("[H6] A replica that reaches no peer", () => {
     asleep(async (world) => {
       await isolateAll(world);
       world.mend();
-      expect((await put(world, "newer")).ms).toBeLessThan(electionMinMs);
+      expect((await put(world, "newer")).ms).toBeLessThan(
+        coldStartMs +
+          firstBackoffMs +
+          electionMs("enam", "weur") +
+          2 * writeMs("enam", "enam", "weur"),
+      );
     }));
 });
 

@@ -6,9 +6,9 @@ import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { bearer, createToken, withAccessControl } from "../../world/access-control.ts";
 import { leadershipOf } from "../../world/degraded-traffic.ts";
 import {
+  coldStartMs,
   contactTimeoutMs,
   hedgePauseMs,
-  silentMs,
   tripMs,
   writeMs,
 } from "../../world/durations.ts";
@@ -394,7 +394,7 @@ test("[R9] A new batcher confirms a read with an added voter while a first voter
       if (from.includes("batcher") && to === "shop/2" && isRead) confirmations++;
     });
     expect((await world.succeed("oc", "GET", "/keys/n?timeout=3600")).ms).toBeLessThan(
-      silentMs("oc", "enam"),
+      coldStartMs + 2 * tripMs("oc", "weur"),
     );
     expect(confirmations, "the leader need not confirm the read itself").toBe(1);
   }));
@@ -429,7 +429,7 @@ test("[G7] Five replicas serve all calls beside a slow region and a lossy one", 
   const { late } = await runScenario({ ...busy, seconds: 40, replicas: 5, faults });
   expect(late.failures).toEqual([]);
   // Most writes wait for no timeout.
-  expect(late.writeMs.p50).toBeLessThan(contactTimeoutMs);
+  expect(late.writeMs.p50).toBeLessThan(writeMs("enam", "weur", "apac"));
 });
 
 test("[W2] A write to a deleted namespace gets no hedge, whose loss would forbid the creation", () =>

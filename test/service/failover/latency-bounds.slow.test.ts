@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { maxBaseLatencyMs } from "../../../src/edge/group/attempts/limits.ts";
 import { steadyTimers } from "../../support/clusters/steady-timers.ts";
-import { contactTimeoutMs, flushMs, hangNoticeMs } from "../../world/durations.ts";
+import { firstBackoffMs, flushMs } from "../../world/durations.ts";
 import { inWorld, served } from "../../world/in-world.ts";
 import type { GeographySimulation } from "../../world/world.ts";
 
@@ -67,7 +67,7 @@ test("Writes pause only briefly while every replica is replaced", () =>
     });
     const gapsMs = writtenMs.slice(1).map((ms, i) => ms - writtenMs[i]!);
     // No write waits until a call to a replaced leader times out.
-    expect(Math.max(...gapsMs)).toBeLessThan(contactTimeoutMs);
+    expect(Math.max(...gapsMs)).toBeLessThan(2 * firstBackoffMs + flushMs);
   }));
 
 test("Waiting clients get a lock as soon as it is released, and as soon as it expires", () =>
@@ -170,7 +170,9 @@ test("A sleeping group responds at once, also after it has lost its leader", () 
         await world.pause(3000);
         if (isLeaderLost) world.strike("1", "dead");
         // A dead leader refuses calls, so nobody waits for it as for one that hangs.
-        expect((await world.succeed("enam", method, "/keys/a")).ms).toBeLessThan(hangNoticeMs);
+        expect((await world.succeed("enam", method, "/keys/a")).ms).toBeLessThan(
+          firstBackoffMs + 6 * flushMs,
+        );
       }
     }
   }));

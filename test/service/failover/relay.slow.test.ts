@@ -3,13 +3,7 @@ import { describe, expect, test, vi } from "vitest";
 import { relayBusyStatus } from "../../../src/protocol/relay.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
-import {
-  contactTimeoutMs,
-  hedgePauseMs,
-  firstBackoffMs,
-  tripMs,
-  writeMs,
-} from "../../world/durations.ts";
+import { contactTimeoutMs, hedgePauseMs, tripMs, writeMs } from "../../world/durations.ts";
 import { inWorld } from "../../world/in-world.ts";
 import { type LinkFault, Network } from "../../world/network.ts";
 import { GeographySimulation } from "../../world/world.ts";
@@ -64,7 +58,9 @@ describe.each(cases)("With a fault of each %s and SLEEP_AFTER_MS=%s,", (fault, s
         await increment(world);
         for (let i = 0; i < 6; i++) {
           await world.pause(4000);
-          expect((await increment(world)).ms).toBeLessThan(relayedHedgeMs);
+          expect((await increment(world)).ms).toBeLessThan(
+            tripMs("eeur", "weur") + writeMs("weur", "enam", "wnam"),
+          );
         }
         expect((await read(world)).text).toBe("7");
         expect(await world.describe(world.replica("1"))).toMatchObject({ role: "leader", term: 1 });
@@ -118,7 +114,7 @@ test("A request that reaches a limit of the runtime during its search says so at
     expect(JSON.parse(text)).toMatchObject({
       detail: expect.stringContaining("no further subrequests"),
     });
-    expect(ms).toBeLessThan(2 * tripMs("eeur", "wnam") + firstBackoffMs);
+    expect(ms).toBeLessThan(tripMs("eeur", "enam") + tripMs("eeur", "weur"));
   }));
 
 test("[F1] Calls are direct again after the link has recovered", () =>

@@ -132,6 +132,16 @@ test.each([
     }),
 );
 
+test("[E24] A write without the time for a takeover sends no leader check while all replicas start", () =>
+  asleep("wnam", async (world) => {
+    for (const object of world.replicas()) object.coldStartMs = 480;
+    const paths = new Set<string>();
+    world.observeCalls(({ path }) => paths.add(path));
+    await increment(world, "wnam", { timeoutMs: 1450 });
+    await world.pause(maxColdStartMs);
+    expect([...paths]).toEqual([replicaPaths.client, replicaPaths.peer]);
+  }));
+
 describe("[G10] No follower takes over", () => {
   test("for a write with too little time for an election", () =>
     asleep("wnam", async (world) => {
@@ -312,7 +322,7 @@ test("[E28] The followers replace a leader that has stepped down because its own
       world.degrade({ from: "enam", to: "*", callers: "objects", kind: "errors", degree: 1 });
       const { ms } = await increment(world, "wnam", { timeoutMs: 5000 });
       expect(ms).toBeLessThanOrEqual(
-        contactTimeoutMs + electionMs("wnam", "weur") + 2 * writeMs("wnam", "weur", "wnam"),
+        contactTimeoutMs + electionMs("wnam", "weur") + writeMs("wnam", "wnam", "weur"),
       );
       expect(notices).toBeGreaterThan(0);
       expect(await outcome(world)).toMatchObject({ leader: replaced.leader, count: 1 });

@@ -348,7 +348,7 @@ test("A write to a new isolate takes one trip, and has a time floor unless its s
       const startMs = Date.now();
       await write();
       // The commit crosses an ocean too.
-      expect(Date.now() - startMs).toBeLessThan(2.5 * oceanMs);
+      expect(Date.now() - startMs).toBeLessThan(2 * oceanMs);
       const { url, headers } = sent.at(-1)!;
       if (url.searchParams.has("time_floor")) return "time";
       return headers.has("KV-Sequence") ? "sequence" : "none";

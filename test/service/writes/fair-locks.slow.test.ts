@@ -193,7 +193,7 @@ test.each([
     const { order } = await lineUp(world, ["weur"]);
     const retry = await send();
     expect([retry.status, retry.text]).toEqual([status, expect.stringContaining(text)]);
-    expect(retry.ms).toBeLessThan(2 * attemptMs);
+    expect(retry.ms).toBeLessThan(attemptMs);
     await release(world, lock);
     await order;
   }),
@@ -297,7 +297,7 @@ test.each<[string, (world: World) => void]>([
     expect(await order).toHaveLength(5);
     // A waiter gives up a silent watch after `maxSilenceBehindMs` of src/edge/locks/turn.ts.
     const silenceMs = 10_000;
-    expect(world.agenda.nowMs - nowMs).toBeLessThan(silenceMs + farFirst.length * turnMs);
+    expect(world.agenda.nowMs - nowMs).toBeLessThan(silenceMs + 2 * turnMs);
   }),
 );
 
