@@ -1,6 +1,7 @@
 /** A restore continues above the revisions of its source, also in a namespace that has never had them. */
 import { expect, test } from "vitest";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
+import { writeMs } from "../../world/durations.ts";
 import { bearer, rootToken } from "../../world/access-control.ts";
 import { Tenants } from "../../world/tenants.ts";
 
@@ -37,7 +38,7 @@ test("The export of a rebuilt namespace takes few round trips, and leaves the hi
     await store.send("PUT", "/history?keep=1h");
     const beganMs = Date.now();
     expect(await restore(store, 100_000_000_000_005)).toBe(100_100_000_000_001);
-    expect(Date.now() - beganMs).toBeLessThan(3000);
+    expect(Date.now() - beganMs).toBeLessThan(7 * writeMs("enam", "enam", "wnam"));
     expect(await store.send("GET", "/keys/a?revision=1")).toBe("shop");
   }));
 

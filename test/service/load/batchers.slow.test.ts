@@ -553,9 +553,9 @@ describe("[N10] While the replicas report load,", () => {
       await world.pause(20);
       void increment(world, "enam", { isolate: 2 });
       await world.pause(2700);
-      // The write waits for its own commit, and at most for one batch before it.
+      // The write waits only for its own commit.
       expect((await increment(world, "enam", { timeout: "2s" })).ms).toBeLessThan(
-        2 * (oceanMs + 2 * flushMs),
+        oceanMs + 4 * flushMs,
       );
     }));
 });

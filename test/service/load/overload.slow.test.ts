@@ -1,6 +1,13 @@
 /** Scattered traffic at objects that take 250 calls a second. `npm run bench -- load` has the runs at full size. */
 import { describe, expect, test } from "vitest";
-import { refusalsEndMs } from "../../world/durations.ts";
+import {
+  commitMs,
+  electionMs,
+  firstBackoffMs,
+  hangNoticeMs,
+  refusalsEndMs,
+  writeMs,
+} from "../../world/durations.ts";
 import type { Load } from "../../world/traffic-loads.ts";
 import { sum } from "../../world/traffic-results.ts";
 import { type PhaseResult, runTraffic, type Traffic } from "../../world/traffic.ts";
@@ -83,10 +90,13 @@ describe("At twice the rate that a replica takes", () => {
   const before = { perSecond: 500, seconds: 1.5 };
 
   test.each([
-    ["dead-leader", 2000],
-    ["hanging-leader", 3500],
+    [
+      "dead-leader",
+      electionMs("wnam", "weur") + writeMs("enam", "weur", "wnam") + 3 * firstBackoffMs,
+    ],
+    ["hanging-leader", hangNoticeMs + electionMs("wnam", "weur") + commitMs("wnam", "weur")],
   ] as const)(
-    "hardly any call fails after a %s, and the gap is at most %i ms",
+    "hardly any call fails after a %s, and writes pause for one election",
     async (event, gapMs) => {
       const [steady, failover] = await run({
         phases: [before, { ...before, seconds: 3.5, event }],
