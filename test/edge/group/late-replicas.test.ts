@@ -1,6 +1,7 @@
 /** How long the steps of a request wait for a replica, and what they record about it. */
 import { expect, test } from "vitest";
 import { Deadline, pause } from "../../../src/edge/deadline.ts";
+import { callBatcher } from "../../../src/edge/group/calls/batcher-call.ts";
 import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
 import { sendClientBatch } from "../../../src/edge/group/calls/client-batch.ts";
 import { waitUnlessLate } from "../../../src/edge/group/calls/hedged-call.ts";
@@ -41,6 +42,26 @@ test("[E29] A candidate counts as the leader once, and gives way to the winner o
   leader.observeHint("3", 3);
   expect(leader.successorOf("2", term)).toBe("3");
 });
+
+test.each([
+  [100, false],
+  [2000, true],
+])(
+  "[W7] After a call that was cancelled after %i ms, an isolate avoids its batcher: %s",
+  async (ms, avoids) => {
+    const { group } = groupOf(`cancelled-${ms}`);
+    const fetch = (_: string, { signal }: RequestInit) =>
+      pause(10_000, signal!).then(() => signal!.throwIfAborted());
+    Object.assign(group.env.REPLICA, { get: () => ({ fetch }) });
+    const { value } = await inVirtualTime(async () => {
+      const end = new AbortController();
+      setTimeout(() => end.abort(), ms);
+      await callBatcher(group, { region: "enam", index: 0 }, null, new Deadline(5000, end.signal));
+      return group.known.batchers.avoids("enam");
+    });
+    expect(value).toBe(avoids);
+  },
+);
 
 test("A request waits only once for a replica that others have overtaken", async () => {
   const { group } = groupOf("overtaken");

@@ -110,4 +110,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/creation/bootstrap-routes.slow.test.ts",
     named: "After a reservation",
   },
+  {
+    name: "cancelled-call-blames-batcher",
+    what: "an isolate avoids a batcher whose call it has cancelled at once",
+    in: "callBatcher",
+    find: "holdMsOf(Date.now() - body.sentMs)",
+    replace: "holdMs",
+    caughtBy: "test/edge/group/late-replicas.test.ts",
+    named: "[W7]",
+  },
 ];
