@@ -46,6 +46,7 @@ const [first = 1, last = first] = (process.env["STRUCTURE_SEEDS"] ?? "1-2").spli
 
 test.each(Array.from({ length: last - first + 1 }, (_, i) => first + i))(
   "Queries return only matching records after any edit, and all of them after a rewrite, with seed %d",
+  { tags: "soak" },
   (seed) =>
     withStore(
       async (store) => {

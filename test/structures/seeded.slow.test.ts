@@ -34,8 +34,12 @@ const inEachRun = [
   "read-only transaction",
 ];
 
-test.each(seeds)("Records, indexes and jobs stay consistent with seed %d", async (seed) => {
-  const { problems, events } = await runSeed(seed);
-  expect(problems, problems[0]).toEqual([]);
-  expect(inEachRun.filter((event) => !events[event])).toEqual([]);
-});
+test.each(seeds)(
+  "Records, indexes and jobs stay consistent with seed %d",
+  { tags: "soak" },
+  async (seed) => {
+    const { problems, events } = await runSeed(seed);
+    expect(problems, problems[0]).toEqual([]);
+    expect(inEachRun.filter((event) => !events[event])).toEqual([]);
+  },
+);

@@ -260,21 +260,25 @@ test("No job is stranded by a producer at any point of a cron run", () =>
 test("A visit tells a new tenant from a deleted one", () =>
   Application.run(createAndDelete, patient));
 
-test("No job is stranded by a crash at any point of a producer or a cron run", () =>
-  Application.run(async (app) => {
-    const expectNoJob = async () => {
-      await app.cronAfter(125, 5);
-      expect(await app.kv("tenant-a").count({ prefix: "webhooks:d" })).toBe(0);
-    };
-    const produce = (hook: Hook) => app.enqueue("tenant-a", "a", 0, hook);
-    for (let nth = 0; await crashAt(nth, produce); nth++) await expectNoJob();
-    for (let nth = 0, hasCrashed = true; hasCrashed; nth++) {
-      await app.enqueue("tenant-a", "later", 30);
-      await app.enqueue("tenant-a", "now");
-      hasCrashed = await crashAt(nth, (hook) => app.cron(hook));
-      await expectNoJob();
-    }
-  }));
+test(
+  "No job is stranded by a crash at any point of a producer or a cron run",
+  { tags: "soak" },
+  () =>
+    Application.run(async (app) => {
+      const expectNoJob = async () => {
+        await app.cronAfter(125, 5);
+        expect(await app.kv("tenant-a").count({ prefix: "webhooks:d" })).toBe(0);
+      };
+      const produce = (hook: Hook) => app.enqueue("tenant-a", "a", 0, hook);
+      for (let nth = 0; await crashAt(nth, produce); nth++) await expectNoJob();
+      for (let nth = 0, hasCrashed = true; hasCrashed; nth++) {
+        await app.enqueue("tenant-a", "later", 30);
+        await app.enqueue("tenant-a", "now");
+        hasCrashed = await crashAt(nth, (hook) => app.cron(hook));
+        await expectNoJob();
+      }
+    }),
+);
 
 // From seed 4 on, half of the processes run the old recipe.
 test.each([1, 2, 3, 4, 5])(

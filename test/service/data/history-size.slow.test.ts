@@ -38,6 +38,7 @@ const loads: Record<string, (kv: QuorumKV) => Promise<unknown>> = {
 
 test.each(Object.keys(loads))(
   "The estimate for %s is near the space that the history takes",
+  { tags: "soak" },
   async (name) => {
     const measure = (history: string) =>
       withStore(async (store) => {

@@ -392,7 +392,7 @@ describe("The leader stays", () => {
 
   // An ejection would take about as long as this overload, so the terms may not show it. But it needs probes, which the
   // first leader check would start.
-  test("[G3] under its own overload, and no follower probes it", async () => {
+  test("[G3] under its own overload, and no follower probes it", { tags: "soak" }, async () => {
     let [leaderChecks, probes] = [0, 0];
     const countCalls = (world: GeographySimulation): void =>
       world.observeCalls(({ to, path, request }) => {

@@ -341,21 +341,24 @@ test("[Q1] [H1] A new member in a region that is down lets the group sleep, and 
 test.each([
   ["dead", three],
   ["silent", five],
-] as const)("[H4] [H6] A month with a %s replica costs less than $0.05", (fate, regions) =>
-  asleep(async (world) => {
-    const counts = await world.count(async () => {
-      // The group is awake, so a replica that still runs begins to campaign.
-      await world.succeed("enam", "GET", "/cluster/members");
-      await leave3Behind(world, fate);
-      await world.pause(31 * dayMs);
-    });
-    // Calls to the lost replica count as well, although they may not be billed.
-    const requests = counts.requests + 2 * counts.alarmsRung;
-    const perMillion =
-      0.15 * requests + counts.rows + counts.alarmsSet + (12.5 * 0.128 * counts.busyMs) / 1000;
-    expect(perMillion / 1e6).toBeLessThan(0.05);
-    expect(counts.alarmsRung).toBeGreaterThan(7000);
-  }, regions),
+] as const)(
+  "[H4] [H6] A month with a %s replica costs less than $0.05",
+  { tags: "soak" },
+  (fate, regions) =>
+    asleep(async (world) => {
+      const counts = await world.count(async () => {
+        // The group is awake, so a replica that still runs begins to campaign.
+        await world.succeed("enam", "GET", "/cluster/members");
+        await leave3Behind(world, fate);
+        await world.pause(31 * dayMs);
+      });
+      // Calls to the lost replica count as well, although they may not be billed.
+      const requests = counts.requests + 2 * counts.alarmsRung;
+      const perMillion =
+        0.15 * requests + counts.rows + counts.alarmsSet + (12.5 * 0.128 * counts.busyMs) / 1000;
+      expect(perMillion / 1e6).toBeLessThan(0.05);
+      expect(counts.alarmsRung).toBeGreaterThan(7000);
+    }, regions),
 );
 
 test("The status and the metrics show a missing copy and a pending removal until they are done", () =>

@@ -14,6 +14,7 @@ const pairs = <T>(names: readonly T[], rates: readonly number[]) =>
 
 test.each(pairs(writes, [0.02, 0.2, 1, 3]))(
   "The write %s at %d a second costs at most 10 % more than on Workers KV",
+  { tags: "soak" },
   async (name, rate) => expect(await priceOf(name, rate)).toBeLessThan(1.1 * loads[name].workersKv),
 );
 

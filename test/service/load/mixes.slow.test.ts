@@ -76,9 +76,13 @@ async function failuresOf(seed: number, BATCHERS: string): Promise<Map<number, s
 
 const seeds = Array.from({ length: Number(process.env["MIXES"] ?? 2) }, (_, i) => i + 1);
 
-test.each(seeds)("Whatever succeeds without batchers succeeds with them: mix %i", async (seed) => {
-  const without = await failuresOf(seed, "off");
-  const added = [...(await failuresOf(seed, "on"))].filter(([n]) => !without.has(n));
-  expect(without.size).toBeLessThan(20);
-  expect(added).toEqual([]);
-});
+test.each(seeds)(
+  "Whatever succeeds without batchers succeeds with them: mix %i",
+  { tags: "soak" },
+  async (seed) => {
+    const without = await failuresOf(seed, "off");
+    const added = [...(await failuresOf(seed, "on"))].filter(([n]) => !without.has(n));
+    expect(without.size).toBeLessThan(20);
+    expect(added).toEqual([]);
+  },
+);

@@ -25,20 +25,24 @@ const batcherCount = ({ batchers }: PhaseResult): number => Object.keys(batchers
 const mostCalls = ({ replicas }: PhaseResult): number =>
   Math.max(...Object.values(replicas).map(({ callsPerSecond }) => callsPerSecond));
 
-test("Batchers start above 140 requests a second, and stop again at 90", async () => {
-  const [quiet, , busy, , after] = await run({
-    slowdown: 1,
-    isolates: 30,
-    phases: [
-      { perSecond: 90, seconds: 3 },
-      { perSecond: 250, seconds: 2 },
-      { perSecond: 250, seconds: 1 },
-      { perSecond: 40, seconds: 15 },
-      { perSecond: 90, seconds: 3 },
-    ],
-  });
-  expect([quiet!, busy!, after!].map(batcherCount)).toEqual([0, 5, 0]);
-});
+test(
+  "Batchers start above 140 requests a second, and stop again at 90",
+  { tags: "soak" },
+  async () => {
+    const [quiet, , busy, , after] = await run({
+      slowdown: 1,
+      isolates: 30,
+      phases: [
+        { perSecond: 90, seconds: 3 },
+        { perSecond: 250, seconds: 2 },
+        { perSecond: 250, seconds: 1 },
+        { perSecond: 40, seconds: 15 },
+        { perSecond: 90, seconds: 3 },
+      ],
+    });
+    expect([quiet!, busy!, after!].map(batcherCount)).toEqual([0, 5, 0]);
+  },
+);
 
 test("100 requests a second from 1,000 isolates start no batcher", { tags: "soak" }, async () => {
   const phases = [3, 10].map((seconds) => ({ perSecond: 100, seconds }));

@@ -38,6 +38,10 @@ test("[G3] One burst hides a load only for some seconds", async () => {
   expect(await isLoadedAfter("on", [170, 4], [1000, 0.1], [170, 6])).toBe(true);
 });
 
-test("[G3] A lasting load renews the peak, even if it stays below the first one", async () => {
-  expect(await isLoadedAfter("on", [520, 5], [500, 55], [170, 10])).toBe(false);
-});
+test(
+  "[G3] A lasting load renews the peak, even if it stays below the first one",
+  { tags: "soak" },
+  async () => {
+    expect(await isLoadedAfter("on", [520, 5], [500, 55], [170, 10])).toBe(false);
+  },
+);

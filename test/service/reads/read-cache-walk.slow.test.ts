@@ -14,6 +14,7 @@ afterEach(() => vi.restoreAllMocks());
 
 test.for(seeds)(
   "No answer is older than it says, or than a write through its isolate, with SEED=%i",
+  { tags: "soak" },
   async (seed, { annotate }) => {
     const { answers, hits, wrong, interrupted, slowestFinalMs } = await new CacheWalk(seed).run();
     await annotate(`${answers} answers, ${hits} from memory, ${interrupted} interrupted`);

@@ -62,6 +62,7 @@ describe("All requests succeed, and a revoked token is refused within 10 s,", ()
 // The goal is $0.20, which would allow about one call for each check. Most checks also need a second replica.
 test.each(["gets", "cached-gets", "puts"] as const)(
   "At one request a second from 30 isolates, token checks add at most $0.40 and 25 ms to %s",
+  { tags: "soak" },
   async (load) => {
     const measure = async (tokens: number, seed: number) => {
       const phases = [{ perSecond: 1, seconds: 120 }];

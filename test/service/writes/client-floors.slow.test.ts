@@ -186,19 +186,23 @@ describe.each(losses)("A first write whose %s is lost", (loss) => {
     }));
 });
 
-test("A first write, and one after a pause, are retried beyond the last writes", () =>
-  inWorld({ regions: ["enam"], hasLightBodies: true }, async (world) => {
-    const idle = new Application(world);
-    await idle.kv.get("a");
-    const put = () => world.succeed("enam", "PUT", "/keys/a", { body: "1" });
-    for (let count = 0; count <= dedupWindowSize; count += 200)
-      await Promise.all(Array.from({ length: 200 }, put));
-    await world.pause(6000);
-    for (const [i, each] of [idle, new Application(world), new Application(world)].entries()) {
-      each.faults.push(losses[i % 2]!);
-      expect(await each.kv.increment("n")).toBe(i + 1);
-    }
-  }));
+test(
+  "A first write, and one after a pause, are retried beyond the last writes",
+  { tags: "soak" },
+  () =>
+    inWorld({ regions: ["enam"], hasLightBodies: true }, async (world) => {
+      const idle = new Application(world);
+      await idle.kv.get("a");
+      const put = () => world.succeed("enam", "PUT", "/keys/a", { body: "1" });
+      for (let count = 0; count <= dedupWindowSize; count += 200)
+        await Promise.all(Array.from({ length: 200 }, put));
+      await world.pause(6000);
+      for (const [i, each] of [idle, new Application(world), new Application(world)].entries()) {
+        each.faults.push(losses[i % 2]!);
+        expect(await each.kv.increment("n")).toBe(i + 1);
+      }
+    }),
+);
 
 describe("[O4] A write that may have been applied", () => {
   test.each([

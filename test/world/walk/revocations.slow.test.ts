@@ -7,6 +7,7 @@ const plan = { hasTokens: true, revocationWeight: 150, faultPercent: 80, largePe
 
 test.each([1, 2])(
   "Walk %i refuses each revoked token in time",
+  { tags: "soak" },
   async (seed) => {
     const { findings, counts } = await new Walk(seed, null, batcherModeOf(seed), plan).run();
     expect(findings).toEqual([]);
