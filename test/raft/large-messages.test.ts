@@ -161,6 +161,17 @@ describe("a leader with a large message in flight", () => {
   });
 });
 
+test.each([true, false])(
+  "[L8] A proposal repeats the probe to a voter of release 0.9 only in a takeover (%s)",
+  (isTakeover) => {
+    const n1 = new LoneReplica("n1", { ...timers, term: 1, log: [1] });
+    n1.step({ type: "campaign", ...(isTakeover && { isTakeover }) });
+    n1.receive("n2->n1 preVoteResponse t2 granted");
+    n1.receive("n2->n1 requestVoteResponse t2 granted");
+    expect(withEntries(n1.propose([1]))).toHaveLength(Number(isTakeover));
+  },
+);
+
 describe("a large probe", () => {
   function withLargeProbe(): LoneReplica {
     const n1 = settledLeader(timers);

@@ -196,7 +196,7 @@ export const mutants: readonly Mutant[] = [
     find: "sent < firstHedges",
     replace: "true",
     caughtBy: "test/service/failover/connections.slow.test.ts",
-    named: "leader of 5 replicas within 2 s if it is silent in memory",
+    named: "if it is silent in memory",
   },
   {
     name: "hedges-take-no-relay",

@@ -279,8 +279,8 @@ export const mutants: readonly Mutant[] = [
     in: "Raft.#dispatch",
     find: "|| input.isTakeover === true",
     replace: "",
-    caughtBy: "test/service/failover/takeover.slow.test.ts",
-    named: "[L8]",
+    caughtBy: "test/raft/large-messages.test.ts",
+    named: "voter of release 0.9",
   },
   {
     name: "read-commits-in-any-term",

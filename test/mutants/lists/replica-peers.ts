@@ -125,7 +125,7 @@ export const mutants: readonly Mutant[] = [
     find: "ms + flagGrowthMs * (3 ** failures - 1)",
     replace: "0",
     caughtBy: "test/service/sleep/slow-disks.slow.test.ts",
-    named: "600, 600 and 600",
+    named: "0, 600 and 2400",
   },
   {
     name: "flag-waits-for-one-flush",

@@ -108,6 +108,8 @@ test.each(["before", "after"])(
       await put(world, "0");
       for (const id of followers) world.links.set(`fresh/1 fresh/${id}`, "request");
       world.replica("1", "fresh").strike("dead");
+      // The successor then gets writes before its first commit.
+      for (const id of followers) world.replica(id, "fresh").disk.slowMs = 300;
       if (restart === "after") world.deploy(withDefault.vars);
       await Promise.all(
         Array.from({ length: 30 }, async (_, isolate) => {

@@ -2,7 +2,14 @@
 import { expect, test } from "vitest";
 import { startingMs } from "../../../src/edge/group/calls/lateness.ts";
 import { defaultTimeoutMs } from "../../../src/protocol/limits.ts";
-import { commitMs, lateMs } from "../../world/durations.ts";
+import {
+  coldStartMs,
+  commitMs,
+  contactTimeoutMs,
+  electionMs,
+  lateMs,
+  writeMs,
+} from "../../world/durations.ts";
 import { regions } from "../../world/scenario-run.ts";
 import { Tenants } from "../../world/tenants.ts";
 import { GeographySimulation } from "../../world/world.ts";
@@ -29,7 +36,11 @@ test.each([
       if (fault === "silent") world.strikeRegion("enam", "silent");
       else world.degrade({ region: "enam", kind: "latency", degree: 3000 });
       world.mostOpenCalls = 0;
-      await world.succeed("weur", "PUT", "/keys/a?timeout=1950", { body: "2" });
+      const { ms } = await world.succeed("weur", "PUT", "/keys/a?timeout=1950", { body: "2" });
+      // No leader check waits for a connection: a probe, the election and one write follow the late call.
+      const electedMs = lateMs("weur", "enam") + contactTimeoutMs + electionMs("wnam", "weur");
+      if (state === "in memory")
+        expect(ms).toBeLessThan(electedMs + writeMs("weur", "wnam", "weur"));
       // A takeover (G10) needs fewer calls than hedges and leader checks do.
       const most = replicas === 3 && state === "and evicted" ? 4 : 5;
       expect(world.mostOpenCalls, "one connection remains for the application").toBe(most);

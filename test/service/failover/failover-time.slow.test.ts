@@ -57,16 +57,22 @@ test.each(["off", "on"])(
   "[F1] [N9] At 20 writes a second (BATCHERS=%s), a write waits for one election",
   async (BATCHERS) => {
     const longestMs: number[] = [];
+    const gapsMs: number[] = [];
     for (const seed of seeds)
       await inGroup({ seed, vars: { BATCHERS } }, async (world) => {
         world.agenda.after(600 + 83 * seed, () => world.strike("1", "silent"));
         const writes: Promise<number>[] = [];
+        const endsMs: number[] = [];
         for (let i = 0; i < 36; i++) {
-          writes.push(put(world, replicas[i % 3]!, i % 2));
+          writes.push(
+            put(world, replicas[i % 3]!, i % 2).finally(() => endsMs.push(world.agenda.nowMs)),
+          );
           await world.pause(Math.ceil(100 * Math.random()));
         }
         longestMs.push(Math.max(...(await Promise.all(writes))));
+        gapsMs.push(Math.max(...endsMs.slice(1).map((ms, i) => ms - endsMs[i]!)));
       });
+    expect(medianOf(gapsMs)).toBeLessThanOrEqual(failoverMs("enam") + tripMs("enam", "wnam"));
     // The longest write has left before the hang, and may just miss the first commit.
     const usualMs = writeMs("weur", "enam", "wnam") + failoverMs("weur");
     expect(medianOf(longestMs)).toBeLessThanOrEqual(usualMs + commitMs("enam", "wnam"));
