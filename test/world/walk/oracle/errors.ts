@@ -31,9 +31,13 @@ const mayMissNamespace = (history: History, call: Call): boolean =>
     ? racesWith(call, history.deletions)
     : !history.hasNamespace(call);
 
-/** A deletion or a rebuild outdates the floor of a client. clients/library.ts checks that the application does not see that. */
+const isFloorTooOld = ({ name, beganMs }: Call): boolean =>
+  !name.includes("retry_floor=") &&
+  Number(/time_floor=(\d+)/.exec(name)?.[1]) < beganMs - 10 * second;
+
+/** A deletion, a rebuild or 10 s of refused attempts outdate the floor of a client. clients/library.ts checks that the application does not see that. */
 const mayRefuseFloor = ({ deletions, rebuilds }: History, call: Call): boolean =>
-  [...deletions, ...rebuilds].some(({ began }) => began < call.ended);
+  isFloorTooOld(call) || [...deletions, ...rebuilds].some(({ began }) => began < call.ended);
 
 export function checkErrors(history: History): void {
   for (const call of history.calls) {
