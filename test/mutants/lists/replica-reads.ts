@@ -259,4 +259,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "[C8]",
   },
+  {
+    name: "read-awaits-deferred-entry",
+    what: "a follower's read waits for a heartbeat if a later write was committed first",
+    in: "Reads.readLinearizable",
+    find: "void readIndex(false)",
+    replace: "void 0",
+    caughtBy: "test/service/failover/failover-time.slow.test.ts",
+    named: "has overtaken the round",
+  },
 ];

@@ -144,6 +144,25 @@ test.each([
     }),
 );
 
+test("[C8] A follower gets the deferred entry that has overtaken the round of its read", () =>
+  inGroup({}, async (world) => {
+    await world.pause(2 * heartbeatMs);
+    await put(world, "enam");
+    const slow = { from: "enam", callers: "objects", kind: "latency", degree: 150 } as const;
+    world.degrade({ ...slow, to: "weur" });
+    const fault = world.degrade({ ...slow, to: "wnam" });
+    world.agenda.after(105, () => world.recover(fault));
+    const write = world.pause(tripMs("enam", "wnam")).then(() => put(world, "enam"));
+    const { ms } = await world.succeed(
+      "weur",
+      "GET",
+      "/replicas/3/keys/a?consistency=bounded&max_staleness=100ms",
+    );
+    expect(ms).toBeLessThanOrEqual(
+      tripMs("enam", "wnam") + (await write) + slow.degree + commitMs("enam", "weur"),
+    );
+  }));
+
 test("[W7] A far edge keeps its leader after it has cancelled a hedge", async () => {
   const { late } = await runScenario({
     seconds: 60,
