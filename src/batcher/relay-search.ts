@@ -29,7 +29,9 @@ export async function searchRelay(
     last.pause = new Deadline(3 * contactTimeoutMs);
     const isCold = group.voters.some(({ id }) => mayBeEvicted(group, id));
     if (!isCold) checkOtherVoters(group, leader);
-    const limitMs = isCold ? maxColdStartMs : Math.max(contactTimeoutMs, 2 * callMs);
+    const limitMs = isCold
+      ? maxColdStartMs
+      : Math.max(contactTimeoutMs, Math.min(2 * callMs, maxColdStartMs));
     last.isFound = findRelay(group, leader, new Deadline(limitMs));
   }
   return (await last.isFound) && group.health.relayTo(leader) !== null;
