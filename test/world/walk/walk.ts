@@ -195,8 +195,10 @@ export class Walk {
     if (pauseMs < healingMs)
       return world.pause(this.#faults.isHealed ? pauseMs : Math.min(pauseMs, minute));
     await scene.settle();
+    // The world retries the alarm of a failing disk without end, and each start replays the log. A whole window makes that too slow.
+    const isCostly = plan.isBeyondWindow && world.replicas().some(({ disk }) => disk.isFailing);
     if (!this.#faults.isHealed)
-      return world.pause(Math.min(pauseMs, dice.chance(10) ? 20 * hour : minute));
+      return world.pause(Math.min(pauseMs, dice.chance(10) ? (isCostly ? 1 : 20) * hour : minute));
     if (dice.chance(40)) {
       await world.pause(healingMs);
       await this.#checkStatus();
