@@ -2,14 +2,7 @@
 import { expect, test } from "vitest";
 import { startingMs } from "../../../src/edge/group/calls/lateness.ts";
 import { defaultTimeoutMs } from "../../../src/protocol/limits.ts";
-import {
-  coldStartMs,
-  commitMs,
-  contactTimeoutMs,
-  electionMs,
-  lateMs,
-  writeMs,
-} from "../../world/durations.ts";
+import { commitMs, contactTimeoutMs, electionMs, lateMs, writeMs } from "../../world/durations.ts";
 import { regions } from "../../world/scenario-run.ts";
 import { Tenants } from "../../world/tenants.ts";
 import { GeographySimulation } from "../../world/world.ts";
