@@ -12,7 +12,9 @@ import { writeTenantBill } from "./tenant-bill.ts";
 
 type LoadName = keyof typeof loads;
 
-const shownRates = [0.02, 1, 5, 20, 100];
+const defaultRates = [0.02, 1, 5, 20, 100];
+/** The manual takes its prices at the other rates from `npm run bench -- load`, which has many isolates. */
+const shownRates = [0.02, 5, 20];
 const shownNames: readonly LoadName[] = [
   "put",
   "ttl",
@@ -33,7 +35,7 @@ const { values, positionals } = parseArgs({
 const isComplete = positionals.length === 0 && values.rates === undefined;
 const allNames = [...Object.keys(loads), "tenants", "devices"];
 const names = positionals.length > 0 ? positionals : shownNames;
-const rates = values.rates?.split(",").map(Number) ?? shownRates;
+const rates = values.rates?.split(",").map(Number) ?? defaultRates;
 if (!names.every((name) => allNames.includes(name)) || !rates.every((rate) => rate > 0)) {
   console.error(
     `the loads are ${allNames.join(", ")}; --rates takes numbers above 0, such as 1,20`,
@@ -46,11 +48,11 @@ if (isComplete || positionals.includes("devices")) await writeDeviceBill();
 const loadNames = names.filter((name): name is LoadName => name in loads);
 if (loadNames.length > 0) {
   const rows = await measurePrices(loadNames);
-  const head = ["Requests a second", ...rates.map(String), "Workers KV"];
+  const head = ["Requests a second", ...shownRates.map(String), "Workers KV"];
   if (isComplete) writeMeasured("reference/cost.md", table(head, rows), "prices");
 }
 
-/** Prints the counts of each load and rate. Returns a table row for each load, with the price of a million requests by rate. */
+/** Prints the counts of each load and rate. Returns a table row for each load, with the price of a million requests at `shownRates`. */
 async function measurePrices(measured: readonly LoadName[]): Promise<string[][]> {
   console.log(
     "load          a second  dollars  Workers KV   calls    rows  alarms  busy ms  p50 ms",
@@ -61,7 +63,7 @@ async function measurePrices(measured: readonly LoadName[]): Promise<string[][]>
     const prices: number[] = [];
     for (const rate of rates) {
       const { dollars, counts, medianMs } = await billOf(load, rate, Math.max(1100, 30 * rate));
-      prices.push(dollars);
+      if (shownRates.includes(rate)) prices.push(dollars);
       const calls = counts.requests + counts.alarmsRung;
       const figures = [dollars, load.workersKv, calls, counts.rows, counts.alarmsSet];
       const cells = [...figures.map(inDollars), counts.busyMs.toFixed(0), medianMs.toFixed(0)];

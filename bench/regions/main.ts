@@ -1,6 +1,6 @@
 /**
  * Measures latency and faults on workerd with delayed links between regions, beside etcd: `npm run bench -- regions`.
- * Updates docs/reference/performance.md, which describes the method. Fails if an increment is lost or doubled.
+ * Updates docs/reference/performance.md, and docs/internals/benchmarks.md, which describes the method. Fails if an increment is lost or doubled.
  *
  * With scenarios as arguments (busy, rare, first, new, sleeping, kill, freeze, slow, cut, distant), or with `--seconds S`
  * for each scenario, it only prints.
@@ -12,7 +12,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { writeMeasured } from "../markdown.ts";
 import { etcdVersion } from "../peers/etcd.ts";
-import { type Result, describeFailures, describeResults } from "./report.ts";
+import { type Result, describeFailures, describeFaults, describeLatencies } from "./report.ts";
 import { type Scenario, scenarios } from "./scenarios.ts";
 import { type Measurement, existingNamespacesOf } from "./traffic.ts";
 
@@ -83,7 +83,12 @@ for (const name of names) {
 
 const machine = `${cpus().length} cores (${cpus()[0]!.model.trim()})`;
 const load = `load average ${loads[0]!.toFixed(1)} before the run, and at most ${Math.max(...loads).toFixed(1)} between scenarios`;
-const report = `${machine}; ${load}; ${peer}.\n\n${describeResults(results)}`;
-console.log(`\n${report}`);
+const conditions = `${machine}; ${load}; ${peer}.\n\n`;
+const latencies = describeLatencies(results);
+const faults = describeFaults(results);
+console.log(`\n${conditions}${latencies}\n${faults}`);
 if (!isComplete || results.some(({ violations }) => violations.length > 0)) process.exitCode = 1;
-else if (process.argv.length === 2) writeMeasured("reference/performance.md", report, "regions");
+else if (process.argv.length === 2) {
+  writeMeasured("internals/benchmarks.md", conditions + latencies, "regions");
+  writeMeasured("reference/performance.md", conditions + faults, "regions");
+}

@@ -11,17 +11,18 @@ export interface Result extends Measurement {
 const recoveryMs = 15_000;
 const noCalls = "–";
 
-/** Returns the tables of latencies and the table of faults, as far as they have rows. */
-export function describeResults(results: readonly Result[]): string {
+/** Returns a table for each set of client regions, or "" if no scenario of latencies has run. */
+export function describeLatencies(results: readonly Result[]): string {
   const latencies = results.filter(({ scenario }) => scenario.write === "put");
+  if (latencies.length === 0) return "";
   const byRegions = Map.groupBy(latencies, ({ scenario }) => scenario.clientRegions.join());
+  return ["**Latency**, p50/p99 in ms:\n", ...[...byRegions.values()].map(latencyTable)].join("\n");
+}
+
+/** Returns a table, or "" if no scenario of faults has run. */
+export function describeFaults(results: readonly Result[]): string {
   const faults = results.filter(({ scenario }) => scenario.write === "increment");
-  return [
-    ...(latencies.length > 0
-      ? ["**Latency**, p50/p99 in ms:\n", ...[...byRegions.values()].map(latencyTable)]
-      : []),
-    ...(faults.length > 0 ? ["**Faults:**\n", faultTable(faults)] : []),
-  ].join("\n");
+  return faults.length === 0 ? "" : faultTable(faults);
 }
 
 /** Counts the failed calls by region, method and error. */

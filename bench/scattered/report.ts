@@ -15,6 +15,12 @@ export interface ReportOptions {
   readonly seeds: number | null;
 }
 
+interface MeasuredRow {
+  readonly row: Row;
+  readonly slowdown: number;
+  readonly figures: readonly Figure[];
+}
+
 function isMet({ value, goal }: Figure): boolean {
   if (goal === null) return true;
   const [kind, bound] = goal;
@@ -27,12 +33,18 @@ function worstOf(figures: readonly Figure[]): Figure {
   return { ...first, value: worst(...figures.map(({ value }) => value)) };
 }
 
+const worstOfEach = (runs: readonly (readonly Figure[])[]): Figure[] =>
+  runs[0]!.map((_, i) => worstOf(runs.map((figures) => figures[i]!)));
+
 const show = (value: number, unit: Figure["unit"]): string =>
   unit === "$"
     ? `$${value.toFixed(2)}`
     : `${Number(value.toFixed(2)).toLocaleString("en-US")} ${unit}`.trim();
 
-async function measureRow(row: Row, run: Run, options: ReportOptions): Promise<string[]> {
+const showFigures = (figures: readonly Figure[]): string =>
+  figures.map(({ name, value, unit }) => `${name}: ${show(value, unit)}`).join("; ");
+
+async function measureRow(row: Row, run: Run, options: ReportOptions): Promise<MeasuredRow> {
   const slowdown = options.slowdown ?? row.slowdown;
   const isolates = options.isolates ?? row.isolates ?? defaultIsolates;
   const bySeed = await Promise.all(
@@ -40,19 +52,34 @@ async function measureRow(row: Row, run: Run, options: ReportOptions): Promise<s
       row.measure(run, { slowdown, isolates, seed: i + 1 }, options.seconds),
     ),
   );
-  const figures = bySeed[0]!.map((_, i) => worstOf(bySeed.map((each) => each[i]!)));
+  const figures = worstOfEach(bySeed);
   const cells = [
-    row.title,
-    `${slowdown} ms`,
-    figures.map(({ name, value, unit }) => `${name}: ${show(value, unit)}`).join("; "),
+    showFigures(figures),
     figures
       .flatMap(({ goal, unit }) => (goal === null ? [] : `${goal[0]} ${show(goal[1], unit)}`))
       .join("; "),
     figures.every(isMet) ? "goal met" : "GOAL MISSED",
   ];
-  console.log(`${row.id}: ${cells.slice(2).join(" | ")}`);
-  // The manual has only the results.
-  return cells.slice(0, 3);
+  console.log(`${row.id}: ${cells.join(" | ")}`);
+  return { row, slowdown, figures };
+}
+
+/** Returns the manual's cells for a single row, or for all rows of one event. The manual has no goals. */
+function cellsOf(group: readonly MeasuredRow[]): string[] {
+  const slowdowns = new Set(group.map(({ slowdown }) => slowdown));
+  return [
+    titleOf(group.map(({ row }) => row)),
+    `${[...slowdowns].join(" or ")} ms`,
+    showFigures(worstOfEach(group.map(({ figures }) => figures))),
+  ];
+}
+
+function titleOf(group: readonly Row[]): string {
+  const { title, event } = group[0]!;
+  if (event === undefined) return title;
+  const rates = group.map((row) => row.event!.perSecond);
+  const range = `${show(Math.min(...rates), "")} to ${show(Math.max(...rates), "")}`;
+  return `${event.title}: the worst of ${rates.length} rates from ${range} requests a second`;
 }
 
 /** Returns a table in Markdown, and prints each row as soon as it is measured. */
@@ -61,6 +88,7 @@ export async function measureRows(
   run: Run,
   options: ReportOptions,
 ): Promise<string> {
-  const cells = await Promise.all(rows.map((row) => measureRow(row, run, options)));
-  return table(["Load", "CPU time of a call", "Result"], cells);
+  const measured = await Promise.all(rows.map((row) => measureRow(row, run, options)));
+  const groups = Map.groupBy(measured, ({ row }) => row.event?.title ?? row);
+  return table(["Load", "CPU time of a call", "Result"], [...groups.values()].map(cellsOf));
 }

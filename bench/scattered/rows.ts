@@ -20,6 +20,8 @@ export interface Row {
   /** The name for `--only`. */
   readonly id: string;
   readonly title: string;
+  /** The rows of one event share a line in the manual, which has the worst result of each figure. */
+  readonly event?: { readonly title: string; readonly perSecond: number };
   /** The slowdown unless `--slowdown` sets one. */
   readonly slowdown: number;
   /** The isolates unless `--isolates` sets a number. The default is 1,000. */
@@ -143,6 +145,7 @@ const failureTitles = {
 const survival = (event: keyof typeof failureTitles, perSecond: number, slowdown: number): Row => ({
   id: `${event}-${perSecond}${slowdown > 1 ? "-slow" : ""}`,
   title: `${failureTitles[event]} at ${count(perSecond / slowdown)} requests a second`,
+  event: { title: failureTitles[event], perSecond: perSecond / slowdown },
   slowdown,
   seeds: failureSeeds,
   measure: async (run, conditions) => {
