@@ -17,7 +17,7 @@ import { describeReplica } from "../group/calls/status.ts";
 import { statusTimeoutMs } from "../group/discovery/members.ts";
 import { fetchNamespaceState } from "../metrics/fetch-state.ts";
 import type { RegistryEntry } from "../namespaces/registry.ts";
-import { isRegionUncertain } from "../placement/locate.ts";
+import { isRegionUncertain } from "../placement/uncertain-regions.ts";
 import { Problem } from "../problem.ts";
 import { toSeconds } from "../request/expiry.ts";
 import { findAttention, newestStatusIn, type ReplicasState, statusesIn } from "./attention.ts";
@@ -112,7 +112,9 @@ function describe(
     const { id, region, role, replaces } = member;
     const reachable = state!.replicas.some((each) => each.member.id === id && each.isReachable);
     const described = { id, region, role, replaces, reachable };
-    return isRegionUncertain(group, member) ? { ...described, region_uncertain: true } : described;
+    return isRegionUncertain(group, member, statuses)
+      ? { ...described, region_uncertain: true }
+      : described;
   };
   const rank = ({ reason }: Attention): number => reasonsWorstFirst.indexOf(reason);
   return {

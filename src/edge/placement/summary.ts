@@ -1,13 +1,13 @@
 import { jurisdictionOf, systemNamespace } from "../../protocol/limits.ts";
 import { addClients, type MutableCountsByRegion } from "../../protocol/metrics.ts";
 import { anyRegion } from "../../protocol/settings.ts";
-import type { Member } from "../../raft/types.ts";
 import type { Deadline } from "../deadline.ts";
-import { findRestingLeader } from "../cluster/group-status.ts";
+import { findRestingLeader, statusesOf } from "../cluster/group-status.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
 import {
   existenceOf,
   isNotFound,
+  type MemberWithStatus,
   namespaceNotFound,
   type Needed,
   newestLeader,
@@ -27,8 +27,8 @@ import {
   regionsOf,
 } from "./choose.ts";
 import { homeRegions } from "./first-regions.ts";
-import { isRegionUncertain } from "./locate.ts";
 import { chooseRepair } from "./repair.ts";
+import { isRegionUncertain, measureRegion } from "./uncertain-regions.ts";
 
 /** A new replica stays for so long, since the counts of the clients must first show the effect. */
 const newForMs = 7 * 24 * 60 * 60_000;
@@ -84,7 +84,7 @@ export async function summarisePlacement(
   const leader = newestLeader(replicas) ?? (isAsleep ? findRestingLeader(replicas) : null);
   const members = voters.map(({ id, region }) => ({ id, region, isNew: isNew(replicas, id) }));
   const clients = sumClients(replicas);
-  const offReason = findOffReason(group, voters);
+  const offReason = findOffReason(group, replicas);
   const summary = {
     replicas,
     members,
@@ -187,7 +187,7 @@ function sumClients(replicas: readonly DescribedMember[]): Clients {
 /** Returns the reason why the replicas have to stay where they are; null if there is none. */
 export function findOffReason(
   group: ReplicaGroupClient,
-  members: readonly Member[],
+  replicas: readonly MemberWithStatus[],
 ): string | null {
   const { namespace, settings } = group;
   if (jurisdictionOf(namespace) !== null)
@@ -195,9 +195,16 @@ export function findOffReason(
   if (settings.remoteReplicas !== null) return "REPLICA_URLS names the Workers of the replicas";
   if (settings.preferredLeaderRegions.length > 0)
     return "LEADER_REGIONS names the regions of leaders";
-  const uncertain = members.find((member) => isRegionUncertain(group, member))?.id;
-  if (uncertain !== undefined)
-    return `the region of replica ${uncertain} is uncertain; \`quorumkv cluster add -n ${namespace} --replaces ${uncertain}\` replaces that replica`;
+  const [members, statuses] = [votersOrThrow(replicas), statusesOf(replicas)];
+  const uncertain = members.find((member) => isRegionUncertain(group, member, statuses));
+  if (uncertain !== undefined) {
+    const { id, region } = uncertain;
+    const measured = measureRegion(group, uncertain, statuses);
+    return measured === null
+      ? `the region of replica ${id} is uncertain, which needs no repair`
+      : `the region of replica ${id} is uncertain, and its round trips fit ${measured} instead of ${region}; ` +
+          `\`quorumkv cluster add -n ${namespace} --replaces ${id} --region ${measured}\` corrects that`;
+  }
   const local = members.find(({ region }) => region === anyRegion);
   return local === undefined
     ? null

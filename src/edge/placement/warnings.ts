@@ -13,7 +13,7 @@ export function warnAboutOverlaps(
   // Only a replica knows the actual regions.
   if (!members.some(({ status }) => status?.type === "status")) return [];
   const voters = votersOrThrow(members);
-  const canOptimize = findOffReason(group, voters) === null;
+  const canOptimize = findOffReason(group, members) === null;
   return findOverlaps(voters).map(({ member, others }) => {
     const remedy = canOptimize
       ? `optimize -n ${group.namespace}`

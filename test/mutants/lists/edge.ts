@@ -56,6 +56,15 @@ export const mutants: readonly Mutant[] = [
     named: "if REGIONS has changed",
   },
   {
+    name: "first-layout-is-certain",
+    what: "round trips confirm a region although they also fit another one",
+    in: "measureRegion",
+    find: " && others.length === 0",
+    replace: "",
+    caughtBy: "test/service/placement/measured-regions.slow.test.ts",
+    named: "Round trips confirm no replica",
+  },
+  {
     name: "missing-needs-first-replica",
     what: "only replica 1 can show that a namespace is missing",
     in: "summarisePlacement",

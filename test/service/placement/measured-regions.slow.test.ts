@@ -1,0 +1,79 @@
+/** The round trips between the replicas settle a region that the creation has left uncertain. */
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import type { Region } from "../../../src/edge/group/regions.ts";
+import { bearer, rootToken } from "../../world/access-control.ts";
+import { Tenants } from "../../world/tenants.ts";
+
+const root = bearer(rootToken);
+
+beforeEach(() => void vi.spyOn(console, "log").mockImplementation(() => {}));
+afterEach(() => void vi.restoreAllMocks());
+
+/** Creates the namespace without a location, after a read has placed its objects. */
+const withUnlocated = (placedFrom: Region, check: (store: Tenants) => Promise<void>) =>
+  new Tenants({ vars: { REGIONS: "auto" } }).run(["other"], async (store) => {
+    await store.world.ask(placedFrom, "GET", "/keys/a", { ...root, isolate: 1 });
+    const creation = { ...root, isolate: 2, hasLocation: false };
+    await store.world.succeed("enam", "PUT", "/v1/ns/shop", creation);
+    await check(store);
+  });
+
+/** Wakes the group with concurrent writes, and leaves time for heartbeats. */
+async function keepBusy(store: Tenants): Promise<void> {
+  for (let i = 0; i < 5; i++) {
+    await Promise.all(
+      [1, 2, 3].map((isolate) =>
+        store.world.succeed("enam", "PUT", "/keys/a", { ...root, isolate }),
+      ),
+    );
+    await store.world.pause(500);
+  }
+}
+
+const read = async (store: Tenants, path: string) => JSON.parse(await store.send("GET", path));
+
+test("Round trips confirm the regions in each report, and turn placement on", () =>
+  withUnlocated("enam", async (store) => {
+    await keepBusy(store);
+    expect(await read(store, "/v1/ns/shop")).toMatchObject({ placement: "advise" });
+    for (const path of ["/v1/ns/shop", "/cluster", "/cluster/members", "/v1/status"])
+      expect(await store.send("GET", path), path).not.toMatch(/uncertain/i);
+  }));
+
+test("Without round trips, the regions stay uncertain, and nothing advises a replacement", () =>
+  withUnlocated("enam", async (store) => {
+    await store.world.pause(60_000);
+    const { uncertain_regions, placement_off } = await read(store, "/v1/ns/shop");
+    expect(uncertain_regions).toEqual(["enam", "weur"]);
+    expect(placement_off).toContain("needs no repair");
+    expect(placement_off).not.toContain("replace");
+  }));
+
+test("A replacement is advised for the replica that the round trips show elsewhere", () =>
+  withUnlocated("weur", async (store) => {
+    await keepBusy(store);
+    const { uncertain_regions, placement_off } = await read(store, "/v1/ns/shop");
+    expect(uncertain_regions).toEqual(["enam"]);
+    expect(placement_off).toContain("fit eeur instead of enam");
+    await store.cli(/`quorumkv (.*)`/.exec(placement_off)![1]!);
+    await keepBusy(store);
+    const { replicas } = await read(store, "/cluster");
+    expect(replicas.map(({ region }) => region)).toEqual(["wnam", "weur", "eeur"]);
+  }));
+
+test.each(["apac-ne", "oc"] as const)("Round trips confirm no replica that %s has placed", (from) =>
+  withUnlocated(from, async (store) => {
+    await keepBusy(store);
+    expect((await read(store, "/v1/ns/shop")).uncertain_regions).toEqual(["enam", "weur"]);
+  }),
+);
+
+test("A slow replica does not pass for a distant one", () =>
+  withUnlocated("enam", async (store) => {
+    await store.world.pause(60_000);
+    store.world.degrade({ region: "weur", kind: "latency", degree: 150 });
+    await keepBusy(store);
+    const { uncertain_regions, placement_off } = await read(store, "/v1/ns/shop");
+    expect(uncertain_regions).toEqual(["weur"]);
+    expect(placement_off).not.toContain("replace");
+  }));
