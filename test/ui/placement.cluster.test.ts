@@ -41,6 +41,25 @@ describe.skipIf(browserPath === null)("The dashboard of a store with regions", (
     expect(marks).toEqual([true, false, false]);
   });
 
+  test("shows the commands in warnings and in advice on placement as code", async () => {
+    const { page } = dashboard;
+    await page.route(/\/ns\/default(\/cluster)?(\?|$)/, async (route) => {
+      const response = await route.fetch();
+      const advice = {
+        placement_off: "run `quorumkv a`",
+        warnings: [{ detail: "`quorumkv <b>`", replicas: [] }],
+      };
+      await route.fulfill({ response, json: { ...(await response.json()), ...advice } });
+    });
+    await dashboard.open("#/default/replicas");
+    for (const hasText of ["quorumkv a", "quorumkv <b>"])
+      await page.locator("code", { hasText }).waitFor();
+    const text = await page.locator("main").innerText();
+    await page.unrouteAll({ behavior: "wait" });
+    await dashboard.open("");
+    expect(text).not.toContain("`");
+  });
+
   test("shows where the clients are, and offers the next step only to those who may take it", async () => {
     const { page } = dashboard;
     await dashboard.open("#/default/replicas");

@@ -5,8 +5,10 @@ import {
   addReading,
   estimateMonth,
   quantileMs,
+  timedOperations,
   trafficOf,
   type UsageLog,
+  writeOperations,
 } from "../../src/ui/model/usage.ts";
 
 const parse = (...lines: readonly string[]): readonly Sample[] =>
@@ -102,4 +104,16 @@ test("A month has 2.592 million times the operations of a second", () => {
 test("A replica is active for at most the whole month", () => {
   const { intervals } = record([counter("sent_requests", 0)], [counter("sent_requests", 1000)]);
   expect(estimateMonth(intervals, [0]).quorumkv.operations).toBeCloseTo(2.592 * 0.128 * 12.5);
+});
+
+test("Renewals and releases are writes with a latency, unlike a request that may wait for a lock", () => {
+  const counters = parse(
+    requests(1, "PUT /locks/{key} 200"),
+    requests(2, "DELETE /locks/{key} 200"),
+    requests(4, "PUT /leases/{lease} 200"),
+    requests(8, "GET /leases/{lease} 200"),
+    requests(16, "POST /locks/{key} 200"),
+  );
+  expect(trafficOf(counters, writeOperations).requests).toBe(23);
+  expect(trafficOf(counters, timedOperations).requests).toBe(15);
 });

@@ -72,17 +72,19 @@ function increaseOf(first: Reading, second: Reading): Sample[] {
   });
 }
 
-export const operations = ["Reads", "Lists", "Writes", "Locks and leases", "Other"] as const;
+export const operations = ["Reads", "Lists", "Writes", "Lock acquisitions", "Other"] as const;
 
 export type Operation = (typeof operations)[number];
 
-/** The operations whose duration is latency. A lock or a long poll waits as long as its client asks. */
+/** The operations whose duration is latency. An acquisition or a long poll waits as long as its client asks. */
 export const timedOperations: readonly Operation[] = ["Reads", "Lists", "Writes"];
+
+export const writeOperations: readonly Operation[] = ["Writes", "Lock acquisitions"];
 
 /** Returns null for administration, which includes the status requests of this page. */
 function operationOf({ labels: { method, route = "" } }: Sample): Operation | null {
   if (/^\/($|cluster|backups|compact|history)/.test(route)) return null;
-  if (/^\/(locks|leases)/.test(route)) return "Locks and leases";
+  if (method === "POST" && route.startsWith("/locks")) return "Lock acquisitions";
   if (/^\/(watch|export|import)/.test(route)) return "Other";
   if (route.endsWith("/get")) return "Reads";
   if (method !== "GET" && method !== "HEAD") return method === "OPTIONS" ? "Other" : "Writes";

@@ -1,7 +1,8 @@
-import type { VNode } from "preact";
+import type { ComponentChildren, VNode } from "preact";
 import { QuorumKVError } from "../../client/error.ts";
 import { useApp } from "./context.ts";
 import { ReplicasLink } from "./replicas-link.tsx";
+import { withCommands } from "./text.tsx";
 
 interface FailureProps {
   /** Nothing is shown for null. */
@@ -11,6 +12,9 @@ interface FailureProps {
 
 /** Errors whose cause the page Replicas can show. */
 const outageCodes: ReadonlySet<string> = new Set(["unavailable", "no_leader", "outcome_unknown"]);
+
+/** Errors that name a command. Others can quote a key, whose backticks must stay. */
+const advisingCodes: ReadonlySet<string> = new Set(["namespace_not_found", "storage_full"]);
 
 /** Shows what went wrong, and what the user can do. */
 export function Failure({ error, onRetry }: FailureProps): VNode | null {
@@ -39,7 +43,7 @@ export function Failure({ error, onRetry }: FailureProps): VNode | null {
 
 interface ErrorDescription {
   readonly title: string;
-  readonly detail: string;
+  readonly detail: ComponentChildren;
   readonly isForbidden: boolean;
   readonly isRetryable: boolean;
 }
@@ -58,7 +62,7 @@ function describeError(error: unknown): ErrorDescription {
       : "";
   return {
     title: isForbidden ? "Not allowed" : (title as string),
-    detail: detail + advice,
+    detail: advisingCodes.has(code) ? withCommands(detail + advice) : detail + advice,
     isForbidden,
     isRetryable: retryable,
   };

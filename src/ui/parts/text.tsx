@@ -9,3 +9,7 @@ export const KeyText = ({ text }: { readonly text: string }): VNode => (
     )}
   </bdi>
 );
+
+/** Shows the commands in the store's advice as code. The advice must not quote a key or a value. */
+export const withCommands = (advice: string): (VNode | string)[] =>
+  advice.split("`").map((part, i) => (i % 2 === 0 ? part : <code>{part}</code>));

@@ -19,6 +19,7 @@ import { canManage } from "../../model/scope.ts";
 import { useApp } from "../../parts/context.ts";
 import { usePolling } from "../../parts/hooks.ts";
 import { Loading } from "../../parts/loading.tsx";
+import { withCommands } from "../../parts/text.tsx";
 import { loadPlacement } from "../../store/placement.ts";
 import { type PlacementChange, PlacementDialog } from "./placement-dialog.tsx";
 import { WorldMap } from "./world-map.tsx";
@@ -80,7 +81,7 @@ export function PlacementPanel(props: PlacementPanelProps): VNode {
         </p>
       )}
       {data !== null ? (
-        <p>{describePlacement(data, isSettled)}</p>
+        <p>{withCommands(describePlacement(data, isSettled))}</p>
       ) : error !== null ? (
         <p class="muted">The regions of the clients are unknown: {toMessage(error)}</p>
       ) : (

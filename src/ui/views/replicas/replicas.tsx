@@ -17,6 +17,7 @@ import { useApp } from "../../parts/context.ts";
 import { Failure } from "../../parts/failure.tsx";
 import { type Loaded, useLoad, usePolling } from "../../parts/hooks.ts";
 import { Loading } from "../../parts/loading.tsx";
+import { withCommands } from "../../parts/text.tsx";
 import { loadCluster, loadTransitions, LocalCluster } from "../../store/cluster.ts";
 import { Failover } from "./failover.tsx";
 import { FaultButtons } from "./fault-buttons.tsx";
@@ -78,7 +79,7 @@ export function Replicas({ namespace }: { readonly namespace: string }): VNode {
       {batchers === "" ? null : <p class="muted">Batchers in use: {batchers}</p>}
       {status?.warnings?.map(({ detail }) => (
         <p key={detail} class="notice warning">
-          Warning: {detail}
+          Warning: {withCommands(detail)}
         </p>
       ))}
       {status === null ? (

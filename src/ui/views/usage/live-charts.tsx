@@ -9,6 +9,7 @@ import {
   quantileMs,
   timedOperations,
   trafficOf,
+  writeOperations,
 } from "../../model/usage.ts";
 import { Plot } from "../../parts/plot.tsx";
 
@@ -51,7 +52,7 @@ const charts: readonly (readonly [string, (value: number) => string, readonly Se
     formatRate,
     [
       { name: "all", colour: "first", read: rate("requests") },
-      { name: "writes", colour: "second", read: rate("requests", ["Writes"]) },
+      { name: "writes", colour: "second", read: rate("requests", writeOperations) },
     ],
   ],
   [
