@@ -8,6 +8,7 @@ import {
   situationOf,
   weights,
 } from "../../test/world/anywhere/situation.ts";
+import { refusalsFor } from "../refusals.ts";
 
 const defaultSeeds = "100001-102000";
 const maxSeeds = 100_000;
@@ -38,6 +39,8 @@ Dimensions:
 ${Object.entries(weights)
   .map(([name, odds]) => `  ${name.padEnd(12)}${Object.keys(odds).join(", ")}`)
   .join("\n")}`;
+
+const { refuse, wholeNumber } = refusalsFor(usage);
 
 export interface Arguments {
   readonly situations: readonly Situation[];
@@ -130,16 +133,4 @@ function readSaved(path: string): Outcome[] {
     // The message below covers a missing file and any other content.
   }
   return refuse(`--against needs a file that --save has written, which "${path}" is not.`);
-}
-
-function wholeNumber(name: string, text: string): number {
-  const number = Number(text);
-  return Number.isSafeInteger(number) && number > 0
-    ? number
-    : refuse(`--${name} must be a whole number above 0`);
-}
-
-function refuse(message: string): never {
-  console.error(`${message}\n\n${usage}`);
-  process.exit(2);
 }

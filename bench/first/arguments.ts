@@ -1,6 +1,7 @@
 /** The command line of `npm run bench -- first`. */
 import { parseArgs } from "node:util";
 import { type Region, regions } from "../../src/edge/group/regions.ts";
+import { refusalsFor } from "../refusals.ts";
 import { type Case, cases } from "./cases.ts";
 import type { Plan } from "./measure.ts";
 
@@ -17,6 +18,8 @@ Cases; the plain Durable Object always runs:
 ${Object.entries(cases)
   .map(([name, { about, isLater }]) => `  ${name.padEnd(16)}${isLater ? "later " : ""}${about}`)
   .join("\n")}`;
+
+const { refuse, wholeNumber } = refusalsFor(usage);
 
 export interface Arguments extends Plan {
   readonly selected: readonly Case[];
@@ -60,15 +63,3 @@ const toCase = (name: string): Case =>
 const toRegion = (name: string): Region =>
   regions.find((region) => region === name) ??
   refuse(`--from has no region "${name}". The regions are ${regions.join(", ")}.`);
-
-function wholeNumber(name: string, text: string): number {
-  const number = Number(text);
-  return Number.isSafeInteger(number) && number > 0
-    ? number
-    : refuse(`--${name} must be a whole number above 0`);
-}
-
-function refuse(message: string): never {
-  console.error(`${message}\n\n${usage}`);
-  process.exit(2);
-}
