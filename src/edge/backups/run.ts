@@ -13,7 +13,7 @@ import { type BackupOrigin, type BackupStep, type WriteLimits, writeLimits } fro
 /** For what a backup writes in the first invocation, which may have several to make. */
 const ownLimits: WriteLimits = { ...writeLimits, step: 32 * 1024 * 1024 };
 
-/** Cloudflare lets one event call 32 Workers, with itself and its caller. */
+/** A precaution: Cloudflare's limit of 32 Workers appears to count only nested calls (docs/reference/limits.md). */
 const maxCalls = 29;
 
 /** A backup that has failed, for example because a replica has restarted, begins again. */

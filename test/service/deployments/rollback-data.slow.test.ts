@@ -1,6 +1,6 @@
 /**
  * The present code stores every kind of data, and an older release opens it. A change of a stored format fails these tests,
- * and needs a new line in docs/guides/upgrade.md#roll-back. Mutants name the cases of the previous release, so .ci/run always runs them.
+ * and needs a new line in docs/guides/upgrade.md#roll-back. The cases of the previous release have the tag `merge`, so .ci/run always runs them.
  */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { QuorumKV } from "../../../src/client/index.ts";

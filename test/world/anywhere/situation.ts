@@ -6,7 +6,7 @@ export const weights = {
   operation: { get: 35, put: 25, increment: 12, delete: 6, insert: 11, update: 11 },
   // prettier-ignore
   client: { enam: 30, wnam: 15, weur: 22, eeur: 8, apac: 6, "apac-se": 5, "apac-ne": 5, oc: 4, sam: 3, me: 1, afr: 1 },
-  /** Whether the tenant was created from the client's region, or from one drawn anew. */
+  /** The tenant was created from the client's region, or from one drawn anew. */
   home: { same: 85, other: 15 },
   token: { binding: 50, root: 20, scoped: 30 },
   /** The way of a request with a token. */

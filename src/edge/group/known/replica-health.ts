@@ -16,7 +16,7 @@
  */
 import { minInMemoryMs } from "../../../protocol/cold-starts.ts";
 
-/** What an isolate has observed counts for this long, in ms: a failure, load, or the voters. A relayed replica gets a direct call as often. */
+/** An isolate remembers a failure, load or the voters for this long, in ms. A relayed replica gets a direct call as often. */
 export const rememberedMs = 10_000;
 
 /** A restart makes the calls to a replica fail for less than this time, in ms. */
