@@ -10,27 +10,44 @@ const read = (path: string): string => readFileSync(join(root, path), "utf8");
 
 type Edit = (page: string) => string;
 
+/** The requests a second at which the manual compares prices. */
+const comparedRates = ["1", "100"];
+
+function priceAt(rate: string, method: string): string {
+  const scattered = block(read("docs/reference/cost.md"), "scattered");
+  const column = rows(scattered, "Requests a second")[0]!.indexOf(rate);
+  return rows(scattered, method)[0]![column]!.split(" ")[0]!;
+}
+
+const costFigures = (): Edit[] =>
+  comparedRates.map((rate) =>
+    row(`quorumkv, ${rate} a second`, [priceAt(rate, "put"), priceAt(rate, "get"), "0.00"]),
+  );
+
 function readmeFigures(): Edit[] {
   const cost = read("docs/reference/cost.md");
-  const scattered = block(cost, "scattered");
   const first = block(read("docs/internals/benchmarks.md"), "first");
   const faults = block(read("docs/reference/performance.md"), "regions");
   const load = block(read("docs/reference/load.md"), "measured");
-  const cases = rows(block(read("docs/internals/geography-simulation.md"), "cases"), "`.*");
+  const anywhere = block(read("docs/reference/guarantees.md"), "anywhere");
+  const stream = `$${rows(block(cost, "stream"), "root, or a binding \\| 1")[0]![2]}`;
 
-  const worst = (side: number): number =>
-    Math.round(Math.max(...cases.map((cells) => Number(cells[3]!.split("/")[side]))));
+  const [, busyStream] = /The calls cost \S+ to \$(\S+) a month/.exec(cost)!;
+
+  const inTime = (tenant: string): string[] =>
+    rows(anywhere, `beside a fault, ${tenant} tenant`)[0]!
+      .slice(2, 4)
+      .map((missed) => `${(100 - Number(missed)).toFixed(1)} %`);
   const slowestMs = Math.max(...rows(first, ".*").map(([, ms]) => Number(ms) || 0));
-  const gap = (fault: string): string => rows(faults, `leader ${fault} \\| quorumkv`)[0]![2]!;
+  const frozen = rows(faults, "leader frozen \\| quorumkv")[0]![2]!;
   const latencies = (method: string, table: number): string[] => {
     const labels = [`${method} with \`REGIONS=auto\``, `plain Durable Object: ${method}`];
     return [4, 1].flatMap((column) => labels.map((label) => rows(first, label)[table]![column]!));
   };
   const prices = (method: string, column: number): string[] => {
-    const rates = rows(scattered, "Requests a second")[0]!;
-    const own = ["1", "100"].map((rate) => rows(scattered, method)[0]![rates.indexOf(rate)]!);
+    const own = comparedRates.map((rate) => priceAt(rate, method));
     const others = ["Workers KV", "one Durable Object"].map((of) => rows(cost, of)[0]![column]!);
-    return [...own, ...others].map((cell) => `$${cell.split(" ")[0]}`);
+    return [...own, ...others].map((cell) => `$${cell}`);
   };
   const capacity = (callMs: number): (string | number)[] => {
     const label = `[\\d,]+ requests a second, a tenth of them puts \\| ${callMs} ms`;
@@ -40,15 +57,17 @@ function readmeFigures(): Edit[] {
   const [fast, slow] = [capacity(1), capacity(4)];
 
   return [
-    passage`up to ${worst(1)} % for one Durable Object, up to ${worst(0)} % for quorumkv`,
+    row("Existing tenant", inTime("existing")),
+    row("New tenant", inTime("new")),
     row("First read", latencies("get", 0)),
     row("First write", latencies("put", 0)),
     row("Later read", latencies("get", 1)),
     row("Later write", latencies("put", 1)),
     passage`Creating a namespace takes up to ${(slowestMs / 1000).toFixed(1)} s`,
-    passage`a killed leader stops writes for ${gap("killed")}, and a frozen one for ${gap("frozen")}.`,
-    row("Reads", prices("get", 2)),
-    row("Writes", prices("put", 1)),
+    passage`a frozen leader stops writes for ${frozen}.`,
+    row("A million reads", prices("get", 2)),
+    row("A million writes", prices("put", 1)),
+    row("An idle stream, monthly", [stream, `up to $${busyStream}`, "–", "$0"]),
     passage`serves ${fast[0]} small requests a second, a tenth of them writes (${fast[1]} % within 1 s)`,
     passage`With slow objects, it serves ${slow[0]} (${slow[1]} % within 1 s)`,
   ];
@@ -100,7 +119,11 @@ const replace =
 
 /** Returns the path and the new text of each page whose figures are out of date. */
 export function outdatedPages(): (readonly [path: string, text: string])[] {
-  const pages = { "README.md": readmeFigures(), "docs/guides/geography.md": geographyFigures() };
+  const pages = {
+    "README.md": readmeFigures(),
+    "docs/guides/geography.md": geographyFigures(),
+    "docs/reference/cost.md": costFigures(),
+  };
   return Object.entries(pages).flatMap(([path, edits]) => {
     const text = edits.reduce((page, edit) => edit(page), read(path));
     return text === read(path) ? [] : [[path, text] as const];
