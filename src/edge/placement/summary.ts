@@ -196,15 +196,17 @@ export function findOffReason(
   if (settings.preferredLeaderRegions.length > 0)
     return "LEADER_REGIONS names the regions of leaders";
   const [members, statuses] = [votersOrThrow(replicas), statusesOf(replicas)];
-  const uncertain = members.find((member) => isRegionUncertain(group, member, statuses));
-  if (uncertain !== undefined) {
-    const { id, region } = uncertain;
-    const measured = measureRegion(group, uncertain, statuses);
-    return measured === null
-      ? `the region of replica ${id} is uncertain, which needs no repair`
-      : `the region of replica ${id} is uncertain, and its round trips fit ${measured} instead of ${region}; ` +
-          `\`quorumkv cluster add -n ${namespace} --replaces ${id} --region ${measured}\` corrects that`;
+  const uncertain = members.filter((member) => isRegionUncertain(group, member, statuses));
+  for (const member of uncertain) {
+    const measured = measureRegion(group, member, statuses);
+    if (measured !== null)
+      return (
+        `the region of replica ${member.id} is uncertain, and its round trips fit ${measured} instead of ${member.region}; ` +
+        `\`quorumkv cluster add -n ${namespace} --replaces ${member.id} --region ${measured}\` corrects that`
+      );
   }
+  if (uncertain.length > 0)
+    return `the region of replica ${uncertain[0]!.id} is uncertain, which needs no repair: see "Uncertain regions" in the guide to geography`;
   const local = members.find(({ region }) => region === anyRegion);
   return local === undefined
     ? null

@@ -1,4 +1,5 @@
 /** Decides which members may be in another region than they are reported in. */
+import { systemNamespace } from "../../protocol/limits.ts";
 import type { ReplicaStatus } from "../../protocol/management.ts";
 import { anyRegion } from "../../protocol/settings.ts";
 import type { Member } from "../../raft/types.ts";
@@ -7,11 +8,18 @@ import { type Region, regions, roundTripMs } from "../group/regions.ts";
 import { possibleRegionsOf, regionsNear } from "./first-regions.ts";
 import { allowedDelayMs } from "./locate.ts";
 
-/** Regions are large, so a round trip may take only this share of the time in the table. */
-const minTripShare = 0.75;
+/** Regions are large, so a round trip can be shorter than in the table. Below these shares of that time, a layout is impossible or doubtful. */
+const minShares = { possible: 0.75, likely: 0.9 };
 
 /** A region for each member, by its id. */
 type Layout = Readonly<Record<string, string>>;
+
+/** A measured round trip between two members, with its time in a layout. */
+interface Trip {
+  readonly ends: readonly string[];
+  readonly ms: number;
+  readonly expectedMs: number;
+}
 
 /** True if neither the creation nor the round trips in the statuses confirm the member's region. */
 export const isRegionUncertain = (
@@ -29,25 +37,37 @@ export function measureRegion(
   { id }: Member,
   statuses: readonly ReplicaStatus[],
 ): string | null {
-  if (!group.settings.isPlacementAutomatic || group.settings.gatewaySecrets !== null) return null;
   const members = statuses.find((status) => status.members.some((each) => each.id === id))?.members;
-  const tripsIn = (layout: Layout): { ms: number; expectedMs: number; isOwn: boolean }[] =>
-    statuses.flatMap(({ id: from, roundTripsMs = {} }) =>
-      Object.entries(roundTripsMs).flatMap(([to, ms]) => {
-        const expectedMs = roundTripMs(layout[from] ?? anyRegion, layout[to] ?? anyRegion);
-        return expectedMs === 0 ? [] : { ms, expectedMs, isOwn: from === id || to === id };
-      }),
-    );
-  const possible = layoutsOf(group, members ?? []).filter((layout) =>
-    tripsIn(layout).every(({ ms, expectedMs }) => ms >= minTripShare * expectedMs),
-  );
-  // An earlier value of REGIONS can have placed the member outside of all layouts.
+  if (members === undefined || !isPlacedAutomatically(group, members)) return null;
+  const allows = (layout: Layout, share: number): boolean =>
+    tripsIn(layout, statuses).every(({ ms, expectedMs }) => ms >= share * expectedMs);
+  const possible = layoutsOf(group, members).filter((layout) => allows(layout, minShares.possible));
   const isExplained = possible
-    .flatMap(tripsIn)
-    .some(({ ms, expectedMs, isOwn }) => isOwn && ms - expectedMs <= allowedDelayMs(expectedMs));
+    .filter((layout) => allows(layout, minShares.likely))
+    .flatMap((layout) => tripsIn(layout, statuses))
+    .some(
+      ({ ends, ms, expectedMs }) =>
+        ends.includes(id) && ms <= expectedMs + allowedDelayMs(expectedMs),
+    );
   const [region = null, ...others] = new Set(possible.map((layout) => layout[id]));
   return isExplained && others.length === 0 ? region : null;
 }
+
+/** False if another value of REGIONS may have placed the entry replicas. The registry says so, as does a guess where `auto` has no choice. */
+const isPlacedAutomatically = (group: ReplicaGroupClient, members: readonly Member[]): boolean =>
+  group.settings.isPlacementAutomatic &&
+  group.settings.gatewaySecrets === null &&
+  group.ofNamespace(systemNamespace).known.changedEntries.length === 0 &&
+  !members.some((each) => each.isRegionUncertain && possibleRegionsOf(placeOf(each)).length === 1);
+
+const tripsIn = (layout: Layout, statuses: readonly ReplicaStatus[]): readonly Trip[] =>
+  statuses.flatMap(({ id, roundTripsMs = {} }) =>
+    Object.entries(roundTripsMs).flatMap(([peer, ms]) => {
+      const [from = anyRegion, to = anyRegion] = [layout[id], layout[peer]];
+      if (from === anyRegion || to === anyRegion) return [];
+      return { ends: [id, peer], ms, expectedMs: from === to ? 0 : roundTripMs(from, to) };
+    }),
+  );
 
 /** Lists all combinations of regions. A guessed member that is no entry replica can be anywhere, and is left out. */
 const layoutsOf = (group: ReplicaGroupClient, members: readonly Member[]): readonly Layout[] =>

@@ -77,3 +77,16 @@ test("A slow replica does not pass for a distant one", () =>
     expect(uncertain_regions).toEqual(["weur"]);
     expect(placement_off).not.toContain("replace");
   }));
+
+test.each(["enam,wnam,eeur", "wnam,enam,weur"])(
+  "Round trips confirm no replica that REGIONS=%s has placed",
+  (REGIONS) =>
+    new Tenants({ vars: { REGIONS } }).run(["other"], async (store) => {
+      await store.world.ask("enam", "GET", "/keys/a", root);
+      store.world.deploy({ REGIONS: "auto" });
+      await store.send("PUT", "/v1/ns/shop");
+      await keepBusy(store);
+      for (const { id, region, regionUncertain } of (await read(store, "/cluster")).replicas)
+        expect(regionUncertain ?? store.world.replica(id, "shop").region === region, id).toBe(true);
+    }),
+);
