@@ -8,7 +8,7 @@ function measure(leader: string, roundTripsMs: object, marked = ["1", "3", "4"])
     .map((region, i) => ({
       id: `${i + 1}`,
       region,
-      ...(marked.includes(`${i + 1}`) && { isRegionUncertain: true as const }),
+      isRegionUncertain: marked.includes(`${i + 1}`) || undefined,
     }));
   const group = {
     settings: { isPlacementAutomatic: true, gatewaySecrets: null },
@@ -17,7 +17,7 @@ function measure(leader: string, roundTripsMs: object, marked = ["1", "3", "4"])
     ofNamespace: () => ({ known: { changedEntries: [] } }),
   };
   const statuses = [{ id: leader, members, roundTripsMs }];
-  return members.map((member) => measureRegion(group as never, member, statuses as never));
+  return members.map((member) => measureRegion(group as never, member as never, statuses as never));
 }
 
 test("Fast links within Asia do not pass for links within Europe or America", () => {
