@@ -61,6 +61,27 @@ describeRecipe<object>("Counter", ({ it, inOutage }) => {
   });
 });
 
+describeRecipe<Record<"heartbeat" | "isOnline", (device: string) => Promise<unknown>>>(
+  "Who is online",
+  ({ it, inOutage }) => {
+    it("keeps a device online until its third missed heartbeat", async (recipe) => {
+      const { heartbeat, isOnline } = await recipe.start();
+      await heartbeat("a/b");
+      await recipe.pause(85);
+      expect([await isOnline("a/b"), await isOnline("a")]).toEqual([true, false]);
+      await recipe.pause(10);
+      expect(await isOnline("a/b")).toBe(false);
+    });
+
+    inOutage("does not report an outage as offline", async (recipe, mode) => {
+      const { heartbeat, isOnline } = await recipe.start();
+      await heartbeat("a");
+      await recipe.expectFailureInOutage(mode, () => isOnline("a"));
+      expect(await isOnline("a")).toBe(true);
+    });
+  },
+);
+
 describeRecipe<{ takeOne: (item: string) => Promise<string> }>("Stock", ({ it, inOutage }) => {
   it("never sells more than it has, also if a response is lost", async (recipe) => {
     const { kv, takeOne, loseResponse } = await recipe.start();
