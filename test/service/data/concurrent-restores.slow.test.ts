@@ -38,23 +38,27 @@ test("A restore keeps its place after a failover", () =>
     expect(await restore(world, keyAndEnd("first"), "&restore=monday&piece=2")).toBe("ok");
   }));
 
-test("A new leader that has not applied the start of a restore refuses another restore", () =>
-  inWorld({}, async (world) => {
-    // The followers learn of a commit with the next entry. So the leader must crash after the restore's first command.
-    const crash = Promise.withResolvers<void>();
-    world.observeCalls(({ path, response }) => {
-      if (path !== replicaPaths.client || !JSON.stringify(response).includes("pieceBegun")) return;
-      world.observeCalls(null);
-      world.strike("1", "dead");
-      crash.resolve();
-    });
-    const first = restore(world, header + keyAndEnd("first"), "", "enam");
-    await crash.promise;
-    // This client is beside the next leader, so its request arrives before that leader has committed an entry.
-    const second = restore(world, header + keyAndEnd("second"), "", "wnam");
-    expect(await Promise.all([first, second])).toEqual(["ok", "restore_in_progress"]);
-    expect((await world.succeed("weur", "GET", "/keys/a")).text).toBe("first");
-  }));
+test.each(["wnam", "weur"] as const)(
+  "A new leader that has not applied the start of a restore refuses another restore from %s",
+  (from) =>
+    inWorld({}, async (world) => {
+      // The followers learn of a commit with the next entry. So the leader must crash after the restore's first command.
+      const crash = Promise.withResolvers<void>();
+      world.observeCalls(({ path, response }) => {
+        if (path !== replicaPaths.client || !JSON.stringify(response).includes("pieceBegun"))
+          return;
+        world.observeCalls(null);
+        world.strike("1", "dead");
+        crash.resolve();
+      });
+      const first = restore(world, header + keyAndEnd("first"), "", "enam");
+      await crash.promise;
+      // If this client is beside the next leader, its request arrives before that leader has committed an entry.
+      const second = restore(world, header + keyAndEnd("second"), "", from);
+      expect(await Promise.all([first, second])).toEqual(["ok", "restore_in_progress"]);
+      expect((await world.succeed("weur", "GET", "/keys/a")).text).toBe("first");
+    }),
+);
 
 test("The CLI waits a minute for an abandoned restore, and then takes its place", () =>
   new Tenants().run(["shop"], async (store) => {
