@@ -5,6 +5,6 @@
 export const assumed = {
   max_creation_ms: 1500,
   cold_start_ms: 200,
-  median_ms: { put: [47, 214], linearizable: [25, 193] },
+  median_ms: { put: [46, 213], linearizable: [25, 194] },
   round_trip_jitter_percent: 10,
 } as const;
