@@ -1,11 +1,10 @@
 /** The oldest wrangler and test runner that docs/guides/add-to-a-worker.md names, each in a project with its own workerd. */
-import { spawn } from "node:child_process";
 import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, inject, onTestFinished, test } from "vitest";
-import { freePorts } from "../support/clusters/free-ports.ts";
 import { codeBelow, completeSettings, workerExamples } from "../support/manual/worker-examples.ts";
-import { createProject, root, run, userEnv } from "./user-project.ts";
+import { createProject, root, run } from "./user-project.ts";
+import { startWranglerDev } from "./wrangler-dev.ts";
 
 const guide = readFileSync(join(root, "docs/guides/add-to-a-worker.md"), "utf8");
 
@@ -29,18 +28,8 @@ test("the store works in the oldest supported wrangler", async () => {
   writeFileSync(join(project, ".dev.vars"), `KV_ROOT_TOKEN=${"t".repeat(32)}\n`);
   copyFileSync(join(import.meta.dirname, "programs/old-runtime.mjs"), join(project, "index.ts"));
 
-  const [port, inspectorPort] = await freePorts(2);
-  const ports = ["--port", String(port), "--inspector-port", String(inspectorPort)];
   const wrangler = join(project, "node_modules/.bin/wrangler");
-  const dev = spawn(wrangler, ["dev", "--ip", "127.0.0.1", ...ports], {
-    cwd: project,
-    // Without its banner, wrangler does not look for a newer version.
-    env: { ...userEnv(), WRANGLER_HIDE_BANNER: "true" },
-    stdio: "ignore",
-    detached: true,
-  });
-  onTestFinished(() => void process.kill(-dev.pid!, "SIGTERM"));
-  const url = `http://127.0.0.1:${port}`;
+  const { url } = await startWranglerDev(project, wrangler, "dev");
   await expect.poll(async () => (await fetch(url)).text()).toBe("ready");
   expect(await (await fetch(url, { method: "POST" })).json()).toEqual({
     read: { by: "ann" },

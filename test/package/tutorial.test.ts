@@ -1,5 +1,4 @@
 /** Follows docs/guides/tutorial.md with the packed package: writes its files, and runs its commands, in their order. */
-import { spawn } from "node:child_process";
 import {
   appendFileSync,
   mkdirSync,
@@ -13,8 +12,8 @@ import { join, resolve } from "node:path";
 import { expect, inject, onTestFinished, test } from "vitest";
 import packageJson from "../../package.json" with { type: "json" };
 import { eventually } from "../support/eventually.ts";
-import { freePorts } from "../support/clusters/free-ports.ts";
-import { install, root, run, runWithStderr, userEnv } from "./user-project.ts";
+import { install, root, run, runWithStderr } from "./user-project.ts";
+import { type DevServer, startWranglerDev } from "./wrangler-dev.ts";
 
 const page = readFileSync(join(root, "docs/guides/tutorial.md"), "utf8");
 const versions: Readonly<Record<string, string>> = packageJson.devDependencies;
@@ -56,14 +55,12 @@ function outputPattern(comment: string): RegExp {
 /** A reader's terminal. */
 class Terminal {
   #folder: string;
-  readonly #port: number;
   readonly #packages: Packages;
-  /** What `npm run dev` has printed. */
-  serverLog = "";
+  /** Started by `npm run dev`. */
+  server: DevServer | undefined;
 
-  constructor(folder: string, port: number, packages: Packages) {
+  constructor(folder: string, packages: Packages) {
     this.#folder = folder;
-    this.#port = port;
     this.#packages = packages;
   }
 
@@ -98,7 +95,7 @@ class Terminal {
     const [, path, body] = /^curl '?localhost:8787([^ ']+)'?(?: -d '(.*)')?$/.exec(command)!;
     const headers = { "Content-Type": "application/x-www-form-urlencoded" };
     const init = body === undefined ? {} : { method: "POST", headers, body };
-    const response = await fetch(`http://127.0.0.1:${this.#port}${path}`, init);
+    const response = await fetch(`${this.server!.url}${path}`, init);
     expect(await response.text(), command).toMatch(outputPattern(output));
   }
 
@@ -109,23 +106,11 @@ class Terminal {
   }
 
   async #startServer(): Promise<void> {
-    const port = String(this.#port);
-    await run(this.#folder, "npm", "pkg", "set", "--json", `quorumkv.port=${port}`);
     // The first write may be slow on a busy machine.
-    const options = ["--ip", "127.0.0.1", "--port", port, "--var", "CLIENT_TIMEOUT:50s"];
-    const server = spawn("npm", ["run", "dev", "--", ...options], {
-      cwd: this.#folder,
-      env: userEnv(),
-      stdio: ["ignore", "pipe", "ignore"],
-      detached: true,
-    });
-    // npm does not pass the signal on to all processes that it has started.
-    onTestFinished(() => void process.kill(-server.pid!, "SIGTERM"));
-    server.stdout.on("data", (text: Buffer) => (this.serverLog += text.toString()));
-    await eventually(
-      "the dashboard",
-      async () => (await fetch(`http://127.0.0.1:${port}/kv/ui`)).ok,
-    );
+    const args = ["run", "dev", "--", "--var", "CLIENT_TIMEOUT:50s"];
+    this.server = await startWranglerDev(this.#folder, "npm", ...args);
+    await run(this.#folder, "npm", "pkg", "set", "--json", `quorumkv.port=${this.server.port}`);
+    expect((await fetch(`${this.server.url}/kv/ui`)).status).toBe(200);
   }
 }
 
@@ -139,13 +124,12 @@ test.each(cases)("docs/guides/tutorial.md works as it says, with %s", async (_, 
   writeFileSync(join(clone, "package.json"), "{}");
   await install(clone, inject("tarball"));
 
-  const [port] = await freePorts(1);
-  const terminal = new Terminal(clone, port!, packages);
+  const terminal = new Terminal(clone, packages);
   for (const { introduction, language, code } of blocks) {
     if (language !== "sh") terminal.write(introduction, code);
     else for (const line of code.trimEnd().split("\n")) await terminal.type(line);
   }
-  expect(terminal.serverLog.match(/Welcome, .*/g)).toEqual(["Welcome, Ann!"]);
+  expect(terminal.server!.log().match(/Welcome, .*/g)).toEqual(["Welcome, Ann!"]);
 
   // The page leaves no job for its cron trigger.
   const program = `
@@ -155,7 +139,7 @@ test.each(cases)("docs/guides/tutorial.md works as it says, with %s", async (_, 
     import { users, welcomes } from "./src/data.ts";
 
     const token = parseEnv(readFileSync(".dev.vars", "utf8")).KV_ROOT_TOKEN;
-    const kv = new QuorumKV("http://127.0.0.1:${port}/kv", { token });
+    const kv = new QuorumKV("${terminal.server!.url}/kv", { token });
     await users(kv).put("cy", { name: "Cy", email: "cy@example.com" });
     await welcomes(kv).enqueue({ userId: "cy" });`;
   const node = ["--input-type=module", "--eval", program];
