@@ -26,7 +26,7 @@ export async function startWranglerDev(
     detached: true,
   });
   let log = "";
-  let status: number | string | null = null;
+  let status = null as number | string | null;
   for (const stream of [server.stdout, server.stderr]) stream.on("data", (text) => (log += text));
   server.on("close", (code, signal) => (status = code ?? signal));
   onTestFinished(() => {
