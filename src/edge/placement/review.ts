@@ -11,7 +11,7 @@ import {
 import { Problem } from "../problem.ts";
 import type { PlacementStep } from "./choose.ts";
 import { takeNextStep } from "./next-step.ts";
-import { avoidLeftRegions, type PlacementSummary, summarisePlacement } from "./summary.ts";
+import { checkWithRegistry, type PlacementSummary, summarisePlacement } from "./summary.ts";
 import { abandonStep } from "./take-step.ts";
 
 /** Fewer requests may not show where the clients usually are. */
@@ -40,7 +40,7 @@ export async function reviewPlacement(group: ReplicaGroupClient): Promise<void> 
     const found = await summarisePlacement(group, new Deadline(requestMs));
     const lost = findLost(found, entry);
     if (lost !== null) return await giveUp(group, registry, found, entry, lost);
-    const summary = await avoidLeftRegions(group, found, new Deadline(requestMs));
+    const summary = await checkWithRegistry(group, found, new Deadline(requestMs));
     const { next } = summary;
     if (next === null || !isWorthwhile(summary, next)) return;
     const added = next.type === "lead" ? entry.added : { id: nextIdOf(summary), atMs: Date.now() };

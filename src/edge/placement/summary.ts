@@ -104,26 +104,32 @@ export async function summarisePlacement(
   );
 }
 
-/** Chooses the next step again, so that no step moves a replica into a left region. */
-export function withoutRegions(
+/**
+ * Chooses the next step again after a read of the registry. No step moves a replica into a left region, or relies on round
+ * trips if the registry has shown an earlier value of REGIONS.
+ */
+export function reviseStep(
+  group: ReplicaGroupClient,
   summary: PlacementSummary,
   leftRegions: readonly string[],
 ): PlacementSummary {
   const { members, leader, clients, next } = summary;
+  const offReason = findOffReason(group, summary.replicas);
+  if (offReason !== null) return { ...summary, offReason, times: new Map(), next: null };
   if (next === null || leftRegions.length === 0) return summary;
   const allowed = homeRegions.filter((region) => !leftRegions.includes(region));
   return withStep({ ...summary, leftRegions }, findNextStep(members, leader!, clients, allowed));
 }
 
-/** Like `withoutRegions`. Reads the left regions from the registry, but only if a replica would move. */
-export async function avoidLeftRegions(
+/** Like `reviseStep`. Reads the left regions from the registry, but only if a replica would move. */
+export async function checkWithRegistry(
   group: ReplicaGroupClient,
   summary: PlacementSummary,
   deadline: Deadline,
 ): Promise<PlacementSummary> {
   if (summary.next?.type !== "replace") return summary;
   const registry = group.ofNamespace(systemNamespace);
-  return withoutRegions(summary, await readLeftRegions(registry, deadline));
+  return reviseStep(group, summary, await readLeftRegions(registry, deadline));
 }
 
 function withStep(

@@ -2,7 +2,9 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { bearer, rootToken } from "../../world/access-control.ts";
+import { whileWorking } from "../../world/clients.ts";
 import { Tenants } from "../../world/tenants.ts";
+import { GeographySimulation } from "../../world/world.ts";
 
 const root = bearer(rootToken);
 
@@ -90,3 +92,26 @@ test.each(["enam,wnam,eeur", "wnam,enam,weur"])(
         expect(regionUncertain ?? store.world.replica(id, "shop").region === region, id).toBe(true);
     }),
 );
+
+test("A new isolate moves no replica while an earlier value of REGIONS leaves a region uncertain", async () => {
+  const world = new GeographySimulation({
+    regions: ["enam", "wnam", "eeur"],
+    weather: { jitter: 0 },
+    vars: { REGIONS: "enam,wnam,eeur" },
+  });
+  await world.run(async () => {
+    await world.succeed("enam", "PUT", "/v1/ns/other");
+    await world.ask("enam", "GET", "/keys/a");
+    world.deploy({ REGIONS: "auto" });
+    await world.succeed("enam", "PUT", "/v1/ns/shop");
+    await whileWorking(world, ["weur"], async () => {
+      for (const isolate of [101, 102]) {
+        await world.pause(20_000);
+        const { text } = await world.succeed("enam", "POST", "/cluster/optimize", { isolate });
+        expect(JSON.parse(text).next?.type).not.toBe("replace");
+      }
+    });
+    const { text } = await world.succeed("enam", "GET", "/v1/ns/shop");
+    expect(JSON.parse(text).uncertain_regions).toContain("weur");
+  });
+});
