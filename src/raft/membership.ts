@@ -17,6 +17,8 @@ export type MembershipChange =
       readonly replaces: NodeId | null;
       /** The lowest id that the new member may get. */
       readonly minId?: number;
+      /** True if the caller has confirmed the regions of all voters, so that none stays marked as uncertain. */
+      readonly confirmsRegions?: boolean;
     }
   | { readonly type: "remove"; readonly id: NodeId };
 
@@ -121,7 +123,10 @@ export function beginMembershipChange(
 ): Configuration | MembershipChangeError {
   if (change.type === "remove") return remove(configuration, change.id);
   const nextId = Math.max(configuration.nextId, change.minId ?? 0);
-  return add({ ...configuration, nextId }, change.region, change.replaces);
+  const voters = change.confirmsRegions
+    ? configuration.voters.map(({ isRegionUncertain: _, ...voter }) => voter)
+    : configuration.voters;
+  return add({ ...configuration, voters, nextId }, change.region, change.replaces);
 }
 
 /** Makes a learner a voter, in place of the one that it replaces. */

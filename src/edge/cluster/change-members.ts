@@ -19,7 +19,12 @@ import { fetchGroupMembers, waitForGroupLeader } from "./deleted-group.ts";
 export type RequestedMemberChange = { readonly mayBeDeleted?: boolean } &
   /** `replaces` is the voter that the new replica replaces; null adds one. */
   (
-    | { readonly type: "add"; readonly region: string | null; readonly replaces: string | null }
+    | {
+        readonly type: "add";
+        readonly region: string | null;
+        readonly replaces: string | null;
+        readonly confirmsRegions?: boolean;
+      }
     | { readonly type: "remove"; readonly id: string }
   );
 
@@ -100,7 +105,7 @@ function toMemberChange(
   { settings, namespace }: ReplicaGroupClient,
 ): MembershipChangeRequest["change"] {
   if (requested.type === "remove") return { type: "remove", id: requested.id };
-  const { replaces, region } = requested;
+  const { replaces, region, confirmsRegions = false } = requested;
   if (region !== null && region !== anyRegion && jurisdictionOf(namespace) !== null) {
     const detail = `Cloudflare chooses the places within a jurisdiction: send "${anyRegion}" as the region, or only replaces`;
     throw new Problem("bad_body", detail);
@@ -113,7 +118,12 @@ function toMemberChange(
       `the new replica will be ${nextId}, which is missing in REPLICA_URLS: first add its Worker there, and deploy all Workers`,
     );
   }
-  return { type: "add", region: region ?? old!.region, replaces };
+  return {
+    type: "add",
+    region: region ?? old!.region,
+    replaces,
+    ...(confirmsRegions && { confirmsRegions }),
+  };
 }
 
 /** Throws a Problem unless the change has begun or can be tried again. */

@@ -45,8 +45,12 @@ export async function takeStep(
   return { added, isDone, complete: isComplete ? null : complete };
 }
 
+/**
+ * Steps are chosen only while no region is uncertain. The change stores that, because the round trips that have
+ * confirmed a region may be those of the replaced replica, and the next step needs the confirmation too.
+ */
 const changeOf = ({ region, id: replaces }: Replacement) =>
-  ({ type: "add", region, replaces }) as const;
+  ({ type: "add", region, replaces, confirmsRegions: true }) as const;
 
 /**
  * Waits for the new replica, and lets the best region lead. The group replaces the old replica in any case, and the next

@@ -61,7 +61,7 @@ test.each([
   },
 );
 
-test("The replicas of such a namespace move to its clients, once those with guessed regions are replaced", async () => {
+test("The replicas of such a namespace move to its clients, once round trips have confirmed their regions", async () => {
   const world = earth({ jitter: 0 });
   const putMs = await world.run(async () => {
     await world.ask("weur", "GET", "/keys/a");
@@ -69,7 +69,21 @@ test("The replicas of such a namespace move to its clients, once those with gues
       await world.pause(20_000);
       await followClients(world, "apac-ne");
     });
-    expect(await shownRegions(world, "apac-ne")).toEqual(europe);
+    return timeBusyPuts(world, "apac-ne");
+  });
+  expect(putMs).toBeLessThan(93);
+});
+
+test("Replicas with a wrongly guessed region move to the clients only after their replacement", async () => {
+  const world = earth({ jitter: 0 });
+  const putMs = await world.run(async () => {
+    await world.ask("weur", "GET", "/keys/a");
+    await world.succeed("apac-ne", "PUT", "/keys/a", { body: "1", isolate: 2, hasLocation: false });
+    await whileWorking(world, ["apac-ne"], async () => {
+      await world.pause(20_000);
+      await followClients(world, "apac-ne");
+    });
+    expect(await shownRegions(world, "apac-ne")).toEqual(america);
     for (const replaces of ["1", "3"]) {
       await world.succeed("apac-ne", "POST", "/cluster/members", {
         body: JSON.stringify({ replaces }),
