@@ -124,9 +124,14 @@ export function beginMembershipChange(
   if (change.type === "remove") return remove(configuration, change.id);
   const nextId = Math.max(configuration.nextId, change.minId ?? 0);
   const voters = change.confirmsRegions
-    ? configuration.voters.map(({ isRegionUncertain: _, ...voter }) => voter)
+    ? configuration.voters.map(asConfirmed)
     : configuration.voters;
   return add({ ...configuration, voters, nextId }, change.region, change.replaces);
+}
+
+function asConfirmed(member: Member): Member {
+  const { isRegionUncertain, ...confirmed } = member;
+  return isRegionUncertain ? confirmed : member;
 }
 
 /** Makes a learner a voter, in place of the one that it replaces. */

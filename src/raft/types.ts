@@ -21,7 +21,7 @@ export type NodeId = string;
 export interface Member {
   readonly id: NodeId;
   readonly region: string;
-  /** Set if an earlier call may have created the replica's object in another region. The core ignores it. */
+  /** Set if an earlier call may have created the replica's object in another region. No decision of the core depends on it. */
   readonly isRegionUncertain?: true;
   /** Set in one first member if a lost group of the same name may have used the ids up to this one. The core ignores it. */
   readonly lastUsedId?: number;
