@@ -75,7 +75,10 @@ async function attempt(subject: Subject, gets: number, factor: number): Promise<
     const seen = await offer(subject, load, factor * peak);
     const isSteady = (await leadership(subject)) === before;
     if (seen.lateMs <= punctualMs && took < seconds + 1) return { ...seen, peak, isSteady };
-    const late = `the generator was ${seen.lateMs.toFixed(0)} ms late`;
+    const late =
+      seen.lateMs > punctualMs
+        ? `the generator was ${seen.lateMs.toFixed(0)} ms late`
+        : `measuring the peak took ${took.toFixed(1)} s instead of ${seconds}`;
     if (attempts === maxAttempts) throw new Error(`${late}, each time: leave it the machine`);
     console.log(`  once more: ${late}`);
   }
