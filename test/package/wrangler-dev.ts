@@ -6,7 +6,7 @@ import { userEnv } from "./user-project.ts";
 export interface DevServer {
   readonly url: string;
   readonly port: number;
-  /** What the command has printed. */
+  /** Returns the command's output so far. */
   readonly log: () => string;
 }
 
