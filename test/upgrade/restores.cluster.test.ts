@@ -40,7 +40,7 @@ test.each(peerReleases)(
   },
 );
 
-test("A restore passes its file and frees its locks beside the previous release", async () => {
+test("A restore passes its file and keeps its locks closed beside the previous release", async () => {
   cluster = await RollingCluster.halfway(peerReleases.at(-1)!);
   const [client] = cluster.clients;
   await client.succeed("POST", "/locks/job?ttl=1h");
@@ -54,6 +54,6 @@ test("A restore passes its file and frees its locks beside the previous release"
     const { body } = await client.succeed("POST", "/import?replace", file);
     expect(JSON.parse(body).revision).toBeGreaterThan(exported + 1e11);
   }
-  await client.succeed("POST", "/locks/job?ttl=1h");
+  expect((await client.send("POST", "/locks/job?ttl=1h")).status).toBe(409);
   await cluster.settled("1");
 });

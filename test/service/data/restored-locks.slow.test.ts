@@ -1,7 +1,10 @@
-/** A restore makes all fencing tokens invalid, so the next client gets a restored lock. */
+/** A holder notices a restore only at its next renewal, so nobody else gets a restored lock for a whole TTL. */
 import { describe, expect, test } from "vitest";
+import { QuorumKV } from "../../../src/client/index.ts";
 import { inWorld } from "../../world/in-world.ts";
 import type { GeographySimulation } from "../../world/world.ts";
+
+const ttlMs = 40_000;
 
 async function restoreOwnExport(world: GeographySimulation): Promise<void> {
   const body = (await world.succeed("enam", "GET", "/export")).text;
@@ -10,7 +13,7 @@ async function restoreOwnExport(world: GeographySimulation): Promise<void> {
 
 async function acquire(world: GeographySimulation, id?: string, wait = "0s") {
   const headers = id === undefined ? {} : { "KV-Lock-Id": id };
-  const path = `/locks/job?ttl=1h&wait=${wait}`;
+  const path = `/locks/job?ttl=${ttlMs}ms&wait=${wait}`;
   const { status, text, ms } = await world.ask("enam", "POST", path, { headers });
   return { ...(JSON.parse(text) as { token: number; lease: string }), status, ms };
 }
@@ -19,11 +22,13 @@ describe.each([
   ["with", "first"],
   ["without", undefined],
 ])("A restored lock %s a KV-Lock-Id", (_, id) => {
-  test("goes to exactly one client, and its former holder cannot disturb that one", () =>
+  test("goes to exactly one client after its TTL, and its former holder cannot disturb that one", () =>
     inWorld({ vars: { SLEEP_AFTER_MS: "1000" } }, async (world) => {
       const former = await acquire(world, id);
       await restoreOwnExport(world);
-      await world.pause(30_000);
+      await world.pause(ttlMs - 2000);
+      expect((await acquire(world, "early")).status).toBe(409);
+      await world.pause(3000);
       const all = await Promise.all(["x", "y", undefined].map((each) => acquire(world, each)));
       const [holder, ...others] = all.toSorted((a, b) => a.status - b.status);
       expect([holder!.status, ...others.map(({ status }) => status)]).toEqual([200, 409, 409]);
@@ -37,7 +42,7 @@ describe.each([
       await world.succeed("enam", "PUT", `/locks/job?token=${holder!.token}`);
     }));
 
-  test("goes to a client that was already waiting", () =>
+  test("makes a client that was already waiting wait for its TTL", () =>
     inWorld({}, async (world) => {
       await acquire(world, id);
       const waiting = acquire(world, "next", "60s");
@@ -45,8 +50,9 @@ describe.each([
       await restoreOwnExport(world);
       const { status, ms } = await waiting;
       expect(status).toBe(200);
+      expect(ms).toBeGreaterThan(ttlMs + 1000);
       // The first waiter makes an attempt every 5 s.
-      expect(ms).toBeLessThan(7000);
+      expect(ms).toBeLessThan(ttlMs + 7000);
     }));
 
   test.each(["present", "deleted"])("leaves the other keys of its lease if its key is %s", (key) =>
@@ -55,19 +61,55 @@ describe.each([
       await world.succeed("enam", "PUT", `/keys/progress?lease=${lease}`, { body: "1" });
       if (key === "deleted") await world.succeed("enam", "DELETE", "/keys/job");
       await restoreOwnExport(world);
-      expect((await acquire(world, "next")).status).toBe(200);
+      const isFree = key === "deleted" && id === undefined;
+      expect((await acquire(world, "next")).status).toBe(isFree ? 200 : 409);
       await world.succeed("enam", "GET", "/keys/progress");
-      await world.succeed("enam", "DELETE", "/keys/job");
-      expect((await acquire(world, "third")).status).toBe(409);
     }),
   );
+
+  test("is free once an operator has revoked its lease", () =>
+    inWorld({}, async (world) => {
+      await acquire(world, id);
+      await restoreOwnExport(world);
+      const { headers } = await world.fetch("enam", "HEAD", "/v1/ns/shop/keys/job", {});
+      await world.succeed("enam", "DELETE", `/leases/${headers.get("KV-Lease")}`);
+      expect((await acquire(world, "next")).status).toBe(200);
+    }));
 });
 
-test.each(["", "?ttl=1h"])("A request for a lock leaves the restored value of job%s", (query) =>
-  inWorld({}, async (world) => {
-    await world.succeed("enam", "PUT", `/keys/job${query}`, { body: "data" });
+test("The holder of a restored lock knows of its loss before a standby gets the lock", () =>
+  inWorld({ vars: { SLEEP_AFTER_MS: "1000" } }, async (world) => {
+    const url = "https://kv.example";
+    const fetch = (to: string, init: RequestInit) =>
+      world.fetch("enam", init.method!, to.replace(url, ""), init);
+    const lock = () =>
+      new QuorumKV({ url, namespace: "shop", fetch }).lock("job", { ttl: "60s", wait: "2m" });
+    const holder = await lock();
+    const standby = lock();
     await restoreOwnExport(world);
-    await acquire(world);
-    expect((await world.succeed("enam", "GET", "/keys/job")).text).toBe("data");
-  }),
+    const next = await standby;
+    expect(holder.signal.aborted).toBe(true);
+    await next.release();
+  }));
+
+test("A lock that the export lacks is free at once", () =>
+  inWorld({}, async (world) => {
+    const body = (await world.succeed("enam", "GET", "/export")).text;
+    expect((await acquire(world, "first")).status).toBe(200);
+    await world.succeed("enam", "POST", "/import?replace", { body });
+    expect((await acquire(world, "next")).status).toBe(200);
+  }));
+
+test.each(["", "?ttl=1h", "?lease=ID"])(
+  "A request for a lock leaves the restored value of job%s",
+  (query) =>
+    inWorld({}, async (world) => {
+      const { lease } = JSON.parse((await world.succeed("enam", "POST", "/leases?ttl=1h")).text);
+      await world.succeed("enam", "PUT", `/keys/job${query.replace("ID", lease)}`, {
+        body: "data",
+      });
+      await restoreOwnExport(world);
+      await acquire(world);
+      expect((await world.succeed("enam", "GET", "/keys/job")).text).toBe("data");
+    }),
 );

@@ -267,7 +267,7 @@ test.each([
   }),
 );
 
-test("[J7] A lock whose token the rebuild has replaced can be acquired, but only once", () =>
+test("[J7] A lock whose token the rebuild has replaced can be acquired after its TTL, but only once", () =>
   withKeys(async (world) => {
     const lock = (method: string, query: string) =>
       world.ask("enam", method, `/locks/l?${query}`, root);
@@ -275,6 +275,8 @@ test("[J7] A lock whose token the rebuild has replaced can be acquired, but only
     await damage(world, allHarmless);
     await rebuild(world, "1");
     expect((await lock("PUT", `token=${token}`)).status).toBe(412);
+    expect((await lock("POST", "ttl=1h")).status).toBe(409);
+    await world.pause(61 * minute);
     expect(JSON.parse((await lock("POST", "ttl=1h")).text).token).toBeGreaterThan(token);
     expect((await lock("POST", "ttl=1h")).status).toBe(409);
   }));

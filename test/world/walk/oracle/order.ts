@@ -39,12 +39,15 @@ export class WriteOrder {
   readonly #events = new Map<number, WatchEvent[]>();
   /** The writes with an unknown outcome that no revision has used yet. */
   readonly #unknown: Set<Write>;
+  readonly #isMixed: boolean;
 
-  constructor(timeline: Timeline, writes: readonly Write[]) {
+  /** @param isMixed true if some replicas run the previous release. */
+  constructor(timeline: Timeline, writes: readonly Write[], isMixed: boolean) {
     const { history } = timeline;
     this.#timeline = timeline;
     this.#history = history;
     this.#writes = writes;
+    this.#isMixed = isMixed;
     this.#unknown = new Set(writes.filter(({ answer }) => answer === "unknown"));
     const hint = (key: string, shown: Shown): void => {
       const id = `${key}@${shown.revision}`;
@@ -206,10 +209,11 @@ export class WriteOrder {
     }
     if (events === undefined) return {};
     if (events.every(({ type }) => type === "expire")) return this.#expired(rows, revision, events);
-    return this.#takenOver(rows, revision, events) ?? this.#guessWrite(before, revision, events);
+    const takeover = this.#isMixed ? this.#takenOver(rows, revision, events) : null;
+    return takeover ?? this.#guessWrite(before, revision, events);
   }
 
-  /** A request for a lock first deletes its key, if that has a lease and is unchanged since a restore. */
+  /** A leader of release 0.10 first deletes the key of a requested lock, if that has a lease and is unchanged since a restore. */
   #takenOver(before: Rows, revision: number, events: readonly WatchEvent[]): Partial<Step> | null {
     const { type, key } = events[0]!;
     const row = before.get(key);
