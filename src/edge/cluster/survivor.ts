@@ -34,13 +34,6 @@ export function hasAllWrites(own: Candidate, all: readonly Candidate[]): boolean
   return isWitnessed(voters) && isWitnessed(own.outgoing ?? []) && !isBehind(own, all);
 }
 
-/** The refusal for a scoped token, which may belong to the next owner of the name. */
-export const mayHaveMissedDeletion = (id: string): Problem =>
-  new Problem(
-    "forbidden",
-    `only a root token can use replica ${id}, which may lack writes, and so may have the keys of a deleted namespace of this name`,
-  );
-
 const isComplete = ({ isDamaged, summary }: Candidate): boolean =>
   !isDamaged || summary?.isComplete === true;
 

@@ -4,9 +4,9 @@ import { allKeys } from "../../kv/key-range.ts";
 import type { ViewPageResult } from "../../protocol/client.ts";
 import { salvageView } from "../../protocol/salvage.ts";
 import { anyRegion } from "../../protocol/settings.ts";
-import { isRoot, openGroup } from "../access/group-access.ts";
+import { isAllowed, openGroup } from "../access/group-access.ts";
 import { damageIn, fetchVerifiedMembers } from "../cluster/damaged-replicas.ts";
-import { hasAllWrites, mayHaveMissedDeletion, toCandidate } from "../cluster/survivor.ts";
+import { hasAllWrites, toCandidate } from "../cluster/survivor.ts";
 import { Deadline } from "../deadline.ts";
 import type { EdgeEnv } from "../env.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
@@ -38,7 +38,13 @@ export async function streamSalvage(
     throw new Problem("unavailable", `replica ${id} did not respond; send the request again`);
   });
   const { revision = 0, lacksEntries = true } = (first.type === "page" && first.salvage) || {};
-  if (!isRoot(c) && (!isCurrent || lacksEntries)) throw mayHaveMissedDeletion(id);
+  // The token may belong to the next owner of the name. Only the admin permission covers all owners.
+  if (!isAllowed(c, { type: "manage" }) && (!isCurrent || lacksEntries))
+    throw new Problem(
+      "forbidden",
+      `the salvage of replica ${id} needs the admin permission: the replica may lack writes, and so may have the keys of a deleted namespace of this name`,
+      { extra: { right: "admin" } },
+    );
   // A replica that cannot read its checkpoint does not know its revision.
   if (revision > 0 && members.some((each) => revision < deletedAtOf(each)))
     throw new Problem(

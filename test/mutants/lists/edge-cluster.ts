@@ -20,13 +20,13 @@ export const mutants: readonly Mutant[] = [
     named: "finding outlasts",
   },
   {
-    name: "recovery-revives-deleted-keys",
-    what: "a scoped token rebuilds from a replica that has missed the deletion",
+    name: "recovery-forced-without-root",
+    what: "a scoped token forces a rebuild",
     in: "rebuildGroup",
-    find: "mustBeCurrent && !isCurrent",
+    find: "force && !isRoot",
     replace: "false",
     caughtBy: "test/service/data/survivor.slow.test.ts",
-    named: "missed the deletion",
+    named: "cannot force",
   },
   {
     name: "check-compares-old-hashes",

@@ -213,7 +213,7 @@ test.each([
 );
 
 describe("[J8] The next owner of a name", () => {
-  const can = ["read", "write", "admin"];
+  const can = ["read", "write"];
 
   test("gets no key from a replica that has missed the deletion", () =>
     withStaleReplica(async (world) => {
@@ -251,6 +251,21 @@ describe("[J8] The next owner of a name", () => {
       expect(await skippedBy(world, "1")).toEqual(everything);
     }));
 });
+
+test.each(["*", "shop"])(
+  "[J8] An administrator of %s recovers the last replica, but cannot force",
+  (name) =>
+    withKeys(async (world) => {
+      const { token } = await createToken(world, { namespaces: [name], can: ["read", "admin"] });
+      await damage(world, allHarmless);
+      for (const id of ["1", "2"]) world.strike(id, "dead");
+      const { status, text } = await salvage(world, "3", token);
+      expect([status, text.includes("xxx")]).toEqual([200, true]);
+      expect((await rebuild(world, "3", { force: true }, { token })).code).toBe("forbidden");
+      expect(await rebuild(world, "3", {}, { token })).toMatchObject({ skipped: everything });
+      expect(await get(world, "a")).toBe("1");
+    }),
+);
 
 test.each([
   ["has missed", "3", { force: true }],
