@@ -3,7 +3,7 @@
  * pass some. It is an error only if it is meant to restrict the call, which would then change or return too much.
  */
 import { invalidCall } from "./error.ts";
-import { maxReported } from "./limits.ts";
+import { maxReported, maxTtlMs, minTtlMs } from "./limits.ts";
 import { toMs } from "./time.ts";
 import { typeOf } from "./value.ts";
 import { expiryNames } from "./write.ts";
@@ -111,7 +111,13 @@ export function withTtl<Options>(
   warned: NonNullable<Warned>,
   given: Options | number | string,
 ): Options | { ttl: number | string } {
-  if (typeof given === "object" || !(toMs(given as string) > 0)) return given as Options;
+  const ms = typeof given === "object" ? 0 : toMs(given as string);
+  if (!(ms > 0)) return given as Options;
+  // The store would refuse this TTL, and applications of release 0.9 pass it without any effect.
+  if (ms < minTtlMs || ms > maxTtlMs) {
+    warnOnce(warned, `the TTL ${given as string} is ignored: it must be from 1 s to 10 years`);
+    return {} as Options;
+  }
   if (typeof given === "number" && given >= 1000) warnOnce(warned, isInSeconds("ttl", given));
   return { ttl: given as number | string };
 }

@@ -92,3 +92,16 @@ test("A TTL that looks like ms, or is no duration, causes a warning", async () =
     expect.stringContaining("Infinity"),
   ]);
 });
+
+test.each([0.5, "500ms", 1.8e12])(
+  "A lock and a lease ignore %j, which no TTL can be",
+  async (ttl) => {
+    const warnings: string[] = [];
+    const { kv, requests } = new ClientUnderTest({ warn: (message) => warnings.push(message) });
+    await (await kv.lock("l", ttl)).release();
+    await (await kv.lease(ttl)).revoke();
+    const grants = requests.filter(({ method }) => method === "POST");
+    expect(grants.map(({ url }) => new URL(url).searchParams.get("ttl"))).toEqual(["30", "30"]);
+    expect(warnings).toEqual([expect.stringContaining(`${ttl} is ignored`)]);
+  },
+);
