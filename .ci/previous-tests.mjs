@@ -12,25 +12,14 @@ import {
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { basename, join, relative, resolve } from "node:path";
+import { join, relative, resolve } from "node:path";
 
-/** Release 0.9. */
-const commit = "7494ff0c";
+/** Release 0.10. */
+const commit = "0728b2a0";
 const folders = ["test/client/", "test/cli/"];
 
 /** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
-const intendedDifferences = [
-  // These calls work again, and a duration is the TTL of a lease or lock. The changelog says so.
-  "test/client/metadata.test.ts: Metadata must be JSON: { metadata: Uint8Array [ 0 ] }",
-  "test/client/restrictions.test.ts: lease refuses options that are no object, before any request",
-  "test/client/unknown-options.slow.test.ts: A number in place of the options is refused, or reported if it can be an index",
-  // The size is no part of the API.
-  "test/client/size.test.ts: The client has at most 16 kB with gzip, and imports nothing",
-  // Applications have their own copy of the recipe, which now refuses a duplicate. The changelog says so.
-  "test/client/recipes.slow.test.ts: Quota with `Retry-After` counts a request with an idempotency key once, also in the next minute and at the limit",
-  // The manual has a new recipe.
-  "test/client/recipes.slow.test.ts: Each recipe has a test with an outage",
-];
+const intendedDifferences = [];
 
 /** The titles of intended differences that would hang until their timeout, as patterns. They do not run. */
 const skipped = [];
@@ -39,9 +28,7 @@ const skipped = [];
 const presentHelpers = [];
 
 /** The paths that these tests may import, and that have moved since. */
-const moves = Object.fromEntries(
-  globSync("support/*/*.ts", { cwd: "test" }).map((path) => [`support/${basename(path)}`, path]),
-);
+const moves = {};
 
 const [target, ...filters] = process.argv.slice(2);
 mkdirSync(target);

@@ -264,6 +264,7 @@ function defineTests(release: (typeof releases)[number]): void {
       "0.7": "4102444801.023",
       "0.8": "4102444801.124",
       "0.9": "4102444800.403",
+      "0.10": "4102444801.897",
     }[release];
     expect(await names()).toContain(`{"name":"${namespace}","created":${created}`);
     const tag = (await client.get("a")).headers.get("ETag")!;

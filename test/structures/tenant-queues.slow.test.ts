@@ -15,6 +15,7 @@ import { compile, RecipeUnderTest, sectionsOf, withRecipe } from "../client/reci
 import * as released from "../fixtures/release-0.7/structures.js";
 import * as of08 from "../fixtures/release-0.8/structures.js";
 import * as of09 from "../fixtures/release-0.9/structures.js";
+import * as of010 from "../fixtures/release-0.10/structures.js";
 import { withClockLead } from "./store.ts";
 
 const section = sectionsOf("queues-for-tenants").get("Visit only the tenants that have work")!;
@@ -630,6 +631,7 @@ test("A client that is used before its namespace exists keeps the right time", (
 test.each([
   ["0.8", of08],
   ["0.9", of09],
+  ["0.10", of010],
 ])("The waiting jobs of release %s run, and its consumer runs the present ones", (_, previous) =>
   Application.run(async (app) => {
     const open = (namespace: string) => new previous.QuorumKV(app.env().KV, { namespace });

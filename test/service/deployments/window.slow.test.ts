@@ -9,7 +9,6 @@ import { systemNamespace } from "../../../src/protocol/limits.ts";
 import type { SettingsVars } from "../../../src/protocol/settings.ts";
 import {
   type Build,
-  peerReleases,
   previousRelease,
   type Release,
   releasesBefore,
@@ -205,7 +204,8 @@ const deployments = variants.flatMap((variant) =>
 
 describe.each(deployments)("A deployment over release %s with %s", (old, _, variant) => {
   const { vars, origins, isExcused = () => false } = variant;
-  const tags = peerReleases.includes(old) ? [] : ["soak"];
+  // Only the three newest are in the sample, so that a further release does not slow the merge check.
+  const tags = oldReleases.slice(-3).includes(old) ? [] : ["soak"];
   test.for(seeds)("loses nothing, and ends without an operator: seed %i", { tags }, (seed) =>
     new Deployment(old, vars).run(
       async (store) => {

@@ -16,7 +16,18 @@ const ids = ["1", "2", "3"] as const;
 const laterIds = ["4", "5", "6"] as const;
 
 /** The releases that test/fixtures/record.ts has recorded. */
-export const releases = ["0.1", "0.2", "0.3", "0.4", "0.5", "0.6", "0.7", "0.8", "0.9"] as const;
+export const releases = [
+  "0.1",
+  "0.2",
+  "0.3",
+  "0.4",
+  "0.5",
+  "0.6",
+  "0.7",
+  "0.8",
+  "0.9",
+  "0.10",
+] as const;
 
 export type Release = (typeof releases)[number];
 
