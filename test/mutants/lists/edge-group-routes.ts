@@ -138,7 +138,7 @@ export const mutants: readonly Mutant[] = [
     name: "each-missing-read-asks-registry",
     what: "reads of missing namespaces crowd the registry",
     in: "NamespaceCreation.#startRegistry",
-    find: "isSlow &&",
+    find: 'this.#draft.type !== "transaction" ||',
     replace: "",
     caughtBy: "test/service/creation/late-member.slow.test.ts",
     named: "A crowd of short reads",

@@ -66,13 +66,16 @@ test("[B5] A read with little time does not wait for a registry that hangs", () 
     expect((await world.ask("enam", "GET", "/keys/a?timeout=1000")).status).toBe(404);
   }, 400));
 
-test("[B5] A crowd of short reads of missing namespaces does not reach the registry", () =>
-  withRegistry(async (world) => {
-    const read = (isolate: number) =>
-      world.ask("weur", "GET", `/v1/ns/user-${isolate % 10}/keys/a?timeout=2000`, { isolate });
-    const readAll = async (): Promise<void> => {
-      const reads = await Promise.all(Array.from({ length: 50 }, (_, i) => read(i)));
-      expect(new Set(reads.map(({ status }) => status))).toEqual(new Set([404]));
-    };
-    expect(await world.count(readAll, "_quorumkv")).toMatchObject({ requests: 0 });
-  }));
+test.each([200, 500])(
+  "[B5] A crowd of short reads of missing namespaces does not reach the registry if objects start in %i ms",
+  (creationMs) =>
+    withRegistry(async (world) => {
+      const read = (isolate: number) =>
+        world.ask("weur", "GET", `/v1/ns/user-${isolate % 10}/keys/a?timeout=2000`, { isolate });
+      const readAll = async (): Promise<void> => {
+        const reads = await Promise.all(Array.from({ length: 50 }, (_, i) => read(i)));
+        expect(new Set(reads.map(({ status }) => status))).toEqual(new Set([404]));
+      };
+      expect(await world.count(readAll, "_quorumkv")).toMatchObject({ requests: 0 });
+    }, creationMs),
+);

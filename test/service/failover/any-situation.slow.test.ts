@@ -105,9 +105,9 @@ describe("In a new tenant", () => {
     expect(timesOf(/reserve/)[0]).toBeGreaterThan(timesOf(/> _quorumkv.*=>/)[1]);
   });
 
-  test("[B5] a read with little time asks the registry after the first slow response", async () => {
+  test("[B5] a read with little time does not ask the registry after the first slow response", async () => {
     const { timesOf } = await run({ tenant, operation: "get", creation: "400-1300" });
-    expect(timesOf(/EDGE > _quorumkv/)[0]).toBeLessThan(timesOf(/EDGE.*isMissing/)[0]);
+    expect(timesOf(/EDGE > _quorumkv/)[0]).toBeGreaterThanOrEqual(timesOf(/EDGE.*isMissing/)[0]);
   });
 
   test("[B5] a read with much time spares the registry", async () => {

@@ -12,9 +12,9 @@ export class FirstCalls {
   reserves = false;
   readonly #calls = new Map<string, { response: Promise<ClientBatchResult>; reserves: boolean }>();
   /** To be called for each response of a replica without a group. */
-  readonly noteEmpty: (id: string) => void;
+  readonly noteEmpty: () => void;
 
-  constructor(onEmpty: (id: string) => void) {
+  constructor(onEmpty: () => void) {
     this.noteEmpty = onEmpty;
   }
 
