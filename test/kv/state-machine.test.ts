@@ -170,3 +170,34 @@ function expectRows(harness: StateMachineHarness, rows: object): void {
   const found = Object.keys(rows).map((key) => [key, describeRow(harness.row(key))]);
   expect(found).toEqual(Object.entries(rows));
 }
+
+describe("Another command under the request id of a transaction", () => {
+  const put = (key: string) => ({ type: "put", key, value: utf8("1"), contentType: null }) as const;
+  const identity = { requestId: "same", floor: 0 };
+  const transaction = (then: TransactionOperation[], otherwise: TransactionOperation[] = []) =>
+    ({ type: "transaction", ...identity, if: [], then, else: otherwise }) as const;
+
+  test.each([
+    ["has fewer operations", transaction([put("c")])],
+    ["has its operations in the other branch", transaction([], [put("c"), put("d")])],
+    ["is no transaction", { ...put("c"), ...identity }],
+    ["has the id of a retry after a restore", { ...put("c"), ...identity, requestId: "same+" }],
+  ])("is refused and changes nothing if it %s", (_, other) => {
+    const store = new StateMachineHarness();
+    const first = transaction([put("a"), put("b")]);
+    const results = store.apply(first);
+    const before = store.state;
+    expect(store.apply(other)).toEqual([{ type: "reused" }]);
+    expect(store.state).toEqual({ ...before, appliedIndex: 2 });
+    expect(store.apply(first)).toEqual(results);
+    expect(store.run("put c 1")).toBe("created r2");
+  });
+
+  test.each([
+    ["it has more operations", transaction([put("a")]), transaction([put("b"), put("c")])],
+    ["the first one had no operations", transaction([]), { ...put("c"), ...identity }],
+  ])("gets the first result, as in release 0.10, if %s", (_, first, other) => {
+    const [result, repeated] = new StateMachineHarness().apply(first, other);
+    expect(repeated).toEqual(result);
+  });
+});

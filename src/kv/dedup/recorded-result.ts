@@ -1,4 +1,4 @@
-import type { ClientCommand, TransactionCommand, TransactionOperation } from "../command.ts";
+import type { ClientCommand, TransactionOperation } from "../command.ts";
 import { type IdempotencyRecord, replayedResultOf } from "./idempotency.ts";
 import { isInRange } from "../key-range.ts";
 import type { ExecutionResult, OperationResult, TransactionResult } from "../result.ts";
@@ -66,6 +66,9 @@ export function estimateRecordBytes(requestId: string, result: RecordedResult): 
 /**
  * The result for a retry. The values that a transaction read come from its idempotency record if it
  * has one, and otherwise from the table, unless they were replaced since.
+ *
+ * A command with fewer operations than the record is no retry, and is refused. Only a bug of an edge
+ * can send one.
  */
 export function reconstructResult(
   recorded: RecordedResult,
@@ -81,10 +84,9 @@ export function reconstructResult(
     const result = replayedResultOf(idempotencyRecord);
     if (result.type === "transaction" && result.revision === recorded.revision) return result;
   }
-  // An edge never sends another command under the same request id.
-  const { then, else: otherwise } = command as TransactionCommand;
   const { succeeded, failed, revision, outcomes } = recorded;
-  const operations = succeeded ? then : otherwise;
+  const operations = command.type === "transaction" ? command[succeeded ? "then" : "else"] : [];
+  if (operations.length < outcomes.length) return { type: "reused" };
   let bytes = 0;
   const results = outcomes.map((outcome, position) => {
     const result = resultOf(outcome, operations, position, table, maxReturnedValueBytes - bytes);
