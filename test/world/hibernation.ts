@@ -4,10 +4,12 @@ import type { SimulatedSocket } from "./socket.ts";
 
 const normalClosure = 1000;
 
-/** The WebSockets that an object has accepted. They survive an eviction, but not a crash. */
+/** The WebSockets that an object has accepted. The object keeps them after an eviction, but not after a crash. */
 export class HibernatingSockets {
   /** The platform answers this message without starting the object. */
   autoResponse: AutoResponse | null = null;
+  /** True if a crash leaves the sockets open. They still get the automatic response, but reach no instance. */
+  staysOpen = false;
   readonly #object: SimulatedObject;
   #sockets: SimulatedSocket[] = [];
 
@@ -28,8 +30,20 @@ export class HibernatingSockets {
     };
   }
 
-  closeAll(): void {
-    for (const socket of this.#sockets.splice(0)) socket.close();
+  crash(): void {
+    for (const socket of this.#sockets.splice(0)) {
+      if (this.staysOpen) this.#orphan(socket);
+      else socket.close();
+    }
+  }
+
+  #orphan(socket: SimulatedSocket): void {
+    socket.host = {
+      gate: () => Promise.resolve(true),
+      receive: (data) => {
+        if (data === this.autoResponse?.request) socket.send(this.autoResponse.response);
+      },
+    };
   }
 
   #receive(socket: SimulatedSocket, data: string | null): void {

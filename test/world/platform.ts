@@ -18,6 +18,7 @@ import { currentRequest } from "./worker-request.ts";
 export interface PlatformOptions extends Omit<ObjectEnvironment, "envOf"> {
   /** The number of the world. */
   readonly world: number;
+  readonly orphansSockets: boolean;
   readonly network: Network;
   readonly vars: SettingsVars;
   /** The limit of concurrent calls for each object. */
@@ -137,6 +138,7 @@ export class Platform {
     object.disk.disturbanceMs = () => this.#options.network.disturbances.delayFlush(object);
     object.coldStartMs = coldStartMs;
     object.creationMs = this.#options.creationMs;
+    object.sockets.staysOpen = this.#options.orphansSockets;
     object.thread = this.#newThread(region);
     if (objectClass !== null) object.replicaClass = objectClass;
     else if (object.isBatcher) object.replicaClass = ExportedReplica;

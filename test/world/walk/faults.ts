@@ -278,6 +278,8 @@ export class Faults {
 
   #crash(object: SimulatedObject): void {
     this.#note(`${object.name} crashes`, null, "brief");
+    const { staysOpen, open } = object.sockets;
+    if (staysOpen) this.#scene.history.count("sockets orphaned by a single crash", open.length);
     object.restart();
   }
 

@@ -64,6 +64,8 @@ export interface Plan {
   readonly newcomerPercent: number;
   /** True if the walk begins with more writes than the dedup window holds, so that the floor 0 has expired. */
   readonly isBeyondWindow: boolean;
+  /** True if crashes leave WebSockets open. */
+  readonly orphansSockets: boolean;
   /** Replaces the present code of the edges and objects. */
   readonly worker?: OtherWorker;
 }
@@ -131,5 +133,6 @@ export function drawPlan(dice: Dice, seed: number, batchers: BatcherMode): Plan 
     damagesDisk: seed > lastNamedSeed && seed % 7 < 4,
     newcomerPercent: seed > lastNamedSeed ? dice.pick([10, 30, 30, 70]) : 0,
     isBeyondWindow: seed > lastNamedSeed && !isSparse && dice.chance(50),
+    orphansSockets: seed > lastNamedSeed && drawsFor(`sockets ${seed}`)() < 0.5,
   };
 }

@@ -44,8 +44,8 @@ export class Watches {
     const { dice, history, world } = this.#scene;
     const query = { key: "idle" };
     const watch = this.#newWatch(`idle watch ${this.#scene.nextId()}`, query, null);
-    this.#follow(at, watch, query, true, 3 * minute);
-    await world.pause(dice.between(70 * second, 2 * minute));
+    this.#follow(at, watch, query, true, 4 * minute);
+    await world.pause(dice.between(130 * second, 3 * minute));
     if (watch.endedMs === null) history.count("idle streams with a scoped token");
   }
 
