@@ -35,14 +35,22 @@ const priority: Priority = { rank: "low", isPreemptible: (_, next) => next.rank 
 /** The request that may use sockets, and the time until which no other may. Without a holder, none may until then. */
 const turnOf = perGroup(() => ({ holder: null as symbol | null, until: null as Deadline | null }));
 
+/**
+ * Each isolate stretches `minAgeMs` and `retryMs` by its own factor from 1 to 2. Streams begin together after a deployment,
+ * and no batcher can carry the calls that open their sockets.
+ */
+const jitterOf = perGroup(() => 1 + Math.random());
+
 /** Null if the replica shows no position. A lost socket must not be asked again, since its response may be late. */
 type Shown = Position | null | "lost";
 
 export class PositionCheck {
+  /** The positions that voters have shown in the last check, by their ids. */
+  readonly lastShown = new Map<string, Position>();
   readonly #id = Symbol();
   readonly #group: ReplicaGroupClient;
   readonly #intervalMs: number;
-  readonly #minAge = new Deadline(minAgeMs);
+  readonly #minAge: Deadline;
   /** By the id of the voter; null for a refusal. */
   readonly #sockets = new Map<string, WebSocket | null>();
   /** The position of all voters at the last check, and the time until which a majority can confirm it. */
@@ -54,6 +62,7 @@ export class PositionCheck {
   constructor(group: ReplicaGroupClient, intervalMs: number) {
     this.#group = group;
     this.#intervalMs = intervalMs;
+    this.#minAge = new Deadline(minAgeMs * jitterOf(group.known));
   }
 
   /**
@@ -92,7 +101,8 @@ export class PositionCheck {
     const majority = Math.floor(ids.length / 2) + 1;
     const count = agreed === null ? ids.length : Math.max(majority, needed.size);
     const ask = (some: readonly string[]): Promise<Shown[]> =>
-      Promise.all(some.map((id) => askForPosition(this.#sockets.get(id)!)));
+      Promise.all(some.map((id) => this.#ask(id)));
+    this.lastShown.clear();
     const shown = await ask(ids.slice(0, count));
     if (agreed !== null && areAllAt(agreed.position, shown)) return agreed.position;
     this.#agreed = null;
@@ -106,6 +116,12 @@ export class PositionCheck {
     return position;
   }
 
+  async #ask(id: string): Promise<Shown> {
+    const shown = await askForPosition(this.#sockets.get(id)!);
+    if (shown !== null && shown !== "lost") this.lastShown.set(id, shown);
+    return shown;
+  }
+
   #takeTurn(): boolean {
     const turn = turnOf(this.#group.known);
     const isFree = this.#minAge.isOver && (turn.until?.isOverdueBy(0) ?? true);
@@ -116,7 +132,8 @@ export class PositionCheck {
   }
 
   #giveUp(pauseMs: number): null {
-    Object.assign(turnOf(this.#group.known), { holder: null, until: new Deadline(pauseMs) });
+    const { known } = this.#group;
+    Object.assign(turnOf(known), { holder: null, until: new Deadline(pauseMs * jitterOf(known)) });
     this.#closeSockets();
     return null;
   }

@@ -202,7 +202,7 @@ function respondTo(
   if (!socket) return response;
   const stale =
     leader === undefined
-      ? watchCheckOf(group.known).monitor(group, servedBy.replica, socket)
+      ? watchCheckOf(group.known).monitor(group, servedBy.replica, socket, request.after!)
       : new AbortController().signal;
   return respond(socket, request.waitMs, reconnectDelayMs(watches), stale);
 }

@@ -102,6 +102,31 @@ test("a reader that pauses receives every event in the end", async () => {
   expect(ids).toEqual(Array.from({ length: 150 }, (_, i) => revision! + 1 + i));
 });
 
+test("[H11] watches of a quiet key stay open when the edge asks for their progress", async () => {
+  const client = StoreClient.retrying(cluster.url);
+  await client.put("quiet", "1");
+  const url = `${cluster.url}/v1/ns/default/watch?key=quiet`;
+  const stream = new EventSource(`${url}&from=0`).start();
+  const socket = new SocketSource(url).start();
+  const both = [stream, socket];
+  const receive = (count: number) =>
+    eventually("both watchers have the event", () =>
+      both.every(({ events }) => events.length === count),
+    );
+  await receive(1);
+  const [before, visits, closes] = [socket.revision, stream.visits.length, socket.codes.length];
+  await client.put("other", "x");
+  await eventually("both watchers have the progress", () =>
+    both.every(({ revision }) => revision > before),
+  );
+  // Longer than the edge waits for a response.
+  await sleep(4000);
+  await client.put("quiet", "2");
+  await receive(2);
+  expect([stream.visits.length, socket.codes.length]).toEqual([visits, closes]);
+  await Promise.all(both.map((source) => source.stop()));
+});
+
 test("a watched group becomes quiescent, and its watchers receive the write that wakes it", async () => {
   const sleepy = await startCluster({ vars: { ...steadyTimers, SLEEP_AFTER_MS: "300" } });
   try {

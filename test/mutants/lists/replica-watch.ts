@@ -92,4 +92,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/watches/positions.slow.test.ts",
     named: "causes no call",
   },
+  {
+    name: "progress-request-ignored",
+    what: "a healthy watch of a quiet key ends after a write to another key",
+    in: "WatchSockets.receive",
+    find: "message === progressRequest",
+    replace: "false",
+    caughtBy: "test/service/watches/orphaned-sockets.slow.test.ts",
+    named: "writes to other keys",
+  },
 ];

@@ -216,7 +216,7 @@ test("[H9] A rebuild from the voter outside the majority ends the agreement", ()
   }, sleeping));
 
 test("[H9] The sockets close with the last stream, also while they are being opened", async () => {
-  for (const ageMs of [88_050, 150_000])
+  for (const ageMs of [88_050, 118_050, 148_050, 150_000])
     await withAccessControl(async (world) => {
       const { token } = await createToken(world, { can: ["watch"] });
       const { body } = await world.fetch("weur", "GET", "/watch?key=k", bearer(token));
