@@ -21,7 +21,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: "cache-keeps-changed-list",
-    what: "a changed key leaves lists and multi-gets in the cache",
+    what: "a changed key leaves lists in the cache",
     in: "CachedState.advance",
     find: "dependsOn(entry.keys!, key)",
     replace: "false",
@@ -49,7 +49,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "cache-serves-expired-value",
     what: "the cache serves a value after its expiry",
-    in: "CachedState.find",
+    in: "CachedState.#findEntry",
     find: "|| entry.expiresMs <= this.#latestMs",
     replace: "",
     caughtBy: "test/service/reads/read-cache.slow.test.ts",

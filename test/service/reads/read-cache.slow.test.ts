@@ -136,7 +136,8 @@ describe("Results of one revision", () => {
         await getMany(world, "a", "b"),
         await list(world),
       ];
-      expect(await readAll()).toEqual(["miss 1", "miss 404", "miss a=1", "miss a=1"]);
+      // A multi-get shares its entries with the gets of its keys.
+      expect(await readAll()).toEqual(["miss 1", "miss 404", "hit a=1", "miss a=1"]);
       for (const id of ["1", "2", "3"]) world.cut("weur", id);
       expect(await readAll()).toEqual(["hit 1", "hit 404", "hit a=1", "hit a=1"]);
     }));
@@ -155,7 +156,13 @@ describe("Results of one revision", () => {
       await put(world, "b", "2");
       await renew(world);
       const unchanged = ["hit 1", "hit a=1", "hit a=1"];
-      expect(await readAll()).toEqual([...unchanged, "miss 2", "miss a=1 b=2", "miss a=1 b=2"]);
+      expect(await readAll()).toEqual([...unchanged, "miss 2", "hit a=1 b=2", "miss a=1 b=2"]);
+      await put(world, "c", "3");
+      await renew(world);
+      expect([await getMany(world, "a", "c"), await get(world, "c")]).toEqual([
+        "miss a=1 c=3",
+        "hit 3",
+      ]);
     }));
 
   test("[K1] A slow response does not bring back an older value", () =>
