@@ -1,9 +1,11 @@
 /** Backups outlast the deletion of their namespace, so the next owner of the name must not read them. */
 import type { Context } from "hono";
+import { maxTokenMs } from "../../protocol/limits.ts";
 import { isAllowed, openRegistry } from "../access/group-access.ts";
+import type { Principal } from "../access/principal.ts";
 import { Deadline } from "../deadline.ts";
 import type { EdgeEnv } from "../env.ts";
-import { findEntry } from "../namespaces/registry.ts";
+import { findEntry, type RegistryEntry } from "../namespaces/registry.ts";
 import {
   type Backup,
   backupNotFound,
@@ -23,11 +25,19 @@ export async function backupFilterFor(
   const { registry, visible } = openRegistry(c, { type: "export" });
   if (visible === null || isAllowed(c, { type: "manage" })) return null;
   const entry = await findEntry(registry, namespace, new Deadline(registryTimeoutMs));
-  if (entry === null) return () => false;
-  const { createdMs } = entry;
-  if (createdMs === null) return (backup) => beginOf(backup) === null;
-  return (backup) => (beginOf(backup) ?? backup.createdMs) >= createdMs;
+  return (backup) =>
+    isOfPresentOwner(backup, entry) || wasValidAt(c.get("principal")!, backup.createdMs);
 }
+
+function isOfPresentOwner(backup: Backup, entry: RegistryEntry | null): boolean {
+  if (entry === null) return false;
+  if (entry.createdMs === null) return beginOf(backup) === null;
+  return (beginOf(backup) ?? backup.createdMs) >= entry.createdMs;
+}
+
+/** True if a token could read the keys at that time. A `created_ms` that is too old to be true, as in seconds, proves nothing. */
+const wasValidAt = ({ createdMs = Infinity }: Principal, atMs: number): boolean =>
+  createdMs <= atMs && Date.now() - createdMs <= maxTokenMs;
 
 /** @throws Problem if the backup is missing, or belongs to an earlier owner. */
 export async function readOwnManifest(
