@@ -80,10 +80,12 @@ export interface CreateResult extends NamespaceInfo {
 export interface DeleteNamespaceOptions extends CallOptions {
   /** Also deletes all backups of the namespace, even if the namespace is deleted already. */
   readonly backups?: boolean | undefined;
+  /** Also revokes the access of all existing tokens that name the namespace, even if it is deleted already. */
+  readonly revokeTokens?: boolean | undefined;
 }
 
 export interface DeleteNamespaceResult {
-  /** False if there was nothing to delete; null if an attempt without a result may have deleted it. */
+  /** False if there was nothing to delete; null if an attempt without a result may have deleted it, or if only tokens were revoked. */
   readonly deleted: boolean | null;
 }
 
@@ -197,21 +199,23 @@ export class Namespaces {
     return failUnlessComplete(body!, options.signal);
   }
 
-  /** Deletes a namespace with all its data, and on request its backups. A missing namespace is no error. */
+  /** Deletes a namespace with all its data, and on request deletes its backups and revokes its tokens. A missing namespace is no error. */
   async delete(name: string, given?: DeleteNamespaceOptions): Promise<DeleteNamespaceResult> {
     const options = given ?? {};
-    const { timeout, signal, backups = false } = options;
+    const { timeout, signal, backups = false, revokeTokens = false } = options;
     // A misspelled `backups` must not leave them. Releases up to 0.8 only warn of other unknown options.
     if (typeof backups !== "boolean" || Object.keys(options).some(isLikeBackups))
       throw invalidCall("bad_parameter", "to delete the backups too, pass { backups: true }");
-    const names = "backups timeout signal";
+    if (typeof revokeTokens !== "boolean" || Object.keys(options).some(isLikeRevokeTokens))
+      throw invalidCall("bad_parameter", "to revoke the tokens too, pass { revokeTokens: true }");
+    const names = "backups revokeTokens timeout signal";
     checkOptions(this.#connection, "Namespaces.delete", afterKey(name, options), names);
     try {
       await this.#connection.send({
         method: "DELETE",
         path: pathOf(name),
-        // A store up to release 0.8 rejects `backups`, and deletes nothing.
-        query: { confirm: name, backups },
+        // A store that does not know one of these flags rejects it, and deletes nothing.
+        query: { confirm: name, backups, revoke_tokens: revokeTokens },
         isWrite: true,
         isIdempotent: true,
         timeout,
@@ -252,6 +256,9 @@ export class Namespaces {
 const pathOf = (name: string): string => `/ns/${toSegment("namespace", name)}`;
 
 const isLikeBackups = (name: string): boolean => name !== "backups" && /back_?up/i.test(name);
+
+const isLikeRevokeTokens = (name: string): boolean =>
+  name !== "revokeTokens" && /revoke|^tokens$/i.test(name);
 
 /** A number is sent as text, because JSON would turn NaN and Infinity into null, which deletes the history. */
 function toJsonHistory(history: ConfigureOptions["history"]): string | null | undefined {

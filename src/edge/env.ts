@@ -1,5 +1,6 @@
 import { isMissingSql, isNotImplemented } from "../protocol/platform-errors.ts";
 import type { Operation } from "./access/needs.ts";
+import type { NamespaceSet } from "../protocol/namespace-set.ts";
 import type { Principal } from "./access/principal.ts";
 import { jurisdictionOf } from "../protocol/limits.ts";
 import { type Settings, type SettingsVars, parseSettings } from "../protocol/settings.ts";
@@ -35,6 +36,8 @@ export interface EdgeEnv {
     basePath: string;
     /** Undefined if the request has no valid token. */
     principal: Principal | undefined;
+    /** The namespaces of the token without those that a deletion has revoked; undefined if its check has found no deletion. */
+    unrevokedNamespaces: NamespaceSet | undefined;
     /** The first check of the token, if the handler has begun beside it, and the check has not succeeded yet. */
     firstCheck: Promise<unknown> | undefined;
     /** True if the handler has run beside a successful check, so that its response may be older than the end of that check. */

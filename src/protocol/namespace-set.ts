@@ -45,6 +45,17 @@ export class NamespaceSet {
     return !this.isAll && this.prefixes.length === 0 && this.names.length === 1;
   }
 
+  get isEmpty(): boolean {
+    return !this.isAll && this.prefixes.length + this.names.length === 0;
+  }
+
+  /** Removes names from the set. A wildcard still includes them. */
+  without(names: readonly string[]): NamespaceSet {
+    if (this.isAll || names.length === 0) return this;
+    const kept = this.names.filter((each) => !names.includes(each));
+    return new NamespaceSet([...this.prefixes.map((each) => `${each}*`), ...kept]);
+  }
+
   #hasByPrefix(namespace: string): boolean {
     return this.prefixes.some((each) => namespace.startsWith(each)) && !isVerification(namespace);
   }

@@ -341,10 +341,16 @@ describe("ns delete", () => {
   - its history
   Its 1 backup stays. The newest, ${id}, lacks the latest writes.
 quorumkv: deleted the namespace ${namespace}
+quorumkv: access tokens for ${namespace} stay valid, also for a new namespace of that name; to revoke them, run this again now with --revoke-tokens
 `,
     });
     const again = await cli.run(["ns", "delete", namespace, "--yes"]);
     expect([again.code, again.stderr]).toEqual([3, expect.not.stringContaining("delet")]);
+    const revoking = await cli.run(["ns", "delete", namespace, "--yes", "--revoke-tokens"]);
+    expect([revoking.code, revoking.stderr]).toEqual([
+      0,
+      expect.stringContaining("only its tokens were revoked"),
+    ]);
     await cli.output(["backup", "restore"]);
     expect(await cli.keys()).toBe("early");
   });

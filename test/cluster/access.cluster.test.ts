@@ -1,5 +1,6 @@
 /** Local cluster with access control: streams of clients whose tokens end. */
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { Namespaces } from "../../src/client/namespaces.ts";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { eventually } from "../support/eventually.ts";
 import { retryingFetch } from "../support/clients/retrying-fetch.ts";
@@ -113,4 +114,23 @@ test("streams end when their token expires or is revoked, and others go on", asy
   expect(received.join()).not.toContain("hidden");
   expect(sockets[0]!.messages.join()).not.toContain("second");
   expect((await retryingFetch(`${watchUrl}&token=${expiring}`)).status).toBe(401);
+});
+
+test("a deletion revokes the tokens of its namespace only on request", async () => {
+  const namespaces = new Namespaces(cluster.url, { token: rootToken, timeout: "2m" });
+  const statusOf = async (token: string) =>
+    (await retryingFetch(`${watchUrl}&wait=0&token=${token}`)).status;
+  const { token } = await watchToken("1h");
+  await put("cart%2Ffirst", "1");
+  await namespaces.delete("shop");
+  await put("cart%2Fsecond", "2");
+  expect(await statusOf(token)).toBe(200);
+  for (const options of [{ revoke_tokens: true }, { revokeTokens: "yes" }])
+    await expect(namespaces.delete("shop", options as object)).rejects.toThrow(
+      "{ revokeTokens: true }",
+    );
+  await namespaces.delete("shop", { revokeTokens: true });
+  await put("cart%2Fthird", "3");
+  await expect.poll(() => statusOf(token)).toBe(401);
+  expect(await statusOf((await watchToken("1h")).token)).toBe(200);
 });

@@ -1,7 +1,7 @@
 import type { Deadline } from "../deadline.ts";
 import { withEffect } from "../effects.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { deleteNamespace } from "../namespaces/delete.ts";
+import { deleteNamespace, returnNotFound } from "../namespaces/delete.ts";
 import { Problem } from "../problem.ts";
 import { bucketOrThrow } from "./bucket.ts";
 import { deleteAllBackups } from "./catalog.ts";
@@ -18,10 +18,7 @@ export async function deleteWithBackups(
 ): Promise<void> {
   const { env, namespace } = group;
   const bucket = bucketOrThrow(env, namespace);
-  const missing = await deleteNamespace(group, deadline).catch((error: unknown) => {
-    if (error instanceof Problem && error.code === "namespace_not_found") return error;
-    throw error;
-  });
+  const missing = await deleteNamespace(group, deadline).catch(returnNotFound);
   const hadBackups = await deleteAllBackups(bucket, namespace).catch((error: unknown) => {
     if (!(error instanceof Problem)) throw error;
     const effect = `${namespace} is deleted, but some of its backups may be left: send the request again`;

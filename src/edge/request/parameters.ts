@@ -147,6 +147,9 @@ export const parameters = {
     "on a retry of a write: the KV-Sequence of a response that came before the first attempt, or 0",
   ),
   revision: revisionParameter("read the state at this revision, if the namespace keeps history"),
+  revoke_tokens: flagParameter(
+    "also revoke the access of all existing tokens that name the namespace, even if it is deleted already",
+  ),
   safety: flagParameter(
     "mark the backup as a safety backup: a copy of keys that a restore is about to replace",
   ),

@@ -35,6 +35,14 @@ export function parseKeyPath(path: string): KeyPath {
   };
 }
 
+/** Returns the namespace of a path of either API; null if the path has no valid one. */
+export function namespaceInPath(path: string): string | null {
+  const [, segment = ""] =
+    /^\/(?:v1\/ns|client\/v4\/accounts\/[^/]+\/storage\/kv\/namespaces)\/([^/]+)/.exec(path) ?? [];
+  const name = decodePathSegment(segment) ?? segment;
+  return namespacePattern.test(name) ? name : null;
+}
+
 /** Recognises paths of the REST API of Workers KV. */
 export const isWorkersKvPath = (path: string): boolean => path.startsWith("/client/v4/");
 

@@ -57,7 +57,11 @@ export async function createNamespace(
   return (await namespace.send(request)).status === 201;
 }
 
-export async function deleteNamespace(namespace: Connection, name: string): Promise<void> {
-  const query = { confirm: name };
+export async function deleteNamespace(
+  namespace: Connection,
+  name: string,
+  revokesTokens: boolean,
+): Promise<void> {
+  const query = { confirm: name, revoke_tokens: revokesTokens };
   await namespace.send({ method: "DELETE", path: "", query, isWrite: true, isIdempotent: true });
 }

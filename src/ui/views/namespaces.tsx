@@ -196,6 +196,7 @@ interface DeleteDialogProps {
 function DeleteDialog({ name, onDone, onClose }: DeleteDialogProps): VNode {
   const { store, notify } = useApp();
   const { notice, isReady, backUp } = useLosses(name, null);
+  const [revokesTokens, setRevokesTokens] = useState(false);
   return (
     <ConfirmDialog
       title="Delete the namespace"
@@ -205,13 +206,16 @@ function DeleteDialog({ name, onDone, onClose }: DeleteDialogProps): VNode {
       phrase={name}
       onConfirm={async () => {
         const safety = await backUp();
-        await deleteNamespace(store.open(name), name);
+        await deleteNamespace(store.open(name), name, revokesTokens);
         notify(`Namespace ${name} was deleted`);
         onDone(safety);
       }}
       onClose={onClose}
     >
       {notice}
+      <Checkbox isChecked={revokesTokens} onChange={setRevokesTokens}>
+        Revoke its access tokens, except those with a wildcard
+      </Checkbox>
     </ConfirmDialog>
   );
 }

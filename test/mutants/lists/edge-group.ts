@@ -81,4 +81,14 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/data/next-owner.slow.test.ts",
     named: "forgets the deletion",
   },
+  {
+    name: "read-overtakes-deletion",
+    what: "a read that has overtaken its token check shows an earlier owner's data",
+    in: "execute",
+    file: "src/edge/group/execute.ts",
+    find: "executed.revision >= group.known.leader.deletedAt",
+    replace: "true",
+    caughtBy: "test/service/tokens/deletions.slow.test.ts",
+    named: "shows no earlier owner",
+  },
 ];

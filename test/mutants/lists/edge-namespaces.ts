@@ -147,4 +147,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/placement/member-regions.slow.test.ts",
     named: "if two share a region",
   },
+  {
+    name: "deletion-undoes-revocation",
+    what: "a later deletion makes revoked tokens valid again",
+    in: "updateDeletion",
+    find: "...stored, ",
+    replace: "deletedAt: 0, ",
+    caughtBy: "test/service/tokens/deletions.slow.test.ts",
+    named: "stay revoked",
+  },
 ];
