@@ -238,8 +238,7 @@ export class Walk {
     await checkWaiters(scene, this.#clients);
     await checkHedges(scene, this.#clients);
     await watches.catchUp();
-    // Release 0.9 shows the data of an earlier owner, as the changelog says.
-    if (scene.plan.worker === undefined) await checkNextOwner(scene, this.#clients);
+    await checkNextOwner(scene, this.#clients);
   }
 
   async #useHealedGroup(): Promise<void> {
