@@ -83,13 +83,24 @@ describe.each(["calls", "positions"] as const)("[H11] With checks by %s,", (chec
   test("an orphaned watch ends although nobody applies the expiry of its key", () =>
     withOrphans(async (world) => {
       const watch = await open.stream(world);
-      await put(world, `k?ttl=${ageMs[check] / 1000 + 10}`);
+      await put(world, `k?ttl=${ageMs[check] / 1000 + 20}`);
       await world.pause(ageMs[check]);
       reset(world);
-      await world.pause(10_000 + promisedMs);
+      // An alarm from before the reset would wake the group, which then applies the expiry.
+      for (const replica of world.replicas()) replica.setAlarm(null);
+      await world.pause(20_000 + promisedMs);
       expect(watch.isOpen).toBe(false);
     }));
 });
+
+test("[H11] Orphaned streams end at the next check, whenever their pings are due", () =>
+  withOrphans(async (world) => {
+    const watches = [];
+    for (let n = 0; n < 5; n++, await world.pause(2000)) watches.push(await open.stream(world));
+    reset(world);
+    await world.pause(promisedMs);
+    expect(watches.filter(({ isOpen }) => isOpen)).toEqual([]);
+  }));
 
 test("[H11] An orphaned watch of a missing namespace ends", () =>
   withOrphans(async (world) => {
