@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { QuorumKV } from "../../../src/client/index.ts";
 import type { ClientBatchResult } from "../../../src/protocol/client.ts";
-import { coldStartMs, commitMs, flushMs, writeMs } from "../../world/durations.ts";
+import { coldStartMs, commitMs, flushMs, tripMs, writeMs } from "../../world/durations.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import type { ObservedCall } from "../../world/network.ts";
 import type { GeographySimulation as World, WorldRequest } from "../../world/world.ts";
@@ -87,6 +87,13 @@ describe.for(Object.entries(senders))("[O3] [O5] [O6] %s", ([, send]) => {
     expect(times[1]! - times[0]!).toBeLessThanOrEqual(commitMs("apac", "enam") + 2 * flushMs);
   });
 });
+
+test("with automatic placement, a first write from Europe gets its result from the European follower", () =>
+  withOldNamespace({ vars: { SLEEP_AFTER_MS: "1000", REGIONS: "auto" } }, async (world) => {
+    const { status, ms } = await increment(world, { from: "weur" });
+    expect(status).toBe(200);
+    expect(ms).toBeLessThanOrEqual(coldStartMs + tripMs("weur", "enam") + 3 * flushMs);
+  }));
 
 describe("[O6] if replica 3 leads", () => {
   const withMovedLeader = (work: (world: World) => Promise<void>): Promise<void> =>
