@@ -37,7 +37,7 @@ export class SocketCheck {
     // Release 0.10 would not respond on a healthy socket either.
     if (isWatched === undefined) return false;
     // Without a known watch, expired keys stay in place, so the revision alone would not show a missed expiry.
-    if (isWatched && revision <= this.#revision) return false;
+    if (isWatched && revision === this.#revision) return false;
     const before = this.#messages;
     try {
       this.#socket.send(progressRequest);

@@ -113,6 +113,22 @@ test("[H11] An orphaned watch of a missing namespace ends", () =>
     expect(watch.isOpen).toBe(false);
   }));
 
+test("[H11] An orphaned watch ends although the revisions of its namespace have begun again", () =>
+  withOrphans(async (world) => {
+    for (let n = 0; n < 10; n++) await put(world, "other");
+    await world.pause(120_000);
+    const watch = await open.stream(world);
+    await world.pause(ageMs.calls);
+    for (const id of ["1", "2", "3"]) world.wipe(id);
+    await world.ask("enam", "DELETE", "?confirm=shop", { isolate: 1, ...root });
+    const write = () => world.succeed("enam", "PUT", "/keys/k", { body: "x", isolate: 2, ...root });
+    await write();
+    await open.stream(world, { isolate: 3, ...root });
+    await write();
+    await world.pause(promisedMs);
+    expect(watch.isOpen).toBe(false);
+  }));
+
 test("[H11] An orphaned watch ends in time while another replica is silent", () =>
   withOrphans(async (world) => {
     const watch = await open.stream(world);
