@@ -24,6 +24,8 @@ export interface Backup {
   readonly id: string;
   /** In ms since 1970, in whole seconds. */
   readonly createdMs: number;
+  /** `createdMs` without the rounding. Release 0.10 and earlier ones do not store it. */
+  readonly beganMs?: number;
   readonly revision: number;
   /** Null if the object was copied without its metadata. */
   readonly count: number | null;
@@ -147,11 +149,17 @@ function sortLives(backups: readonly Backup[]): readonly Backup[] {
 /** The metadata of the object of a manifest, so that a list need not read it. */
 export const toMetadata = (
   { count, bytes }: Manifest,
-  { life, isManual, isSafety }: Pick<Backup, "isManual" | "isSafety"> & { readonly life: string },
+  {
+    life,
+    beganMs,
+    isManual,
+    isSafety,
+  }: Required<Pick<Backup, "beganMs" | "isManual" | "isSafety">> & { readonly life: string },
 ): Record<string, string> => ({
   count: String(count),
   bytes: String(bytes),
   life,
+  began: String(beganMs),
   ...(isManual ? { manual: "true" } : {}),
   ...(isSafety ? { safety: "true" } : {}),
 });
@@ -160,12 +168,14 @@ const readMetadata = ({
   count,
   bytes,
   life,
+  began,
   manual,
   safety,
 }: Readonly<Partial<Record<string, string>>>): Omit<Backup, keyof ParsedId> => ({
   count: count === undefined ? null : Number(count),
   bytes: bytes === undefined ? null : Number(bytes),
   life: life ?? null,
+  ...(began !== undefined && { beganMs: Number(began) }),
   isManual: manual === "true",
   isSafety: safety === "true",
 });

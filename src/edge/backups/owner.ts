@@ -26,7 +26,8 @@ export async function backupFilterFor(
   if (visible === null || isAllowed(c, { type: "manage" })) return null;
   const entry = await findEntry(registry, namespace, new Deadline(registryTimeoutMs));
   return (backup) =>
-    isOfPresentOwner(backup, entry) || wasValidAt(c.get("principal")!, backup.createdMs);
+    isOfPresentOwner(backup, entry) ||
+    wasValidAt(c.get("principal")!, backup.beganMs ?? backup.createdMs);
 }
 
 function isOfPresentOwner(backup: Backup, entry: RegistryEntry | null): boolean {
