@@ -63,5 +63,10 @@ export async function deleteNamespace(
   revokesTokens: boolean,
 ): Promise<void> {
   const query = { confirm: name, revoke_tokens: revokesTokens };
-  await namespace.send({ method: "DELETE", path: "", query, isWrite: true, isIdempotent: true });
+  await namespace
+    .send({ method: "DELETE", path: "", query, isWrite: true, isIdempotent: true })
+    .catch((error: unknown) => {
+      // The tokens are revoked even if an earlier attempt has deleted the namespace.
+      if (!revokesTokens || !hasCode(error, "namespace_not_found")) throw error;
+    });
 }

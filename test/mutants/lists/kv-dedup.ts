@@ -112,4 +112,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/kv/restored-data.slow.test.ts",
     named: "before a deletion",
   },
+  {
+    name: "reused-request-id-accepted",
+    what: "a shorter transaction under a known request id is reported as applied",
+    in: "reconstructResult",
+    find: 'return { type: "reused" };',
+    replace: 'return { type: "transaction", succeeded, failed, revision, results: [] };',
+    caughtBy: "test/kv/state-machine.test.ts",
+    named: "has fewer operations",
+  },
 ];

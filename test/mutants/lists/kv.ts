@@ -166,15 +166,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
   },
   {
-    name: "reused-request-id-accepted",
-    what: "a shorter transaction under a known request id is reported as applied",
-    in: "reconstructResult",
-    find: 'return { type: "reused" };',
-    replace: 'return { type: "transaction", succeeded, failed, revision, results: [] };',
-    caughtBy: "test/kv/state-machine.test.ts",
-    named: "has fewer operations",
-  },
-  {
     name: "too-late-is-not-noticed",
     what: "a request whose outcome may be forgotten is carried out",
     in: "StateMachine.#applyOnce",

@@ -10,6 +10,7 @@ import type { GeographySimulation as World } from "../../world/world.ts";
 const root = bearer(rootToken);
 const signingKey = "k".repeat(40);
 const bounded = "/keys/a?consistency=bounded&max_staleness=1h";
+const workersKv = "/client/v4/accounts/a/storage/kv/namespaces/shop/values/a";
 const revoking = "?confirm=shop&revoke_tokens=true";
 const can = ["read", "write", "watch", "admin"];
 
@@ -44,13 +45,27 @@ async function changeOwner(world: World, query: string): Promise<void> {
   ]);
 }
 
+/** Returns the problem of a deletion during which the registry is down from the first call that contains `text`. */
+async function deleteUntil(world: World, text: string): Promise<object> {
+  const registry = world.replicas(systemNamespace);
+  world.observeCalls(({ request }) => {
+    if (Buffer.from(toBytes(request)).includes(text))
+      for (const each of registry) each.strike("dead");
+  });
+  const failed = await world.ask("enam", "DELETE", revoking, root);
+  world.observeCalls(null);
+  for (const each of registry) each.strike(null);
+  await world.pause(5000);
+  return JSON.parse(failed.text);
+}
+
 async function expectRefusals(world: World, token: object, more: string[]): Promise<void> {
   const requests = [
     "GET /keys/a",
     "GET /v1/ns/%73hop/keys/a",
     `GET ${bounded}`,
     "GET /replicas/3/keys/a?consistency=any",
-    "GET /client/v4/accounts/a/storage/kv/namespaces/shop/values/a",
+    `GET ${workersKv}`,
     "GET /export",
     "GET /watch?wait=0",
     "GET /backups",
@@ -76,7 +91,8 @@ describe("a deletion with revoke_tokens", () => {
     inStore(async (world) => {
       const tenant = await tokenFor(world, "shop");
       const earlier = await backUp(world);
-      expect(await statusOf(world, tenant, bounded)).toBe(200);
+      for (const path of [bounded, workersKv])
+        expect(await statusOf(world, tenant, path)).toBe(200);
       await changeOwner(world, revoking);
       const files = [earlier, await backUp(world)].map((id) => `GET /backups/${id}/0001.ndjson.gz`);
       await expectRefusals(world, tenant, [...files, "GET /v1/ns", "GET /v1/status"]);
@@ -151,20 +167,11 @@ describe("a deletion with revoke_tokens", () => {
   test("reports a revocation that has failed, and its retry revokes", () =>
     inStore(async (world) => {
       const tenant = await tokenFor(world, "shop");
-      const strikeRegistry = (fate: "dead" | null) =>
-        world.replicas(systemNamespace).forEach((each) => each.strike(fate));
-      world.observeCalls(({ request }) => {
-        if (Buffer.from(toBytes(request)).includes("revokedMs")) strikeRegistry("dead");
-      });
-      const failed = await world.ask("enam", "DELETE", revoking, root);
-      expect(JSON.parse(failed.text)).toMatchObject({
+      expect(await deleteUntil(world, "revokedMs")).toMatchObject({
         status: 503,
         outcome: "unknown",
         detail: expect.stringContaining("its tokens may still be valid"),
       });
-      world.observeCalls(null);
-      strikeRegistry(null);
-      await world.pause(5000);
       expect((await world.ask("enam", "DELETE", revoking, root)).text).toContain(
         "its tokens were revoked",
       );
@@ -220,6 +227,22 @@ test.each([
       expect((await world.succeed("weur", "GET", path, init)).text, path).toContain("new");
     }
   }),
+);
+
+test.each(["", "/keys/b"])(
+  "PUT shop%s records an interrupted deletion, whose error names the tokens",
+  (path) =>
+    inStore(async (world) => {
+      await world.succeed("weur", "GET", bounded, root);
+      const failed = await deleteUntil(world, "deleteNamespace");
+      expect(failed).toMatchObject({
+        outcome: "unknown",
+        detail: expect.stringContaining("tokens may still be valid"),
+      });
+      await world.succeed("enam", "PUT", path, { isolate: 1, ...root });
+      await world.pause(revocationMs);
+      expect(await statusOf(world, await tokenFor(world, "shop"), bounded)).toBe(404);
+    }),
 );
 
 test("Visitors with new tokens share the cache", () =>

@@ -22,15 +22,16 @@ const statusesOf = async (world: World, token: string): Promise<number[]> => [
 
 describe.each(peerReleases)("Beside release %s", async (release) => {
   const old = await loadRecordedCode(release);
+  const bothEdgesWith = (objectClass: OtherWorker["objectClass"]): OtherWorker => ({
+    async fetch(request, env) {
+      const edge = request.headers.get("X-Edge") === "new" ? present : old.default;
+      return edge.fetch(request as never, env, context);
+    },
+    objectClass,
+  });
 
   test.each(["old", "new"] as const)("each edge honours the other, with %s replicas", (objects) => {
-    const worker: OtherWorker = {
-      async fetch(request, env) {
-        const edge = request.headers.get("X-Edge") === "new" ? present : old.default;
-        return edge.fetch(request as never, env, context);
-      },
-      objectClass: objects === "old" ? old.Replica : Replica,
-    };
+    const worker = bothEdgesWith(objects === "old" ? old.Replica : Replica);
     return withAccessControl(
       async (world) => {
         const scope = JSON.stringify({ namespaces: ["shop"], can: ["read"], ttl: "1h" });
@@ -44,6 +45,32 @@ describe.each(peerReleases)("Beside release %s", async (release) => {
             await world.pause(10_000);
             expect(await statusesOf(world, token)).toEqual([401, 401]);
           }
+      },
+      { worker },
+    );
+  });
+
+  test("an old edge serves a name whose tokens a deletion has revoked, and keeps that record", () => {
+    const worker = bothEdgesWith(old.Replica);
+    return withAccessControl(
+      async (world) => {
+        const scope = JSON.stringify({ namespaces: ["shop"], can: ["read"], ttl: "1h" });
+        const { token } = JSON.parse(
+          (await ask(world, "new", rootToken, "POST", "/v1/tokens", scope)).text,
+        );
+        for (const [edge, query] of [
+          ["new", "&revoke_tokens"],
+          ["old", ""],
+        ] as const) {
+          expect(
+            (await ask(world, edge, rootToken, "DELETE", `?confirm=shop${query}`)).status,
+          ).toBe(204);
+          expect((await ask(world, "old", rootToken, "PUT", "/keys/a", "2")).status).toBe(201);
+        }
+        await world.pause(10_000);
+        expect(await statusesOf(world, token)).toEqual([200, 401]);
+        const { text } = await ask(world, "old", rootToken, "GET", "/v1/ns");
+        expect(JSON.parse(text).namespaces).toMatchObject([{ name: "shop" }]);
       },
       { worker },
     );
