@@ -4,6 +4,7 @@ import { relative } from "node:path";
 import { promisify } from "node:util";
 import { beforeAll, describe, expect, test } from "vitest";
 import { selectStages } from "../.ci/select-stages.mjs";
+import { safetyMutants } from "./mutants/mutants.ts";
 import { filesIn, inRoot, read } from "./support/imports.ts";
 
 const { scripts } = JSON.parse(read("package.json")) as { scripts: Record<string, string> };
@@ -21,11 +22,9 @@ function projectsOf(script: string): string[] {
     text,
     /^ *stage "(.*vitest run(?: --project \S+)+(?: '--tags-filter=\S+)?)$/gm,
   ).flatMap((stage) => {
-    const part = /SWEEPS=\w+|--tags-filter=[!\w]+/.exec(stage)?.[0];
+    const part = /(?:SWEEPS|WALKS)=\w+|--tags-filter=[!\w]+/.exec(stage)?.[0];
     return captures(stage, /--project (\S+)/g).map((project) =>
-      part === undefined || (part.startsWith("SWEEPS") && project !== "sweeps")
-        ? project
-        : `${project} ${part}`,
+      part === undefined || project === "slow" ? project : `${project} ${part}`,
     );
   });
 }
@@ -48,6 +47,7 @@ test("Every test file belongs to exactly one project", () => {
 
 test("Every project runs in exactly one stage, or in two parts that complement each other", () => {
   const parts: Record<string, string[]> = {
+    walks: ["SWEEPS=sample", "WALKS=300"],
     sweeps: ["SWEEPS=sample", "SWEEPS=rest"],
     package: ["--tags-filter=!soak", "--tags-filter=soak"],
   };
@@ -57,6 +57,12 @@ test("Every project runs in exactly one stage, or in two parts that complement e
   );
   const staged = [".ci/run", ".ci/soak"].flatMap(projectsOf);
   expect(staged.toSorted()).toEqual(expected.toSorted());
+});
+
+test("Every safety mutant names a file that .ci/run runs", () => {
+  const projects = projectsOf(".ci/run").map((each) => each.split(" ")[0]);
+  const files = listed.filter(({ project }) => projects.includes(project)).map(({ path }) => path);
+  expect(safetyMutants.filter(({ caughtBy }) => !files.includes(caughtBy!))).toEqual([]);
 });
 
 test("Every test that reads WALKS gets it", () => {

@@ -1,3 +1,4 @@
+// @module-tag soak
 /** A clone installs its packages when they are missing or outdated, as after `git pull`. */
 import { execFile } from "node:child_process";
 import {

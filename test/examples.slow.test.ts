@@ -1,3 +1,4 @@
+// @module-tag soak
 /** The TypeScript examples of the manual compile in strict mode, as users would copy them. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

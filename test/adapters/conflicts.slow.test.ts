@@ -1,3 +1,4 @@
+// @module-tag soak
 import { describe, expect, test, vi } from "vitest";
 import { asKVNamespace } from "../../src/adapters/workers-kv.ts";
 import { QuorumKVError } from "../../src/client/index.ts";

@@ -1,3 +1,4 @@
+// @module-tag soak
 import { createStorage } from "unstorage";
 import bindingDriver from "unstorage/drivers/cloudflare-kv-binding";
 import { describe, expect, test, vi } from "vitest";

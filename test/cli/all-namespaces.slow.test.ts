@@ -1,3 +1,4 @@
+// @module-tag soak
 /** `backup verify --all` and `cluster replace-region`. */
 import { expect, test } from "vitest";
 import { MemoryBucket } from "../support/edge/memory-bucket.ts";

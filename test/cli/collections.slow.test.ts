@@ -1,3 +1,4 @@
+// @module-tag soak
 /** The warnings of commands that bypass the indexes of a collection. */
 import { beforeEach, expect, test, vi } from "vitest";
 import { z } from "zod";

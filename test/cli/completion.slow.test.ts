@@ -1,3 +1,4 @@
+// @module-tag soak
 import { spawnSync } from "node:child_process";
 import { expect, test } from "vitest";
 import { CliUnderTest } from "./cli-under-test.ts";

@@ -1,3 +1,4 @@
+// @module-tag soak
 /** Reads of an earlier state. */
 import { expect, test, vi } from "vitest";
 import { onRealStores, startMs } from "../edge/store-under-test.ts";

@@ -1,3 +1,4 @@
+// @module-tag soak
 /** The command of `quorumkv lock` and its child processes do not outlive the CLI. Linux only. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";

@@ -1,3 +1,4 @@
+// @module-tag soak
 /** `quorumkv queue list --all`. */
 import { expect, test } from "vitest";
 import { Tenants } from "../world/tenants.ts";

@@ -1,3 +1,4 @@
+// @module-tag soak
 /** `quorumkv queue`. */
 import { beforeEach, expect, test } from "vitest";
 import { z } from "zod";

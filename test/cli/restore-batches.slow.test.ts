@@ -1,3 +1,4 @@
+// @module-tag soak
 /** Restores that need several writes. */
 import { expect, test, vi } from "vitest";
 import { onRealStores, startMs } from "../edge/store-under-test.ts";

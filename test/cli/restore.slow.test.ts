@@ -1,3 +1,4 @@
+// @module-tag soak
 import { describe, expect, test, vi } from "vitest";
 import { GuardedStore } from "../edge/access/guarded-store.ts";
 import { app, lifetime } from "../edge/edge-under-test.ts";

@@ -1,3 +1,4 @@
+// @module-tag soak
 /** Commands that destroy keys say so first, and leave a way back. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { EdgeBindings } from "../../src/edge/env.ts";

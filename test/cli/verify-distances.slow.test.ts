@@ -1,3 +1,4 @@
+// @module-tag soak
 /** `quorumkv verify` tells whether simulated replicas are apart. */
 import { afterEach, expect, test, vi } from "vitest";
 import type { Distance } from "../../src/cli/verify/distances.ts";

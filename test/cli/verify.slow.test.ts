@@ -1,3 +1,4 @@
+// @module-tag soak
 /** `quorumkv verify`, with stores that make mistakes. The cluster tests have the replicas, and Ctrl-C. */
 import { expect, test } from "vitest";
 import { RealStore } from "../support/edge/real-store.ts";

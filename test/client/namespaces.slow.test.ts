@@ -1,3 +1,4 @@
+// @module-tag soak
 /** `quorumkv/namespaces` against a simulated store. */
 import { expect, test, vi } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";

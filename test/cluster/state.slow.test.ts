@@ -1,3 +1,4 @@
+// @module-tag soak
 /** The directory of a local cluster: mistakes that are reported before it starts, and change nothing. */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";

@@ -1,3 +1,4 @@
+// @module-tag soak
 /** `npm run deploy` and `quorumkv deploy`, with a script in place of the package wrangler. */
 import { spawn } from "node:child_process";
 import {

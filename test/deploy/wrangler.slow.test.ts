@@ -1,3 +1,4 @@
+// @module-tag soak
 /** Runs a script in place of wrangler. */
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

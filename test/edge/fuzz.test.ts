@@ -1,3 +1,4 @@
+// @module-tag soak
 import { expect, test } from "vitest";
 import { Problem, type ProblemCode } from "../../src/edge/problem.ts";
 import { Random } from "../../src/raft/random.ts";

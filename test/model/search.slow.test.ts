@@ -1,3 +1,4 @@
+// @module-tag soak
 import { describe, expect, test } from "vitest";
 import type { Scenario } from "./scenario.ts";
 import { search } from "./search.ts";

@@ -1,3 +1,4 @@
+// @module-tag soak
 /** Clients of the HTTP API that do not use the library: a generated one, and the manual's example in Python. */
 import { execFile } from "node:child_process";
 import { once } from "node:events";

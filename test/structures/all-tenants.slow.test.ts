@@ -1,3 +1,4 @@
+// @module-tag sample
 /** The recipe of docs/guides/queues-for-tenants.md that visits all tenants. */
 import { expect, test } from "vitest";
 import { z } from "zod";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Values and options that are not what they seem are understood, or refused before anything changes. */
 import { Readable } from "node:stream";
 import { runInNewContext } from "node:vm";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Collections whose keys other tools change, and their repair. `STRUCTURE_SEEDS=4-33` runs other seeds. */
 import { expect, test } from "vitest";
 import { z } from "zod";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Collections compare values, and not their JSON text. */
 import { expect, test } from "vitest";
 import { z } from "zod";

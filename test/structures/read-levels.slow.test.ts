@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Cached, stale and past reads of a collection. */
 import { expect, test } from "vitest";
 import { z } from "zod";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** More consumers are faster, and more data costs no more. */
 import { expect, test } from "vitest";
 import { z } from "zod";

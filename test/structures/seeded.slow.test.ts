@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Collections and queues under faults. `STRUCTURE_SEEDS=4-33` runs other seeds. */
 import { expect, test } from "vitest";
 import { runSeed } from "./seeded-run.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** The scheduler for tenants, as docs/guides/queues-for-tenants.md uses it, and beside the recipe of release 0.7. */
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";

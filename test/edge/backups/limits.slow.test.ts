@@ -1,3 +1,4 @@
+// @module-tag soak
 /** Scheduled backups at the limits of their event. */
 import { afterEach, expect, test, vi } from "vitest";
 import { BackupRunner } from "../../../src/edge/backups/run.ts";

@@ -1,3 +1,4 @@
+// @module-tag soak
 /** The outcome of a request for a backup whose bucket fails. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { onRealStores } from "../store-under-test.ts";

@@ -1,3 +1,4 @@
+// @module-tag soak
 /** Backups of one namespace, with a real store and a bucket in memory. */
 import { createHash } from "node:crypto";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";

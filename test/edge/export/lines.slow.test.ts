@@ -1,3 +1,4 @@
+// @module-tag soak
 import { describe, expect, test } from "vitest";
 import { StoreUnderTest, jsonIn, onRealStores, startMs, titled } from "../store-under-test.ts";
 

@@ -1,3 +1,4 @@
+// @module-tag soak
 /** Imports with `replace`, on a real store. */
 import { describe, expect, test } from "vitest";
 import { allKeys } from "../../../src/kv/key-range.ts";

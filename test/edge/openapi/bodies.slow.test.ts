@@ -1,3 +1,4 @@
+// @module-tag soak
 /** The request bodies that /docs shows. */
 import { expect, test } from "vitest";
 import { operations } from "../../../src/edge/openapi/operations.ts";

@@ -1,3 +1,4 @@
+// @module-tag soak
 /** The commands that /docs shows. */
 import { expect, test } from "vitest";
 import type { ApiOperation } from "../../../src/edge/operation.ts";

@@ -1,3 +1,4 @@
+// @module-tag soak
 /** Groups that take the steps of choosePlacement, for many mixtures of clients. */
 import { describe, expect, test } from "vitest";
 import { regions, roundTripMs } from "../../../src/edge/group/regions.ts";

@@ -1,3 +1,4 @@
+// @module-tag soak
 /** The steps that an edge takes by itself, after the response to a client. */
 import { beforeEach, expect, test, vi } from "vitest";
 import { inVirtualTime } from "../virtual-time.ts";

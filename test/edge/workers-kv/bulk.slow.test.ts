@@ -1,3 +1,4 @@
+// @module-tag soak
 import { describe, expect, test } from "vitest";
 import { accessControl, rootHeaders } from "../namespaces/namespaces-under-test.ts";
 import { onRealStores, startMs } from "../store-under-test.ts";

@@ -1,3 +1,4 @@
+// @module-tag soak
 import { describe, expect, test, vi } from "vitest";
 import { Problem } from "../../../src/edge/problem.ts";
 import { toErrorResponse } from "../../../src/edge/workers-kv/errors.ts";

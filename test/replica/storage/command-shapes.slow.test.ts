@@ -1,3 +1,4 @@
+// @module-tag sample
 /** The seeded tests of the storage can find only the faults of commands that their generator draws. */
 import { expect, test, vi } from "vitest";
 import { StateMachine } from "../../../src/kv/state-machine.ts";

@@ -1,3 +1,4 @@
+// @module-tag soak
 /** All kinds of commands, on replicas that write their states at random moments and crash within transactions. */
 import { afterAll, describe, expect, test } from "vitest";
 import type { Command } from "../../../src/kv/command.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 import { MemoryDisk } from "../../support/replica/memory-storage.ts";
 import { describeStorage } from "./contract/storage.ts";
 

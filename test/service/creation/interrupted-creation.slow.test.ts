@@ -1,3 +1,4 @@
+// @module-tag sample
 /** A write whose namespace is created during a fault. */
 import { expect, test } from "vitest";
 import { QuorumKV } from "../../../src/client/quorumkv.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** One slow region during a creation with `REGIONS=auto`. */
 import { expect, test } from "vitest";
 import { replicas } from "../../world/in-world.ts";

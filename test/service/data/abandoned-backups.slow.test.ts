@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Backups whose Worker is killed, in a store without a cron trigger. */
 import { expect, test } from "vitest";
 import worker, { Replica } from "../../../src/worker.ts";

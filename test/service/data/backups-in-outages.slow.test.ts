@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Backups during the loss of a region, and after a rebuild. */
 import { expect, test } from "vitest";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";

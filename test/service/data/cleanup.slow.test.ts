@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Ticks for old history and old records of idempotency keys, in groups without writes. */
 import { describe, expect, test } from "vitest";
 import { inWorld, served } from "../../world/in-world.ts";

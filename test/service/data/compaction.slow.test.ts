@@ -1,3 +1,4 @@
+// @module-tag sample
 /** `POST …/compact`, from the request to the rows of each replica. */
 import { describe, expect, test } from "vitest";
 import { replicas } from "../../world/in-world.ts";

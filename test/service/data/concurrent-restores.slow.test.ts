@@ -1,3 +1,4 @@
+// @module-tag sample
 /** A restore does not discard another one that is in progress. */
 import { expect, test } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 import { expect, test } from "vitest";
 import type { ClientBatchResult } from "../../../src/protocol/client.ts";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";

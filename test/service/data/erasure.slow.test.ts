@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Deleted values leave all rows within a day, and a full namespace recovers, without a further request. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { toBytes } from "../../../src/protocol/codec.ts";

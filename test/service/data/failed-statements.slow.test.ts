@@ -1,3 +1,4 @@
+// @module-tag sample
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { Disk } from "../../world/disk.ts";
 import { inWorld } from "../../world/in-world.ts";

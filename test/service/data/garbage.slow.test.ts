@@ -1,3 +1,4 @@
+// @module-tag soak
 /** Random deletions, expiry, histories and crashes, against a model of the values, the size and the rows read. */
 import { expect, test } from "vitest";
 import { replicas } from "../../world/in-world.ts";

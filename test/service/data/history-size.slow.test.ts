@@ -1,3 +1,4 @@
+// @module-tag sample
 /** A history that fills a namespace is named by the status and by the error. */
 import { expect, test } from "vitest";
 import type { QuorumKV } from "../../../src/client/index.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** One replica has lost a block of keys, which only the key sum shows. */
 import { gunzipSync } from "node:zlib";
 import { expect, test } from "vitest";

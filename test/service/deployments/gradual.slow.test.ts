@@ -1,3 +1,4 @@
+// @module-tag sample
 /** A gradual deployment hides no data, and cuts off no healthy replica: docs/internals/raft-rules.md, B7 and "Mixed releases". */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { systemNamespace } from "../../../src/protocol/limits.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /**
  * The present code stores every kind of data, and an older release opens it. A change of a stored format fails these tests,
  * and needs a new line in docs/guides/upgrade.md#roll-back. The cases of the previous release have the tag `merge`, so .ci/run always runs them.

@@ -1,3 +1,4 @@
+// @module-tag sample
 /**
  * A deployment over a release before the previous one does not replace all edges and objects at one moment.
  * Until it is complete, requests may fail, but no response may be wrong. `WINDOW_SEEDS=3-30` runs other seeds.

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Calls that the caller's own runtime refuses say nothing about the replica. */
 import { afterEach, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";

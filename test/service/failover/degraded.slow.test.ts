@@ -1,3 +1,4 @@
+// @module-tag sample
 /** A region fails in part: its heartbeats arrive, but its calls are slow or fail. */
 import { describe, expect, test } from "vitest";
 import type { PeerRequest } from "../../../src/protocol/peer.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Storage that fails for a while. The runtime resets an object at each write meanwhile. */
 import { expect, test } from "vitest";
 import { GeographySimulation } from "../../world/world.ts";

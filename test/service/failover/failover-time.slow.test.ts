@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Each step of the replacement of an active leader that hangs, and what the edges and followers must not wait for. */
 import { expect, test } from "vitest";
 import { maxDelayMs } from "../../../src/protocol/cold-starts.ts";

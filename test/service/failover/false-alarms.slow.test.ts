@@ -1,3 +1,4 @@
+// @module-tag soak
 /**
  * A random search for a healthy replica that reports damage, which fails a world. Statements fail for limits of the platform,
  * while clients write unusual keys, and operators restore, erase and change the members.

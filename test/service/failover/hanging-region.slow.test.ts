@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Requests of new isolates beside a region that is down, usually long after the failover. */
 import { expect, test } from "vitest";
 import { startingMs } from "../../../src/protocol/cold-starts.ts";

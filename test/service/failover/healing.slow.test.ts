@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Work that an outage leaves undone in a sleeping group, which must finish without any request. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";

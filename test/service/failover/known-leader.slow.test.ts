@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Requests that depend on the leader and the members that their isolate knows. */
 import { expect, test, vi } from "vitest";
 import { Replica } from "../../../src/replica/replica.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** A late call stays open beside further attempts, so that recovery fails no request that would have succeeded. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Rates and latencies of scenarios that also run on real clusters, where they depend on the machine. */
 import { expect, test } from "vitest";
 import { maxBaseLatencyMs } from "../../../src/edge/group/attempts/limits.ts";

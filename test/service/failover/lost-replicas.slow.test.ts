@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Deletions and exports of a namespace that has lost replicas. */
 import { expect, test } from "vitest";
 import { oceanMs } from "../../world/durations.ts";

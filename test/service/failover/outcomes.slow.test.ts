@@ -1,3 +1,4 @@
+// @module-tag sample
 /** A request with several attempts reports the outcome that all of them have together. */
 import { describe, expect, test } from "vitest";
 import { inWorld, replicas } from "../../world/in-world.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** A stall ends with its cause, although the clients never stop sending. */
 import { describe, expect, test } from "vitest";
 import { runSlowMinute, type SlowMinute, slownesses } from "./slow-objects.ts";

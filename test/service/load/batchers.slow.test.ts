@@ -1,3 +1,4 @@
+// @module-tag sample
 /** The rules of batchers, each with few requests: docs/internals/raft-rules.md, N1 to N7. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type {

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** The limits of the prices in docs/reference/cost.md, with fewer requests than `npm run bench -- bill` sends. */
 import { expect, test } from "vitest";
 import { billOf, countsOfAll, loads } from "../../world/bill.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Batchers must cost no request its success, on random mixes of kinds, sizes and TTLs. MIXES sets the number of mixes. */
 import { expect, test } from "vitest";
 import type { QuorumKV } from "../../../src/client/index.ts";

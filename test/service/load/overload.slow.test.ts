@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Scattered traffic at objects that take 250 calls a second. `npm run bench -- load` has the runs at full size. */
 import { describe, expect, test } from "vitest";
 import {

@@ -1,3 +1,4 @@
+// @module-tag sample
 import { expect, test } from "vitest";
 import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { sendBatch } from "../../world/fill-window.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** The round trips between the replicas settle a region that the creation has left uncertain. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Replicas near their clients, wherever those are. */
 import { expect, test } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** The number of times that a request crosses an ocean: the deployed Worker in simulated time, where only distances count. */
 import { describe, expect, test } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";

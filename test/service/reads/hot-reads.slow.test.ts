@@ -1,3 +1,4 @@
+// @module-tag sample
 /** The limits of latency and price for bounded reads, with shorter runs than `npm run bench -- geography`. */
 import { expect, test } from "vitest";
 import { type HotReads, measureHotReads } from "../../world/hot-reads.ts";

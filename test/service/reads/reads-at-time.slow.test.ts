@@ -1,3 +1,4 @@
+// @module-tag sample
 /** The parameter `at`, which reads the state of a time. */
 import { describe, expect, test } from "vitest";
 import { inWorld } from "../../world/in-world.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Streamed lists and exports beside a slow replica. */
 import { expect, test } from "vitest";
 import type { ClientBatchResult } from "../../../src/protocol/client.ts";

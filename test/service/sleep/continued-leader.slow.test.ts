@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Guarantees that must also hold when a leader continues its term from a quiescence record. */
 import { describe, expect, test } from "vitest";
 import { inWorld } from "../../world/in-world.ts";

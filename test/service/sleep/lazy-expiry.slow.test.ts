@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Values that expire while their group is quiescent and its replicas are evicted: docs/internals/raft-rules.md, X. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { startingMs } from "../../../src/protocol/cold-starts.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** New members of a namespace whose replicas are evicted between its writes. */
 import { expect, test } from "vitest";
 import { replicas } from "../../world/in-world.ts";

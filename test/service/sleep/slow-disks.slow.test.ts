@@ -1,3 +1,4 @@
+// @module-tag sample
 /** A follower flushes before it confirms the quiesce flag, but not before it confirms a heartbeat. */
 import { expect, test } from "vitest";
 import type { PeerRequest } from "../../../src/protocol/peer.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** The cluster status shows the load that real replicas measure. */
 import { expect, test } from "vitest";
 import { inWorld } from "../../world/in-world.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** `Server-Timing` says where the time of a request went. */
 import { expect, test } from "vitest";
 import { systemNamespace } from "../../../src/protocol/limits.ts";

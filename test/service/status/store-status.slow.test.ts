@@ -1,3 +1,4 @@
+// @module-tag sample
 /** The status of all namespaces: `/v1/status`, `/metrics` without names, and `cluster status --all`. */
 import { expect, test } from "vitest";
 import { Deadline } from "../../../src/edge/deadline.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Small versions of the rows for tokens and watchers of `npm run bench -- load`. */
 import { describe, expect, test } from "vitest";
 import { sum } from "../../world/traffic-results.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** During a deployment, tokens and revocations of one release have their effect in the edges and replicas of the other. */
 import { describe, expect, test } from "vitest";
 import present, { Replica } from "../../../src/worker.ts";

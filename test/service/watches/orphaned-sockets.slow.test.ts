@@ -1,3 +1,4 @@
+// @module-tag sample
 /** The reset of an object can leave its sockets open. They still respond to pings, but reach no instance. */
 import { describe, expect, test } from "vitest";
 import { systemNamespace, watchWindowBytes } from "../../../src/protocol/limits.ts";

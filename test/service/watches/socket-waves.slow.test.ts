@@ -1,3 +1,4 @@
+// @module-tag sample
 /** No batcher can carry the calls that open position sockets, so isolates must not make them together. */
 import { expect, test } from "vitest";
 import { systemNamespace } from "../../../src/protocol/limits.ts";

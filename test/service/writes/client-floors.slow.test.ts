@@ -1,3 +1,4 @@
+// @module-tag sample
 /** The client retries a write for which it has no recent sequence number. */
 import { describe, expect, test } from "vitest";
 import { z } from "zod";

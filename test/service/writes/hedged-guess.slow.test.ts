@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Guesses that other requests overtake. */
 import { afterEach, expect, test, vi } from "vitest";
 import { fromBytes } from "../../../src/protocol/codec.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** An idempotency key lasts its 24 hours, its record gives way to other data, and replicas of two releases agree on it. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { PeerRequest } from "../../../src/protocol/peer.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** No clock can make a write take effect twice, even if its calls arrive after the dedup window has forgotten it. */
 import { describe, expect, test } from "vitest";
 import { fillWindow, sendBatch } from "../../world/fill-window.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** A deletion must not overtake a write that waits inside the leader. */
 import { expect, test } from "vitest";
 import { inWorld } from "../../world/in-world.ts";

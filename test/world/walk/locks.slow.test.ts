@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Each walk ends with checks/locks.ts. Mutants of the lock queue name this test to show that the check can fail. */
 import { expect, test } from "vitest";
 import { Walk } from "./walk.ts";

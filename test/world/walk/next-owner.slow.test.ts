@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Each walk ends with checks/next-owner.ts. A mutant names this test to show that the check can fail. */
 import { expect, test } from "vitest";
 import { Walk } from "./walk.ts";

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** A failing seed must fail again when it is replayed alone. `npm run walk` runs the walks themselves. */
 import { expect, test } from "vitest";
 import { Walk } from "./walk.ts";

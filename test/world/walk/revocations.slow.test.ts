@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Walks in which clients often revoke tokens while the registry has faults. Other walks do that too, but rarely. */
 import { expect, test } from "vitest";
 import { batcherModeOf } from "./plan.ts";

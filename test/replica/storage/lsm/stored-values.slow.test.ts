@@ -1,3 +1,4 @@
+// @module-tag sample
 /** Each stored value is in one entry, or its owner has been told that it is not any more. */
 import { expect, test } from "vitest";
 import { allKeys, compareKeys, isInRange } from "../../../../src/kv/key-range.ts";
