@@ -27,8 +27,8 @@ const skipped = [];
 /** The helpers in these folders whose present version the tests need. */
 const presentHelpers = [];
 
-/** The paths that these tests may import, and that have moved since. */
-const moves = {};
+/** The paths and names that these tests may import, and that have moved since. */
+const moves = { "free-ports.ts": "reserved-ports.ts", freePorts: "reservePorts" };
 
 const [target, ...filters] = process.argv.slice(2);
 mkdirSync(target);

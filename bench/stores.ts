@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { freePorts } from "../test/support/clusters/free-ports.ts";
+import { reservePort } from "../test/support/clusters/reserved-ports.ts";
 import { Workerd } from "../test/support/clusters/workerd.ts";
 import { bundleWorker } from "../test/support/clusters/worker-bundle.ts";
 import { startEtcd } from "./peers/etcd.ts";
@@ -83,9 +83,9 @@ async function startWorker(
   vars: Readonly<Record<string, string>> = {},
 ): Promise<Subject> {
   const folder = mkdtempSync(join(tmpdir(), "quorumkv-bench-"));
-  const [port] = await freePorts(1);
+  const port = await reservePort();
   const script = await bundleWorker(null, entry);
-  const workerd = new Workerd({ folder, port: port!, script, vars });
+  const workerd = new Workerd({ folder, port, script, vars });
   await workerd.start();
   return {
     origin: workerd.url,

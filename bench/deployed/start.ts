@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { freePorts } from "../../test/support/clusters/free-ports.ts";
+import { reservePorts } from "../../test/support/clusters/reserved-ports.ts";
 import { bundleWorker } from "../../test/support/clusters/worker-bundle.ts";
 import { Workerd } from "../../test/support/clusters/workerd.ts";
 import type { Subject } from "../subject.ts";
@@ -47,7 +47,7 @@ export async function startSeparately(
 ): Promise<SeparateStore> {
   const { object, count, edge, prefix } = stores[name];
   const folder = mkdtempSync(join(tmpdir(), "quorumkv-bench-"));
-  const ports = await freePorts(count + 1);
+  const ports = await reservePorts(count + 1);
   const urls = ports.map((port) => `http://127.0.0.1:${port}`);
   const vars = { ...settings, OBJECT_URLS: JSON.stringify(urls) };
   const startProcess = async (entry: string, port: number): Promise<Workerd> => {

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { freePorts } from "../../test/support/clusters/free-ports.ts";
+import { reservePorts } from "../../test/support/clusters/reserved-ports.ts";
 import type { Subject } from "../subject.ts";
 
 /** The version of the `etcd` on the PATH (Debian package `etcd-server`); null if there is none. */
@@ -56,7 +56,7 @@ export async function killMember(member: ChildProcess): Promise<void> {
 /** Starts three members with separate disks. Requests use the JSON gateway of the leader. */
 export async function startEtcd(): Promise<Subject> {
   const folder = mkdtempSync(join(tmpdir(), "quorumkv-bench-etcd-"));
-  const ports = await freePorts(6);
+  const ports = await reservePorts(6);
   const urlOf = (i: number): string => `http://127.0.0.1:${ports[i]}`;
   const members = spawnMembers(
     folder,

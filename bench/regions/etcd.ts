@@ -2,7 +2,7 @@ import type { ChildProcess } from "node:child_process";
 import { join } from "node:path";
 import { guardRuntime } from "../../src/cluster/runtime-process.ts";
 import { type Region, roundTripMs } from "../../src/edge/group/regions.ts";
-import { freePorts } from "../../test/support/clusters/free-ports.ts";
+import { reservePorts } from "../../test/support/clusters/reserved-ports.ts";
 import { type MemberUrls, killMember, leaderOf, spawnMembers, statusOf } from "../peers/etcd.ts";
 import { leaderRegion, replicaRegions } from "./network.ts";
 import {
@@ -92,8 +92,7 @@ export class EtcdStore implements Store {
 
   async #openLinks(): Promise<void> {
     const { network, clientRegions } = this.#options;
-    // The members' ports are chosen last, since a link could take a port that is free but not yet in use.
-    let ports: readonly number[] = [];
+    const ports = await reservePorts(2 * replicaRegions.length);
     const members = replicaRegions.map((region, i) => ({ region, port: () => ports[2 * i]! }));
     const peers = replicaRegions.map((region, i) => ({ region, port: () => ports[2 * i + 1]! }));
     const peerLinks = await Promise.all(
@@ -107,7 +106,6 @@ export class EtcdStore implements Store {
         await Promise.all(nearest.map((to) => openTcpLink(network, to, () => from))),
       );
     }
-    ports = await freePorts(2 * replicaRegions.length);
     this.#urls = peerLinks.map((advertisedPeer, i) => ({
       client: `http://127.0.0.1:${members[i]!.port()}`,
       peer: `http://127.0.0.1:${peers[i]!.port()}`,

@@ -7,7 +7,7 @@ import { fromBytes } from "../../src/protocol/codec.ts";
 import type { StatusResult } from "../../src/protocol/management.ts";
 import { gatewayPrefix, replicaPaths } from "../../src/protocol/replica-call.ts";
 import { Random } from "../../src/raft/random.ts";
-import { freePorts } from "../../test/support/clusters/free-ports.ts";
+import { reservePorts } from "../../test/support/clusters/reserved-ports.ts";
 import { bundleWorker } from "../../test/support/clusters/worker-bundle.ts";
 import { Workerd } from "../../test/support/clusters/workerd.ts";
 import type { LiveReplicaStatus } from "../../test/torture/cluster.ts";
@@ -106,7 +106,7 @@ export class QuorumKVStore implements Store {
     const names = [...ids, ...edgeNames];
     const regions = [...replicaRegions, ...clientRegions];
     const regionOf = (name: string): Region => regions[names.indexOf(name)]!;
-    const ports = await freePorts(names.length);
+    const ports = await reservePorts(names.length);
     const targets = new Map(ids.map((id, i) => [id, `http://127.0.0.1:${ports[i]}`]));
     const links = (this.#links = new FaultyLinks(targets, new Random(1)));
     links.travelMs = (from, to) => network.travelMs(regionOf(from), regionOf(to));

@@ -1,11 +1,12 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
-import type { AddressInfo, Socket } from "node:net";
+import type { Socket } from "node:net";
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { onTestFinished } from "vitest";
+import { reservePort } from "../support/clusters/reserved-ports.ts";
 import type { CliUnderTest } from "./cli-under-test.ts";
 
-/** Listens on the loopback address until the test has finished. Returns the port. */
+/** Listens on the loopback address until the test has finished. Returns the port, which refuses connections if the server closes earlier. */
 export async function listen(server: Server): Promise<number> {
   const sockets: Socket[] = [];
   server.on("connection", (socket) => sockets.push(socket));
@@ -13,8 +14,9 @@ export async function listen(server: Server): Promise<number> {
     server.close();
     for (const socket of sockets) socket.destroy();
   });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  return (server.address() as AddressInfo).port;
+  const port = await reservePort();
+  await new Promise<void>((resolve) => server.listen(port, "127.0.0.1", resolve));
+  return port;
 }
 
 /** Returns an HTTP server for the store, which also accepts the absolute URLs that a proxy gets. */

@@ -1,7 +1,7 @@
 /** A store that does not respond, whose address users should learn while the client tries again. */
-import { type AddressInfo, createServer } from "node:net";
 import { expect, test, vi } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
+import { reservePort } from "../support/clusters/reserved-ports.ts";
 import { maxWaitMs } from "../support/eventually.ts";
 
 const refuse = (): Promise<Response> => {
@@ -12,10 +12,7 @@ const refuse = (): Promise<Response> => {
 const found = (): Response => new Response("x", { headers: { "KV-Revision": "1" } });
 
 test("The error names the address and the reason", async () => {
-  const server = createServer().listen(0, "127.0.0.1");
-  await new Promise((resolve) => server.once("listening", resolve));
-  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  await new Promise((resolve) => server.close(resolve));
+  const address = `127.0.0.1:${await reservePort()}`;
   await expect(new QuorumKV(`http://${address}`, { retryMs: 0 }).get("a")).rejects.toMatchObject({
     code: "connection_failed",
     message: `no response from http://${address}: connect ECONNREFUSED ${address}`,

@@ -7,7 +7,7 @@ import { Connection } from "../../src/client/connection.ts";
 import { QuorumKV } from "../../src/client/index.ts";
 import { vars as recordedVars } from "../fixtures/stored-state.ts";
 import { eventually, maxWaitMs } from "../support/eventually.ts";
-import { freePorts } from "../support/clusters/free-ports.ts";
+import { reservePort } from "../support/clusters/reserved-ports.ts";
 import { type Release, releases } from "../support/clusters/rolling-cluster.ts";
 import { Workerd } from "../support/clusters/workerd.ts";
 
@@ -17,9 +17,9 @@ async function startRelease(release: Release): Promise<string> {
     join(import.meta.dirname, `../fixtures/release-${release}/worker.js`),
     "utf8",
   );
-  const [port] = await freePorts(1);
+  const port = await reservePort();
   const vars = { ...recordedVars, REPLICAS: "1", CORS_ORIGINS: "*" };
-  const workerd = new Workerd({ folder, port: port!, script, vars });
+  const workerd = new Workerd({ folder, port, script, vars });
   onTestFinished(async () => {
     await workerd.kill();
     rmSync(folder, { recursive: true, force: true });

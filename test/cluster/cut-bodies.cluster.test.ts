@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
-import { freePorts } from "../support/clusters/free-ports.ts";
+import { reservePort } from "../support/clusters/reserved-ports.ts";
 import { createNamespaces } from "../support/clients/retrying-fetch.ts";
 import { steadyTimers } from "../support/clusters/steady-timers.ts";
 import { bundleWorker } from "../support/clusters/worker-bundle.ts";
@@ -14,11 +14,11 @@ const folder = mkdtempSync(join(tmpdir(), "quorumkv-cut-bodies-"));
 let workerd: Workerd;
 
 beforeAll(async () => {
-  const [port] = await freePorts(1);
+  const port = await reservePort();
   const props = JSON.stringify(JSON.stringify({ namespace: "shop" }));
   workerd = new Workerd({
     folder,
-    port: port!,
+    port,
     script: await bundleWorker(null, "test/cluster/cut-bodies/worker.ts"),
     vars: { REGIONS: "local", ...steadyTimers },
     bindings: [

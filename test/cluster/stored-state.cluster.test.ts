@@ -30,7 +30,7 @@ import {
   withoutJurisdictions,
 } from "../fixtures/stored-state.ts";
 import { eventually } from "../support/eventually.ts";
-import { freePorts } from "../support/clusters/free-ports.ts";
+import { reservePort } from "../support/clusters/reserved-ports.ts";
 import { PatientClient, fetchFinal, json } from "../support/clients/patient-client.ts";
 import { patientTimers, releases, releasesSince } from "../support/clusters/rolling-cluster.ts";
 import { bundleWorker } from "../support/clusters/worker-bundle.ts";
@@ -56,10 +56,10 @@ function defineTests(release: (typeof releases)[number]): void {
 
   async function start(secrets: Readonly<Record<string, string>> = {}): Promise<void> {
     const script = withoutJurisdictions(await bundleWorker(null));
-    const [port] = await freePorts(1);
+    const port = await reservePort();
     workerd = new Workerd({
       folder,
-      port: port!,
+      port,
       script,
       vars: { ...vars, ...patientTimers, ...secrets },
     });

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { Random } from "../../src/raft/random.ts";
 import { maxOpenViews, maxWatchers } from "../../src/protocol/limits.ts";
 import { eventually } from "../support/eventually.ts";
-import { freePorts } from "../support/clusters/free-ports.ts";
+import { reservePort } from "../support/clusters/reserved-ports.ts";
 import { retryingFetch, createNamespaces } from "../support/clients/retrying-fetch.ts";
 import { steadyTimers } from "../support/clusters/steady-timers.ts";
 import { bundleWorker } from "../support/clusters/worker-bundle.ts";
@@ -20,11 +20,11 @@ let folder: string;
 
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), "quorumkv-hang-up-"));
-  const [port] = await freePorts(1);
+  const port = await reservePort();
   const vars = { REPLICAS: "3", REGIONS: "local", HEARTBEAT_MS: "100" };
   workerd = new Workerd({
     folder,
-    port: port!,
+    port,
     script: await bundleWorker(null),
     vars: { ...vars, ...steadyTimers },
   });

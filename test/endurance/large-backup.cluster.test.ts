@@ -16,7 +16,7 @@ import { findRuntime } from "../../src/cluster/runtime-process.ts";
 import type { ClusterStatus } from "../../src/cluster/start.ts";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
 import { CliUnderTest } from "../cli/cli-under-test.ts";
-import { freePorts } from "../support/clusters/free-ports.ts";
+import { reservePort } from "../support/clusters/reserved-ports.ts";
 import { Inspector } from "../support/measuring/inspector.ts";
 import { bundleWorker } from "../support/clusters/worker-bundle.ts";
 import { Workerd } from "../support/clusters/workerd.ts";
@@ -52,10 +52,10 @@ let inspector: Inspector;
 
 beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), "quorumkv-large-"));
-  const [port] = await freePorts(1);
+  const port = await reservePort();
   const script = await bundleWorker(null);
   const vars = { REPLICAS: "1", REGIONS: "local", REPLICA_SECRET: "secret-of-this-test" };
-  replica = new Workerd({ folder: join(folder, "replica"), port: port!, script, vars });
+  replica = new Workerd({ folder: join(folder, "replica"), port, script, vars });
   await replica.start();
   const shared = { compatibilityDate, r2Buckets: { BACKUPS: "backups" } };
   edge = new Miniflare(

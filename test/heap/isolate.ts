@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Pool } from "undici";
 import type { TestContext } from "vitest";
 import { maxWaitMs } from "../support/eventually.ts";
-import { freePorts } from "../support/clusters/free-ports.ts";
+import { reservePorts } from "../support/clusters/reserved-ports.ts";
 import { Inspector } from "../support/measuring/inspector.ts";
 import { diskFolder } from "../support/clusters/memory-disk.ts";
 import { Workerd } from "../support/clusters/workerd.ts";
@@ -41,7 +41,7 @@ export class Isolate {
     { onTestFinished }: TestContext,
   ): Promise<Isolate> {
     const folder = mkdtempSync(join(diskFolder(), "quorumkv-heap-"));
-    const [port, inspectorPort] = (await freePorts(2)) as [number, number];
+    const [port, inspectorPort] = (await reservePorts(2)) as [number, number];
     const workerd = new Workerd({ folder, port, inspectorPort, script, vars });
     onTestFinished(async () => {
       await workerd.kill();

@@ -7,7 +7,7 @@ import type { Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, inject, onTestFinished, test } from "vitest";
 import { browserPath } from "../support/programs/browser.ts";
 import { launchBrowser } from "../support/programs/dashboard.ts";
-import { freePorts } from "../support/clusters/free-ports.ts";
+import { reservePort } from "../support/clusters/reserved-ports.ts";
 import { createProject, root, run, userEnv } from "./user-project.ts";
 
 const patience = { timeout: 120_000, interval: 200 };
@@ -58,7 +58,12 @@ describe("The example catalog", { tags: "soak" }, () => {
   async function serve(): Promise<{ url: string; apiKey: string; log: () => string }> {
     // The machine may be busy.
     writeFileSync(join(project, "wrangler.jsonc"), read("wrangler.jsonc").replace('"5s"', '"50s"'));
-    const [port] = await freePorts(1);
+    // The servers of concurrent tests would race for the inspector's default port.
+    writeFileSync(
+      join(project, "vite.config.ts"),
+      read("vite.config.ts").replace("cloudflare()", "cloudflare({ inspectorPort: false })"),
+    );
+    const port = await reservePort();
     const options = { cwd: project, env: userEnv(), detached: true };
     const server = spawn("npm", ["run", "dev", "--", "--port", `${port}`], options);
     // npm does not pass the signal on to all processes that it has started.

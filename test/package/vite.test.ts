@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { appendFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, inject, onTestFinished, test } from "vitest";
-import { freePorts } from "../support/clusters/free-ports.ts";
+import { reservePort } from "../support/clusters/reserved-ports.ts";
 import { withRetries } from "../support/clients/retrying-fetch.ts";
 import { workerExamples } from "../support/manual/worker-examples.ts";
 import { createProject, run, tools, userEnv } from "./user-project.ts";
@@ -32,7 +32,7 @@ async function createViteProject(packages: string[], files: string[]): Promise<s
 
 /** Starts a server of Vite, which ends with the test. */
 async function serve(project: string, command: "dev" | "preview") {
-  const [port] = await freePorts(1);
+  const port = await reservePort();
   // The servers of concurrent tests would race for the inspector's default port.
   const config = join(project, "vite.config.ts");
   const source = readFileSync(config, "utf8");

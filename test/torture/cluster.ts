@@ -5,7 +5,7 @@ import { replicaPaths } from "../../src/protocol/replica-call.ts";
 import { fromBytes } from "../../src/protocol/codec.ts";
 import { Random } from "../../src/raft/random.ts";
 import type { Mutant } from "../mutants/mutant.ts";
-import { freePorts } from "../support/clusters/free-ports.ts";
+import { reservePorts } from "../support/clusters/reserved-ports.ts";
 import { call } from "./http.ts";
 import { FaultyLinks } from "./links.ts";
 import { diskFolder } from "../support/clusters/memory-disk.ts";
@@ -92,7 +92,7 @@ export class TortureCluster {
     // Only the development Worker can kill and pause its batchers while its edge keeps running.
     const scriptWithFaults =
       batchers === "off" ? script : await bundleWorker(mutant, "src/package/dev-worker.ts");
-    const ports = await freePorts(size + edgeCount);
+    const ports = await reservePorts(size + edgeCount);
     const all = Array.from({ length: size + spares }, (_, i) => String(i + 1));
     const homeOf = (id: string): string => ids[(Number(id) - 1) % size]!;
     const urlOf = (id: string): string => `http://127.0.0.1:${ports[ids.indexOf(homeOf(id))]}`;

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { compatibilityDate } from "../../../src/cluster/runtime-version.ts";
-import { freePorts } from "../../support/clusters/free-ports.ts";
+import { reservePort } from "../../support/clusters/reserved-ports.ts";
 import { bundleWorker } from "../../support/clusters/worker-bundle.ts";
 import { Workerd } from "../../support/clusters/workerd.ts";
 
@@ -42,11 +42,11 @@ export async function runOnStore(): Promise<{
   readonly client: Results;
 }> {
   const folder = mkdtempSync(join(tmpdir(), "quorumkv-kvnamespace-"));
-  const [port] = await freePorts(1);
+  const port = await reservePort();
   const props = JSON.stringify(JSON.stringify({ namespace: "binding" }));
   const workerd = new Workerd({
     folder,
-    port: port!,
+    port,
     script: await bundleWorker(null, entry),
     vars: { REGIONS: "local", HEARTBEAT_MS: "50", ELECTION_MIN_MS: "250", ELECTION_MAX_MS: "500" },
     bindings: [

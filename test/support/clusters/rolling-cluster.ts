@@ -5,7 +5,7 @@ import { QuorumKV } from "../../../src/client/index.ts";
 import type { ClusterStatus } from "../../../src/cluster/start.ts";
 import { quiescent, settled } from "./cluster-status.ts";
 import { eventually } from "../eventually.ts";
-import { freePorts } from "./free-ports.ts";
+import { reservePorts } from "./reserved-ports.ts";
 import { PatientClient } from "../clients/patient-client.ts";
 import { bundleWorker } from "./worker-bundle.ts";
 import { Workerd } from "./workerd.ts";
@@ -93,7 +93,7 @@ export class RollingCluster {
   /** Starts the replicas with these builds, in the order of their ids. */
   static async start(builds: readonly Build[], vars: RollingVars = {}): Promise<RollingCluster> {
     const folder = mkdtempSync(join(tmpdir(), "quorumkv-rolling-"));
-    const ports = await freePorts(ids.length);
+    const ports = await reservePorts(ids.length);
     const cluster = new RollingCluster(folder, ports, await bundleWorker(null), vars);
     await Promise.all(ids.map((id, i) => cluster.restart(id, builds[i]!)));
     return cluster;

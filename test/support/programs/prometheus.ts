@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { eventually } from "../eventually.ts";
-import { freePorts } from "../clusters/free-ports.ts";
+import { reservePort } from "../clusters/reserved-ports.ts";
 import { findProgram } from "./program.ts";
 
 const { TEST_PROMETHEUS } = process.env;
@@ -43,7 +43,7 @@ export class Prometheus {
     const file = join(folder, "prometheus.yml");
     writeFileSync(file, config);
     writeFileSync(join(folder, "rules.yml"), rules);
-    const [port] = await freePorts(1);
+    const port = await reservePort();
     const address = `127.0.0.1:${port}`;
     const options = [
       `--config.file=${file}`,
