@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { isAvailabilityFinding, judge } from "./verdict.ts";
+import { concernOf, gravestConcernOf, judge } from "./verdict.ts";
 import type { WalkResult } from "./walk.ts";
 
 const usage = `Usage: npm run walk -- [options]
@@ -30,6 +30,12 @@ const maxWalkMs = 300_000;
 
 /** The findings that are printed for each walk. Later ones usually follow from the first. */
 const maxFindings = 5;
+
+const headlines = {
+  safety: "is unsafe",
+  availability: "fails only for availability",
+  price: "has a needless hedge",
+};
 
 const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
@@ -91,24 +97,20 @@ const jobs = Math.min(runs, numberOf("jobs", availableParallelism()));
 const maxUnavailable = numberOf("unavailable", 0);
 
 const results: WalkResult[] = [];
-const verdict = () =>
-  judge(
-    results.map(({ findings }) => findings),
-    maxUnavailable,
-  );
+const verdict = () => judge(results, maxUnavailable);
 let nextSeed = first;
 
 function report(result: WalkResult): void {
   const { seed, findings } = result;
   results.push(result);
-  if (findings.length === 0) return;
+  const concern = gravestConcernOf(findings);
+  if (concern === undefined) return;
   const forced =
     (batchers ? ` --batchers ${batchers}` : "") +
     (replicas ? ` --replicas ${replicas}` : "") +
     (mixed ? " --mixed" : "");
-  const unsafe = findings.filter((finding) => !isAvailabilityFinding(finding));
-  const shown = (unsafe.length > 0 ? unsafe : findings).slice(0, maxFindings);
-  const how = unsafe.length > 0 ? "is unsafe" : "fails only for availability";
+  const shown = findings.filter((each) => concernOf(each) === concern).slice(0, maxFindings);
+  const how = headlines[concern];
   print(`Seed ${seed} ${how}. Replay it: npm run walk -- --seed ${seed}${forced} --trace`);
   for (const finding of shown) print(`  ${finding}`);
   if (findings.length > shown.length) print(`  and ${findings.length - shown.length} more`);
@@ -119,7 +121,7 @@ async function runJob(): Promise<void> {
   const args = isTraced ? [options.calls ? "calls" : "steps"] : [];
   const child = fork(join(import.meta.dirname, "job.ts"), args);
   const crash = once(child, "exit").then(() => null);
-  while (nextSeed < first + runs && !(options.bail && !verdict().passes)) {
+  while (nextSeed < first + runs && !(options.bail && verdict().hasFailedForGood)) {
     const seed = nextSeed++;
     const timer = setTimeout(() => child.kill("SIGKILL"), maxWalkMs);
     child.send({ seed, batchers, replicas, mixed });
@@ -146,7 +148,10 @@ for (const [name, count] of results.flatMap(({ counts }) => Object.entries(count
   totals.set(name, (totals.get(name) ?? 0) + count);
 for (const name of [...totals.keys()].sort())
   print(`${String(totals.get(name)).padStart(8)} ${name}`);
-const { unsafe, unavailable, passes } = verdict();
+const { unsafe, unavailable, puts, passes } = verdict();
+print(
+  `Of ${puts.checked} checked puts, ${puts.hedged} have a needless hedge (limit: ${puts.maxHedged}).`,
+);
 print(
   `Of ${results.length} walks, ${unsafe} are unsafe, and ${unavailable} fail only for availability (limit: ${maxUnavailable}). They took ${Math.round(process.uptime())} s.`,
 );

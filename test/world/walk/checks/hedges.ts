@@ -6,6 +6,7 @@ import type { Clients } from "../clients/clients.ts";
 import { edges } from "../plan.ts";
 import type { Scene } from "../scene.ts";
 import { second } from "../time.ts";
+import { checkedPutsName } from "../verdict.ts";
 
 /** True if an edge gets the result of a put. A hedge gets it too, but a refused attempt does not. */
 function hasResultOfPut({ from, response }: ObservedCall): boolean {
@@ -29,8 +30,10 @@ export async function checkHedges(scene: Scene, { writes }: Clients): Promise<vo
     const { name } = await writes.probe({ region, isolate: 0, token: null, hasLocation });
     await world.pause(900);
     scene.observeCalls(null);
-    history.count("checks of hedges");
-    if (results !== 1)
+    history.count(checkedPutsName);
+    if (results === 0)
+      history.find("availability", `${name} from ${region} has had no attempt with a result`);
+    if (results > 1)
       history.find("hedges", `${name} from ${region} has had ${results} attempts with a result`);
   }
 }
