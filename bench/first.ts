@@ -4,12 +4,19 @@
  */
 import { readArguments } from "./first/arguments.ts";
 import { type Case, plainCases } from "./first/cases.ts";
+import { compareWith } from "./first/compare.ts";
 import { measure, type Medians } from "./first/measure.ts";
 import { detailsOf, tablesOf } from "./first/report.ts";
 import { writeMeasured } from "./markdown.ts";
 
 const args = process.argv.slice(2);
-const { selected, isTraced, ...plan } = readArguments(args);
+const { selected, isTraced, comparedRelease, ...plan } = readArguments(args);
+
+if (comparedRelease !== null) {
+  const regressions = await compareWith(comparedRelease, selected, plan);
+  for (const line of regressions) console.error(line);
+  process.exit(regressions.length > 0 ? 1 : 0);
+}
 
 const results = new Map<Case, Medians>();
 for (const each of [...plainCases, ...selected]) {

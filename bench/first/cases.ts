@@ -31,6 +31,8 @@ export interface Case {
   readonly store?: "plain" | "missing" | "auto regions" | "chosen regions" | "batchers";
 }
 
+export const titleOf = ({ about, isLater }: Case): string => (isLater ? `${about}, later` : about);
+
 const get = { send: ({ kv }: Caller) => kv.get("n"), isRead: true } as const;
 const put = { send: ({ kv }: Caller) => kv.put("n", "1") };
 const insert = {

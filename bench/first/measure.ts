@@ -1,4 +1,5 @@
 import type { Region } from "../../src/edge/group/regions.ts";
+import type { Code } from "../../test/fixtures/recorded-code.ts";
 import type { Case } from "./cases.ts";
 import { type Sample, Trial } from "./trial.ts";
 
@@ -12,8 +13,13 @@ export interface Plan {
 /** The request with the median time, for each region of the clients. */
 export type Medians = ReadonlyMap<Region, Sample>;
 
-export function measure(given: Case, { clients, samples, seed }: Plan): Promise<Medians> {
-  const trial = new Trial(given, seed);
+/** @param released runs in place of the present build. */
+export function measure(
+  given: Case,
+  { clients, samples, seed }: Plan,
+  released?: Code,
+): Promise<Medians> {
+  const trial = new Trial(given, seed, released);
   return trial.world.run(async () => {
     await trial.prepare();
     const medians = new Map<Region, Sample>();

@@ -1,14 +1,14 @@
 import { table } from "../markdown.ts";
-import { type Case, plainCases } from "./cases.ts";
+import { type Case, plainCases, titleOf } from "./cases.ts";
 import type { Medians, Plan } from "./measure.ts";
 
 /** Describes one case for the terminal, with its prices. */
-export function detailsOf({ about, isLater }: Case, medians: Medians, hasCalls: boolean): string {
+export function detailsOf(given: Case, medians: Medians, hasCalls: boolean): string {
   const lines: string[] = [];
   for (const [from, { ms, sequentialCalls, dollars, calls }] of medians) {
     const price = `$${dollars.toFixed(2)} a million`;
     lines.push(
-      `${about}${isLater ? ", later" : ""}, from ${from}: ${ms} ms, sequential calls: ${sequentialCalls}, ${price}`,
+      `${titleOf(given)}, from ${from}: ${ms} ms, sequential calls: ${sequentialCalls}, ${price}`,
     );
     if (!hasCalls) continue;
     for (const call of calls) lines.push(`  ${call.startMs}..${call.endMs} ms ${call.about}`);

@@ -1,6 +1,7 @@
 import { QuorumKV } from "../../src/client/index.ts";
 import { createApp } from "../../src/edge/app.ts";
 import type { Region } from "../../src/edge/group/regions.ts";
+import type { Code } from "../../test/fixtures/recorded-code.ts";
 import { countsOfAll, dollarsOf } from "../../test/world/bill.ts";
 import { difference } from "../../test/world/counts.ts";
 import { GeographySimulation, type OtherWorker } from "../../test/world/world.ts";
@@ -23,6 +24,9 @@ const billedAfterMs = 4000;
 /** Without `objectClass`, the simulation uses the store's replicas and batchers. */
 const storeWorker = { fetch: createApp().fetch } as unknown as OtherWorker;
 
+const workerOf = (code: Code): OtherWorker =>
+  ({ fetch: code.default.fetch, objectClass: code.Replica }) as unknown as OtherWorker;
+
 /** One measured request. */
 export interface Sample {
   readonly ms: number;
@@ -41,7 +45,7 @@ export class Trial {
   #token = rootToken;
   #requests = 0;
 
-  constructor(given: Case, seed: number) {
+  constructor(given: Case, seed: number, released?: Code) {
     this.#case = given;
     const BATCHERS = given.store === "batchers" ? "on" : "auto";
     const vars = {
@@ -50,7 +54,8 @@ export class Trial {
       BATCHERS,
       ...(given.store === "auto regions" && { REGIONS: "auto" }),
     };
-    const base = given.store === "plain" ? plainWorker : storeWorker;
+    const store = released === undefined ? storeWorker : workerOf(released);
+    const base = given.store === "plain" ? plainWorker : store;
     const worker = { ...base, fetch: recordCalls(base.fetch, this.#calls) };
     this.world = new GeographySimulation({ seed, regions, worker, vars });
   }
