@@ -13,6 +13,8 @@ export const maxCreationMs = 1500;
  */
 export const minInMemoryMs = 5000;
 
-/** The usual time of a call beyond its round trip, and the longest one without a cold start or a queue, in ms. Margins use them too. */
+/** If a call takes this much longer than its round trip, in ms, its object probably needs a cold start. */
 export const startingMs = 50;
+
+/** The longest time that a call takes beyond its round trip without a cold start or a queue, in ms. */
 export const maxDelayMs = 250;

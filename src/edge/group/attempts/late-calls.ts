@@ -8,7 +8,6 @@
 import { ExpectedError } from "../../../protocol/error-log.ts";
 import { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
-import { startingMs } from "../../../protocol/cold-starts.ts";
 import { checksLateLeaders, mayBeEvicted } from "../calls/lateness.ts";
 import { isStillOpen } from "../calls/news.ts";
 import { checkLeader } from "../calls/status.ts";
@@ -16,6 +15,9 @@ import { crowdedCheckMs } from "../discovery/shared-leader-check.ts";
 import { perGroup } from "../known/known-group.ts";
 import { noteDuration, responseTimeOf, takeoverFactsOf } from "./leader-facts.ts";
 import { timeLeaderChecks } from "./next-attempt.ts";
+
+/** While a voter knows no leader, it gets its next leader check after this pause, in ms, so that the edge soon learns the winner. */
+const electionPollMs = 50;
 
 /** The Unix time before which each voter gets no further leader check. */
 const nextChecksOf = perGroup(() => new Map<string, number>());
@@ -43,7 +45,7 @@ async function checkVoter(group: ReplicaGroupClient, id: string): Promise<void> 
   const pauseMs = (settings.contactTimeoutMs / 2) * (known.load.isLeaderSlow ? 3 : 1);
   nextChecks.set(
     id,
-    Date.now() + (isElecting && known.load.mayMakeExtraCalls ? startingMs : pauseMs),
+    Date.now() + (isElecting && known.load.mayMakeExtraCalls ? electionPollMs : pauseMs),
   );
 }
 

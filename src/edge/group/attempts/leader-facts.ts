@@ -2,13 +2,15 @@
 import type { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { nearestVoters } from "../calls/hedged-call.ts";
-import { startingMs } from "../../../protocol/cold-starts.ts";
 import { checksLateLeaders, isFailing, mayBeEvicted, roundTripTo } from "../calls/lateness.ts";
 import { writeMsViaLeader } from "../known/fastest-follower.ts";
 import { perGroup } from "../known/known-group.ts";
 import { roundTripMs } from "../regions.ts";
 import { hasTimeForTakeover, takeoverAfterMs, type TakeoverFacts } from "./next-attempt.ts";
 import { lateShares, type ResponseTime, type Start, timeResponse } from "./response-time.ts";
+
+/** The time that each round of a takeover may need beyond its round trip, for flushes and jitter, in ms. */
+const roundMarginMs = 50;
 
 const learnedOf = perGroup(() => ({ share: lateShares.usual as number }));
 
@@ -89,7 +91,7 @@ export function takeoverFactsOf(
   const tripTo = (id: string): number => roundTripMs(regionOf(follower), regionOf(id));
   const quorumMs = others.map(tripTo).toSorted((a, b) => a - b)[Math.floor(voters.length / 2) - 1];
   // The pre-vote, the vote and the write each take one round.
-  const neededMs = roundTripTo(group, follower) + 3 * ((quorumMs ?? 0) + startingMs);
+  const neededMs = roundTripTo(group, follower) + 3 * ((quorumMs ?? 0) + roundMarginMs);
   const facts = {
     calledMs: calledMsOf(group, leader, sentMs),
     fittingMs: Date.now() + deadline.leftMs - neededMs - sentMs,

@@ -11,7 +11,7 @@
  * This file has no I/O and no clock. All times are in ms, and count from the moment at which the attempt was sent. Its rules can
  * cost time and money, but never safety, because write-safety.ts allows an attempt at any moment.
  */
-import { maxColdStartMs, maxDelayMs, startingMs } from "../../../protocol/cold-starts.ts";
+import { maxColdStartMs, maxDelayMs } from "../../../protocol/cold-starts.ts";
 import type { ResponseTime } from "./response-time.ts";
 import type { Target } from "./route.ts";
 
@@ -32,6 +32,18 @@ export const takeoverAfterMs = maxColdStartMs + 140;
 
 /** The latest takeover. It allows for two cold starts in sequence: that of the relay, and that of the leader. */
 const maxTakeoverMs = 2 * maxColdStartMs;
+
+/** `fittingMs` is a cautious estimate. A takeover that begins this much later usually still ends before the timeout. */
+const fittingSlackMs = 100;
+
+/** While a large response arrives, the request checks at this interval whether it has stalled. */
+const arrivalPollMs = 50;
+
+/** Near the end of a request, half of the remaining time is too short for a response. The route then waits this long. */
+const minRouteWaitMs = 250;
+
+/** The nearest follower relays a write this much later than another one would: see `timeRelay`. */
+const nearestRelayDelayMs = 250;
 
 export interface RouteFacts {
   readonly target: Target;
@@ -102,7 +114,7 @@ const waitUntil = (...times: number[]): Step => ({ type: "wait", untilMs: Math.m
 
 export function timeNextAttempt(situation: Situation): Step {
   const { nowMs, response, takeover, hedging } = situation;
-  if (situation.isArriving) return waitUntil(nowMs + startingMs);
+  if (situation.isArriving) return waitUntil(nowMs + arrivalPollMs);
   if (takeover !== null) return stepBeforeTakeover(situation, takeover, response!);
   const leastMs = Math.min(response?.minWaitMs ?? 0, situation.attemptMs);
   const nextMs = Math.min(Math.max(routeWaitMs(situation), leastMs), situation.endMs);
@@ -139,7 +151,7 @@ export function routeWaitMs({
   const startedMs = (askedAllMs ?? 0) + maxColdStartMs;
   if (target.kind === "takeover") return startedMs;
   // However many replicas hang, some time remains for the next one.
-  const halfMs = Math.min(attemptMs, Math.max(maxDelayMs, endMs / 2));
+  const halfMs = Math.min(attemptMs, Math.max(minRouteWaitMs, endMs / 2));
   const waitMs =
     askedAllMs !== null || target.kind === "empty" ? Math.min(halfMs, startedMs) : halfMs;
   // A search cannot help while objects start. It would take their connections, and wake the group.
@@ -164,6 +176,13 @@ function stepBeforeTakeover(
   return hedging?.hasBudget === true ? { type: "hedge", via, cancels: 0 } : { type: "ping", via };
 }
 
+/**
+ * Returns the time at which a follower may relay a late write. If the link from the edge to the leader is bad, the follower that is
+ * nearest to the edge may use the same link. So that follower waits, and a farther one gets the first chance.
+ */
+export const timeRelay = ({ lateMs }: ResponseTime, isNearest: boolean): number =>
+  lateMs + (isNearest ? nearestRelayDelayMs : 0);
+
 const allowsTwoStarts = ({ fittingMs }: TakeoverFacts): boolean => fittingMs >= maxTakeoverMs;
 
 function timeTakeover(
@@ -187,7 +206,7 @@ const earliestMs = ({ calledMs }: TakeoverFacts): number =>
 
 /** An election usually takes this much less than `fittingMs` allows. */
 const fits = ({ fittingMs }: TakeoverFacts, atMs: number): boolean =>
-  atMs <= fittingMs + 2 * startingMs;
+  atMs <= fittingMs + fittingSlackMs;
 
 /**
  * False if even the earliest takeover would miss the timeout, or if that timeout is so short that each slow start would move the

@@ -2,7 +2,12 @@
  * Says by when a leader must have responded to a call. After that, the call is _late_, and next-attempt.ts decides what follows.
  * This file has no I/O and no clock. All times are in ms, and count from the moment at which the call was sent.
  */
-import { maxDelayMs, startingMs } from "../../../protocol/cold-starts.ts";
+
+/** Cold starts vary, so a write may take this much longer than the cold start of a follower suggests. */
+const startMarginMs = 100;
+
+/** An edge that does not know its region allows this time for its round trip to the leader. */
+const unknownTripMs = 250;
 
 /**
  * Shares of `contactTimeoutMs`, which is 500 ms by default. A leader in memory gets at least `usual`, or `first` for the first write
@@ -54,7 +59,7 @@ export function timeResponse(facts: CallFacts): ResponseTime {
   const readyMs = Math.min(
     ...followers.map((each) => Math.max(each.readyMs, leader?.readyMs ?? calledMs + each.tookMs)),
   );
-  const marginMs = 2 * startingMs + (tripMs === null ? maxDelayMs : 0);
+  const marginMs = startMarginMs + (tripMs === null ? unknownTripMs : 0);
   const lateMs = Math.max(minWaitMs, readyMs + writeMs + marginMs);
   return { minWaitMs, lateMs, fastestStartMs: Math.min(...followers.map(({ tookMs }) => tookMs)) };
 }

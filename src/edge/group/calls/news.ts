@@ -1,8 +1,10 @@
 /** Wakes the late calls of an isolate when there is _news_ about their group: a status, a replica that has started, or another leader. */
 import { canWakeOtherRequests } from "../../runtime-flags.ts";
 import type { ReplicaGroupClient } from "./client.ts";
-import { maxDelayMs } from "../../../protocol/cold-starts.ts";
 import { isLate } from "./lateness.ts";
+
+/** Without news, a late call looks at its schedule again after this time, in ms. */
+const newsPollMs = 250;
 
 /** By the known group, or by the client of a request that no other one may wake. */
 const allWaiters = new WeakMap<object, Set<() => void>>();
@@ -14,7 +16,7 @@ export function announceNews(group: ReplicaGroupClient): void {
   }
 }
 
-/** Waits for news, or for `ms`. Returns false if the call has ended. Knowledge also expires, so no wait exceeds `maxDelayMs`. */
+/** Waits for news, or for `ms`. Returns false if the call has ended. Knowledge also expires, so no wait exceeds `newsPollMs`. */
 export async function isStillOpen(
   group: ReplicaGroupClient,
   call: Promise<unknown>,
@@ -26,7 +28,7 @@ export async function isStillOpen(
   const key = canWakeOtherRequests && group.request.canOutliveClient ? group.known : group;
   const waiters = allWaiters.get(key) ?? new Set();
   allWaiters.set(key, waiters.add(wake));
-  const waiting = isLate(promise, Math.min(ms, maxDelayMs));
+  const waiting = isLate(promise, Math.min(ms, newsPollMs));
   // The runtime warns if one request resolves a promise of another that has ended.
   group.request.waitUntil(waiting);
   const hasTimedOut = await waiting;

@@ -17,7 +17,7 @@ import { Pulse, PulseMonitor } from "../calls/pulse.ts";
 import { checkLeader } from "../calls/status.ts";
 
 /** A search waits this long for the response to a leader check, in ms. */
-export const checkWaitMs = 1000;
+const checkWaitMs = 1000;
 
 /** The mean time between two leader checks at a replica that many other isolates check too, in ms. */
 export const crowdedCheckMs = 1000;

@@ -2,7 +2,9 @@
 import type { BatcherAddress, BatcherAdvice } from "./batcher-address.ts";
 import type { Region } from "../regions.ts";
 import type { GroupLoad } from "./group-load.ts";
-import { rememberedMs } from "./replica-health.ts";
+
+/** An isolate remembers the slowest response of a region's batchers for this long, in ms. */
+const slowestKeptMs = 10_000;
 
 /** The batchers of a region after a sign of overload. An overloaded object cannot measure the demand. */
 const countAfterOverload = 4;
@@ -73,7 +75,7 @@ export class BatcherChoice {
 
   noteDuration(region: Region, ms: number): void {
     if (ms >= this.slowestMs(region))
-      this.#slowest.set(region, { ms, untilMs: Date.now() + rememberedMs });
+      this.#slowest.set(region, { ms, untilMs: Date.now() + slowestKeptMs });
   }
 
   /** Lets the next requests go to the batchers of another region. */

@@ -9,7 +9,13 @@ import type { ClientBatchResult, ClientRequest } from "../../../protocol/client.
 import { extraCallsOf } from "../../../protocol/cost.ts";
 import { DemandMeter } from "../../../protocol/load.ts";
 import type { BatcherAdvice } from "./batcher-address.ts";
-import { rememberedMs, type ReplicaHealth } from "./replica-health.ts";
+import type { ReplicaHealth } from "./replica-health.ts";
+
+/** A group counts as busy or loaded for this long after the last sign of it, in ms. */
+const busyMs = 10_000;
+
+/** A leader counts as slow for this long after its last late result, in ms. */
+const slowLeaderMs = 10_000;
 
 /** An isolate uses batchers until one tells it to stop, or until it has heard nothing for this long, in ms. */
 const batchersMs = 300_000;
@@ -80,13 +86,13 @@ export class GroupLoad {
 
   /** True if a working replica may keep a call waiting for a second. */
   get mayHaveQueues(): boolean {
-    return Date.now() < this.#loadedAtMs + rememberedMs;
+    return Date.now() < this.#loadedAtMs + busyMs;
   }
 
   /** True if the leader keeps responding late. Slow objects have queues long before they report load. */
   get isLeaderSlow(): boolean {
     const { firstMs, lastMs } = this.#lateResults;
-    return Date.now() < lastMs + rememberedMs && lastMs - firstMs >= minSlowMs;
+    return Date.now() < lastMs + slowLeaderMs && lastMs - firstMs >= minSlowMs;
   }
 
   /** True if a read asks only as many voters as a majority needs. */
@@ -138,7 +144,7 @@ export class GroupLoad {
 
   /** Records that a late attempt at the leader has had a result before any hedge. */
   noteLateResult(): void {
-    const isSeries = Date.now() < this.#lateResults.lastMs + rememberedMs;
+    const isSeries = Date.now() < this.#lateResults.lastMs + slowLeaderMs;
     const firstMs = isSeries ? this.#lateResults.firstMs : Date.now();
     this.#lateResults = { firstMs, lastMs: Date.now() };
   }
@@ -213,7 +219,7 @@ export class GroupLoad {
   }
 
   get #isBusy(): boolean {
-    return Date.now() < this.#busyAtMs + rememberedMs;
+    return Date.now() < this.#busyAtMs + busyMs;
   }
 
   get #isStalled(): boolean {

@@ -16,8 +16,8 @@
  */
 import { minInMemoryMs } from "../../../protocol/cold-starts.ts";
 
-/** An isolate remembers a failure, load or the voters for this long, in ms. A relayed replica gets a direct call as often. */
-export const rememberedMs = 10_000;
+/** An isolate remembers the failure of a replica for this long, in ms. A relayed replica gets a direct call as often. */
+const rememberedMs = 10_000;
 
 /** A restart makes the calls to a replica fail for less than this time, in ms. */
 export const maxRestartMs = 500;
