@@ -29,7 +29,7 @@ export const { heartbeatMs, contactTimeoutMs, electionMinMs } = parseSettings(de
 /** The longest pause of an edge before its first retry: `initialBackoffMs` in src/edge/deadline.ts. */
 export const firstBackoffMs = 100;
 
-/** The pause between the first hedges of a late request: `hedgePauses` in src/edge/group/attempts/next-attempt.ts. */
+/** The pause between the first hedges of a late request: `hedgeLimits` in src/edge/group/attempts/next-attempt.ts. */
 export const hedgePauseMs = 0.3 * contactTimeoutMs;
 
 /** A round trip over the real distance, with the usual jitter. */
@@ -49,10 +49,10 @@ export const electionMs = (candidate: Region, voter: Region): number =>
   tripMs(candidate, voter) + commitMs(candidate, voter);
 
 /** The time after which an edge asks another voter beside a replica that has not responded. */
-export const lateMs = (from: Region, to: Region): number => roundTripMs(from, to) + maxDelayMs;
+export const delayedMs = (from: Region, to: Region): number => roundTripMs(from, to) + maxDelayMs;
 
 /** The time after which an edge gives up on a replica that may need a cold start. */
-export const silentMs = (from: Region, to: Region): number => lateMs(from, to) + maxColdStartMs;
+export const silentMs = (from: Region, to: Region): number => delayedMs(from, to) + maxColdStartMs;
 
 /** The time until an active group knows that its leader hangs: first the edge waits for the leader, and then a follower. */
 export const hangNoticeMs = 2 * contactTimeoutMs;

@@ -4,7 +4,7 @@ import { Deadline, pause } from "../../../src/edge/deadline.ts";
 import { callBatcher } from "../../../src/edge/group/calls/batcher-call.ts";
 import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
 import { sendClientBatch } from "../../../src/edge/group/calls/client-batch.ts";
-import { waitUnlessLate } from "../../../src/edge/group/calls/hedged-call.ts";
+import { waitUnlessDelayed } from "../../../src/edge/group/calls/hedged-call.ts";
 import { dueMs } from "../../../src/edge/group/calls/lateness.ts";
 import { mayTakeOverFrom } from "../../../src/edge/group/attempts/leader-facts.ts";
 import { unlessReplaced } from "../../../src/edge/group/attempts/late-calls.ts";
@@ -68,10 +68,10 @@ test("A request waits only once for a replica that others have overtaken", async
   const { group } = groupOf("overtaken");
   const never = new Promise(() => {});
   const { value, tookMs } = await inVirtualTime(async () => [
-    await waitUnlessLate(group, "1", never),
-    await waitUnlessLate(group, "1", never),
+    await waitUnlessDelayed(group, "1", never),
+    await waitUnlessDelayed(group, "1", never),
   ]);
-  expect([value, tookMs]).toEqual([[false, false], dueMs(group, "1", "late")]);
+  expect([value, tookMs]).toEqual([[false, false], dueMs(group, "1", "delayed")]);
 });
 
 test.each([

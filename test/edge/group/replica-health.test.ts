@@ -15,7 +15,7 @@ function after(events: string): ReplicaHealth {
     silent: () => health.noteFailure("1", startMs, true),
     responds: () => health.noteResponse("1"),
     relayed: () => health.noteRelayed("1", "2", startMs),
-    overtaken: () => health.noteLate("1"),
+    overtaken: () => health.noteOvertaken("1"),
     shed: () => health.noteShed("1"),
   };
   for (const event of events.split(" ")) (steps[event] ?? (() => vi.advanceTimersByTime(+event)))();

@@ -67,7 +67,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "statuses-wait-again",
     what: "a creation waits twice for a replica that hangs",
-    in: "waitUnlessLate",
+    in: "waitUnlessDelayed",
     find: "health.isAvoided(id)",
     replace: "false",
     caughtBy: "test/service/failover/hanging-region.slow.test.ts",

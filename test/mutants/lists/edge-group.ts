@@ -50,7 +50,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "attempt-outlives-the-deadline",
     what: "an attempt may take longer than the request",
-    in: "sendRequest",
+    in: "runAttempts",
     find: "new Execution(group, draft, deadline)",
     replace: "new Execution(group, draft, deadline.atLeast(deadline.leftMs + 1000))",
   },
@@ -66,7 +66,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "read-before-missed-deletion",
     what: "a replica that has missed a deletion serves a read",
-    in: "sendAfterDeletion",
+    in: "runWithDeletionCheck",
     find: "response.revision < deletedAt",
     replace: "false",
     caughtBy: "test/service/data/next-owner.slow.test.ts",
@@ -75,7 +75,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "deletion-outlives-group",
     what: "an isolate applies the deletion of a lost group to its successor",
-    in: "sendAfterDeletion",
+    in: "runWithDeletionCheck",
     find: "replica === null",
     replace: "false",
     caughtBy: "test/service/data/next-owner.slow.test.ts",

@@ -3,7 +3,13 @@
 import { expect, test } from "vitest";
 import { startingMs } from "../../../src/protocol/cold-starts.ts";
 import { defaultTimeoutMs } from "../../../src/protocol/limits.ts";
-import { commitMs, contactTimeoutMs, electionMs, lateMs, writeMs } from "../../world/durations.ts";
+import {
+  commitMs,
+  contactTimeoutMs,
+  electionMs,
+  delayedMs,
+  writeMs,
+} from "../../world/durations.ts";
 import { regions } from "../../world/scenario-run.ts";
 import { Tenants } from "../../world/tenants.ts";
 import { GeographySimulation } from "../../world/world.ts";
@@ -32,7 +38,7 @@ test.each([
       world.mostOpenCalls = 0;
       const { ms } = await world.succeed("weur", "PUT", "/keys/a?timeout=1950", { body: "2" });
       // No leader check waits for a connection: a probe, the election and one write follow the late call.
-      const electedMs = lateMs("weur", "enam") + contactTimeoutMs + electionMs("wnam", "weur");
+      const electedMs = delayedMs("weur", "enam") + contactTimeoutMs + electionMs("wnam", "weur");
       if (state === "in memory")
         expect(ms).toBeLessThan(electedMs + writeMs("weur", "wnam", "weur"));
       // A takeover (G10) needs fewer calls than hedges and leader checks do.
@@ -88,7 +94,7 @@ test("[W4] The first put into a new store ends no call to an object that is bein
   const creationMs = 1300;
   const world = new GeographySimulation({ regions: regions.slice(0, 3), creationMs, vars });
   // The namespace's objects are created first, and the registry's with its signposts, which are asked once it is late.
-  const objectsMs = 2 * creationMs + lateMs("enam", "enam");
+  const objectsMs = 2 * creationMs + delayedMs("enam", "enam");
   // Each of the two groups then needs a reservation, an election and a write.
   const maxMs = objectsMs + 2 * 3 * commitMs("enam", "weur");
   return world.run(async () => {

@@ -8,7 +8,7 @@ import type { Region } from "../../../src/edge/group/regions.ts";
 import { whileWorking } from "../../world/clients.ts";
 import type { DegradationOptions } from "../../world/degradation.ts";
 import { leadershipOf, runDegraded } from "../../world/degraded-traffic.ts";
-import { coldStartMs, commitMs, lateMs, writeMs } from "../../world/durations.ts";
+import { coldStartMs, commitMs, delayedMs, writeMs } from "../../world/durations.ts";
 import { replicas } from "../../world/in-world.ts";
 import { runTraffic } from "../../world/traffic.ts";
 import { GeographySimulation, type WorldOptions } from "../../world/world.ts";
@@ -344,7 +344,7 @@ describe("Behind batchers, no call fails", () => {
       expect(fault.hits).toBe(2);
       // The third batch leaves when both are late. Their repetition follows its response.
       expect(Math.max((await first).ms, (await second).ms)).toBeLessThan(
-        lateMs("weur", "enam") + 3 * writeMs("weur", "enam", "wnam"),
+        delayedMs("weur", "enam") + 3 * writeMs("weur", "enam", "wnam"),
       );
     }));
 });
@@ -544,7 +544,7 @@ describe("Beside a hanging region, long after the failover", () => {
         const send = () =>
           world.succeed("enam", method, `/keys/a${query}`, method === "PUT" ? { body: "3" } : {});
         expect((await send()).ms).toBeLessThanOrEqual(
-          lateMs("enam", "enam") + coldStartMs + commitMs("enam", "weur"),
+          delayedMs("enam", "enam") + coldStartMs + commitMs("enam", "weur"),
         );
         expect((await send()).ms).toBeLessThanOrEqual(writeMs("enam", "weur", "wnam"));
       }),

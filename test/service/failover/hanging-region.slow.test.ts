@@ -16,7 +16,7 @@ import {
   commitMs,
   electionMs,
   flushMs,
-  lateMs,
+  delayedMs,
   silentMs,
   tripMs,
   writeMs,
@@ -66,7 +66,7 @@ test.each([3, 5])("With %i replicas, requests do not wait for one that hangs", (
       const farthestMs = commitMs("enam", regions[count - 1]!);
       const coldCallMs = coldStartMs + majorityMs;
       // The edge waits until replica 1 is late, and starts the namespace and the registry one after the other.
-      const statusesMs = coldCallMs + lateMs("enam", "enam");
+      const statusesMs = coldCallMs + delayedMs("enam", "enam");
       for (const token of [root, scoped]) {
         // Two groups of five need more than six connections, so they start one after the other.
         const tokenMs = token === root ? 0 : count === 5 ? coldCallMs : startingMs;
@@ -85,7 +85,7 @@ test.each([3, 5])("With %i replicas, requests do not wait for one that hangs", (
       // A creation waits once for the hanging replica, while the registry starts. The record and the bootstrap follow.
       const registryMs = count === 5 ? coldCallMs + majorityMs : 0;
       await check(statusesMs + registryMs + putMs + 3 * majorityMs, "PUT", "/v1/ns/new");
-      // The response needs the statuses of all live replicas. A second wait for the hanging one would add `lateMs`.
+      // The response needs the statuses of all live replicas. A second wait for the hanging one would add `delayedMs`.
       const settingMs = statusesMs + coldCallMs + putMs + farthestMs + 2 * majorityMs;
       await check(settingMs, "PUT", "/v1/ns/new", withJson({ history: "1h" }));
       // The deletion is one write to the namespace, and two to the registry.
@@ -113,7 +113,7 @@ test.each(["auto", "on"])(
         world.forget();
         const { ms } = await world.succeed("wnam", "PUT", "/keys/a", { ...scoped, body: "3" });
         // The check asks replica 3 as soon as replica 1 is late.
-        const tokenMs = lateMs("wnam", "enam") + commitMs("wnam", "weur");
+        const tokenMs = delayedMs("wnam", "enam") + commitMs("wnam", "weur");
         // The batchers of the registry and of the namespace each need a start, and a trip to find their leader.
         const batchersMs = BATCHERS === "on" ? 2 * (coldStartMs + tripMs("wnam", "weur")) : 0;
         expect(ms).toBeLessThanOrEqual(batchersMs + tokenMs + writeMs("wnam", "wnam", "weur"));
@@ -131,7 +131,7 @@ test("A creation asks a member again that has not joined yet, instead of waiting
       world.degrade({ from: "wnam", to: "weur", callers: "objects", kind: "latency", degree: 30 });
       const { ms } = await world.succeed("enam", "PUT", "/v1/ns/new", root);
       expect(ms).toBeLessThanOrEqual(
-        coldStartMs + lateMs("enam", "enam") + putMs + 5 * tripMs("enam", "weur"),
+        coldStartMs + delayedMs("enam", "enam") + putMs + 5 * tripMs("enam", "weur"),
       );
     },
     { vars },
@@ -178,7 +178,7 @@ test.each(["apac", "oc", "afr"] as const)(
         const { ms } = await world.succeed(from, "PUT", "/v1/ns/new/keys/a", root);
         const farMs = Math.max(tripMs(from, "wnam"), tripMs(from, "weur"));
         // The edge waits until replica 1 of the new namespace is late, and starts the registry meanwhile.
-        const missingMs = coldStartMs + farMs + lateMs(from, "enam");
+        const missingMs = coldStartMs + farMs + delayedMs(from, "enam");
         // A follower of the registry takes over at once, and records the group.
         const recordMs = electionMs("wnam", "weur") + writeMs(from, "wnam", "weur");
         // The write travels beside the bootstrap, and awaits one vote.
@@ -221,7 +221,7 @@ test.each(["dead", "silent"] as const)(
           // A get waits for replica 1 only until it is late, and only once.
           [
             "/v1/ns/newer/keys/a",
-            (isSilent ? lateMs("enam", "enam") : 0) +
+            (isSilent ? delayedMs("enam", "enam") : 0) +
               coldCallMs +
               registryMs +
               2 * tripMs("wnam", "weur"),

@@ -1,6 +1,6 @@
 /**
  * Asks the voters in order of their distance, so that no request waits for one replica alone. The next voter is asked as
- * soon as one has no result or is late, and the first result counts. The isolate remembers a late voter that another one
+ * soon as one has no result or is delayed, and the first result counts. The isolate remembers a delayed voter that another one
  * has overtaken, and asks it last.
  */
 import type { ReplicaGroupClient } from "./client.ts";
@@ -32,23 +32,23 @@ export const nearestEmpty = (group: ReplicaGroupClient): string | null =>
 export const wereAllJustEmpty = ({ members, known }: ReplicaGroupClient): boolean =>
   members.every(({ id }) => wasJustEmpty(known, id));
 
-/** Waits for a call that other replicas have overtaken, until it is late. Returns false then, and at once if its replica is avoided. */
-export async function waitUnlessLate(
+/** Waits for a call that other replicas have overtaken, until it is delayed. Returns false then, and at once if its replica is avoided. */
+export async function waitUnlessDelayed(
   group: ReplicaGroupClient,
   id: string,
   call: Promise<unknown>,
   startMs?: number,
 ): Promise<boolean> {
   if (group.health.isAvoided(id)) return false;
-  const isOverdue = await reaches("late", group, id, call, startMs);
-  if (isOverdue) group.health.noteLate(id);
-  return !isOverdue;
+  const isDelayed = await reaches("delayed", group, id, call, startMs);
+  if (isDelayed) group.health.noteOvertaken(id);
+  return !isDelayed;
 }
 
 /**
  * Returns the first result that is not null, or null if no voter has one.
  *
- * @param ask gets a voter, and a function that returns the voters which were asked before it and are still late. Its error
+ * @param ask gets a voter, and a function that returns the voters which were asked before it and are still delayed. Its error
  * is passed on, unless a call in flight still has a result.
  */
 export function askNearest<T>(
@@ -58,16 +58,16 @@ export function askNearest<T>(
 ): Promise<T | null> {
   const { promise, resolve, reject } = Promise.withResolvers<T | null>();
   const asked = new Set<string>();
-  const late = new Set<string>();
+  const delayed = new Set<string>();
   const errors: unknown[] = [];
   let hasResult = false;
   const call = async (id: string): Promise<void> => {
-    const earlier = [...late];
-    const overtaken = (): string[] => earlier.filter((each) => late.has(each));
-    const result = await ask(id, overtaken).finally(() => late.delete(id));
+    const earlier = [...delayed];
+    const overtaken = (): string[] => earlier.filter((each) => delayed.has(each));
+    const result = await ask(id, overtaken).finally(() => delayed.delete(id));
     if (result === null || hasResult) return;
     hasResult = true;
-    for (const each of overtaken()) group.health.noteLate(each);
+    for (const each of overtaken()) group.health.noteOvertaken(each);
     resolve(result);
   };
   // The voters are sorted again each time, since a removed replica names others.
@@ -77,8 +77,8 @@ export function askNearest<T>(
     if (id === undefined || hasResult || errors.length > 0) return;
     asked.add(id);
     const calling = call(id).catch((error: unknown) => errors.push(error));
-    const isOverdue = await reaches("late", group, id, calling);
-    if (isOverdue && group.known.load.mayHedge) late.add(id);
+    const isDelayed = await reaches("delayed", group, id, calling);
+    if (isDelayed && group.known.load.mayHedge) delayed.add(id);
     else await calling;
     await Promise.all([calling, askFrom()]);
   };

@@ -61,22 +61,22 @@ function isPreemptible(
   const { health, known, voters } = group;
   if (isPrompt !== true && isEarlyResult !== true)
     return isOrphaned === true && Date.now() - startMs >= dueMs(group, id, "silent");
-  const overdueMs = Date.now() - startMs - dueMs(group, id, "late");
+  const delayedMs = Date.now() - startMs - dueMs(group, id, "delayed");
   // A search repeats its leader checks.
   if (path === replicaPaths.checkLeader)
     return (
-      next.rank === "urgent" || (isHanging(group, id) && (next.rank !== "low" || overdueMs >= 0))
+      next.rank === "urgent" || (isHanging(group, id) && (next.rank !== "low" || delayedMs >= 0))
     );
   // The leader has the results too. A quiescent one may need a cold start and a slow flush before it even sends the entry.
   const mayBeQuiescent = group.settings.quiesceAfterMs > 0 && !health.isActive;
-  if (isEarlyResult === true) return overdueMs >= (mayBeQuiescent ? maxColdStartMs : 0);
-  if (overdueMs < 0) return false;
+  if (isEarlyResult === true) return delayedMs >= (mayBeQuiescent ? maxColdStartMs : 0);
+  if (delayedMs < 0) return false;
   const isSilent = health.isUnreachable(id);
   if (overtakenMs !== null && known.leader.presence === "group") {
     if (onlyAsksForLeader === true) return true;
     // A read may need this voter, so it gets as much extra time as the first response has needed.
-    const isOverdue = Date.now() - overtakenMs >= dueMs(group, id, "late");
-    return isOverdue && (hasRequests !== true || (isSilent && known.leader.id !== id));
+    const isDelayed = Date.now() - overtakenMs >= dueMs(group, id, "delayed");
+    return isDelayed && (hasRequests !== true || (isSilent && known.leader.id !== id));
   }
   // All replicas may be far, so the calls to a majority, and to at least three voters, stay open.
   return isSilent && voters.findIndex((voter) => voter.id === id) > Math.max(2, voters.length / 2);

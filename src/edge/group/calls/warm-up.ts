@@ -42,7 +42,7 @@ export async function askWhoLeads(
     );
   const batch = await (earlier === undefined ? open.get(name)! : deadline.limit(earlier));
   // A replica that has had to start was woken only just now, so the others may still be evicted.
-  const isPrompt = Date.now() - startMs < dueMs(group, id, "late");
+  const isPrompt = Date.now() - startMs < dueMs(group, id, "delayed");
   if (batch.last === undefined && batch.servedBy.role !== "none" && isPrompt)
     group.health.noteActive();
   return batch;

@@ -64,7 +64,7 @@ export class GroupLoad {
     this.#isEdge = role === "edge";
   }
 
-  /** False if a late call gets no second one beside it. A busy replica is late for all requests at once. */
+  /** False if a delayed call gets no second one beside it. A busy replica is delayed for all requests at once. */
   get mayHedge(): boolean {
     return !this.#isEdge || !this.explainsDelays;
   }

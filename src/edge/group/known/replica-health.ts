@@ -1,6 +1,6 @@
 /**
  * The one record in which an isolate judges each replica of a group. The transport reports how each direct call begins and
- * ends. The only other inputs are what other replicas say, and a hedge that has overtaken a late call.
+ * ends. The only other inputs are what other replicas say, and a hedge that has overtaken a delayed call.
  *
  * | A replica is | after | until | and then |
  * |---|---|---|---|
@@ -9,7 +9,7 @@
  * | _left out_ | it has missed the time for a response without a group | `rememberedMs` have passed | it is avoided, and no creation waits for it |
  * | avoided too | the platform has shed a call | `rememberedMs` have passed | it is asked last |
  * | called through a relay | it has responded through a relay, and not directly | it responds directly | calls take that relay |
- * | _sending_ | a step of a large response has arrived | `maxPauseMs` have passed | that call and later ones are not late |
+ * | _sending_ | a step of a large response has arrived | `maxPauseMs` have passed | that call and later ones are neither delayed nor late |
  * | _in memory_ | a response, a write, or a sign of an active group | `minInMemoryMs` have passed | it needs no cold start |
  *
  * A wrong judgement costs time or a call, and never affects a result.
@@ -197,13 +197,13 @@ export class ReplicaHealth {
     this.#of(id).unreachableMs = Date.now();
   }
 
-  /** Records that another voter has overtaken a late replica. The replica's response does not undo that. */
-  noteLate(id: string): void {
+  /** Records that another voter has overtaken a delayed replica. The replica's response does not undo that. */
+  noteOvertaken(id: string): void {
     this.#of(id).overtakenMs = Date.now();
   }
 
   leaveOut(id: string): void {
-    this.noteLate(id);
+    this.noteOvertaken(id);
     this.#of(id).leftOutMs = Date.now();
   }
 
