@@ -2,6 +2,7 @@ import { describe, expect, test } from "vitest";
 import {
   hasTimeForTakeover,
   timeNextAttempt,
+  timeRelay,
 } from "../../../src/edge/group/attempts/next-attempt.ts";
 import { timeResponse } from "../../../src/edge/group/attempts/response-time.ts";
 
@@ -37,6 +38,71 @@ function firstAction(facts: object, nowMs = 0) {
   expect(step.untilMs).toBeGreaterThan(nowMs);
   return firstAction(facts, step.untilMs);
 }
+
+describe("[G10] The timelines at the top of next-attempt.ts", () => {
+  const [coldStartMs, leaderTripMs, followerTripMs] = [400, 20, 40];
+  const writeMs = leaderTripMs + followerTripMs;
+  const followersRespondMs = coldStartMs + followerTripMs;
+
+  function factsAt(nowMs: number, hasRelayed: boolean) {
+    const haveResponded = nowMs >= followersRespondMs;
+    const start = { readyMs: coldStartMs, tookMs: coldStartMs };
+    const times = timeResponse({
+      contactTimeoutMs: 500,
+      isUnreachable: false,
+      tripMs: leaderTripMs,
+      writeMs,
+      learnedMs: null,
+      calledMs: 0,
+      leader: null,
+      followers: haveResponded ? [start, start] : [],
+    });
+    const relay = haveResponded && !hasRelayed ? { via: "2", atMs: timeRelay(times, false) } : null;
+    return {
+      endMs: 5000,
+      timeoutMs: 5000,
+      attemptMs: 2500,
+      mayStart: true,
+      response: times,
+      hedging: haveResponded ? hedging : null,
+      takeover: { calledMs: 0, fittingMs: 4000, needsPing: !haveResponded, relay },
+    };
+  }
+
+  /** Lists the steps of a put whose first call and hedge take these times. */
+  function timeline(callMs: number, hedgeMs: number): string[] {
+    const lines: string[] = [];
+    let [nowMs, resultMs, hasRelayed] = [0, callMs, false];
+    while (nowMs < resultMs && lines.length < 10) {
+      const step = stepAt(nowMs, factsAt(nowMs, hasRelayed));
+      lines.push(`${nowMs} ${step.type === "wait" ? `wait until ${step.untilMs}` : step.type}`);
+      if (step.type === "wait")
+        nowMs = Math.min(step.untilMs, nowMs < followersRespondMs ? followersRespondMs : resultMs);
+      else if (step.type === "hedge")
+        [resultMs, hasRelayed] = [Math.min(resultMs, nowMs + hedgeMs), true];
+      else return lines;
+    }
+    return [...lines, `${nowMs} result`];
+  }
+
+  const starting = ["0 wait until 370", "370 wait until 2000", "440 wait until 560"];
+  const hedged = [...starting, "560 hedge", "560 wait until 1210"];
+
+  test("a healthy cold start needs no further call", () => {
+    expect(timeline(coldStartMs + writeMs, Infinity)).toEqual([...starting, "460 result"]);
+  });
+
+  test("a lost call gets a hedge, which returns before the takeover", () => {
+    expect(timeline(Infinity, coldStartMs + 3 * followerTripMs)).toEqual([
+      ...hedged,
+      "1080 result",
+    ]);
+  });
+
+  test("a hanging leader is replaced after the hedge has had time for a cold start", () => {
+    expect(timeline(Infinity, Infinity)).toEqual([...hedged, "1210 takeover"]);
+  });
+});
 
 const warm = { readyMs: -5000, tookMs: 0 };
 const started = { readyMs: 600, tookMs: 600 };

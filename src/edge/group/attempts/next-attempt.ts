@@ -1,12 +1,40 @@
 /**
- * The schedule of a request whose attempt has no response (docs/internals/raft-rules.md, W1 to W3, E24 and G10).
+ * Decides what a request does while its attempt has no response: wait, send a copy, or have the leader replaced.
  *
- * - **A late write to a leader that may be evicted** is sent once more through a follower. Then a follower _takes over_: it
- *   campaigns, and executes the write. That needs a timeout of 1.5 s. Up to about 2.7 s, the leader first gets a _ping_, an empty
- *   batch, if no replica responds. With more time, the takeover waits longer instead.
- * - **Another late attempt at the leader** gets _hedges_: the same request again, directly and through followers. The followers get
- *   _leader checks_, which make them replace a leader that hangs.
- * - **Without either**, the route chooses its next target after `routeWaitMs`. The attempt stays open in each case.
+ * The edge cannot see whether the leader is starting, the call is lost, or the leader hangs. These timelines show how it finds out.
+ * In each, a put with a timeout of 5 s goes to a sleeping group whose three replicas are evicted. A cold start takes 400 ms.
+ * A round trip takes 20 ms from the edge to the leader, and 40 ms to a follower, so a write without cold starts takes 60 ms.
+ * test/edge/group/next-attempt.test.ts asserts the times of the decisions.
+ *
+ * **A healthy cold start**
+ *
+ *        0  The edge sends the write to the leader, and calls the followers so that they start too.
+ *      370  The leader's minimum time ends. No replica has responded, so all may be starting, and the edge keeps waiting.
+ *      440  The followers respond. The leader should start as fast, so the write will be _late_ at 400 + 60 + a margin of 100 = 560.
+ *      460  The leader responds. The write was sent once.
+ *
+ * **A lost call**
+ *
+ *        0  The write is lost, so only the followers start. They respond at 440.
+ *      560  The write is late. The edge sends a _hedge_, a copy of the write, which a follower relays. Only now does the leader start.
+ *     1080  The hedge returns the result, after the cold start and three round trips. The leader stays.
+ *
+ * **A hanging leader**
+ *
+ *        0  The write gets no response. The followers respond at 440.
+ *      560  The write is late, and the edge sends the hedge.
+ *     1210  The hedge has had time for a cold start too: 560 + 400 + a margin of 250. The edge asks for a _takeover_:
+ *           a follower campaigns, and executes the write if it wins.
+ *
+ * Other situations differ as follows (docs/internals/raft-rules.md, W1 to W3, E24 and G10):
+ *
+ * - **A shorter timeout.** Below about 2.7 s, there is no time for two cold starts in sequence. If no replica has responded at 370, the
+ *   leader gets a _ping_, an empty batch that starts it, and the takeover comes by 1140. Below 1.5 s, there is no takeover.
+ * - **No takeover is possible**, as for a read, or if the leader is in memory. A late attempt gets up to seven hedges, 150 ms apart,
+ *   directly and through followers. The followers get _leader checks_, which make them replace a leader that hangs.
+ * - **No hedge is possible either**, as for a large write. The route chooses its next target after `routeWaitMs`.
+ *
+ * The first attempt stays open in each case, and can still return the result.
  *
  * This file has no I/O and no clock. All times are in ms, and count from the moment at which the attempt was sent. Its rules can
  * cost time and money, but never safety, because write-safety.ts allows an attempt at any moment.
@@ -15,19 +43,28 @@ import { maxColdStartMs, maxDelayMs } from "../../../protocol/cold-starts.ts";
 import type { ResponseTime } from "./response-time.ts";
 import type { Target } from "./route.ts";
 
-/** Shares are of `contactTimeoutMs`. */
+/** The limits on the hedges of one request. A share is a multiple of `contactTimeoutMs`, which is 500 ms by default. */
 export const hedgeLimits = {
   total: 7,
   pauseShare: 0.3,
   /** The first hedges try different paths, so none of them waits for an earlier one. */
   first: 3,
-  /** Each further hedge cancels late ones until only so many are open, since the leader checks need connections too. */
+  /**
+   * A request has few connections, and its leader checks need some. So from the fourth hedge on, a new one cancels older ones
+   * until only this many are open, itself included.
+   */
   maxOpen: 2,
-  /** A cancelled hedge makes its write ambiguous, so the first two get this much time for a refusal. */
+  /**
+   * If a hedge is cancelled, the edge never learns whether it was applied, and cannot report `not_applied`. So the first two
+   * hedges stay open for at least 500 and 1,000 ms, in which a refusal can arrive.
+   */
   minLifetimeShares: [1, 2],
 };
 
-/** A cold start, and then a flush and the way of the leader's entry to a follower. */
+/**
+ * The usual time of a takeover. A healthy leader may need a whole cold start, and then 140 ms to flush its entry and send it
+ * to a follower.
+ */
 export const takeoverAfterMs = maxColdStartMs + 140;
 
 /** The latest takeover. It allows for two cold starts in sequence: that of the relay, and that of the leader. */
@@ -72,7 +109,7 @@ export interface Situation extends RouteFacts {
 }
 
 export interface TakeoverFacts {
-  /** See `CallFacts`. */
+  /** When the leader got its first unanswered call: 0, or for example -300 if a read was sent 300 ms before the write. */
   readonly calledMs: number;
   /** A cautious estimate of the last time at which the election and the write fit into the client's timeout. */
   readonly fittingMs: number;
@@ -107,11 +144,12 @@ export type Step =
   | { readonly type: "hedge"; readonly via: string; readonly cancels: number }
   | { readonly type: "takeover" | "nextTarget" };
 
-/** With a shorter timeout, a request cannot both wait for a whole cold start and try something else. */
+/** True if the timeout is at least 1.5 s, which leaves time to try something else after waiting for a whole cold start. */
 const allowsColdStart = (timeoutMs: number): boolean => timeoutMs >= 1.5 * maxColdStartMs;
 
 const waitUntil = (...times: number[]): Step => ({ type: "wait", untilMs: Math.min(...times) });
 
+/** Returns what the request does at `nowMs`. After a wait, a ping or a hedge, the caller asks again with fresh facts. */
 export function timeNextAttempt(situation: Situation): Step {
   const { nowMs, response, takeover, hedging } = situation;
   if (situation.isArriving) return waitUntil(nowMs + arrivalPollMs);
@@ -122,12 +160,14 @@ export function timeNextAttempt(situation: Situation): Step {
     nowMs < nextMs ? waitUntil(untilMs, nextMs) : { type: "nextTarget" };
   if (response === null) return orNextTarget();
   if (nowMs < response.minWaitMs) return orNextTarget(response.minWaitMs);
-  // A search would wake the group of a leader that has just started.
+  // Cold starts still explain the wait. The route's next step would be a search for the leader, which wakes a sleeping group.
+  // So wait until the attempt is late, even beyond `nextMs`, unless the request would end first.
   if (nowMs < response.lateMs)
     return response.lateMs < situation.endMs ? waitUntil(response.lateMs) : orNextTarget();
   if (hedging === null) return orNextTarget();
 
-  // While hedges reach the leader's group, the route waits beyond its time: a search would only disturb the replacement of that leader.
+  // The attempt is late, but followers respond, and leader checks make them replace a leader that hangs. A search would only
+  // disturb that. So the route waits beyond `nextMs` for as long as hedges can be sent.
   const { paths, hasBudget, sent, pausedUntilMs, keptUntilMs } = hedging;
   if (nowMs < pausedUntilMs) return waitUntil(pausedUntilMs);
   if (sent >= hedgeLimits.total || !hasBudget) return orNextTarget();
@@ -150,15 +190,19 @@ export function routeWaitMs({
   if (target.kind === "batcher") return target.waitMs;
   const startedMs = (askedAllMs ?? 0) + maxColdStartMs;
   if (target.kind === "takeover") return startedMs;
-  // However many replicas hang, some time remains for the next one.
+  // The next target may hang too. So an attempt gets only half of the remaining time, such as 400 of 800 ms.
   const halfMs = Math.min(attemptMs, Math.max(minRouteWaitMs, endMs / 2));
   const waitMs =
     askedAllMs !== null || target.kind === "empty" ? Math.min(halfMs, startedMs) : halfMs;
-  // A search cannot help while objects start. It would take their connections, and wake the group.
+  // If the replicas are still starting, a search finds nothing sooner, uses up connections and wakes the group. So an attempt
+  // that may need a cold start gets the whole 1,000 ms for it.
   return mayStart && allowsColdStart(timeoutMs) ? Math.max(waitMs, startedMs) : waitMs;
 }
 
-/** A response to the relayed call rules the takeover out, so a lost call or a bad link moves no leader, unless time is too short for that call. */
+/**
+ * Returns the next step for a write to a leader that may be evicted. That leader may be healthy, and only the call lost or the
+ * link bad. So if there is time, the edge first calls it through a follower. A response to that call rules the takeover out.
+ */
 function stepBeforeTakeover(
   { nowMs, hedging }: Situation,
   takeover: NonNullable<Situation["takeover"]>,
@@ -168,10 +212,12 @@ function stepBeforeTakeover(
   const dueMs = timeTakeover(takeover, response);
   if (nowMs >= dueMs) return { type: "takeover" };
   if (nowMs < response.minWaitMs) return waitUntil(response.minWaitMs);
-  // If the write is lost, nothing starts the leader. The relayed call would do that only after the start of its follower.
+  // No replica has responded, and time is short. If the write was lost, the leader is not even starting, and a relayed call
+  // would reach it only after the follower's own cold start. So a ping starts the leader now.
   if (needsPing && !allowsTwoStarts(takeover)) return { type: "ping" };
   if (relay === null || nowMs < relay.atMs) return waitUntil(dueMs, relay?.atMs ?? Infinity);
-  // A write that can get no hedge now is replaced by a ping.
+  // Some writes cannot be copied, for example because they are large or the isolate has used up its budget of hedges. The
+  // follower then relays a ping, which also shows whether the leader is alive.
   const { via } = relay;
   return hedging?.hasBudget === true ? { type: "hedge", via, cancels: 0 } : { type: "ping", via };
 }
@@ -183,28 +229,36 @@ function stepBeforeTakeover(
 export const timeRelay = ({ lateMs }: ResponseTime, isNearest: boolean): number =>
   lateMs + (isNearest ? nearestRelayDelayMs : 0);
 
+/** True if a takeover still fits after the cold starts of a relay and of the leader, one after the other. */
 const allowsTwoStarts = ({ fittingMs }: TakeoverFacts): boolean => fittingMs >= maxTakeoverMs;
 
+/** Returns the time at which the edge asks a follower to take over. */
 function timeTakeover(
   facts: TakeoverFacts,
   { minWaitMs, lateMs, fastestStartMs }: ResponseTime,
 ): number {
-  // Usually 1,140 ms from the first call. That call may have been lost, so the write also gets the time of a follower's start.
+  // Usually the leader gets 1,140 ms from its first call: if a read called it 300 ms before the write, the takeover is at 840.
+  // But that read may have been lost. So the write itself gets at least the cold start of the fastest follower, up to 1,000
+  // ms, plus 140 ms.
   const plainMs =
     takeoverAfterMs + Math.max(facts.calledMs, Math.min(0, fastestStartMs - maxColdStartMs));
-  // Later: the relayed call leaves when the write is late, and the leader may start only for that call.
+  // With time to spare, postpone the takeover. If the write was lost, the leader's cold start begins only when the relayed
+  // copy arrives. For example, a write that is late at 900 after cold starts of 700 ms gets its takeover at 900 + 700 + 250 =
+  // 1850.
   if (allowsTwoStarts(facts))
     return Math.max(plainMs, Math.min(lateMs + fastestStartMs + maxDelayMs, maxTakeoverMs));
-  // Sooner: as late as the election fits. If the write is not late by then, the usual takeover serves the client's retry.
+  // With a short timeout, an election at 1140 may end after the client has given up. So take over at the last moment that
+  // fits, such as 800. If the write is not even late by then, hurrying cannot save it: keep the usual time, so that the
+  // client's retry finds a new leader.
   const hurriedMs = Math.max(facts.fittingMs, lateMs, earliestMs(facts));
   return Math.max(minWaitMs, fits(facts, hurriedMs) ? Math.min(hurriedMs, plainMs) : plainMs);
 }
 
-/** The leader gets at least half a cold start. */
+/** However short the timeout is, the leader gets 640 ms from its first call, which allows for a cold start of 500 ms. */
 const earliestMs = ({ calledMs }: TakeoverFacts): number =>
   calledMs + takeoverAfterMs - maxColdStartMs / 2;
 
-/** An election usually takes this much less than `fittingMs` allows. */
+/** True if a takeover at `atMs` can probably elect a leader and commit the write before the timeout. */
 const fits = ({ fittingMs }: TakeoverFacts, atMs: number): boolean =>
   atMs <= fittingMs + fittingSlackMs;
 
@@ -216,8 +270,10 @@ export const hasTimeForTakeover = (facts: TakeoverFacts, timeoutMs: number): boo
   allowsColdStart(timeoutMs) && fits(facts, earliestMs(facts));
 
 /**
- * The time from which the followers get leader checks. These belong to a call, which many requests can share, so late-calls.ts asks
- * for their time. Before a takeover, they would wake the group, and a follower takes over only in a sleeping one.
+ * The time from which the followers get leader checks. late-calls.ts sends them, once for all requests that share a call.
+ *
+ * Usually they begin when the call is late. But they can wake the group, and a follower takes over only in a sleeping group. So if a
+ * takeover is expected, they wait until 2250, when even the latest takeover has reached its follower.
  */
 export const timeLeaderChecks = ({ lateMs }: ResponseTime, expectsTakeover: boolean): number =>
   Math.max(lateMs, expectsTakeover ? maxTakeoverMs + maxDelayMs : 0);
