@@ -3,7 +3,7 @@ import { createApp } from "../../src/edge/app.ts";
 import type { EdgeBindings } from "../../src/edge/env.ts";
 import { loadAllLazyCode } from "../../src/lazy.ts";
 import { Problem } from "../../src/edge/problem.ts";
-import { runAttempts } from "../../src/edge/group/execute.ts";
+import { runExecution } from "../../src/edge/group/execute.ts";
 import { type Region, regions } from "../../src/edge/group/regions.ts";
 import { KnownGroup } from "../../src/edge/group/known/known-group.ts";
 import { ReplicaGroupClient } from "../../src/edge/group/calls/client.ts";
@@ -73,7 +73,7 @@ export class SimulatedEdge {
     const { contactTimeoutMs } = this.#world.timing.core;
     Object.assign(group, { settings: { ...group.settings, contactTimeoutMs } });
     const routing = { replica, level: level ?? undefined };
-    const sending = runAttempts(group, draft, new Deadline(timeoutMs), routing);
+    const sending = runExecution(group, draft, new Deadline(timeoutMs), routing);
     const requestId = this.#world.virtual.newestId;
     const answer = sending.catch((error: unknown) => {
       if (error instanceof Problem) return error;

@@ -50,7 +50,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "attempt-outlives-the-deadline",
     what: "an attempt may take longer than the request",
-    in: "runAttempts",
+    in: "runExecution",
     find: "new Execution(group, draft, deadline)",
     replace: "new Execution(group, draft, deadline.atLeast(deadline.leftMs + 1000))",
   },
