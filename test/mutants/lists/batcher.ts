@@ -28,6 +28,7 @@ export const mutants: readonly Mutant[] = [
     replace: "0",
     caughtBy: "test/service/load/batchers.slow.test.ts",
     named: "longer for a call that it has sent",
+    onlyCosts: "time",
   },
   {
     name: "batcher-shares-all-changes",
@@ -47,6 +48,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/data/slow-links.slow.test.ts",
     named: "a large PUT",
+    onlyCosts: "time",
   },
   {
     name: "batcher-repeats-large-read",
@@ -56,6 +58,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/data/slow-links.slow.test.ts",
     named: "a large GET",
+    onlyCosts: "time",
   },
   {
     name: "read-joins-sent-batch",
@@ -75,6 +78,7 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/load/batcher-links.slow.test.ts",
     named: "only through a relay",
+    onlyCosts: "time",
   },
   {
     name: "batcher-forgets-call-in-flight",
@@ -102,6 +106,7 @@ export const mutants: readonly Mutant[] = [
     replace: "if (true)",
     caughtBy: "test/service/load/applications.slow.test.ts",
     named: "Gets of a large value",
+    onlyCosts: "time",
   },
   {
     name: "own-cost-is-a-queue",
@@ -138,6 +143,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "in flight are lost",
+    onlyCosts: "time",
   },
   {
     name: "relay-searches-block-checks",
@@ -147,6 +153,7 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "(BATCHERS=on)",
+    onlyCosts: "time",
   },
   {
     name: "batcher-measures-no-write",
@@ -156,5 +163,6 @@ export const mutants: readonly Mutant[] = [
     replace: "void 0",
     caughtBy: "test/service/data/slow-links.slow.test.ts",
     named: "twice the time of the last one",
+    onlyCosts: "time",
   },
 ];

@@ -36,6 +36,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/writes/client-floors.slow.test.ts",
     named: "is uploaded once to this release",
+    onlyCosts: "time",
   },
   {
     name: "stores-share-sequence",

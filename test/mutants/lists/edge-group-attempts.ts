@@ -9,6 +9,7 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/load/overload.slow.test.ts",
     named: "one isolate refuses the excess",
+    onlyCosts: "time",
   },
   {
     name: "confirmation-requested-before-the-read",
@@ -78,6 +79,7 @@ export const mutants: readonly Mutant[] = [
     replace: "0",
     caughtBy: "test/service/sleep/cold-starts.slow.test.ts",
     named: "a rare read from an edge that knows the leader",
+    onlyCosts: "time",
   },
   {
     name: "cache-miss-unconfirmed",
@@ -105,6 +107,7 @@ export const mutants: readonly Mutant[] = [
     replace: "this.#group.voters",
     caughtBy: "test/service/failover/late-calls.slow.test.ts",
     named: "confirms a read with an added voter",
+    onlyCosts: "time",
   },
   {
     name: "read-awaits-last-entry",
@@ -114,6 +117,7 @@ export const mutants: readonly Mutant[] = [
     replace: "state.lost",
     caughtBy: "test/service/creation/signposts.slow.test.ts",
     named: "the third hangs (GET)",
+    onlyCosts: "time",
   },
   {
     name: "empty-batch-needs-no-evidence",
@@ -197,6 +201,7 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/connections.slow.test.ts",
     named: "if it is silent in memory",
+    onlyCosts: "time",
   },
   {
     name: "hedges-take-no-relay",
@@ -206,6 +211,7 @@ export const mutants: readonly Mutant[] = [
     replace: "paths[0]",
     caughtBy: "test/service/failover/late-calls.slow.test.ts",
     named: "passes a cut link",
+    onlyCosts: "time",
   },
   {
     name: "takeover-without-relayed-hedge",
@@ -215,6 +221,7 @@ export const mutants: readonly Mutant[] = [
     replace: "true ||",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "from wnam > (hedges: true)",
+    onlyCosts: "time",
   },
   {
     name: "arriving-response-hedged",
@@ -224,6 +231,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/data/slow-links.slow.test.ts",
     named: "the large response to",
+    onlyCosts: "time",
   },
   {
     name: "late-result-is-dropped",
@@ -233,6 +241,7 @@ export const mutants: readonly Mutant[] = [
     replace: "return;",
     caughtBy: "test/service/failover/late-calls.slow.test.ts",
     named: "An error of a later attempt",
+    onlyCosts: "time",
   },
   {
     name: "refusal-stays-unknown",
@@ -604,6 +613,7 @@ export const mutants: readonly Mutant[] = [
     replace: "Math.max(0,",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "while all replicas start",
+    onlyCosts: "time",
   },
   {
     name: "active-leader-may-be-starting",
@@ -613,6 +623,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/sleep/cold-starts.slow.test.ts",
     named: "allows for no start",
+    onlyCosts: "time",
   },
   {
     name: "slow-leader-is-checked-often",
@@ -622,6 +633,7 @@ export const mutants: readonly Mutant[] = [
     replace: "1",
     caughtBy: "test/service/failover/late-calls.slow.test.ts",
     named: "keeps responding late",
+    onlyCosts: "time",
   },
   {
     name: "cold-start-wakes-group",
@@ -631,6 +643,7 @@ export const mutants: readonly Mutant[] = [
     replace: "probesOnly: false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "does not wake for a leader that only starts slowly",
+    onlyCosts: "money",
   },
   {
     name: "edge-awaits-election",
@@ -640,6 +653,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "A single write",
+    onlyCosts: "time",
   },
   {
     name: "former-candidate-gets-writes",
@@ -649,6 +663,7 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "has lost its election",
+    onlyCosts: "time",
   },
   {
     name: "relay-shares-bad-link",
@@ -658,6 +673,7 @@ export const mutants: readonly Mutant[] = [
     replace: "i !== 0",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "from wnam > (hedges: false)",
+    onlyCosts: "time",
   },
   {
     name: "takeover-without-time",
@@ -667,6 +683,7 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "too little time",
+    onlyCosts: "time",
   },
   {
     name: "retry-has-no-time",
@@ -676,6 +693,7 @@ export const mutants: readonly Mutant[] = [
     replace: "Infinity",
     caughtBy: "test/service/failover/late-calls.slow.test.ts",
     named: "waited at a former leader",
+    onlyCosts: "time",
   },
   {
     name: "no-takeover",
@@ -685,6 +703,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "from wnam > succeeds once within 2 s",
+    onlyCosts: "time",
   },
   {
     name: "takeover-during-cold-start",
@@ -694,6 +713,7 @@ export const mutants: readonly Mutant[] = [
     replace: "500 +",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "from wnam > wakes no group",
+    onlyCosts: "time",
   },
   {
     name: "takeover-without-relayed-batch",
@@ -703,6 +723,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false && sendClientBatch",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "from wnam > (hedges: false)",
+    onlyCosts: "time",
   },
   {
     name: "silent-follower-takes-over",
@@ -712,6 +733,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "a follower that has responded",
+    onlyCosts: "time",
   },
   {
     name: "takeover-ignores-time-left",
@@ -721,6 +743,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/any-situation.slow.test.ts",
     named: "a takeover meets 2 s",
+    onlyCosts: "time",
   },
   {
     name: "takeover-counts-from-write",
@@ -730,6 +753,7 @@ export const mutants: readonly Mutant[] = [
     replace: "0",
     caughtBy: "test/service/failover/any-situation.slow.test.ts",
     named: "a takeover meets 2 s",
+    onlyCosts: "time",
   },
   {
     name: "lost-write-starts-no-leader",
@@ -739,6 +763,7 @@ export const mutants: readonly Mutant[] = [
     replace: "if (false &&",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "One lost call from a new isolate",
+    onlyCosts: "time",
   },
   {
     name: "insert-asks-first",
@@ -748,6 +773,7 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/any-situation.slow.test.ts",
     named: "An insert takes",
+    onlyCosts: "time",
   },
   {
     name: "takeover-without-majority",
@@ -757,6 +783,7 @@ export const mutants: readonly Mutant[] = [
     replace: "0",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "other follower is dead",
+    onlyCosts: "time",
   },
   {
     name: "takeover-under-load",

@@ -9,6 +9,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/load/batcher-links.slow.test.ts",
     named: "A put succeeds within 2 s",
+    onlyCosts: "time",
   },
   {
     name: "refused-list-refuses-gets",
@@ -18,6 +19,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/load/applications.slow.test.ts",
     named: "A few long lists",
+    onlyCosts: "time",
   },
   {
     name: "old-floor-at-batcher",
@@ -27,6 +29,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/after-failover.slow.test.ts",
     named: "with batchers on",
+    onlyCosts: "time",
   },
   {
     name: "registry-starts-last",
@@ -36,6 +39,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/load/batcher-links.slow.test.ts",
     named: "creates a store",
+    onlyCosts: "time",
   },
   {
     name: "old-floor-at-known-leader",
@@ -45,6 +49,7 @@ export const mutants: readonly Mutant[] = [
     replace: "server !== null",
     caughtBy: "test/service/failover/after-failover.slow.test.ts",
     named: "weur writes once",
+    onlyCosts: "time",
   },
   {
     name: "missing-reads-unshared",
@@ -54,6 +59,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/creation/late-region.slow.test.ts",
     named: "share their calls",
+    onlyCosts: "time",
   },
   {
     name: "empty-replica-asked-again",
@@ -63,6 +69,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/creation/first-write.slow.test.ts",
     named: "begins with the reservation",
+    onlyCosts: "time",
   },
   {
     name: "redirect-to-itself",
@@ -88,6 +95,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/connections.slow.test.ts",
     named: "The start of the registry",
+    onlyCosts: "time",
   },
   {
     name: "timeout-is-missing-namespace",
@@ -115,6 +123,7 @@ export const mutants: readonly Mutant[] = [
     replace: "failures",
     caughtBy: "test/service/creation/signposts.slow.test.ts",
     named: "for its next reads",
+    onlyCosts: "time",
   },
   {
     name: "takeover-after-error",
@@ -124,6 +133,7 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "has failed at once",
+    onlyCosts: "time",
   },
   {
     name: "first-calls-reserve-nothing",
@@ -133,6 +143,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/any-situation.slow.test.ts",
     named: "carry the reservation",
+    onlyCosts: "time",
   },
   {
     name: "each-missing-read-asks-registry",
@@ -142,5 +153,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/creation/late-member.slow.test.ts",
     named: "A crowd of short reads",
+    onlyCosts: "time",
   },
 ];

@@ -62,6 +62,7 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/hanging-region.slow.test.ts",
     named: "share their calls",
+    onlyCosts: "time",
   },
   {
     name: "read-before-missed-deletion",

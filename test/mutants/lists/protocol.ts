@@ -36,5 +36,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/creation/signposts.slow.test.ts",
     named: "main signposts are lost too",
+    onlyCosts: "time",
   },
 ];

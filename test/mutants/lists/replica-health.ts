@@ -9,6 +9,7 @@ export const mutants: readonly Mutant[] = [
     replace: "Infinity",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "flushes are slow",
+    onlyCosts: "time",
   },
   {
     name: "own-slow-calls-are-hidden",
@@ -18,6 +19,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/late-calls.slow.test.ts",
     named: "whose own calls are slow",
+    onlyCosts: "time",
   },
   {
     name: "ejection-keeps-messages",
@@ -27,6 +29,7 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "latency of 700, 4 calls",
+    onlyCosts: "time",
   },
   {
     name: "ejection-never-ends",
@@ -36,6 +39,7 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "takes part again",
+    onlyCosts: "time",
   },
   {
     name: "suspicion-after-short-stall",
@@ -45,6 +49,7 @@ export const mutants: readonly Mutant[] = [
     replace: "0",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "after a short stall",
+    onlyCosts: "time",
   },
   {
     name: "suspicion-without-comparison",
@@ -54,6 +59,7 @@ export const mutants: readonly Mutant[] = [
     replace: "0",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "refuse some calls",
+    onlyCosts: "time",
   },
   {
     name: "ejection-without-majority",
@@ -63,6 +69,7 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "only one follower",
+    onlyCosts: "time",
   },
   {
     name: "ejection-under-own-load",
@@ -72,6 +79,7 @@ export const mutants: readonly Mutant[] = [
     replace: "-Infinity",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "its own overload",
+    onlyCosts: "time",
   },
   {
     name: "queued-probe-fails",
@@ -81,6 +89,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "may be its queue",
+    onlyCosts: "time",
   },
   {
     name: "probes-never-end",
@@ -90,6 +99,7 @@ export const mutants: readonly Mutant[] = [
     replace: "Infinity",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "Probes end",
+    onlyCosts: "money",
   },
   {
     name: "probes-write-nothing",
@@ -99,6 +109,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "for a better placement",
+    onlyCosts: "time",
   },
   {
     name: "sleeping-group-keeps-slow-leader",
@@ -108,6 +119,7 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "that has a slow disk by probes",
+    onlyCosts: "time",
   },
   {
     name: "arrived-entry-is-ignored",
@@ -117,6 +129,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "although the probes are lost",
+    onlyCosts: "time",
   },
   {
     name: "slow-leader-counts-as-starting",
@@ -126,6 +139,7 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "latency of 750 ms looks like a cold start",
+    onlyCosts: "time",
   },
   {
     name: "ejection-is-no-suspicion",
@@ -135,6 +149,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "latency of 900 ms looks like a cold start",
+    onlyCosts: "time",
   },
   {
     name: "ejection-of-needed-leader",
@@ -144,6 +159,7 @@ export const mutants: readonly Mutant[] = [
     replace: "true)",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "if the other voters are no majority",
+    onlyCosts: "time",
   },
   {
     name: "cold-start-ends-in-election",
@@ -153,6 +169,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "keeps a leader that alone needs",
+    onlyCosts: "time",
   },
   {
     name: "active-follower-takes-over",
@@ -162,6 +179,7 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "has restarted and booted",
+    onlyCosts: "time",
   },
   {
     name: "takeover-is-final",
@@ -171,6 +189,7 @@ export const mutants: readonly Mutant[] = [
     replace: "leader, false",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "ends a takeover",
+    onlyCosts: "time",
   },
   {
     name: "revoked-takeover-holds-voters",
@@ -180,6 +199,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "a revoked takeover frees",
+    onlyCosts: "time",
   },
   {
     name: "failed-probe-ends-wait-for-vote",

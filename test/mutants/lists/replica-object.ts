@@ -44,6 +44,7 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/sleep/alarm-reasons.slow.test.ts",
     named: "just before the alarm of a sweep",
+    onlyCosts: "time",
   },
   {
     name: "sweep-alarm-postponed",
@@ -53,6 +54,7 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/sleep/lazy-expiry.slow.test.ts",
     named: "set few alarms",
+    onlyCosts: "money",
   },
   {
     name: "back-off-restarts",
@@ -62,6 +64,7 @@ export const mutants: readonly Mutant[] = [
     replace: "maxDelayMs",
     caughtBy: "test/service/failover/healing.slow.test.ts",
     named: "other events restart",
+    onlyCosts: "money",
   },
   {
     name: "allocation-is-damage",
@@ -125,5 +128,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/healing.slow.test.ts",
     named: "stops campaigning",
+    onlyCosts: "money",
   },
 ];

@@ -45,6 +45,7 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/caller-limits.slow.test.ts",
     named: "A leader stays one",
+    onlyCosts: "time",
   },
   {
     name: "step-down-is-hidden",
@@ -54,6 +55,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "[E28]",
+    onlyCosts: "time",
   },
   {
     name: "damage-wakes-nobody",
@@ -81,6 +83,7 @@ export const mutants: readonly Mutant[] = [
     replace: "!areDone[i] && false &&",
     caughtBy: "test/service/creation/referrals.slow.test.ts",
     named: "after it was dead",
+    onlyCosts: "time",
   },
   {
     name: "registry-informs-no-signpost",
@@ -108,6 +111,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/sleep/cold-starts.slow.test.ts",
     named: "deposes no leader that is starting",
+    onlyCosts: "time",
   },
   {
     name: "answered-contact-stays-pending",
@@ -117,6 +121,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/leader-checks.slow.test.ts",
     named: "once it is dead",
+    onlyCosts: "time",
   },
   {
     name: "slow-disk-keeps-group-active",
@@ -126,6 +131,7 @@ export const mutants: readonly Mutant[] = [
     replace: "0",
     caughtBy: "test/service/sleep/slow-disks.slow.test.ts",
     named: "0, 600 and 2400",
+    onlyCosts: "money",
   },
   {
     name: "flag-waits-for-one-flush",
@@ -144,5 +150,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "At 20 writes a second (BATCHERS=off)",
+    onlyCosts: "time",
   },
 ];

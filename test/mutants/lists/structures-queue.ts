@@ -108,6 +108,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/structures/queue-crashes.slow.test.ts",
     named: "lets a busy listener begin other jobs",
+    onlyCosts: "time",
   },
   {
     name: "suspect-starves",
@@ -144,6 +145,7 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/structures/queue-crashes.slow.test.ts",
     named: "its ack, with seed 1",
+    onlyCosts: "time",
   },
   {
     name: "visit-skips-unchanged-list",
@@ -182,6 +184,7 @@ export const mutants: readonly Mutant[] = [
     replace: "crypto.randomUUID()",
     caughtBy: "test/structures/tenant-queues.slow.test.ts",
     named: "share their pointers",
+    onlyCosts: "money",
   },
   {
     name: "tenant-takes-every-visit",
@@ -191,6 +194,7 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/structures/tenant-queues.slow.test.ts",
     named: "after ever shorter delays",
+    onlyCosts: "time",
   },
   {
     name: "extra-visit-skips-write",
@@ -263,5 +267,6 @@ export const mutants: readonly Mutant[] = [
     replace: "signal",
     caughtBy: "test/structures/queue-crashes.slow.test.ts",
     named: "its claim, with seed 3",
+    onlyCosts: "time",
   },
 ];
