@@ -54,30 +54,53 @@ test.each(["enam", "wnam"] as const)(
   },
 );
 
+/** Sends 36 puts in about 1.8 s, halfway through which the leader hangs. Returns them in the order of their responses. */
+const writeThroughHang = (seed: number, BATCHERS: string) =>
+  inGroup({ seed, vars: { BATCHERS } }, async (world) => {
+    world.agenda.after(683 + 83 * ((seed - 1) % 6), () => world.strike("1", "silent"));
+    const writes: { ms: number; endMs: number; isAfterHang: boolean }[] = [];
+    const puts: Promise<unknown>[] = [];
+    for (let i = 0; i < 36; i++) {
+      const isAfterHang = world.replica("1").fate !== null;
+      const putting = put(world, replicas[i % 3]!, i % 2);
+      puts.push(putting.then((ms) => writes.push({ ms, endMs: world.agenda.nowMs, isAfterHang })));
+      await world.pause(Math.ceil(100 * Math.random()));
+    }
+    await Promise.all(puts);
+    return { writes, term: (await leadershipOf(world)).term };
+  });
+
 test.each(["off", "on"])(
   "[F1] [N9] At 20 writes a second (BATCHERS=%s), a write waits for one election",
+  { tags: "soak" },
   async (BATCHERS) => {
+    // The longest write has usually left before the hang, and may just miss the first commit.
+    const usualMs = writeMs("weur", "enam", "wnam") + failoverMs("weur");
+    const maxMs = usualMs + writeMs("enam", "wnam", "weur");
     const longestMs: number[] = [];
     const gapsMs: number[] = [];
-    for (const seed of seeds)
-      await inGroup({ seed, vars: { BATCHERS } }, async (world) => {
-        world.agenda.after(600 + 83 * seed, () => world.strike("1", "silent"));
-        const writes: Promise<number>[] = [];
-        const endsMs: number[] = [];
-        for (let i = 0; i < 36; i++) {
-          writes.push(
-            put(world, replicas[i % 3]!, i % 2).finally(() => endsMs.push(world.agenda.nowMs)),
+    // With batchers, about one run in seven has a longer gap than the limit, so the median needs many runs.
+    for (let seed = 1; seed <= 11; seed++) {
+      const { writes, term } = await writeThroughHang(seed, BATCHERS);
+      expect(term).toBe(2);
+      const pausesMs = writes.slice(1).map(({ endMs }, i) => endMs - writes[i]!.endMs);
+      const gapMs = Math.max(...pausesMs);
+      const resumedMs = writes[pausesMs.indexOf(gapMs) + 1]!.endMs;
+      for (const { ms, endMs, isAfterHang } of writes) {
+        // A write that reaches a batcher during the outage queues behind the batches that hang. Once the new leader has committed
+        // those, the queue can leave in two further batches, one after the other. That is no wait for the election.
+        if (BATCHERS === "on" && isAfterHang)
+          expect(Math.min(ms, endMs - resumedMs)).toBeLessThanOrEqual(
+            3 * writeMs("weur", "wnam", "weur"),
           );
-          await world.pause(Math.ceil(100 * Math.random()));
-        }
-        longestMs.push(Math.max(...(await Promise.all(writes))));
-        gapsMs.push(Math.max(...endsMs.slice(1).map((ms, i) => ms - endsMs[i]!)));
-      });
+        else expect(ms).toBeLessThanOrEqual(maxMs);
+      }
+      expect(gapMs).toBeLessThanOrEqual(maxMs);
+      gapsMs.push(gapMs);
+      longestMs.push(Math.max(...writes.map(({ ms }) => ms)));
+    }
     expect(medianOf(gapsMs)).toBeLessThanOrEqual(failoverMs("enam") + tripMs("enam", "wnam"));
-    // The longest write has left before the hang, and may just miss the first commit.
-    const usualMs = writeMs("weur", "enam", "wnam") + failoverMs("weur");
     expect(medianOf(longestMs)).toBeLessThanOrEqual(usualMs + commitMs("enam", "wnam"));
-    expect(Math.max(...longestMs)).toBeLessThanOrEqual(usualMs + writeMs("enam", "wnam", "weur"));
   },
 );
 

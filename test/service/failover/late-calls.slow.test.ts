@@ -5,6 +5,7 @@ import type { Region } from "../../../src/edge/group/regions.ts";
 import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { bearer, createToken, withAccessControl } from "../../world/access-control.ts";
+import { medianOf } from "../../world/clients.ts";
 import { leadershipOf } from "../../world/degraded-traffic.ts";
 import {
   coldStartMs,
@@ -14,6 +15,7 @@ import {
   writeMs,
 } from "../../world/durations.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
+import { earlySeconds, regions } from "../../world/scenario-run.ts";
 import { runScenario } from "../../world/scenario.ts";
 import { GeographySimulation, type WorldOptions } from "../../world/world.ts";
 import { Deployment } from "../deployments/releases.ts";
@@ -422,17 +424,45 @@ test("[E23] A leader recovers at once each time its only follower fails for a mo
     }
   }));
 
-test("[G7] Five replicas serve all calls beside a slow region and a lossy one", async () => {
-  const faults = [
-    { region: "enam", kind: "latency", degree: 1400 },
-    { region: "wnam", kind: "loss", degree: 0.5 },
-  ] as const;
-  // The seed decides the next leader. If the lossy replica wins, a second replacement takes 16 s more.
-  const { late } = await runScenario({ ...busy, seconds: 40, replicas: 5, faults, seed: 2 });
-  expect(late.failures).toEqual([]);
-  // Most writes wait for no timeout.
-  expect(late.writeMs.p50).toBeLessThan(writeMs("enam", "weur", "apac"));
-});
+test(
+  "[G7] Five replicas serve all calls beside a slow region and a lossy one",
+  { tags: "soak" },
+  async () => {
+    const faults = [
+      { region: "enam", kind: "latency", degree: 1400 },
+      { region: "wnam", kind: "loss", degree: 0.5 },
+    ] as const;
+    const seconds = 60;
+    const leaderBySecond: (string | null)[] = [];
+    const recordLeaders = async (world: GeographySimulation): Promise<void> => {
+      for (; leaderBySecond.length < seconds; await world.pause(1000))
+        leaderBySecond.push((await leadershipOf(world)).leader);
+    };
+    const { calls, leaders } = await runScenario({
+      ...busy,
+      seconds,
+      replicas: 5,
+      faults,
+      onFault: (world) => void recordLeaders(world),
+    });
+    expect(leaderBySecond.lastIndexOf("1"), "the slow leader gives way").toBeLessThan(earlySeconds);
+    expect(["3", "4", "5"]).toContain(leaders[0]);
+
+    // Any follower can win that election. If the lossy one does, the group has to replace it too, and the isolates need up to
+    // 10 s to follow. From then on, the same must hold with each healthy leader.
+    const settledSeconds = Math.max(earlySeconds, leaderBySecond.lastIndexOf("2") + 10);
+    expect(settledSeconds, "a lossy leader gives way").toBeLessThanOrEqual(3 * earlySeconds);
+    const settled = calls.filter(({ atMs }) => atMs >= 1000 * settledSeconds);
+    expect(settled.filter(({ code }) => code !== "ok")).toEqual([]);
+
+    // Most writes wait for no timeout: they take only their own trip to the leader, and a commit on all three healthy replicas.
+    const leader = regions[Number(leaders[0]) - 1]!;
+    const neededMs = (from: Region): number =>
+      Math.max(...regions.slice(2).map((follower) => writeMs(from, leader, follower)));
+    const writes = settled.filter(({ isWrite }) => isWrite);
+    expect(medianOf(writes.map(({ from, ms }) => ms - neededMs(from)))).toBeLessThan(0);
+  },
+);
 
 test("[W2] A write to a deleted namespace gets no hedge, whose loss would forbid the creation", () =>
   warm({}, async (world) => {

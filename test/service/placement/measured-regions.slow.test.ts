@@ -21,9 +21,24 @@ const withUnlocated = (placedFrom: Region, check: (store: Tenants) => Promise<vo
     await check(store);
   });
 
-/** Wakes the group with concurrent writes, and leaves time for heartbeats. */
+/** True if the leader has timed a round trip to each of its followers. */
+async function hasAllRoundTrips({ world }: Tenants): Promise<boolean> {
+  const statuses = await Promise.all(world.replicas("shop").map((each) => world.describe(each)));
+  return statuses.some(
+    (status) =>
+      status.type === "status" &&
+      status.role === "leader" &&
+      status.members.every(({ id }) => id === status.id || status.roundTripsMs?.[id] !== undefined),
+  );
+}
+
+/**
+ * Keeps the group awake with concurrent writes until its round trips are measured. The leader times only heartbeats without
+ * entries, and chance decides in which pause between the writes a follower gets one.
+ */
 async function keepBusy(store: Tenants): Promise<void> {
-  for (let i = 0; i < 5; i++) {
+  for (let round = 0; round < 5 || !(await hasAllRoundTrips(store)); round++) {
+    expect(round, "the rounds until all followers are timed").toBeLessThan(30);
     await Promise.all(
       [1, 2, 3].map((isolate) =>
         store.world.succeed("enam", "PUT", "/keys/a", { ...root, isolate }),
