@@ -29,9 +29,8 @@ test("A write has a recent floor although only a status has named the leader", (
     expect(await writesDuring(world, put)).toEqual([{ to: "shop/1", floor: 3 }]);
   }));
 
-// With the default seed, the two followers draw almost the same election timeout three times in a row.
 test("A write avoids the leader whose call a read has lost", () =>
-  inWorld({ seed: 2, vars: { SLEEP_AFTER_MS: "1000" }, coldStartMs: 0 }, async (world) => {
+  inWorld({ vars: { SLEEP_AFTER_MS: "1000" }, coldStartMs: 0 }, async (world) => {
     await world.succeed("weur", "POST", "/cluster/leader", { body: '{"replica":"2"}' });
     await world.succeed("weur", "PUT", "/keys/b?ttl=60s", { body: "1" });
     await world.pause(70_000);
@@ -40,7 +39,12 @@ test("A write avoids the leader whose call a read has lost", () =>
     // The followers name replica 2, the only one that may remove the expired key. They have elected no other yet.
     void world.ask("weur", "GET", "/keys/b");
     await world.pause(350);
-    const put = () => world.succeed("weur", "PUT", "/keys/a", { body: "2" });
+    // The two followers can split their votes several times in a row. If that outlasts the timeout, the client retries.
+    const put = async () => {
+      const { status } = await world.ask("weur", "PUT", "/keys/a", { body: "2" });
+      if (status === 503) await world.succeed("weur", "PUT", "/keys/a", { body: "2" });
+      else expect(status).toBe(200);
+    };
     expect((await writesDuring(world, put)).map(({ to }) => to)).not.toContain("shop/2");
   }));
 
