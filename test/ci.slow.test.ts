@@ -60,9 +60,11 @@ test("Every project runs in exactly one stage, or in two parts that complement e
 });
 
 test("Every safety mutant names a file that .ci/run runs", () => {
-  const projects = projectsOf(".ci/run").map((each) => each.split(" ")[0]);
-  const files = listed.filter(({ project }) => projects.includes(project)).map(({ path }) => path);
-  expect(safetyMutants.filter(({ caughtBy }) => !files.includes(caughtBy!))).toEqual([]);
+  const projects = new Set(projectsOf(".ci/run").map((each) => each.split(" ")[0]));
+  const files = new Set(
+    listed.filter(({ project }) => projects.has(project)).map(({ path }) => path),
+  );
+  expect(safetyMutants.filter(({ caughtBy }) => !files.has(caughtBy!))).toEqual([]);
 });
 
 test("Every test that reads WALKS gets it", () => {
