@@ -125,3 +125,9 @@ test("A referral that follows a failed call starts its voters during the check o
   const first = trace.filter((line) => /EDGE > shop\/\d{3}/.test(line)).slice(0, 3);
   expect(first).toEqual(Array(3).fill(expect.stringContaining("findLeader")));
 });
+
+test("With five replicas, a first write does not rely on the follower in the leader's region", async () => {
+  const { linesWith } = await run({ replicas: "5" });
+  expect(linesWith(/shop\/1 enam .*shop\/4 enam/)).toHaveLength(1);
+  expect(linesWith(/EDGE > shop\/4 .*outcome/)).toEqual([]);
+});
