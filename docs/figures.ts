@@ -35,7 +35,7 @@ function readmeFigures(): Edit[] {
   const [, busyStream] = /The calls cost \S+ to \$(\S+) a month/.exec(cost)!;
 
   const inTime = (tenant: string): string[] =>
-    rows(anywhere, `beside a fault, ${tenant} tenant`)[0]!
+    rows(anywhere, `during a fault, ${tenant} tenant`)[0]!
       .slice(2, 4)
       .map((missed) => `${(100 - Number(missed)).toFixed(1)} %`);
   const slowestMs = Math.max(...rows(first, ".*").map(([, ms]) => Number(ms) || 0));

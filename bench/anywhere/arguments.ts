@@ -1,5 +1,5 @@
 /** The command line of `npm run bench -- anywhere`. */
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import type { Outcome, RunOptions } from "../../test/world/anywhere/first-request.ts";
 import {
@@ -9,15 +9,11 @@ import {
   weights,
 } from "../../test/world/anywhere/situation.ts";
 import { refusalsFor } from "../refusals.ts";
+import { previousRelease, releases } from "../releases.ts";
 
 const defaultSeeds = "100001-102000";
+const defaultTimeout = "2000";
 const maxSeeds = 100_000;
-
-/** Earlier releases do not know all requests of the present client. */
-const releases = readdirSync(new URL("../../test/fixtures", import.meta.url))
-  .flatMap((name) => /^release-(.+)/.exec(name)?.[1] ?? [])
-  .toSorted((a, b) => a.localeCompare(b, "en", { numeric: true }))
-  .slice(-2);
 
 const usage = `Usage: npm run bench -- anywhere [options]
 
@@ -26,11 +22,11 @@ Only a run without options updates the manual.
   --seeds LIST         such as 1-500,731 (default: ${defaultSeeds}; tune on others)
   --only NAME=A,B      runs only the situations with one of these values; can be repeated
   --set NAME=VALUE     replaces what the seeds have drawn; can be repeated
-  --timeout MS         the client's timeout (default: 2000)
+  --timeout MS         the client's timeout (default: ${defaultTimeout})
   --release VERSION    runs the recorded Worker of ${releases.join(" or ")}
   --save FILE          saves the results
   --against FILE       compares seed by seed with the saved results of another build
-  --check              exits with 1 if a figure is above its goal
+  --check              exits with 1 after a regression against ${previousRelease}, or against that file
   --details            also prints the results by dimension
   --trace              prints the calls of each situation
   --jobs N             the number of threads (default: 2)
@@ -49,7 +45,9 @@ export interface Arguments {
   readonly savePath: string | undefined;
   /** The results of another build; null without a comparison. */
   readonly others: readonly Outcome[] | null;
-  readonly checksGoals: boolean;
+  readonly isChecked: boolean;
+  /** True for the default situations and timeout. The backstops of `--check` hold only for those. */
+  readonly isDefaultSample: boolean;
   readonly showsDetails: boolean;
 }
 
@@ -77,7 +75,11 @@ export function readArguments(args: string[]): Arguments {
     jobs: Math.min(wholeNumber("jobs", values.jobs), situations.length),
     savePath: values.save,
     others: values.against === undefined ? null : readSaved(values.against),
-    checksGoals: values.check,
+    isChecked: values.check,
+    isDefaultSample:
+      values.seeds === defaultSeeds &&
+      values.timeout === defaultTimeout &&
+      wanted.length + fixed.length === 0,
     showsDetails: values.details,
   };
 }
@@ -90,7 +92,7 @@ function parse(args: string[]) {
     seeds: { ...text, default: defaultSeeds },
     only: list,
     set: list,
-    timeout: { ...text, default: "2000" },
+    timeout: { ...text, default: defaultTimeout },
     release: text,
     save: text,
     against: text,

@@ -8,11 +8,11 @@ import * as presentCode from "../../../src/worker.ts";
 import { loadRecordedCode } from "../../fixtures/recorded-code.ts";
 import { bearer, createToken, rootToken } from "../access-control.ts";
 import { countsOfAll } from "../bill.ts";
-import { flushMs, tripMs } from "../durations.ts";
+import { tripMs } from "../durations.ts";
 import type { SimulatedObject } from "../object.ts";
 import { leadershipOf } from "../scenario-run.ts";
 import { GeographySimulation, type OtherWorker } from "../world.ts";
-import { drawBetween, drawFrom, homeOf, type Situation, startMsOf } from "./situation.ts";
+import { drawBetween, drawFrom, homeOf, isQuiet, type Situation, startMsOf } from "./situation.ts";
 import { Trace } from "./trace.ts";
 
 export interface RunOptions {
@@ -25,9 +25,9 @@ export interface RunOptions {
 
 export interface Outcome {
   readonly situation: Situation;
-  /** The computed time of a healthy plain Durable Object with the place and the start time of the leader. */
-  readonly plainMs: number;
-  /** True if the fault would keep the client from that object. */
+  /** The recorded release that has run; absent for the present source. */
+  readonly release?: string;
+  /** True if the fault would keep the client from a plain Durable Object in the place of the leader. */
   readonly isPlainMissed: boolean;
   readonly ms: number;
   /** "ok", or the code of the error. */
@@ -41,10 +41,6 @@ export interface Outcome {
   readonly isWrong: boolean;
   readonly trace: readonly string[];
 }
-
-/** True if only the request causes calls and elections. */
-export const isQuiet = ({ fault, tenant }: Situation): boolean =>
-  fault === "none" && tenant !== "awake";
 
 const listedRegions: readonly Region[] = ["enam", "wnam", "weur", "eeur", "apac-ne"];
 const choosableRegions: readonly Region[] = [...listedRegions, "apac-se", "oc"];
@@ -74,8 +70,10 @@ export async function runFirstRequest(
   situation: Situation,
   options: RunOptions = {},
 ): Promise<Outcome> {
-  const code = options.release ? await loadRecordedCode(options.release) : presentCode;
-  return new FirstRequest(situation, code as typeof presentCode, options).run();
+  const { release } = options;
+  const code = release ? await loadRecordedCode(release) : presentCode;
+  const outcome = await new FirstRequest(situation, code as typeof presentCode, options).run();
+  return release ? { ...outcome, release } : outcome;
 }
 
 class FirstRequest {
@@ -125,13 +123,11 @@ class FirstRequest {
       const faulty = await this.#runPast(replicas.map(({ region }) => region));
       const isCutOff = situation.fault === "edge-link" && faulty !== situation.client;
       const isDown = isCutOff || situation.fault === "dead" || situation.fault === "hanging";
-      const plainMs = this.#plainMsAt(leader);
       const { requests } = countsOfAll(world);
       const result = await this.#measure({ binding: undefined, root: rootToken, scoped: token });
       await world.pause(isQuiet(situation) ? 4000 : 0);
       return {
         situation,
-        plainMs,
         isPlainMissed: isDown && faulty === leader.region,
         ...result,
         calls: countsOfAll(world).requests - requests,
@@ -147,13 +143,6 @@ class FirstRequest {
     if (this.#phase === "request") return startMsOf(this.#situation, name, isCreation);
     if (this.#phase === "setup" || isCreation) return 1;
     return startMsOf(this.#situation, `${name} earlier`, false);
-  }
-
-  #plainMsAt({ name, region, isInMemory }: SimulatedObject): number {
-    const situation = this.#situation;
-    const warmMs = tripMs(situation.client, region) + flushMs;
-    if (situation.tenant === "new") return warmMs + startMsOf(situation, "shop/1", true);
-    return warmMs + (isInMemory ? 0 : startMsOf(situation, name, false));
   }
 
   /** Returns the replicas, with the leader first. */

@@ -65,6 +65,10 @@ export function situationOf(seed: number, fixed: Partial<Choices> = {}): Situati
   return { seed, ...choices };
 }
 
+/** True if only the request causes calls and elections. */
+export const isQuiet = ({ fault, tenant }: Situation): boolean =>
+  fault === "none" && tenant !== "awake";
+
 /** The region from which the tenant was created. */
 export const homeOf = ({ seed, home, client }: Situation): Region =>
   home === "same" ? client : (drawByOdds(seed, "from", weights.client) as Region);
