@@ -58,7 +58,7 @@ export function toState(
   const deletions = records.flatMap((found, i) => {
     if (!found) return [];
     const deletion = JSON.parse(new TextDecoder().decode(found.value!)) as Deletion;
-    return { ...deletion, namespace: namespaces[i]!, version: found.modRevision };
+    return Object.assign(deletion, { namespace: namespaces[i]!, version: found.modRevision });
   });
   return { isRevoked: revocation !== null, deletions, ageMs };
 }
