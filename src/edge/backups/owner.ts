@@ -5,7 +5,8 @@ import { isAllowed, openRegistry } from "../access/group-access.ts";
 import type { Principal } from "../access/principal.ts";
 import { Deadline } from "../deadline.ts";
 import type { EdgeEnv } from "../env.ts";
-import { findEntry, type RegistryEntry } from "../namespaces/registry.ts";
+import { type Deletion, deletionKeyOf } from "../group/discovery/registry-keys.ts";
+import { findEntry, readNote, type RegistryEntry } from "../namespaces/registry.ts";
 import {
   type Backup,
   backupNotFound,
@@ -24,10 +25,17 @@ export async function backupFilterFor(
 ): Promise<((backup: Backup) => boolean) | null> {
   const { registry, visible } = openRegistry(c, { type: "export" });
   if (visible === null || isAllowed(c, { type: "manage" })) return null;
-  const entry = await findEntry(registry, namespace, new Deadline(registryTimeoutMs));
+  const deadline = new Deadline(registryTimeoutMs);
+  const [entry, deletion] = await Promise.all([
+    findEntry(registry, namespace, deadline),
+    readNote<Deletion>(registry, deletionKeyOf(namespace), deadline),
+  ]);
+  // Another store can share the bucket, and the token has never had access to that store's keys.
+  const isOfDeleted = ({ revision }: Backup): boolean =>
+    revision < (deletion?.value.deletedAt ?? 0);
   return (backup) =>
     isOfPresentOwner(backup, entry) ||
-    wasValidAt(c.get("principal")!, backup.beganMs ?? backup.createdMs);
+    (isOfDeleted(backup) && wasValidAt(c.get("principal")!, backup.beganMs ?? backup.createdMs));
 }
 
 function isOfPresentOwner(backup: Backup, entry: RegistryEntry | null): boolean {
