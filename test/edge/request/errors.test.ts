@@ -48,6 +48,7 @@ const parameterRows: Readonly<Record<string, Row>> = {
   retry_floor: ["PUT /keys/a?retry_floor=X", "1.5", revision],
   reverse: ["GET /keys?reverse=X", "desc", flags],
   revision: ["GET /keys/a?revision=X", "-1", revision],
+  revoke_tokens: ["DELETE ?confirm=shop&revoke_tokens=X", "yes", flags],
   safety: ["POST /backups?safety=X", "yes", flags],
   start: ["GET /keys?start=X", longText, "at most 2048 bytes"],
   time_floor: ["PUT /keys/a?time_floor=X", "1.5", "Unix time in ms"],
