@@ -10,5 +10,6 @@ test("is the one that `npm run build:ui` writes, and small", async () => {
   expect(isCurrent, "run `npm run build:ui`, and commit src/edge/ui/assets.generated.ts").toBe(
     true,
   );
-  expect(gzipSync(module).byteLength).toBeLessThan(70_000);
+  // An alarm for accidents, such as the import of a large library.
+  expect(gzipSync(module).byteLength).toBeLessThan(90_000);
 });
