@@ -1035,6 +1035,7 @@ const elsewhere: Readonly<Record<string, string>> = {
   "time floors: bad_parameter": "test/service/writes/client-floors.slow.test.ts",
   "time floors: bad_time_floor": "test/service/writes/client-floors.slow.test.ts",
   "parameters of /v1/ns/{namespace}: backups": "test/client/namespaces.slow.test.ts",
+  "parameters of /v1/ns/{namespace}: revoke_tokens": "test/cluster/access.cluster.test.ts",
   "errors: wrong_piece": "test/edge/export/restore.slow.test.ts",
   "errors: storage_full": "test/edge/group/outcomes.test.ts",
   "errors: too_many_keys": "limits: deleted keys",
