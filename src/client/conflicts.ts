@@ -1,0 +1,35 @@
+/**
+ * Decides whether `update` or a transaction makes another attempt after a conflict. An attempt that the deadline cuts off
+ * would end with `timeout` and perhaps an unknown outcome, so a busy key would look like an outage.
+ */
+import { minRetryMs, responseMarginMs, storeShare } from "./timeouts.ts";
+
+/**
+ * Returns the pause before the next attempt, or null if that attempt cannot end in time.
+ *
+ * @param functionMs the time that the application's function has taken, without the requests of the attempt.
+ */
+type NextPause = (attempt: number, functionMs: number) => number | null;
+
+export function pausesUntil(endMs: number, maxPauseMs: number): NextPause {
+  let startMs = 0;
+  let longestMs = 0;
+  return (attempt, functionMs) => {
+    const nowMs = Date.now();
+    // The requests of the first attempt do not count, since they may have waited for a cold start or a failover.
+    if (attempt > 1) longestMs = Math.max(longestMs, nowMs - startMs);
+    const neededMs = Math.max(longestMs / storeShare, functionMs + minRetryMs) + responseMarginMs;
+    const spareMs = endMs - nowMs - neededMs;
+    if (spareMs < 0) return null;
+    // Longer pauses let more clients pass.
+    const pauseMs = Math.random() * Math.min(maxPauseMs, 10 * attempt ** 2, spareMs);
+    startMs = nowMs + pauseMs;
+    return pauseMs;
+  };
+}
+
+export const describeConflicts = (key: string | undefined, attempts: number): string =>
+  `${key ? JSON.stringify(key) : "a key"} has changed during ${attempts > 1 ? `each of ${attempts} attempts` : "the only attempt"}`;
+
+export const conflictRemedy =
+  "for a busy key, use increment or txn, which need no read (docs/guides/choose-a-write.md)";
