@@ -22,6 +22,7 @@ import { describe } from "./describe.ts";
 import { checkPreserved, parseJson } from "./json.ts";
 import { tagOf } from "./kinds.ts";
 import { badParameter, checkObject, type Limits } from "./options.ts";
+import { Reads } from "./reads.ts";
 import { warn, warnOnce } from "./warnings.ts";
 
 /** Collects writes. They take effect together, and only if no key that was read has changed. */
@@ -76,6 +77,7 @@ class TrackedWrite<Result> extends Promise<Result> {
 export class Attempt implements Tx {
   readonly kv: QuorumKV;
   readonly limits: Limits;
+  readonly reads: Reads;
   /** True if an earlier attempt of the same function had a conflict. */
   readonly isRetry: boolean;
   /** True if a value was not as `expects` had assumed, in this attempt or an earlier one. */
@@ -94,6 +96,8 @@ export class Attempt implements Tx {
   /** The values that `expects` has assumed, by key. */
   readonly #expected = new Map<string, string>();
   readonly #read = new Map<string, Seen | null>();
+  /** The keys whose conditions `relax` must keep. */
+  readonly #relied = new Set<string>();
   /** The keys for the next request, which concurrent reads share. */
   readonly #wanted = new Set<string>();
   /** The keys of `prefetch`, each with its entry at the last read; undefined if that read has not included it. */
@@ -119,6 +123,7 @@ export class Attempt implements Tx {
     this.wasSurprised = previous?.wasSurprised ?? false;
     this.kv = kv;
     this.limits = limits;
+    this.reads = new Reads(kv, limits);
   }
 
   get(key: string): Promise<string | null>;
@@ -132,7 +137,13 @@ export class Attempt implements Tx {
     throw new QuorumKVError(`the value of "${key}" is not JSON`, { code: "bad_value" });
   }
 
-  async read(keys: readonly string[]): Promise<(Seen | null)[]> {
+  read(keys: readonly string[]): Promise<(Seen | null)[]> {
+    for (const key of keys) this.#relied.add(key);
+    return this.peek(keys);
+  }
+
+  /** Like `read`, for a write that may not depend on the result: see `relax`. */
+  async peek(keys: readonly string[]): Promise<(Seen | null)[]> {
     this.#checkOpen();
     const missing = keys.filter((key) => !this.#read.has(key) && !this.#written.has(key));
     for (const key of missing) this.#wanted.add(key);
@@ -142,6 +153,19 @@ export class Attempt implements Tx {
       if (seen !== undefined) return seen;
       throw badParameter(`a transaction cannot read "${key}" after its own increment of it`);
     });
+  }
+
+  /**
+   * Lets other clients write a key without a conflict, if the attempt has only peeked at it. The caller must write the key next.
+   *
+   * @param value the value that the key must still have, if that matters.
+   */
+  relax(key: string, value?: string): void {
+    const place = this.#conditions.findIndex((each) => each.key === key);
+    if (place === -1 || this.#relied.has(key)) return;
+    this.#relied.add(key);
+    this.#conditions.splice(place, 1, ...(value === undefined ? [] : [{ key, value }]));
+    this.#characters += value?.length ?? 0;
   }
 
   /** Like `read`, for keys that the commit writes. In a new namespace that needs no request, since the commit checks the token's rights. */
@@ -201,8 +225,14 @@ export class Attempt implements Tx {
     if (!this.#prefetched.has(key)) this.#prefetched.set(key, undefined);
   }
 
+  /** Returns the value that a read or a prefetch has found, if any. */
+  fetchedValue(key: string): string | null {
+    return (this.#read.get(key) ?? this.#prefetched.get(key))?.value ?? null;
+  }
+
   /** Takes a value as read; null for none. The commit has a conflict if the key has another. */
   assume(key: string, value: string | null): void {
+    this.#relied.add(key);
     this.#read.set(key, value === null ? null : { value, metadata: null, expiry: {} });
     this.#conditions.push(value === null ? { key, revision: 0 } : { key, value });
   }
@@ -252,9 +282,8 @@ export class Attempt implements Tx {
   }
 
   async #request(keys: readonly string[]): Promise<Fetched[]> {
-    const txn = this.#begin();
-    for (const key of keys) txn.get(key, "text");
-    const { succeeded, results, failed, revision } = await txn.commit().catch((error: unknown) => {
+    const sent = this.reads.send(this.#conditions, keys);
+    const { succeeded, results, failed, revision } = await sent.catch((error: unknown) => {
       // The client treats each transaction as a write.
       throw error instanceof QuorumKVError
         ? Object.assign(error, { outcome: "not_applied" })
@@ -302,6 +331,10 @@ export class Attempt implements Tx {
     };
     this.#characters += value.length;
     this.#write(key, { value, metadata: copied, expiry }, (txn) => txn.put(key, value, attributes));
+  }
+
+  touch(key: string, seen: Seen, expiry: TransactionPutOptions): void {
+    this.#write(key, { ...seen, expiry }, (txn) => txn.touch(key, expiry));
   }
 
   increment(key: string, by?: number, options?: IncrementOptions): void {
@@ -402,11 +435,5 @@ export class Attempt implements Tx {
     if (left.length > 0)
       warnOnce(this.kv, "a transaction has ended before one of its reads: an await may be missing");
     return false;
-  }
-
-  #begin(): Transaction {
-    const txn: Transaction = this.kv.txn(this.limits());
-    for (const condition of this.#conditions) txn.check(condition);
-    return txn;
   }
 }

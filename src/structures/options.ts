@@ -12,8 +12,8 @@ import { warnOnce } from "./warnings.ts";
 /** Seconds, or a text with a unit, like `500ms`. */
 export type Duration = number | string;
 
-/** Returns the options for the next request of a call. */
-export type Limits = () => CallOptions;
+/** Returns the options for the next request of a call. `endMs` is the deadline of the whole call, if it has one. */
+export type Limits = (() => CallOptions) & { readonly endMs?: number };
 
 const levelNames = ["consistency", "maxStaleness", "revision", "at"] as const;
 
@@ -88,12 +88,13 @@ export function limitsOf(
   const ms = checkDuration("timeout", timeout, "1ms", "1d");
   warnOfUnit(kv, "timeout", timeout, 100);
   const endMs = Date.now() + ms;
-  return () => {
+  const limits = (): CallOptions => {
     const leftMs = endMs - Date.now();
     if (leftMs > 0) return { timeout: `${Math.ceil(leftMs)}ms`, signal };
     const message = `${method} has no result within ${ms} ms`;
     throw new QuorumKVError(message, { code: "timeout", retryable: true });
   };
+  return Object.assign(limits, { endMs });
 }
 
 /** Returns the options that choose the state of a read, as far as they are set. */

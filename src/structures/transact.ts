@@ -1,4 +1,5 @@
 /** Runs the function of a transaction until its commit succeeds. */
+import { conflictRemedy, describeConflicts, pausesUntil } from "../client/conflicts.ts";
 import { sha256 } from "../client/sha256.ts";
 import { type CallOptions, hasCode, type QuorumKV, QuorumKVError } from "../client/index.ts";
 import { pause } from "../client/time.ts";
@@ -8,6 +9,7 @@ import { checkPreserved, refuse, toJson } from "./json.ts";
 import { badParameter, checkFunction, type Limits, limitsOf } from "./options.ts";
 
 const maxAttempts = 30;
+const maxPauseMs = 500;
 
 /** The attempts that may fail because a value is about to expire. Their pauses outlast the usual difference of clocks. */
 const maxRefusals = 8;
@@ -74,12 +76,16 @@ export async function runAttempts<Result>(
   group?: GroupCommit,
 ): Promise<Result> {
   if (store instanceof Attempt) return run(store);
+  const nextPause = pausesUntil(limits.endMs ?? Infinity, maxPauseMs);
   let refusals = 0;
   let tx: Attempt | undefined;
   for (let attempt = 1; ; attempt++) {
     tx = new Attempt(clientOf(store), limits, tx);
+    const startMs = Date.now();
+    let runMs: number | undefined;
     try {
       const result = await run(tx);
+      runMs = Date.now() - startMs;
       if (await tx.commit(group)) return result;
     } catch (error) {
       tx.discard();
@@ -88,11 +94,12 @@ export async function runAttempts<Result>(
         tx.hasReadExpiring && hasCode(error, "bad_body") && error.outcome === "not_applied";
       if (!tx.hasConflict && !(mayHaveExpired && ++refusals < maxRefusals)) throw error;
     }
-    if (attempt === maxAttempts) {
+    const pauseMs = nextPause(attempt, (runMs ?? Date.now() - startMs) - tx.reads.elapsedMs);
+    if (attempt === maxAttempts || pauseMs === null) {
       const key = tx.changedKey;
-      const message = `${key ? JSON.stringify(key) : "a key"} has changed during each of ${maxAttempts} attempts of a transaction that reads it. If the function itself writes it through the client, each attempt has done so: write through tx. If other clients do, use increment for a counter`;
+      const message = `${describeConflicts(key, attempt)} of a transaction that reads it: ${conflictRemedy}. If the function itself writes the key through the client, each attempt has done so: write through tx`;
       throw new QuorumKVError(message, { code: "precondition_failed", retryable: true }, { key });
     }
-    await pause(Math.random() * Math.min(500, 10 * attempt ** 2), limits().signal);
+    await pause(pauseMs, limits().signal);
   }
 }

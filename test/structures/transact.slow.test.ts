@@ -142,8 +142,8 @@ test("A transaction gives up after 30 conflicts, and earlier with a timeout or a
     });
     expect(runs).toBe(30);
     const startMs = Date.now();
-    expect(await codeOf(transact(kv, lose, { timeout: "3s" }))).toBe("timeout");
-    expect(Date.now() - startMs).toBeLessThan(3600);
+    expect(await codeOf(transact(kv, lose, { timeout: "3s" }))).toBe("precondition_failed");
+    expect(Date.now() - startMs).toBeLessThan(3000);
     await expect(transact(kv, lose, { signal: AbortSignal.timeout(2000) })).rejects.toThrow(
       "timed out",
     );

@@ -56,6 +56,13 @@ export async function statesForWrite<Value>(tx: Attempt, layout: Layout<Value>):
   return states;
 }
 
+/** Returns true if this code has each index that the key names, which the commit checks. The caller prefetches the key. */
+export async function hasAllIndexes<Value>(tx: Attempt, layout: Layout<Value>): Promise<boolean> {
+  const stored = tx.fetchedValue(layout.statesKey);
+  const hasAll = Object.keys(parseStates(stored)).every((index) => layout.indexes.has(index));
+  return stored !== null && hasAll && tx.expects(layout.statesKey, stored);
+}
+
 /** @throws QuorumKVError `index_incomplete` if a read of the index can miss records. */
 export async function checkReadable<Value>(
   kv: QuorumKV,

@@ -162,7 +162,7 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
       // One request reads all that the put needs, before its turn, so concurrent puts can share that request.
       const prepared = encoding.then(async (encoded) => {
         const unique = encoded.entries.filter(isUnique).map((entry) => layout.entryKey(entry, id));
-        await tx.read([key, layout.statesKey, ...unique]);
+        await tx.peek([key, layout.statesKey, ...unique]);
         return encoded;
       });
       prepared.catch(ignore);

@@ -7,7 +7,7 @@
  */
 import { QuorumKVError, type TransactionPutOptions } from "../../client/index.ts";
 import type { Attempt } from "../attempt.ts";
-import { incomplete, statesForWrite } from "./index-states.ts";
+import { hasAllIndexes, incomplete, statesForWrite } from "./index-states.ts";
 import { entriesOf, indexOf, type Layout } from "./layout.ts";
 
 export interface RecordWrite {
@@ -28,7 +28,7 @@ export async function writeRecord<Value>(
   { id, text, entries, expiry, isRewrite = false }: RecordWrite,
 ): Promise<void> {
   const key = layout.keyOf(id);
-  const [old = null] = await tx.read([key, layout.statesKey]);
+  const [old = null] = await tx.peek([key, layout.statesKey]);
   const [named, due] = [entriesOf(old), await layout.dueEntries(id, old)];
   const kept = entries.filter((entry) => named.includes(entry) && due.includes(entry));
   // A record that has lost one entry, as by a restore, has probably lost all.
@@ -47,6 +47,9 @@ export async function writeRecord<Value>(
   for (const entry of hasEnd(expiry) || hasEnd(old?.expiry) ? entries : added)
     tx.put(layout.entryKey(entry, id), id, expiry);
   const metadata = entries.length > 0 ? { entries } : null;
+  // Newer code can add entries before the commit. Their indexes are incomplete after this write, and the `rewrite` that
+  // completes them removes orphaned entries.
+  if (layout.indexes.size === 0 && named.length === 0) tx.relax(key);
   tx.put(key, text, { ...expiry, metadata, contentType: "application/json" });
 }
 
@@ -57,8 +60,10 @@ export async function touchRecord<Value>(
   id: string,
   expiry: TransactionPutOptions,
 ): Promise<boolean> {
-  const [old] = await tx.read([layout.keyOf(id)]);
-  if (!old) return false;
+  const recordKey = layout.keyOf(id);
+  tx.prefetch(layout.statesKey);
+  const [old] = await tx.peek([recordKey]);
+  if (!old) return tx.read([recordKey]).then(() => false);
   // The metadata also names the entries of indexes that this code lacks, which therefore stay complete.
   const entries = new Set([...entriesOf(old), ...(await layout.dueEntries(id, old))]);
   const renew = async (entry: string): Promise<void> => {
@@ -67,8 +72,12 @@ export async function touchRecord<Value>(
     if (!isTaken) tx.put(key, id, expiry);
   };
   await Promise.all([...entries].map(renew));
-  const { value, metadata } = old;
-  tx.put(layout.keyOf(id), value, { ...expiry, metadata, contentType: "application/json" });
+  // The same value has the same entries, unless newer code adds one for a further index. Bytes that are not UTF-8 never
+  // equal their text.
+  if (!old.value.includes("\uFFFD") && (await hasAllIndexes(tx, layout)))
+    tx.relax(recordKey, old.value);
+  else await tx.read([recordKey]);
+  tx.touch(recordKey, old, expiry);
   return true;
 }
 
