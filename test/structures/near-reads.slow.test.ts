@@ -70,10 +70,17 @@ test.each([0, -3_600_000])(
   "A later read shows no expired value if the clock leads by %d ms",
   (leadMs) =>
     withStore(async (store) => {
-      await store.kv.put("x", "brief", { ttl: 2 });
-      await store.world.pause(1900);
-      const read = () => transact(store.open({ from: "weur" }), inOrder("a", "x"));
+      await store.kv.put("x", "brief", { ttl: 20 });
+      await store.world.pause(19_900);
+      // The simulation has no HTTP server, which adds this header.
+      const intercept: Interceptor = async (_, send) => {
+        const response = await send();
+        response.headers.set("Date", new Date(store.world.agenda.nowMs).toUTCString());
+        return response;
+      };
+      const read = () => transact(store.open({ from: "weur", intercept }), inOrder("a", "x"));
       expect(await withClockLead(leadMs, read)).toEqual(["1", null]);
+      expect(levelsOf(store).slice(-2)).toEqual(["session", "linearizable"]);
     }),
 );
 
