@@ -37,7 +37,7 @@ export interface QueueOptions {
 /** Binds a queue to a client or a transaction. */
 export interface QueueDefinition<Input, Data> {
   (kv: QuorumKV): Queue<Input, Data>;
-  (tx: Tx | QuorumKV): Pick<Queue<Input, Data>, "enqueue"> & {
+  (tx: Tx | QuorumKV): Pick<Queue<Input, Data>, "enqueue" | "cancel"> & {
     readonly dead: Pick<Queue<Input, Data>["dead"], "get" | "delete">;
   };
 }

@@ -174,13 +174,15 @@ export class Queue<Input, Data> {
   }
 
   /** Deletes a waiting or running job, whose writes then never commit. Returns false if there is no such job. */
-  async cancel(id: string, options: CallOptions = {}): Promise<boolean> {
-    this.#checkClient("cancel");
-    const receipt = await this.#jobs.cancel(
-      id,
-      limitsOf(this.#jobs.kv, "cancel", withoutIndex(options)),
-    );
-    if (receipt) findRunning(receipt)?.noteCancelled();
+  cancel(id: string, options: CallOptions = {}): Promise<boolean> {
+    return asWrite(this.#store, this.#cancel(id, withoutIndex(options)));
+  }
+
+  async #cancel(id: string, options: CallOptions): Promise<boolean> {
+    const limits = limitsOf(this.#jobs.kv, "cancel", options);
+    const receipt = await runAttempts(this.#store, limits, (tx) => this.#jobs.cancel(tx, id));
+    // The caller's transaction may never commit, so the consumer learns of it only from the store.
+    if (receipt && this.#store === this.#jobs.kv) findRunning(receipt)?.noteCancelled();
     return receipt !== null;
   }
 

@@ -6,6 +6,7 @@
  */
 import { shareErrorClass } from "../../client/error.ts";
 import { hasCode, type QuorumKV, QuorumKVError, type Transaction } from "../../client/index.ts";
+import { ignore } from "../../client/time.ts";
 import type { Attempt, Tx } from "../attempt.ts";
 import type { GroupCommit } from "../commit.ts";
 import { describe } from "../describe.ts";
@@ -241,15 +242,36 @@ export class Transitions<Data> {
   }
 
   /** Deletes a waiting or running job. Returns its last receipt, or null if there is no such job. */
-  async cancel(id: string, limits: Limits): Promise<Receipt | null> {
-    for (let searches = 0; searches <= maxSearches; searches++) {
-      const data = await this.kv.entry(this.keys.data(id), {
-        consistency: "linearizable",
-        ...limits(),
-      });
-      if (data === null) return null;
-      const receipt = searches === 0 ? firstReceiptOf(id, data) : await this.#search(id, limits);
-      if (receipt && (await this.ack(receipt, limits))) return receipt;
+  cancel(tx: Attempt, id: string): Promise<Receipt | null> {
+    const dataKey = this.keys.data(id);
+    // This does not wait for its turn, so that it shares a request with the other reads of the transaction.
+    const locating = this.#locate(tx, id);
+    locating.catch(ignore);
+    return tx.inTurn(async () => {
+      const receipt = await locating;
+      // An earlier step may have cancelled the same job.
+      if (!receipt || !(await tx.read([dataKey]))[0]) return null;
+      const key = this.keys.due + receipt.text;
+      // A job that this transaction has enqueued is not in the store yet.
+      if (tx.revisionOf(dataKey)) tx.require({ key, exists: true });
+      tx.delete(key);
+      tx.delete(dataKey);
+      return receipt;
+    });
+  }
+
+  /** Returns the likely receipt of a job, which the commit must check; null if there is no such job. */
+  async #locate(tx: Attempt, id: string): Promise<Receipt | null> {
+    const [data] = await tx.read([this.keys.data(id)]);
+    if (!data) return null;
+    const first = firstReceiptOf(id, data);
+    // Most jobs are cancelled before their first claim, so only a conflict is worth a second read.
+    if (first && (!tx.isRetry || (await tx.read([this.keys.due + first.text]))[0])) return first;
+    for (let searches = 0; searches < maxSearches; searches++) {
+      const receipt = await this.#search(id, tx.limits);
+      if (receipt) return receipt;
+      // This is a conflict if the job has ended since its data was read.
+      await tx.confirm();
     }
     const message = `job ${id} of ${this.settings.name} has moved during each of ${maxSearches} searches, or has lost its key in ${this.keys.due}`;
     throw new QuorumKVError(message, { code: "precondition_failed", retryable: true });
