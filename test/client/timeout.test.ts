@@ -98,7 +98,9 @@ describe.each(["a URL", "a binding"])("With %s", (source) => {
       expect(error).toMatchObject({ code: "timeout", outcome, status: 0, retryable: true });
       expect(ms).toBe(1000);
       const sent = requests.map(({ url }) => url.searchParams.get("timeout"));
-      expect(sent).toEqual([isBound ? "950" : "800"]);
+      // A lock then looks for a grant that was on its way.
+      const cleanUp = name === "lock" ? [isBound ? "1950" : "1600"] : [];
+      expect(sent).toEqual([isBound ? "950" : "800", ...cleanUp]);
       expect(requests[0]!.init.signal!.aborted).toBe(true);
     }
   });
@@ -313,6 +315,18 @@ describe.each(["a URL", "a binding"])("With %s", (source) => {
     expect((await failureOf(kv.lock("a", { ttl: 1, timeout: 1 }))).error.code).toBe("timeout");
     await pass();
     expect(requests.map(({ init }) => init.method)).toEqual(["POST", "PUT", "DELETE"]);
+  });
+
+  test("the release of a lock whose response was lost outlasts the call", async () => {
+    const own = { code: "lock_held", outcome: "not_applied", detail: "held", own_token: 7 };
+    const responses: Respond[] = [
+      () => Response.json({ ...own, retryable: true }, { status: 409 }),
+      silence,
+    ];
+    const { kv, requests } = open((url, init) => (responses.shift() ?? value)(url, init));
+    expect((await failureOf(kv.lock("a", { timeout: 1 }))).error.code).toBe("timeout");
+    await pass();
+    expect(requests.map(({ init }) => init.method)).toEqual(["POST", "DELETE", "DELETE"]);
   });
 
   test("a lock that stays held for the whole time is reported as held", async () => {

@@ -39,17 +39,19 @@ export async function waitForTurn(
   { leader, waiter: { id, waitMs }, client }: TurnOptions,
 ): Promise<void> {
   const range = { from: key, to: nextKey(key) };
+  // The time to open the watch counts too.
+  const wait = new Deadline(waitMs);
   try {
     // No client receives the events.
     const common = { version: watchVersion, grant: bindingGrant } as const;
     const request = { ...common, range, after: leader.revision, waitMs, waiter: id };
-    const respond = (socket: WebSocket, leftMs: number | null): Promise<Response> =>
-      readUntilWoken(new WatchReader(socket, client), new Deadline(leftMs!));
+    const respond = (socket: WebSocket): Promise<Response> =>
+      readUntilWoken(new WatchReader(socket, client), wait);
     await openWatch(group, { request, respond, from: null, client, leader });
   } catch (error) {
     // During an election, for example.
     logError("the wait for a lock", error);
-    await pause(Math.min(retryMs, waitMs), client);
+    await pause(Math.min(retryMs, wait.leftMs), client);
   }
 }
 

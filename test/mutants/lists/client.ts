@@ -159,4 +159,22 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/writes/client-floors.slow.test.ts",
     named: "needs no read permission",
   },
+  {
+    name: "lost-grant-kept",
+    what: "a lock whose grant was on its way at the end of the call has no holder",
+    in: "waitForLock",
+    find: "releaseLostGrant(connection, path, headers).catch(ignore);",
+    replace: "{}",
+    caughtBy: "test/service/writes/abandoned-locks.slow.test.ts",
+    named: "on its way",
+  },
+  {
+    name: "clean-up-takes-free-lock",
+    what: "a call that has ended acquires a free lock",
+    in: "releaseLostGrant",
+    find: '!hasCode(error, "forbidden")',
+    replace: "false",
+    caughtBy: "test/service/writes/abandoned-locks.slow.test.ts",
+    named: "does not take a free lock",
+  },
 ];
