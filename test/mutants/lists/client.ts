@@ -166,7 +166,7 @@ export const mutants: readonly Mutant[] = [
     find: "releaseLostGrant(connection, path, headers).catch(ignore);",
     replace: "{}",
     caughtBy: "test/service/writes/abandoned-locks.slow.test.ts",
-    named: "on its way",
+    named: "when the timeout ends the call",
   },
   {
     name: "clean-up-takes-free-lock",

@@ -285,7 +285,7 @@ export const mutants: readonly Mutant[] = [
     find: "tx.delete(key);",
     replace: "",
     caughtBy: "test/structures/cancel.slow.test.ts",
-    named: "in each state",
+    named: "consumers of this release",
   },
   {
     name: "cancel-succeeds-twice",

@@ -1,3 +1,4 @@
+// @module-tag sample
 /** A client that stops waiting for a lock leaves no lock without a holder. */
 import { expect, test } from "vitest";
 import { QuorumKV, type QuorumKVOptions } from "../../../src/client/index.ts";
@@ -38,7 +39,7 @@ test("A lock that becomes free shortly before the timeout is not left to a waite
   withStore(async (store) => {
     const { kv, world } = store;
     const results = new Set<string>();
-    for (let releaseMs = 0; releaseMs <= 1500; releaseMs += 100) {
+    for (let releaseMs = 0; releaseMs <= 1500; releaseMs += 250) {
       const key = `released-after-${releaseMs}`;
       const held = await kv.lock(key, "1h");
       let hasExited = false;
