@@ -19,7 +19,12 @@ const commit = "0728b2a0";
 const folders = ["test/client/", "test/cli/"];
 
 /** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
-const intendedDifferences = [];
+const intendedDifferences = ["With a URL", "With a binding"].flatMap((way) => [
+  // The changelog names the new error code.
+  `test/client/timeout.test.ts: ${way} an update that only met conflicts is not applied`,
+  // The result is the same. A further request looks for a grant that the call has missed.
+  `test/client/timeout.test.ts: ${way} lock ends at the timeout, and aborts its request`,
+]);
 
 /** The titles of intended differences that would hang until their timeout, as patterns. They do not run. */
 const skipped = [];

@@ -214,7 +214,9 @@ describe.each(["a URL", "a binding"])("With %s", (source) => {
     const conflict: Respond = (_, { method }) =>
       method === "GET" ? value() : problem(412, "precondition_failed");
     const { error, ms } = await failureOf(open(conflict).kv.update("a", () => "2", { timeout: 1 }));
-    expect([error.code, error.outcome, ms]).toEqual(["timeout", "not_applied", 1000]);
+    expect([error.code, error.outcome]).toEqual(["precondition_failed", "not_applied"]);
+    expect(ms).toBeGreaterThan(800);
+    expect(ms).toBeLessThan(1000);
   });
 
   test("nothing is written after the time, when a function returns late", async () => {
