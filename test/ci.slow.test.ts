@@ -8,7 +8,9 @@ import { safetyMutants } from "./mutants/mutants.ts";
 import { filesIn, inRoot, read } from "./support/imports.ts";
 
 const { scripts } = JSON.parse(read("package.json")) as { scripts: Record<string, string> };
-const testFiles = filesIn("test").filter((path) => /\.test\.\w+$/.test(path));
+const testFiles = ["test", "docs/examples/ledger/test"]
+  .flatMap(filesIn)
+  .filter((path) => /\.test\.\w+$/.test(path));
 
 const captures = (text: string, pattern: RegExp): string[] =>
   Array.from(text.matchAll(pattern), ([, captured]) => captured!);

@@ -43,6 +43,7 @@ test.each([
   ["reference/collections", []],
   ["reference/queues", [["mail to", "ann", false]]],
   ["guides/cache-reads", []],
+  ["guides/choose-a-write", []],
   ["guides/handle-outages", []],
   ["guides/recipes", [["leader", "10.0.0.7"]]],
   ["guides/move-from-other-stores", [["/config/mode", "green"]]],

@@ -4,9 +4,17 @@ import { enableCompileCache, registerHooks } from "node:module";
 // Removing the types of all modules takes longer than a short run.
 enableCompileCache();
 
-const url = new URL("./cloudflare-workers.ts", import.meta.url).href;
+/** The runtime's module, and the names by which the example ledger imports the package. */
+const paths = new Map([
+  ["cloudflare:workers", "./cloudflare-workers.ts"],
+  ["quorumkv", "../../src/client/index.ts"],
+  ["quorumkv/collection", "../../src/structures/collection.ts"],
+]);
 
 registerHooks({
-  resolve: (specifier, context, next) =>
-    specifier === "cloudflare:workers" ? { url, shortCircuit: true } : next(specifier, context),
+  resolve(specifier, context, next) {
+    const path = paths.get(specifier);
+    if (path === undefined) return next(specifier, context);
+    return { url: new URL(path, import.meta.url).href, shortCircuit: true };
+  },
 });

@@ -1,0 +1,115 @@
+/** Runs the commands for a busy record in batches, each in one `transact`. Replace auction.ts with your own logic. */
+import { DurableObject } from "cloudflare:workers";
+import { QuorumKV } from "quorumkv";
+import { transact, type Tx } from "quorumkv/collection";
+import { apply, type Command, initialState, type Result } from "./auction.ts";
+
+export interface CombinerEnv {
+  readonly COMBINER: DurableObjectNamespace<Combiner>;
+  readonly TIMEOUT_MS: number;
+}
+
+/** The final answer to a call. The store keeps errors too, or the second object could accept a call that the first has refused. */
+export type Receipt = { readonly result: Result } | { readonly error: string };
+
+type Call = PromiseWithResolvers<Receipt> & { readonly key: string; readonly command: Command };
+
+/** The regions of the store's first two replicas. */
+const regions = ["enam", "wnam"] as const;
+/** Longer than a healthy call takes, because two active objects conflict with each other. */
+const takeoverMs = 700;
+/** A commit can have 128 writes: the record, and a receipt for each call. */
+const maxBatch = 127;
+const maxWaiting = 4 * maxBatch;
+/** In characters of JSON. With these limits, no call can push its batch over the 1 MiB of a commit. */
+const maxLength = { record: 100_000, result: 1000, error: 200 };
+
+/**
+ * Runs a command once, and returns the same receipt for each call with this id within 24 hours.
+ * After a timeout or a failure of both objects it throws, and the outcome is unknown: retry with the same id.
+ */
+export async function send(env: CombinerEnv, record: string, id: string, command: Command) {
+  if (![record, id].every((text) => typeof text === "string" && /^[\w.:@-]{1,128}$/.test(text)))
+    throw new RangeError("a record's name and an id have 1 to 128 letters, digits or _ . : @ -");
+  const ask = async (locationHint: DurableObjectLocationHint): Promise<Receipt> =>
+    env.COMBINER.getByName(`${locationHint}/${record}`, { locationHint }).run(record, id, command);
+  const timers: ReturnType<typeof setTimeout>[] = [];
+  const failAfter = (ms: number) =>
+    new Promise<never>((_, reject) =>
+      timers.push(setTimeout(() => reject(new Error("timeout")), ms)),
+    );
+  try {
+    // A late first call stays open, since it can still be the faster one.
+    const first = ask(regions[0]);
+    const second = Promise.race([first, failAfter(takeoverMs)]).catch(() => ask(regions[1]));
+    return await Promise.race([Promise.any([first, second]), failAfter(env.TIMEOUT_MS)]);
+  } finally {
+    for (const timer of timers) clearTimeout(timer);
+  }
+}
+
+/** Serves one record, and stores nothing itself. Call it through `send`. */
+export class Combiner extends DurableObject<CombinerEnv> {
+  readonly #waiting: Call[] = [];
+
+  run(record: string, id: string, command: Command): Promise<Receipt> {
+    if (this.#waiting.length >= maxWaiting) throw new Error(`too many calls wait for ${record}`);
+    const call = { ...Promise.withResolvers<Receipt>(), key: `receipts/${record}/${id}`, command };
+    // Calls stay in the list until they are answered, so only one loop runs at a time.
+    if (this.#waiting.push(call) === 1) void this.#commitAll(`records/${record}`);
+    return call.promise;
+  }
+
+  async #commitAll(recordKey: string): Promise<void> {
+    while (this.#waiting.length > 0) {
+      let batch = this.#waiting.slice(0, maxBatch);
+      try {
+        const kv = new QuorumKV(this.ctx.exports.Store({ props: { namespace: "default" } }));
+        const attempt = (tx: Tx) => {
+          // After a conflict, the next attempt includes the calls that have arrived since.
+          batch = this.#waiting.slice(0, maxBatch);
+          return runBatch(tx, recordKey, batch);
+        };
+        const receipts = await transact(kv, attempt, { timeout: `${this.env.TIMEOUT_MS}ms` });
+        for (const [i, call] of batch.entries()) call.resolve(receipts[i]!);
+      } catch (error) {
+        for (const call of batch) call.reject(error);
+      }
+      this.#waiting.splice(0, batch.length);
+    }
+  }
+}
+
+async function runBatch(tx: Tx, recordKey: string, batch: readonly Call[]): Promise<Receipt[]> {
+  // These reads share one request. Reading the same keys again below needs none.
+  const [stored] = await Promise.all([tx.get(recordKey), ...batch.map(({ key }) => tx.get(key))]);
+  const before = stored ?? JSON.stringify(initialState);
+  let json = before;
+  const receipts: Receipt[] = [];
+  for (const { key, command } of batch) {
+    // A transaction sees its own writes, so this also finds a duplicate within the batch.
+    let receipt = await tx.get(key);
+    if (receipt === null) {
+      [json, receipt] = runCommand(json, command);
+      tx.put(key, receipt, { ttl: "24h", contentType: "application/json" });
+    }
+    receipts.push(JSON.parse(receipt));
+  }
+  if (json !== before) tx.put(recordKey, json, { contentType: "application/json" });
+  return receipts;
+}
+
+/** The logic gets copies, so a command that throws changes nothing, and a second attempt starts afresh. */
+function runCommand(json: string, command: Command): [record: string, receipt: string] {
+  try {
+    const state = JSON.parse(json);
+    const receipt = JSON.stringify({ result: apply(state, structuredClone(command)) });
+    const record = JSON.stringify(state);
+    if (record.length > maxLength.record || receipt.length > maxLength.result)
+      throw new Error("the record or the result is too large");
+    return [record, receipt];
+  } catch (error) {
+    const message = error instanceof Error ? error.message : String(error);
+    return [json, JSON.stringify({ error: message.slice(0, maxLength.error) })];
+  }
+}

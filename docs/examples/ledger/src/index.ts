@@ -1,0 +1,15 @@
+import { QuorumKV } from "quorumkv";
+import { refundAbandoned } from "./credits.ts";
+
+export { Replica, Store } from "quorumkv/worker";
+export { Combiner } from "./combiner.ts";
+
+/** Longer than any task that reserves credits. */
+const maxHoldMs = 5 * 60_000;
+
+export default {
+  async scheduled({ scheduledTime }, _env, ctx) {
+    const kv = new QuorumKV(ctx.exports.Store({ props: { namespace: "default" } }));
+    await refundAbandoned(kv, scheduledTime - maxHoldMs);
+  },
+} satisfies ExportedHandler;
