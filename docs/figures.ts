@@ -55,6 +55,8 @@ function readmeFigures(): Edit[] {
     return [rate!.split(" ")[0]!, Math.floor(Number(/within 1 s: ([\d.]+) %/.exec(result!)![1]))];
   };
   const [fast, slow] = [capacity(1), capacity(4)];
+  const rates = block(read("docs/guides/choose-a-write.md"), "contention-rates");
+  const updatesAtTen = rows(rates, "`update`")[0]![rows(rates, "Calls .*")[0]!.indexOf("10")]!;
 
   return [
     row("Existing tenant", inTime("existing")),
@@ -70,6 +72,7 @@ function readmeFigures(): Edit[] {
     row("An idle stream, monthly", [stream, `up to $${busyStream}`, "–", "$0"]),
     passage`serves ${fast[0]} small requests a second, a tenth of them writes (${fast[1]} % within 1 s)`,
     passage`With slow objects, it serves ${slow[0]} (${slow[1]} % within 1 s)`,
+    passage`at ten a second, ${Number.parseInt(updatesAtTen)} % of simulated updates succeed`,
   ];
 }
 
