@@ -12,7 +12,7 @@ export function copyData(value: unknown, copies = new Map<object, unknown>()): u
     prototype === type.prototype ||
     (tagOf(value) === type.name && prototype?.constructor?.name === type.name);
   // The `slice` of a Buffer shares its memory.
-  if (value instanceof Uint8Array) return Uint8Array.prototype.slice.call(value);
+  if (tagOf(value) === "Uint8Array") return Uint8Array.prototype.slice.call(value);
   if (ArrayBuffer.isView(value) || tagOf(value) === "ArrayBuffer") return structuredClone(value);
   if (is(Date)) return new Date(value as Date);
   if (is(Set)) return new Set(Array.from(value as Set<unknown>, copy));
