@@ -143,3 +143,9 @@ test("touch changes the expiry, and nothing else", async () => {
   const { results } = await kv.txn().touch("a", { ttl: 60 }).touch("none", { ttl: 60 }).commit();
   expect(results.map((each) => "found" in each && each.found)).toEqual([true, false]);
 });
+
+test("The refusal of a number with a line break names the line break", async () => {
+  const { kv } = new ClientUnderTest();
+  await kv.put("n", "5\n");
+  await expect(kv.increment("n")).rejects.toThrow("line break");
+});
