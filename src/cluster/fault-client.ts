@@ -1,6 +1,7 @@
 /**
- * Injects faults into a local store. The ids of replicas are "1", "2", "3" …; a fault applies to the replica
- * of that id in every namespace. `kill`, `restart`, `pause`, `slow` and `resume` also take "batchers", for all batchers.
+ * Injects faults into a local store. A fault applies to the replica of that id in every namespace, and logs a warning
+ * for each namespace in use that has no such member. The ids are "1", "2", "3" …, but differ in a namespace with its own regions.
+ * `kill`, `restart`, `pause`, `slow` and `resume` also take "batchers", for all batchers.
  */
 export interface FaultMethods {
   /** Discards the replica's memory but not its storage. It is unreachable until restarted. */
@@ -17,14 +18,20 @@ export interface FaultMethods {
 }
 
 /** Sends a request to a path below `/_local`. Rejects unless the store has carried it out. */
-type SendFault = (path: string, body?: object) => Promise<unknown>;
+type SendFault = (
+  path: string,
+  body?: object,
+) => Promise<{ readonly warnings?: readonly string[] }>;
 
 /** The client of the routes in worker/control.ts. */
 export class FaultClient implements FaultMethods {
-  readonly #send: SendFault;
+  readonly #send: (path: string, body?: object) => Promise<void>;
 
   constructor(send: SendFault) {
-    this.#send = send;
+    this.#send = async (path, body) => {
+      const { warnings = [] } = await send(path, body);
+      for (const warning of warnings) console.warn(`quorumkv: ${warning}`);
+    };
   }
 
   kill(id: string): Promise<void> {

@@ -159,13 +159,14 @@ class MiniflareCluster extends FaultClient implements Cluster {
   }
 }
 
-async function sendFault(url: string, path: string, body?: object): Promise<void> {
+async function sendFault(url: string, path: string, body?: object): Promise<object> {
   const response = await fetch(`${url}/_local/${path}`, {
     method: "POST",
     ...(body === undefined ? {} : { body: JSON.stringify(body) }),
   });
   const text = await response.text();
   if (!response.ok) throw new Error(`${path}: ${response.status} ${text}`);
+  return JSON.parse(text) as object;
 }
 
 /** One bucket for all bindings: nothing leaves this machine. */

@@ -40,13 +40,13 @@ export const controlRoutes = new Hono<EdgeEnv>()
       );
     }
     await run(c, id);
-    return activeFaults(c);
+    return activeFaults(c, run === restart || run === resume ? [] : faults.warnAbout([id]));
   })
   .post("/partition", async (c) => {
     const { groups } = await readShortJsonBody(c.req.raw, partitionSchema, partitionExample);
     checkGroups(c, groups);
     faults.groups = groups;
-    return activeFaults(c);
+    return activeFaults(c, faults.warnAbout(groups.flat()));
   })
   .post("/heal", (c) => {
     faults.groups = null;
@@ -138,10 +138,11 @@ function checkReplicas(c: LocalContext, ids: readonly string[]): void {
   throw new Problem("replica_not_found", detail);
 }
 
-function activeFaults(c: LocalContext): Response {
+function activeFaults(c: LocalContext, warnings: readonly string[] = []): Response {
   const { killed, paused, groups } = faults;
   const delays = faults.slow.size > 0 ? { slow: Object.fromEntries(faults.slow) } : {};
-  return json(c, { killed: [...killed], paused: [...paused], groups, ...delays });
+  const active = { killed: [...killed], paused: [...paused], groups, ...delays };
+  return json(c, warnings.length > 0 ? { ...active, warnings } : active);
 }
 
 const json = (c: LocalContext, body: object): Response =>

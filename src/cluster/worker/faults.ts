@@ -1,3 +1,5 @@
+import { systemNamespace } from "../../protocol/limits.ts";
+
 /** Stands for all batchers where a fault takes the id of a replica. */
 export const allBatchers = "batchers";
 
@@ -25,6 +27,21 @@ export class Faults {
   readonly objects = new Map<string, WeakRef<object>>();
   /** The objects whose alarm has rung while their replica was killed. */
   readonly missedAlarms = new Set<string>();
+  /** The members that each object had stored after its last call, with the position of that configuration in the log. */
+  readonly memberships = new Map<string, { epoch: number; index: number; ids: string[] }>();
+
+  /** Returns a warning for each namespace that lacks one of these replicas. It calls no replica, so it works in an outage. */
+  warnAbout(replicas: readonly string[]): string[] {
+    const oldestFirst = [...this.memberships].sort(
+      ([, a], [, b]) => a.epoch - b.epoch || a.index - b.index,
+    );
+    const newest = new Map(oldestFirst.map(([name, { ids }]) => [name.split("/")[0]!, ids]));
+    return [...newest].flatMap(([namespace, ids]) => {
+      const missing = replicas.filter((id) => id !== allBatchers && !ids.includes(id));
+      if (missing.length === 0 || namespace === systemNamespace) return [];
+      return `namespace ${namespace} has no replica ${missing.join(" or ")}; its members are ${ids.join(", ")}`;
+    });
+  }
 
   /** The objects of a replica, or of all batchers, that are in memory. */
   inMemory(id: string): readonly string[] {

@@ -6,6 +6,8 @@ import {
   isWriterCall,
   type ReplicaCall,
 } from "../../protocol/replica-call.ts";
+import { membersOf } from "../../raft/membership.ts";
+import type { Configuration } from "../../raft/types.ts";
 import { ensureOnlyInstance } from "../../replica/object/only-instance.ts";
 import type { ReplicaEnv } from "../../replica/replica.ts";
 import { StoreObject } from "../../roles/object.ts";
@@ -53,7 +55,8 @@ export class LocalReplica extends StoreObject {
     await this.#waitWhilePaused();
     // The runtime would log an error that is thrown here. The caller's binding throws one instead.
     if (faults.killed.has(this.#id)) return new Response(null, { status: killedStatus });
-    return isBatcherCall(request) ? this.#serveBatcherCall(request) : super.fetch(request);
+    if (isBatcherCall(request)) return this.#serveBatcherCall(request);
+    return super.fetch(request).finally(() => this.#noteMembers());
   }
 
   override async alarm(info?: AlarmInvocationInfo): Promise<void> {
@@ -76,6 +79,21 @@ export class LocalReplica extends StoreObject {
     const response = await serveBatcherCall(request, this.#batcherEnv, this.ctx);
     await this.#waitWhilePaused();
     return response;
+  }
+
+  #noteMembers(): void {
+    const query = "SELECT * FROM membership ORDER BY log_index DESC LIMIT 1";
+    try {
+      const row = this.ctx.storage.sql
+        .exec<{ log_index: number; configuration: string }>(query)
+        .one();
+      const stored = JSON.parse(row.configuration) as Configuration;
+      const ids = membersOf(stored).map(({ id }) => id);
+      faults.memberships.set(this.ctx.id.name!, { epoch: stored.epoch, index: row.log_index, ids });
+    } catch {
+      // The object is not a member, is damaged, or was killed during the call.
+      faults.memberships.delete(this.ctx.id.name!);
+    }
   }
 
   async #waitWhilePaused(): Promise<void> {

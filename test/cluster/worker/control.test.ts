@@ -5,6 +5,7 @@ import { controlRoutes } from "../../../src/cluster/worker/control.ts";
 import { faults } from "../../../src/cluster/worker/faults.ts";
 import { createApp } from "../../../src/edge/app.ts";
 import type { EdgeEnv } from "../../../src/edge/env.ts";
+import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { problemIn } from "../../edge/edge-under-test.ts";
 
 // The replica itself needs workerd; the control endpoints use only two paths of its file.
@@ -43,6 +44,7 @@ beforeEach(() => {
   faults.paused.clear();
   faults.groups = null;
   faults.objects.clear();
+  faults.memberships.clear();
   faults.missedAlarms.clear();
   for (const name of ["shop/1", "shop/2", "default/1", "default/2", "default/12"]) {
     faults.objects.set(name, new WeakRef(faults));
@@ -66,6 +68,21 @@ test("with access control, only this machine can inject faults, and needs no tok
   };
   expect(await statuses({})).toEqual([200, 200, 200, 200]);
   expect(await statuses(secrets)).toEqual([200, 200, 200, 403]);
+});
+
+test("a warning uses the newest members of a namespace, and ignores the registry", async () => {
+  faults.memberships
+    .set("shop/1", { epoch: 1, index: 90, ids: ["1", "2", "3"] })
+    .set("shop/3", { epoch: 2, index: 20, ids: ["3", "4", "5"] })
+    .set("shop/2", { epoch: 2, index: 10, ids: ["2", "3", "4"] })
+    .set("default/2", { epoch: 1, index: 0, ids: ["1", "2", "3"] })
+    .set(`${systemNamespace}/1`, { epoch: 1, index: 0, ids: ["1"] });
+  expect(await (await post("/replicas/2/kill")).json()).toMatchObject({
+    killed: ["2"],
+    warnings: ["namespace shop has no replica 2; its members are 3, 4, 5"],
+  });
+  for (const path of ["2/restart", "2/resume", "3/kill", "batchers/kill"])
+    expect(await (await post(`/replicas/${path}`)).json()).not.toHaveProperty("warnings");
 });
 
 describe("a replica", () => {
