@@ -6,6 +6,8 @@ import {
   type Histogram,
   type MutableHistogram,
   type ReplicaMetrics,
+  type RequestCounts,
+  txnReadMethod,
 } from "../../protocol/metrics.ts";
 import { findRecentDamage } from "../cluster/damaged-replicas.ts";
 import { countBatchers, measureWindows } from "../cluster/load.ts";
@@ -283,20 +285,25 @@ export const metrics: readonly Metric[] = [
     "quorumkv_requests_total",
     "counter",
     "client requests by method, route, status and outcome: ok, or the code of the error",
-    (requests, labels) =>
-      requests.map(([kind, durations]) => ({
-        labels: { ...labels, ...parseKind(kind) },
-        value: countOf(durations),
-      })),
+    countSamples,
   ),
   ofRequests(
     "quorumkv_request_duration_seconds",
     "histogram",
     "time until the response to a client began, by method and route",
-    (requests, labels) =>
-      [...sumByRoute(requests).values()].flatMap(({ route, durations }) =>
-        histogramSamples({ ...labels, ...route }, durations),
-      ),
+    durationSamples,
+  ),
+  ofRequests(
+    "quorumkv_txn_reads_total",
+    "counter",
+    "read-only transactions, which also count as client requests to POST /txn",
+    (requests, labels) => countSamples(requests.filter(isTxnRead), labels),
+  ),
+  ofRequests(
+    "quorumkv_txn_read_duration_seconds",
+    "histogram",
+    "time until the response to a read-only transaction began",
+    (requests, labels) => durationSamples(requests.filter(isTxnRead), labels),
   ),
   ofRequests(
     "quorumkv_rejected_requests_total",
@@ -358,26 +365,34 @@ const rejectionReasons = (Object.keys(problemKinds) as ProblemCode[]).filter((co
 /** See RequestCounts. */
 function parseKind(kind: string) {
   const [method = "", route = "", status = "", outcome = ""] = kind.split(" ");
-  return { method, route, status, outcome };
+  return { method: method === txnReadMethod ? "POST" : method, route, status, outcome };
 }
+
+const isTxnRead = ([kind]: RequestCounts[number]): boolean => kind.startsWith(txnReadMethod);
 
 const countOf = ([, ...buckets]: Histogram): number => buckets.reduce((sum, n) => sum + n, 0);
 
-interface RouteDurations {
-  readonly route: Labels;
-  readonly durations: MutableHistogram;
+function countSamples(requests: RequestCounts, labels: Labels): Sample[] {
+  const sums = sumBy(requests, (kind) => ({ ...labels, ...kind }));
+  return sums.map(([series, durations]) => ({ labels: series, value: countOf(durations) }));
 }
 
-function sumByRoute(requests: ReplicaMetrics["requests"]): ReadonlyMap<string, RouteDurations> {
-  const sums = new Map<string, RouteDurations>();
+function durationSamples(requests: RequestCounts, labels: Labels): Sample[] {
+  const sums = sumBy(requests, ({ method, route }) => ({ ...labels, method, route }));
+  return sums.flatMap(([series, durations]) => histogramSamples(series, durations));
+}
+
+/** Adds the durations of all kinds that get the same labels. */
+function sumBy(requests: RequestCounts, labelsOf: (kind: ReturnType<typeof parseKind>) => Labels) {
+  const sums = new Map<string, [Labels, MutableHistogram]>();
   for (const [kind, durations] of requests) {
-    const { method, route } = parseKind(kind);
-    const name = `${method} ${route}`;
-    const sum = sums.get(name) ?? { route: { method, route }, durations: createHistogram() };
+    const labels = labelsOf(parseKind(kind));
+    const name = Object.values(labels).join(" ");
+    const sum = sums.get(name) ?? [labels, createHistogram()];
     sums.set(name, sum);
-    addHistogram(sum.durations, durations);
+    addHistogram(sum[1], durations);
   }
-  return sums;
+  return [...sums.values()];
 }
 
 function histogramSamples(labels: Labels, [sumMs = 0, ...buckets]: Histogram): Sample[] {

@@ -114,3 +114,15 @@ test("Requests are counted by kind, and their durations by route", () => {
 test("docs/guides/monitoring.md has the table that `npm run docs` writes", () => {
   expect(updateParts(monitoring)).toBe(monitoring);
 });
+
+test("Transactions share one series, and the read-only ones also have their own metric", () => {
+  const requests = [
+    ["QUERY /txn 200 ok", createHistogram().with(1, 2)],
+    ["POST /txn 200 ok", createHistogram().with(1, 1)],
+  ];
+  const state = { replicas: [replica("1", {}, { requests })] };
+  expect(samplesOf(state, "requests_total")).toEqual(["1 POST /txn 200 ok 3"]);
+  expect(samplesOf(state, "request_duration_seconds").at(-1)).toBe("1 POST /txn _count 3");
+  expect(samplesOf(state, "txn_reads_total")).toEqual(["1 POST /txn 200 ok 2"]);
+  expect(samplesOf(state, "txn_read_duration_seconds").at(-1)).toBe("1 POST /txn _count 2");
+});
