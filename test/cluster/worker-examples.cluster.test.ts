@@ -205,6 +205,8 @@ test("the script of the live page shows the current values, and then each change
   const browser = {
     fetch: (path: string) => send(`stock${path}`),
     show: (key: string, value: string | null) => shown.set(key, value),
+    showAll: (items: { key: string; value: string }[]) =>
+      items.forEach(({ key, value }) => shown.set(key, value)),
     EventSource: function (path: string) {
       watched = path;
       return { addEventListener: listeners.set.bind(listeners) };
@@ -224,26 +226,46 @@ test("the script of the live page shows the current values, and then each change
   expect(Object.fromEntries(shown)).toEqual({ "stock/gig": null, "stock/play": "19" });
 });
 
-test("the live page polls once its watch is refused, but not while it reconnects", async () => {
-  const events = Object.assign(new EventTarget(), { readyState: 0 });
+test("the live page polls during an outage, and then watches again", async () => {
+  const sources: Source[] = [];
+  class Source extends EventTarget {
+    static readonly CLOSED = 2;
+    readyState = 0;
+    constructor() {
+      super();
+      sources.push(this);
+    }
+  }
   const timers: (() => Promise<void>)[] = [];
+  const failures = [() => Promise.resolve(new Response(null, { status: 503 }))];
   let shown: unknown;
-  await run(codeBelow("live-page.md", "Beyond the limit of watches"), {
-    source: events,
-    EventSource: { CLOSED: 2 },
-    setInterval: (poll: () => Promise<void>) => timers.push(poll),
-    fetch: (path: string) => send(`polled${path}`),
+  await put("polled/", "21");
+  await run(codeBelow("live-page.md", "Update the page"), {
+    EventSource: Source,
+    console: { error: () => {} },
+    setTimeout: (poll: () => Promise<void>) => timers.push(poll),
+    fetch: (path: string) => failures.shift()?.() ?? send(`polled${path}`),
     showAll: (items: unknown) => (shown = items),
   });
-  events.dispatchEvent(new Event("error"));
+  expect(sources).toEqual([]);
+  await timers.shift()!();
+
+  sources[0]!.dispatchEvent(new Event("error"));
   expect(timers).toEqual([]);
-  events.readyState = 2;
-  events.dispatchEvent(new Event("error"));
+  sources[0]!.readyState = Source.CLOSED;
+  sources[0]!.dispatchEvent(new Event("error"));
+  failures.push(() => Promise.reject(new TypeError("offline")));
+  await timers.shift()!();
   for (const value of ["20", "19"]) {
     await put("polled/", value);
-    await timers[0]!();
+    await timers.shift()!();
     expect(shown).toEqual([{ key: "stock/gig", value }]);
   }
+  expect(sources).toHaveLength(1);
+
+  for (let polls = 0; polls < 12; polls++) await timers.shift()?.();
+  expect(sources).toHaveLength(2);
+  expect(timers).toEqual([]);
 });
 
 test("the access token for a browser watches its prefix, and nothing else", async () => {
