@@ -7,6 +7,8 @@ import type { MemberStatus, UsageCounts } from "./management.ts";
 
 export interface ClusterStatus {
   readonly namespace: string;
+  /** The release of quorumkv in the Worker that has responded, like `0.11.0`. Release 0.10 and earlier leave it out. */
+  readonly release?: string;
   /** While the namespace sleeps, the replica that leads again when it wakes. */
   readonly leader: string | null;
   readonly term: number | null;
@@ -23,6 +25,8 @@ export interface ClusterReplica {
   readonly region: string;
   readonly regionUncertain?: true;
   readonly reachable: boolean;
+  /** The release of quorumkv that the replica runs. Left out for 0.10 and earlier, and if `role` is null or `none`. */
+  readonly release?: string;
   /** Null if no replica responds. */
   readonly membership?: MemberStatus["role"] | null;
   /** Null if the replica does not respond; `none` if it has no data of the namespace. */

@@ -95,3 +95,10 @@ test("does not repeat the statement of an older store that an unreachable replic
     "quorumkv: warning: replica 2 does not respond; it catches up by itself when it is back\nquorumkv: warning: 3 has no copy\n",
   );
 });
+
+test("does not take a replica without a status for one of an earlier release", async () => {
+  const replicas = [{ ...leader, release: "0.12.0" }, member(2, null), member(3, "none")];
+  expect((await showStatus({ release: "0.11.0", replicas })).stderr).toBe(
+    "quorumkv: releases: Worker 0.11.0; replicas 1 (0.12.0), 2 (unknown), 3 (unknown)\n",
+  );
+});

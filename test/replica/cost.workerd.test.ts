@@ -31,7 +31,7 @@ const table = `
 | 1 get while the group is asleep in memory | 3 | 0 | 0 | 0 | 0 | 0 | 796 |
 | the same after eviction from memory | 3 | 0 | 0 | 85 | 0 | 0 | 796 |
 | the same from an edge that knows no leader | 3 | 0 | 0 | 91 | 0 | 0 | 1456 |
-| 1 scrape of \`/metrics\` after eviction | 3 | 0 | 0 | 82 | 0 | 0 | 3384 |
+| 1 scrape of \`/metrics\` after eviction | 3 | 0 | 0 | 82 | 0 | 0 | 3429 |
 | a request that wakes the group, until it sleeps again | 10 | 8 | 2 | 1 | 7 | 2 | 3833 |
 | a request that wakes the group after eviction | 10 | 8 | 2 | 93 | 7 | 2 | 3901 |
 | 1 get that the leader confirms, after eviction | 3 | 2 | 0 | 90 | 0 | 0 | 839 |

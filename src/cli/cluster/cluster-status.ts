@@ -33,6 +33,7 @@ export async function showStatus(context: Context, check: boolean): Promise<void
     summary,
     formatReplicas(status.replicas, replicasWith("degraded_replica", status.warnings)),
   );
+  if (status.release !== undefined) await context.tell(escapeControls(describeReleases(status)));
   for (const { id, lastError } of status.replicas) {
     if (lastError === undefined) continue;
     await context.tell(`replica ${id}, last error: ${escapeControls(lastError.message)}`);
@@ -48,6 +49,14 @@ export async function showStatus(context: Context, check: boolean): Promise<void
   for (const warning of status.warnings ?? []) {
     await context.tell(`warning: ${escapeControls(describeWarning(warning, status))}`);
   }
+}
+
+function describeReleases(status: ClusterStatus): string {
+  const replicas = status.replicas.map(({ id, role, release }) => {
+    const hasStatus = role !== null && role !== "none";
+    return `${id} (${release ?? (hasStatus ? "0.10 or earlier" : "unknown")})`;
+  });
+  return `releases: Worker ${status.release}; replicas ${replicas.join(", ")}`;
 }
 
 /** @param retryMs the time in which a failed request is repeated. */
