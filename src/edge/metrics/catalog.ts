@@ -383,10 +383,10 @@ function durationSamples(requests: RequestCounts, labels: Labels): Sample[] {
 }
 
 /** Adds the durations of all kinds that get the same labels. */
-function sumBy(requests: RequestCounts, labelsOf: (kind: ReturnType<typeof parseKind>) => Labels) {
+function sumBy(requests: RequestCounts, toLabels: (kind: ReturnType<typeof parseKind>) => Labels) {
   const sums = new Map<string, [Labels, MutableHistogram]>();
   for (const [kind, durations] of requests) {
-    const labels = labelsOf(parseKind(kind));
+    const labels = toLabels(parseKind(kind));
     const name = Object.values(labels).join(" ");
     const sum = sums.get(name) ?? [labels, createHistogram()];
     sums.set(name, sum);
