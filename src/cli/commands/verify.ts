@@ -3,7 +3,7 @@ import { QuorumKVError } from "../../client/error.ts";
 import { parseDuration } from "../../client/time.ts";
 import { confirm, type ConfirmOptions } from "../terminal/confirm.ts";
 import type { Context } from "../context.ts";
-import { usageError } from "../failure.ts";
+import { exitCodes, usageError } from "../failure.ts";
 import { escapeLines } from "../io.ts";
 import { parseCount, parseDuration as checkDuration } from "../arguments/parse.ts";
 import { maxDollarsOf } from "../verify/capacity/price.ts";
@@ -49,7 +49,7 @@ export function addVerifyCommand(program: Command, context: Context): void {
     .addOption(
       new Option(
         "--cold",
-        "instead, measure the latency and price of a write and a read after an idle time",
+        "instead, measure the latency and price of a write and a read after an idle time, and check an idle watch",
       ).conflicts(["requests", "time"]),
     )
     .addOption(
@@ -93,7 +93,9 @@ async function runChecks(context: Context, limits: LoadLimits): Promise<void> {
 async function runCold(context: Context, idleMs: number): Promise<void> {
   const verification = await verifyColdStarts(context, idleMs);
   if (context.json) await context.printJson(describeColdVerification(verification));
-  else await context.print(formatColdVerification(verification));
+  else await context.print(escapeLines(formatColdVerification(verification)));
+  if (verification.watch.result === "failed") context.exitCode = exitCodes.failed;
+  if (verification.watch.result === "undecided") context.exitCode = exitCodes.unknownOutcome;
 }
 
 async function runLoadTest(context: Context, limits: LoadLimits, yes: boolean): Promise<void> {

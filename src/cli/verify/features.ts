@@ -31,26 +31,35 @@ export async function settleCheck(check: Promise<Check>): Promise<Check> {
   }
 }
 
-/** A watch must show a write from before its start, and then one that is made while it is open. */
-export async function checkWatch(kv: QuorumKV, signal: AbortSignal): Promise<Check> {
+/** A watch must show a write from before its start, and then one that is made after it was idle for `idleMs`. */
+export async function checkWatch(kv: QuorumKV, signal: AbortSignal, idleMs = 0): Promise<Check> {
   const key = "watch";
   const first = await kv.put(key, "past");
   const end = new AbortController();
-  const timer = setTimeout(() => end.abort(), maxWatchMs);
+  // A replica can be reset during the idle time, which a watch may take 45 s to notice.
+  const waitMs = idleMs > 0 ? 2 * maxWatchMs : maxWatchMs;
+  const timer = setTimeout(() => end.abort(), idleMs + waitMs);
   const from = first.revision - 1;
   const events = kv.watch({ key, from, signal: AbortSignal.any([signal, end.signal]) });
+  let next = events.next();
   const shows = async (value: string, { revision }: typeof first): Promise<boolean> => {
-    const { value: event } = await events.next();
+    const { value: event } = await next;
     return event?.value === value && event.revision === revision;
   };
+  const mismatch = failed("an event does not match its write");
   try {
-    const isRight = (await shows("past", first)) && (await shows("new", await kv.put(key, "new")));
-    return isRight ? passed : failed("an event does not match its write");
+    if (!(await shows("past", first))) return mismatch;
+    // Keeps reading the stream during the idle time. `shows` gets its error.
+    next = events.next();
+    next.catch(() => {});
+    if (idleMs > 0) await pause(idleMs, signal);
+    return (await shows("new", await kv.put(key, "new"))) ? passed : mismatch;
   } catch (error) {
     if (error !== end.signal.reason) throw error;
-    return failed(`no event within ${maxWatchMs / 1000} s`);
+    return failed(`no event within ${waitMs / 1000} s`);
   } finally {
     clearTimeout(timer);
+    end.abort();
     await events.return();
   }
 }

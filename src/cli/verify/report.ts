@@ -139,7 +139,7 @@ function formatErrors({ errors, errorPercent, hasTooManyErrors }: Recording): st
   return `${counts} (${share}): ${hasTooManyErrors ? "TOO MANY" : "no violation"}`;
 }
 
-function formatCheck(check: Check): string {
+export function formatCheck(check: Check): string {
   if (check.result === "passed") return "passed";
   const words = { failed: "FAILED", undecided: "not decided", skipped: "skipped" };
   return `${words[check.result]}: ${check.reason}`;

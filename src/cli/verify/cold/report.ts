@@ -1,6 +1,7 @@
 import { dollarsOf, workerDollars } from "../../../protocol/prices.ts";
 import { formatTable } from "../../terminal/format.ts";
 import { assumed } from "../assumptions.ts";
+import { formatCheck } from "../report.ts";
 import { formatSeconds } from "./idle.ts";
 import type { ColdMeasurement, ColdVerification } from "./run.ts";
 
@@ -27,7 +28,7 @@ function priceOf({ replicas }: ColdMeasurement): number | null {
 }
 
 /** Describes the result in JSON, with names as in the HTTP API. */
-export function describeColdVerification({ idleMs, write, read }: ColdVerification): object {
+export function describeColdVerification({ idleMs, write, read, watch }: ColdVerification): object {
   const describe = (measurement: ColdMeasurement): object => ({
     warm_ms: measurement.warmMs,
     cold_ms: measurement.coldMs,
@@ -37,11 +38,17 @@ export function describeColdVerification({ idleMs, write, read }: ColdVerificati
     woke_namespace: hasWoken(measurement),
     calculated_dollars_per_million: priceOf(measurement),
   });
-  return { idle_seconds: idleMs / 1000, write: describe(write), read: describe(read), assumed };
+  return {
+    idle_seconds: idleMs / 1000,
+    write: describe(write),
+    read: describe(read),
+    watch,
+    assumed,
+  };
 }
 
 /** Describes the result for people. */
-export function formatColdVerification({ idleMs, write, read }: ColdVerification): string {
+export function formatColdVerification({ idleMs, write, read, watch }: ColdVerification): string {
   const row = (name: string, format: (measurement: ColdMeasurement) => string): string[] => [
     name,
     format(write),
@@ -66,7 +73,7 @@ export function formatColdVerification({ idleMs, write, read }: ColdVerification
   if (countRestarts(write) === 0 || countRestarts(read) === 0) {
     notes.push("A request without restarted replicas had no cold start: try a longer --idle.");
   }
-  return [table, "", ...notes].join("\n");
+  return [table, "", ...notes, "", `idle watch  ${formatCheck(watch)}`].join("\n");
 }
 
 const addedMs = ({ coldMs, warmMs }: ColdMeasurement): number => Math.round(coldMs - warmMs);

@@ -1,4 +1,6 @@
 import type { Context } from "../../context.ts";
+import { readStatus } from "../capacity/status.ts";
+import { type Check, checkWatch, settleCheck, skipped } from "../features.ts";
 import { summarise } from "../latency.ts";
 import { withNamespaceOnceReady } from "../startup.ts";
 import { formatSeconds, stayIdle } from "./idle.ts";
@@ -20,6 +22,7 @@ export interface ColdVerification {
   readonly idleMs: number;
   readonly write: ColdMeasurement;
   readonly read: ColdMeasurement;
+  readonly watch: Check;
 }
 
 type Operation = "write" | "read";
@@ -29,6 +32,9 @@ type Operation = "write" | "read";
  * `usageBetween`.
  */
 const warmRounds = 20;
+
+/** A watch checks its replicas every 30 s, and uses position sockets for that after 60 to 120 s. */
+const idleWatchMs = 180_000;
 
 /** Measures a write and a read in a temporary namespace, each after `idleMs` without requests. */
 export function verifyColdStarts(context: Context, idleMs: number): Promise<ColdVerification> {
@@ -41,7 +47,24 @@ export function verifyColdStarts(context: Context, idleMs: number): Promise<Cold
     idleMs,
     write: await measure(context, namespace, "write", idleMs, signal),
     read: await measure(context, namespace, "read", idleMs, signal),
+    // Comes last, because an open watch would keep the Worker and the replicas in memory.
+    watch: await settleCheck(checkIdleWatch(context, namespace, idleMs, signal)),
   }));
+}
+
+async function checkIdleWatch(
+  context: Context,
+  namespace: string,
+  idleMs: number,
+  signal: AbortSignal,
+): Promise<Check> {
+  const time = formatSeconds(idleWatchMs);
+  if (idleMs < idleWatchMs) return skipped(`it needs --idle of at least ${time}`);
+  const status = await readStatus(context.connect(namespace));
+  if (status !== null && status.release === undefined)
+    return skipped("the store runs release 0.10 or earlier");
+  await context.tell(`holding a watch for ${time}`);
+  return checkWatch(context.open(namespace), signal, idleWatchMs);
 }
 
 async function measure(
