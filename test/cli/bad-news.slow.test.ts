@@ -481,3 +481,14 @@ test("errors of the store name commands and options", () =>
       "quorumkv: this store requires a token; set QUORUMKV_TOKEN\n",
     );
   }));
+
+test.each([
+  ["shop", "NAME"],
+  ["eu.shop", "NAME --jurisdiction eu"],
+])("backup list -n %s without a bucket says how to set one up", (namespace, args) =>
+  withAccessControl(async (world) => {
+    const { code, stderr } = await run(world, `backup list -n ${namespace}`);
+    expect(stderr).toContain(`\`npx wrangler r2 bucket create ${args}\`, add the binding`);
+    expect(code).toBe(1);
+  }),
+);

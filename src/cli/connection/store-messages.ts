@@ -36,6 +36,9 @@ const optionsOfFields: Readonly<Record<string, string>> = {
 
 const run = (command: string): string => `\`quorumkv ${command}\``;
 
+const setUpBucket = (args: string): string =>
+  `run \`npx wrangler r2 bucket create ${args}\`, add the binding under [[r2_buckets]] in wrangler.toml, and deploy again. See docs/guides/backups.md#set-up`;
+
 /** Each advice of the store that needs the HTTP API, and what to do with the CLI instead. */
 const adviceFor = (namespace: string): readonly (readonly [http: RegExp, cli: string])[] => [
   [/; send JSON like .*/, ""],
@@ -52,6 +55,11 @@ const adviceFor = (namespace: string): readonly (readonly [http: RegExp, cli: st
     `use ${run("cluster add -n $1")} and ${run("cluster remove -n $1")}`,
   ],
   [/\/v1\/ns\/(\S+)\/cluster(?=$|[ ;])/, run("cluster status -n $1")],
+  [/(?<=R2 binding BACKUPS for backups of \S+ )add it to .*/, setUpBucket("NAME")],
+  [
+    /(?<=R2 binding \w+ for backups of ([\w-]+)\.\S+ )add it to .*/,
+    setUpBucket("NAME --jurisdiction $1"),
+  ],
   [/GET the cluster/, `run ${run(`cluster status -n ${namespace}`)}`],
   [/GET them/, `run ${run(`cluster members -n ${namespace}`)}`],
   [/send DELETE \/v1\/ns\/\S+/, `run ${run(`ns delete ${namespace}`)}`],
