@@ -34,6 +34,13 @@ Worker that requires one refuses all requests. To create a token, or to keep the
 ${guide}.
 `;
 
+export const cronPlacementMessage = `
+Warning: this Worker has a cron trigger and REGIONS = "auto". If the trigger uses a new namespace before its first
+visitor does, that namespace is placed in America. Set regions near your users in the vars of wrangler's configuration,
+like REGIONS = "weur,eeur,enam". Existing namespaces stay where they are: see docs/guides/geography.md#cron-triggers.
+
+`;
+
 /** @param url the address of the Worker; null if wrangler reported none. */
 export function describeNewToken(token: string, url: string | null, basePath: string): string {
   const key = `${url ?? "https://YOUR-WORKER"}${basePath}/v1/ns/default/keys/hello`;

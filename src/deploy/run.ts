@@ -1,8 +1,10 @@
 import { createRequire } from "node:module";
-import { dirname, extname, join } from "node:path";
+import { extname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { describeWrongBuild, findBuild } from "./built-environment.ts";
+import { canCronPlaceData, readWorkerConfig } from "./cron-placement.ts";
 import { deploy } from "./deploy.ts";
+import { cronPlacementMessage } from "./messages.ts";
 import { describeWrongModules } from "./modules.ts";
 import { describeKeptOptions } from "./npm-options.ts";
 import { deployOptions, valueOf } from "./options.ts";
@@ -38,7 +40,10 @@ export async function runDeploy(args: readonly string[]): Promise<number> {
   if (build?.environment) process.env["CLOUDFLARE_ENV"] = build.environment;
   const basePath = findProject(process.cwd())?.basePath;
   const preload = `--import=${pathToFileURL(quietWrangler).href}`;
-  const wrangler = new Wrangler([process.execPath, preload, findWrangler()]);
+  const main = findWrangler();
+  const config = readWorkerConfig(main, args);
+  if (config !== null && canCronPlaceData(config, args)) print(cronPlacementMessage);
+  const wrangler = new Wrangler([process.execPath, preload, join(main, "../../bin/wrangler.js")]);
   // This process goes on, to delete the file with the token and to report whether it is in use.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
     process.on(signal, () => wrangler.interrupt(signal));
@@ -46,11 +51,11 @@ export async function runDeploy(args: readonly string[]): Promise<number> {
   return deploy(wrangler, args, print, basePath);
 }
 
-/** Returns the program of the package that the user's project has, or the one beside this code. */
+/** Returns the main module of the package that the user's project has, or the one beside this code. */
 function findWrangler(): string {
   for (const place of [join(process.cwd(), "package.json"), import.meta.filename]) {
     try {
-      return join(dirname(createRequire(place).resolve("wrangler")), "../bin/wrangler.js");
+      return createRequire(place).resolve("wrangler");
     } catch {
       // Not installed there.
     }
