@@ -34,7 +34,10 @@ test("wrangler and the store accept the template with all its sections uncomment
   const config = parse(uncomment(templateOf("app")));
   expect(config).toMatchObject({
     vars: { DEFAULT_HISTORY: "24h", BACKUP_KEEP: "7d,4w,12m" },
-    observability: { traces: { enabled: true }, logs: { invocation_logs: false } },
+    observability: {
+      traces: { enabled: false, head_sampling_rate: 0.01 },
+      logs: { invocation_logs: false },
+    },
     ratelimits: [{ name: "RATE_LIMIT" }],
     r2_buckets: [{ binding: "BACKUPS", bucket_name: "app-backups" }],
     triggers: { crons: ["0 3 * * *"] },

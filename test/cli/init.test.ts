@@ -40,6 +40,18 @@ test.each([
   ]);
 });
 
+test.each(["europe", "", "weur,", "auto,weur", "weur eeur", "weur,eeur,enam,oc"])(
+  "init refuses the regions %j before it writes anything",
+  async (regions) => {
+    const { code, stderr } = await cli.run(["init", join(parent, "app"), "--regions", regions]);
+    expect([code, stderr]).toEqual([
+      2,
+      expect.stringMatching(/must be auto, or .*wnam, enam, sam/),
+    ]);
+    expect(readdirSync(parent)).not.toContain("app");
+  },
+);
+
 test("init without a name needs an empty folder", async () => {
   // The present one is the repository.
   const { code, stderr } = await cli.run(["init"]);
@@ -92,6 +104,18 @@ test("a new project does not log every request and alarm of its replicas", () =>
   expect(files["wrangler.toml"]).toMatch(
     /^\[observability\.logs\]\n[^[]*^invocation_logs = false$/m,
   );
+});
+
+test("a new project turns traces off", () => {
+  expect(files["wrangler.toml"]).toContain("\n[observability.traces]\nenabled = false\n");
+});
+
+test("a new project and its previews have the chosen regions, or automatic ones", () => {
+  const chosen = projectFiles({ name: "app", packedFile: "", devToken: "", regions: "oc,weur" });
+  const regions = [chosen, files].flatMap((each) =>
+    each["wrangler.toml"]!.match(/(?<=^REGIONS = ").*(?=")/gm),
+  );
+  expect(regions).toEqual(["oc,weur", "oc,weur", "auto", "auto"]);
 });
 
 test("The copy that init packs leaves out the packages and secrets of an installed example", async () => {

@@ -102,7 +102,7 @@ class Terminal {
   async #run(command: string, output: string): Promise<void> {
     const { stdout, stderr } = await runWithStderr(this.#folder, "sh", "-c", command);
     expect(stdout, command).toMatch(outputPattern(output));
-    expect(stdout + stderr, command).not.toMatch(/uncaught exception/i);
+    expect(stdout + stderr, command).not.toMatch(/uncaught exception|has a cron trigger/i);
   }
 
   async #startServer(): Promise<void> {

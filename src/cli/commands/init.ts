@@ -1,8 +1,9 @@
 import { existsSync } from "node:fs";
 import { appendFile, mkdir, writeFile } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
-import type { Command } from "commander";
+import { type Command, InvalidArgumentError } from "commander";
 import { createRootToken } from "../../deploy/root-token.ts";
+import { locationHints } from "../../protocol/settings.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../failure.ts";
 import { projectFiles } from "../init/files.ts";
@@ -17,12 +18,20 @@ export function addInitCommand(program: Command, context: Context): void {
       "Creates a Worker with its own store, and a test for it. Without a folder, it uses the current one, which must be empty except for files of Git, editors and the system.",
     )
     .argument("[folder]", "a new folder, such as my-app; the Worker gets its name")
-    .action(async (typed = ".") => {
+    .option(
+      "--regions <list>",
+      "regions of the three replicas, like weur,eeur,enam; auto lets the first request decide",
+      parseRegions,
+      "auto",
+    )
+    .action(async (typed = ".", { regions }: { readonly regions: string }) => {
       context.rejectStoreOptions("init");
       const folder = resolve(typed);
       const name = checkName(basename(folder));
       await checkEmpty(folder, typed);
-      await createProject(folder, name);
+      await createProject(folder, name, regions);
+      if (regions !== "auto" && new Set(regions.split(",")).size < 3)
+        await context.tell("warning: replicas share a region, so its outage stops the store");
       if (context.json) await context.printJson({ name, folder });
       else await context.print(describeNextSteps(name, typed));
     });
@@ -38,10 +47,20 @@ function checkName(name: string): string {
   );
 }
 
-async function createProject(folder: string, name: string): Promise<void> {
+/** Returns the value of REGIONS. */
+function parseRegions(text: string): string {
+  const regions = text.split(",").map((region) => region.trim());
+  const areKnown = regions.every((region) => locationHints.some((hint) => hint === region));
+  if (text === "auto" || (areKnown && regions.length <= 3)) return regions.join();
+  throw new InvalidArgumentError(
+    `It must be auto, or up to three of these regions, separated by commas: ${locationHints.join(", ")}.`,
+  );
+}
+
+async function createProject(folder: string, name: string, regions: string): Promise<void> {
   await mkdir(folder, { recursive: true });
   const packedFile = await packInto(folder);
-  const files = projectFiles({ name, packedFile, devToken: createRootToken() });
+  const files = projectFiles({ name, packedFile, regions, devToken: createRootToken() });
   for (const [path, text] of Object.entries(files)) {
     const file = join(folder, path);
     await mkdir(dirname(file), { recursive: true });

@@ -21,12 +21,14 @@ export interface Project {
   readonly packedFile: string;
   /** The root token for development. */
   readonly devToken: string;
+  /** The value of REGIONS; `auto` by default. */
+  readonly regions?: string;
 }
 
 /** Returns the files of a new project, by path. */
 export const projectFiles = (project: Project): Readonly<Record<string, string>> => ({
   "package.json": `${JSON.stringify(describePackage(project), null, 2)}\n`,
-  "wrangler.toml": wranglerToml(project.name),
+  "wrangler.toml": wranglerToml(project),
   "tsconfig.json": tsconfig,
   "tsconfig.dev.json": devTsconfig,
   ".gitignore": gitignore,
@@ -69,7 +71,7 @@ const guides = "node_modules/quorumkv/docs/guides";
 /** Each store needs its own bucket, whose name has at most 63 characters. */
 const bucketOf = (name: string): string => `${name.slice(0, 55)}-backups`;
 
-const wranglerToml = (name: string): string => `name = "${name}"
+const wranglerToml = ({ name, regions = "auto" }: Project): string => `name = "${name}"
 main = "src/index.ts"
 # From this date on, the runtime compiles a module only when it is used, and tells the store when a client has gone.
 compatibility_date = "2026-11-17"
@@ -107,8 +109,9 @@ binding = "CF_VERSION_METADATA"
 required = ["KV_ROOT_TOKEN"]
 
 [vars]
-# The first client decides the regions of a new namespace. At least one full copy is in North America.
-REGIONS = "auto"
+# The regions of a new namespace. With "auto", its first request decides, and one or two full copies are in North America.
+# A cron trigger has no location: before one uses the store, name regions near your users, like "weur,eeur,enam".
+REGIONS = "${regions}"
 # Other web pages may not use the store. "https://shop.example" allows those of one site, and "*" all.
 CORS_ORIGINS = ""
 # The timeout of the client in src/index.ts: longer than a failover, and than the first write, which creates the store.
@@ -128,6 +131,11 @@ enabled = true
 # Otherwise Cloudflare logs, and bills, a line for each request and alarm of each replica.
 invocation_logs = false
 
+# Traces are billed. Enable them to trace one in 100 requests: see ${guides}/monitoring.md.
+[observability.traces]
+enabled = false
+head_sampling_rate = 0.01
+
 # \`npx wrangler preview\` gives a branch its own store, which inherits no binding, variable or secret: see
 # ${guides}/previews.md.
 [[previews.durable_objects.bindings]]
@@ -138,14 +146,9 @@ class_name = "Replica"
 binding = "CF_VERSION_METADATA"
 
 [previews.vars]
-REGIONS = "auto"
+REGIONS = "${regions}"
 CORS_ORIGINS = ""
 CLIENT_TIMEOUT = "5s"
-
-# Records a trace of one in 100 requests: see ${guides}/monitoring.md.
-# [observability.traces]
-# enabled = true
-# head_sampling_rate = 0.01
 
 # Limits the requests of each access token to 1000 a minute in each Cloudflare location. The namespace_id is any
 # number that no other rate limit of your account has.

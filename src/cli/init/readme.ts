@@ -33,7 +33,7 @@ Tests inject the same faults with \`faultsOf\`, as in \`test/index.test.ts\`.
 
 ## Before production
 
-\`wrangler.toml\` has commented settings for history, backups, traces and a rate limit. Uncomment those that you need.
+\`wrangler.toml\` has commented settings for history, backups and a rate limit. Uncomment those that you need. Traces are off.
 
 ## Documentation
 
