@@ -13,9 +13,6 @@ export const messagesARequest = 20;
 /** Dollars for a GB that a Durable Object stores for a month. */
 export const gigabyteMonthDollars = 0.2;
 
-/** Dollars per million operations, and per GB and month. A list or a delete costs as much as a write. */
-export const workersKvPrices = { write: 5, read: 0.5, gigabyteMonth: 0.5 };
-
 /** The billed memory of an object, however little it uses. */
 const gigabytes = 0.128;
 

@@ -1,13 +1,11 @@
 /** The prices of other stores, of logs and of the free plan, besides those of src/protocol/prices.ts. */
-import {
-  eventTimeDollars,
-  objectPrices,
-  workerDollars,
-  workersKvPrices as workersKv,
-} from "../../src/protocol/prices.ts";
+import { eventTimeDollars, objectPrices, workerDollars } from "../../src/protocol/prices.ts";
 
 /** Dollars per million. docs/reference/cost.md has the sources and their dates. */
 const d1 = { rowWritten: 1, rowRead: 0.001 };
+
+/** Dollars per million operations. A list or a delete costs as much as a write. */
+const workersKv = { write: 5, read: 0.5 };
 
 /** Dollars per GB above the included amount. */
 export const logGigabyteDollars = 0.25;

@@ -84,16 +84,18 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     expect(await isAsleep("default")).toBe(true);
   });
 
-  test("charts requests, and prices them beside Workers KV", async () => {
+  test("charts requests, and prices them", async () => {
     const { page, kv } = dashboard;
     await dashboard.open("#/default/usage");
     await page.getByText(/^No requests since/).waitFor();
     const prices = page.getByRole("row", { name: "Operations" }).getByRole("cell");
     // A later request reports the earlier ones.
-    await eventually("both stores have a price", async () => {
+    await eventually("the operations have a price", async () => {
       await kv.put("a", "1");
-      return (await prices.allInnerTexts()).filter((text) => /^\$.*[1-9]/.test(text)).length === 2;
+      return (await prices.allInnerTexts()).filter((text) => /^\$.*[1-9]/.test(text)).length === 1;
     });
+    await page.getByRole("row", { name: "Worker, at most" }).waitFor();
+    expect(await page.locator("main").innerText()).not.toMatch(/Workers KV|asleep/);
     await page.getByRole("img", { name: "Requests per second" }).waitFor();
     await page.getByText(/^Extrapolated from \d+ requests? in the \d+ s since/).waitFor();
     expect(await page.getByRole("row", { name: "Writes" }).innerText()).toMatch(/[≤>] \d/);
@@ -305,12 +307,63 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     const alert = page.getByRole("alert").filter({ hasText: "No majority. 1 of 3 replicas" });
     await alert.getByRole("link").click();
     await page.getByRole("heading", { name: "Replica 2" }).waitFor();
+    await page.locator(".notice.bad").getByText("writes and default reads fail").waitFor();
+    expect(await page.locator(".notice.warning").count()).toBe(0);
     await page.getByRole("link", { name: "Keys" }).click();
     await alert.waitFor();
     await Promise.all([cluster.restart("2"), cluster.restart("3")]);
     await page.getByRole("treeitem").first().waitFor();
     await alert.waitFor({ state: "detached" });
   });
+
+  test("names the release of the Worker and of each replica", async () => {
+    const { release } = await dashboard.cluster.status();
+    await dashboard.open("#/default/replicas");
+    await dashboard.page.getByText(`Worker release ${release}`).waitFor();
+    await expect.poll(() => fact("Release").allInnerTexts()).toEqual([release, release, release]);
+  });
+
+  test("keeps the heading readable on a phone during a refresh", async () => {
+    const { page } = dashboard;
+    const size = page.viewportSize()!;
+    await page.setViewportSize({ width: 390, height: 844 });
+    await dashboard.open("");
+    await page.getByText(/^As of/).waitFor();
+    await page.route(/\/v1\//, () => {});
+    await button("Refresh").click();
+    await page.locator("progress").waitFor({ state: "attached" });
+    const overflow = await page.locator("h1").evaluate((h1) => h1.scrollWidth - h1.clientWidth);
+    await page.unrouteAll();
+    await page.setViewportSize(size);
+    expect(overflow).toBe(0);
+  });
+
+  test.each(["", "#backups"])(
+    "shows a command in an error as code on the page %j",
+    async (hash) => {
+      const { page } = dashboard;
+      const json = {
+        type: "/problems/misconfigured",
+        title: "Misconfigured",
+        outcome: "not_applied",
+        code: "misconfigured",
+        status: 500,
+        detail: "run `wrangler deploy`",
+      };
+      await page.route(/\/v1\/(status|backups)/, async (route) =>
+        route.fulfill({
+          response: await route.fetch(),
+          status: 500,
+          contentType: "application/problem+json",
+          json,
+        }),
+      );
+      await dashboard.open(hash);
+      await page.getByText(/(^|Misconfigured: )run .?wrangler deploy/i).waitFor();
+      await page.unrouteAll({ behavior: "wait" });
+      expect(await page.locator("main").innerText()).not.toContain("`");
+    },
+  );
 
   test("offers only what the token allows", async () => {
     const { page } = dashboard;

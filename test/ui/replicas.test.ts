@@ -160,6 +160,19 @@ test("A damaged replica is named with its cause, and does not count for the majo
   const damage = { role: "none", damage: "a row is missing" };
   const status = group(replica("1"), replica("2", damage), replica("3", damage));
   expect(healthOf(replica("2", damage), status, null).text).toBe("Storage damaged");
-  expect(summarize(status, null).text).toMatch(/^1 of 3 replicas work: writes fail/);
+  expect(summarize(status, null).text).toMatch(
+    /^1 of 3 replicas work: writes and default reads fail/,
+  );
   expect(describeChanges(healthy, status)).toContain("Replica 2 is damaged: a row is missing");
+});
+
+test("A namespace that serves requests is not called asleep", () => {
+  const load = {
+    callsPerSecond: 5,
+    directCallsPerSecond: 5,
+    requestsPerSecond: 5,
+    writesPerSecond: 5,
+  };
+  const replicas = [{ id: "1", reachable: true, load }];
+  expect(summarize({ leader: "1", asleep: true, replicas }, null).text).not.toContain("asleep");
 });

@@ -31,7 +31,7 @@ const record = (...readings: readonly (readonly string[])[]): UsageLog =>
 
 test.each([
   ["111", [], "Healthy"],
-  ["111", ['asleep{namespace="a"} 1'], "Healthy, asleep"],
+  ["111", ['asleep{namespace="a"} 1'], "Healthy"],
   ["111", ['has_leader{namespace="a"} 0'], "No leader"],
   ["111", ['missing_copies{namespace="a"} 1'], "Degraded"],
   ["101", [], "Degraded"],
@@ -85,7 +85,7 @@ test("The readings themselves cost nothing in the estimate", () => {
     [counter("received_requests", 5)],
     [counter("received_requests", 8)],
   );
-  expect(estimateMonth(intervals, [0]).quorumkv).toEqual({ worker: 0, operations: 0, storage: 0 });
+  expect(estimateMonth(intervals, [0])).toEqual({ worker: 0, operations: 0, storage: 0 });
 });
 
 test("A month has 2.592 million times the operations of a second", () => {
@@ -93,17 +93,15 @@ test("A month has 2.592 million times the operations of a second", () => {
     [counter("rows_written", 0)],
     [counter("rows_written", 4), requests(1, "PUT /keys/{key} 200"), requests(2)],
   );
-  const { quorumkv, workersKv } = estimateMonth(intervals, [1e9, 1e9, 1e9]);
-  expect(quorumkv.worker).toBeCloseTo(2.592 * 3 * 0.32);
-  expect(quorumkv.operations).toBeCloseTo(2.592 * 4);
-  expect(quorumkv.storage).toBeCloseTo(0.6);
-  expect(workersKv.operations).toBeCloseTo(2.592 * (5 + 2 * 0.5));
-  expect(workersKv.storage).toBeCloseTo(0.5);
+  const bill = estimateMonth(intervals, [1e9, 1e9, 1e9]);
+  expect(bill.worker).toBeCloseTo(2.592 * 3 * 0.32);
+  expect(bill.operations).toBeCloseTo(2.592 * 4);
+  expect(bill.storage).toBeCloseTo(0.6);
 });
 
 test("A replica is active for at most the whole month", () => {
   const { intervals } = record([counter("sent_requests", 0)], [counter("sent_requests", 1000)]);
-  expect(estimateMonth(intervals, [0]).quorumkv.operations).toBeCloseTo(2.592 * 0.128 * 12.5);
+  expect(estimateMonth(intervals, [0]).operations).toBeCloseTo(2.592 * 0.128 * 12.5);
 });
 
 test("Renewals and releases are writes with a latency, unlike a request that may wait for a lock", () => {

@@ -57,7 +57,8 @@ export function stateOf(samples: readonly Sample[]): NamespaceState {
   }
   const damaged = replicas.filter(({ id }) => valueOf("replica_damaged", id) === 1).length;
   const damage = `The storage of ${damaged} of ${replicas.length} replicas is damaged.`;
-  if (up - damaged <= replicas.length / 2) return state("bad", "No majority", damage);
+  if (up - damaged <= replicas.length / 2)
+    return state("bad", "No majority", `${damage} Writes and default reads fail.`);
   if (valueOf("has_leader") === 0) {
     return state("warning", "No leader", `${responding}. Writes wait until they elect a leader.`);
   }
@@ -73,5 +74,5 @@ export function stateOf(samples: readonly Sample[]): NamespaceState {
     ({ id, bytes }) => bytes >= 0.8 * (valueOf("replica_storage_limit_bytes", id) ?? Infinity),
   );
   if (isFull) return state("warning", "Nearly full", "A replica uses 80 % of its storage or more.");
-  return state("good", valueOf("asleep") === 1 ? "Healthy, asleep" : "Healthy", `${responding}.`);
+  return state("good", "Healthy", `${responding}.`);
 }

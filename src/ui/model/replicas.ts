@@ -125,8 +125,10 @@ export function summarize(
   const spare = present - (Math.floor(replicas.length / 2) + 1);
   const ability = groups !== null ? "reach each other" : isAnyDamaged ? "work" : "respond";
   const responding = `${present} of ${replicas.length} replicas ${ability}`;
+  // During a partition, the Worker can still confirm a read with a majority.
+  const failing = reachable.length > replicas.length / 2 ? "writes" : "writes and default reads";
   if (spare < 0)
-    return { level: "bad", text: `${responding}: writes fail until a majority is back.` };
+    return { level: "bad", text: `${responding}: ${failing} fail until a majority is back.` };
   if (leader === null && reachable.every(({ diverged }) => diverged === true))
     return { level: "bad", text: `${responding}, but their states have diverged: writes fail.` };
   if (leader === null) {
@@ -134,9 +136,11 @@ export function summarize(
     const text = `${responding}. There is no leader:${reason} the next write elects one.`;
     return { level: "warning", text };
   }
-  const leads = asleep
-    ? `. The namespace is asleep; replica ${leader} leads when it wakes`
-    : `, replica ${leader} leads`;
+  // A sleeping namespace also serves requests, and the word would then confuse.
+  const leads =
+    asleep && !members.some(({ load }) => load?.requestsPerSecond)
+      ? `. The namespace is asleep; replica ${leader} leads when it wakes`
+      : `, replica ${leader} leads`;
   const reserve =
     spare === 0 ? "Another loss would stop all writes." : `Survives the loss of ${spare} more.`;
   return {

@@ -3,7 +3,6 @@ import {
   gigabyteMonthDollars,
   maxTimeDollars,
   workerDollars,
-  workersKvPrices,
 } from "../../protocol/prices.ts";
 import type { Sample } from "./metrics.ts";
 
@@ -42,7 +41,9 @@ export function addReading(
   nowMs: number,
   ownRequests: number,
 ): UsageLog {
-  const counters = samples.filter(({ name }) => /_total$|^request_duration.*_bucket$/.test(name));
+  const counters = samples.filter(({ name }) =>
+    /_total$|^(request|txn_read)_duration.*_bucket$/.test(name),
+  );
   const responding = [...Map.groupBy(counters, ({ labels }) => labels["replica"]!)].map(
     ([id, own]) => [id, { counters: own, ownRequests }] as const,
   );
@@ -111,12 +112,18 @@ export function trafficOf(
   counters: readonly Sample[],
   wanted: readonly Operation[] = operations,
 ): Traffic {
-  const named = (name: string): Sample[] =>
-    counters.filter((each) => each.name === name && wanted.includes(operationOf(each)!));
-  const requests = named("requests_total");
+  // The metrics of all requests show each transaction as a write, so the read-only ones move to the reads.
+  const txnReadSign = Number(wanted.includes("Reads")) - Number(wanted.includes("Writes"));
+  const named = (name: string, txnReadName: string): Sample[] =>
+    counters.flatMap((each) => {
+      if (each.name === txnReadName) return { ...each, value: txnReadSign * each.value };
+      return each.name === name && wanted.includes(operationOf(each)!) ? each : [];
+    });
+  const requests = named("requests_total", "txn_reads_total");
+  const durations = named("request_duration_seconds_bucket", "txn_read_duration_seconds_bucket");
   const withStatus = (isWanted: (status: number) => boolean): number =>
     sum(requests.filter(({ labels }) => isWanted(Number(labels["status"]))));
-  const buckets = Map.groupBy(named("request_duration_seconds_bucket"), ({ labels: { le } }) =>
+  const buckets = Map.groupBy(durations, ({ labels: { le } }) =>
     le === "+Inf" ? Infinity : Number(le) * 1000,
   );
   return {
@@ -135,6 +142,7 @@ export function quantileMs({ buckets }: Traffic, share: number): number | null {
 
 /** Dollars for 30 days. */
 export interface Bill {
+  /** An upper bound: the metrics do not show which requests came through a binding. */
   readonly worker: number;
   readonly operations: number;
   readonly storage: number;
@@ -143,14 +151,11 @@ export interface Bill {
 const monthMs = 30 * 86_400_000;
 
 /**
- * Extrapolates intervals to a month, and prices the same requests on Workers KV.
+ * Extrapolates intervals to a month.
  *
  * @param bytes the size of each replica.
  */
-export function estimateMonth(
-  intervals: readonly Interval[],
-  bytes: readonly number[],
-): { readonly quorumkv: Bill; readonly workersKv: Bill } {
+export function estimateMonth(intervals: readonly Interval[], bytes: readonly number[]): Bill {
   const counters = intervals.flatMap((interval) => interval.counters);
   const periodMs = intervals.at(-1)!.endMs - intervals[0]!.startMs;
   /** Turns a count into millions a month, since prices are for a million. */
@@ -168,21 +173,11 @@ export function estimateMonth(
     alarmsTakenBack: 0,
     bytes: 0,
   });
-  const all = trafficOf(counters).requests;
-  const reads = trafficOf(counters, ["Reads", "Other"]).requests;
-  const worker = scale * all * workerDollars;
   const activeTime = Math.min(time, maxTimeDollars((bytes.length * periodMs) / 1000));
   return {
-    quorumkv: {
-      worker,
-      operations: scale * (requests + rows + activeTime),
-      storage: (bytes.reduce((a, b) => a + b, 0) / 1e9) * gigabyteMonthDollars,
-    },
-    workersKv: {
-      worker,
-      operations: scale * (reads * workersKvPrices.read + (all - reads) * workersKvPrices.write),
-      storage: (Math.max(0, ...bytes) / 1e9) * workersKvPrices.gigabyteMonth,
-    },
+    worker: scale * trafficOf(counters).requests * workerDollars,
+    operations: scale * (requests + rows + activeTime),
+    storage: (bytes.reduce((a, b) => a + b, 0) / 1e9) * gigabyteMonthDollars,
   };
 }
 

@@ -1,4 +1,4 @@
-import type { ComponentChildren, VNode } from "preact";
+import type { VNode } from "preact";
 import { QuorumKVError } from "../../client/error.ts";
 import { useApp } from "./context.ts";
 import { ReplicasLink } from "./replicas-link.tsx";
@@ -13,9 +13,6 @@ interface FailureProps {
 /** Errors whose cause the page Replicas can show. */
 const outageCodes: ReadonlySet<string> = new Set(["unavailable", "no_leader", "outcome_unknown"]);
 
-/** Errors that name a command. Others can quote a key, whose backticks must stay. */
-const advisingCodes: ReadonlySet<string> = new Set(["namespace_not_found", "storage_full"]);
-
 /** Shows what went wrong, and what the user can do. */
 export function Failure({ error, onRetry }: FailureProps): VNode | null {
   const { requestSignIn } = useApp();
@@ -24,7 +21,7 @@ export function Failure({ error, onRetry }: FailureProps): VNode | null {
   return (
     <div class="notice bad" role="alert">
       <p>
-        <strong>{title}:</strong> {detail}
+        <strong>{title}:</strong> {withCommands(detail)}
       </p>
       {error instanceof QuorumKVError && outageCodes.has(error.code) ? <ReplicasLink /> : null}
       {onRetry === undefined || !isRetryable ? null : (
@@ -43,7 +40,7 @@ export function Failure({ error, onRetry }: FailureProps): VNode | null {
 
 interface ErrorDescription {
   readonly title: string;
-  readonly detail: ComponentChildren;
+  readonly detail: string;
   readonly isForbidden: boolean;
   readonly isRetryable: boolean;
 }
@@ -62,7 +59,7 @@ function describeError(error: unknown): ErrorDescription {
       : "";
   return {
     title: isForbidden ? "Not allowed" : (title as string),
-    detail: advisingCodes.has(code) ? withCommands(detail + advice) : detail + advice,
+    detail: detail + advice,
     isForbidden,
     isRetryable: retryable,
   };

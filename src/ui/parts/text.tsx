@@ -10,6 +10,8 @@ export const KeyText = ({ text }: { readonly text: string }): VNode => (
   </bdi>
 );
 
-/** Shows the commands in the store's advice as code. The advice must not quote a key or a value. */
+/** Shows the commands in the store's advice as code. Other backticks can belong to a key, and stay. */
 export const withCommands = (advice: string): (VNode | string)[] =>
-  advice.split("`").map((part, i) => (i % 2 === 0 ? part : <code>{part}</code>));
+  advice
+    .split(/`((?:npx|quorumkv|wrangler) [^`]+)`/)
+    .map((part, i) => (i % 2 === 0 ? part : <code>{part}</code>));

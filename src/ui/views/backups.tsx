@@ -10,6 +10,7 @@ import { Failure } from "../parts/failure.tsx";
 import { type Loaded, useAction, useLoad } from "../parts/hooks.ts";
 import { Loading } from "../parts/loading.tsx";
 import { NeedsPermission } from "../parts/permission.tsx";
+import { withCommands } from "../parts/text.tsx";
 import {
   type Backup,
   createBackup,
@@ -62,7 +63,7 @@ function ListState({ list: { data, error, reload }, empty }: ListStateProps): VN
     return (
       <section class="panel">
         <h2>Backups are not set up</h2>
-        <p>{toSentence(error.message)}.</p>
+        <p>{withCommands(toSentence(error.message))}.</p>
         <pre>npx wrangler r2 bucket create quorumkv-backups</pre>
         <p class="hint">The guide “Backups” in the manual has all steps, including the schedule.</p>
       </section>

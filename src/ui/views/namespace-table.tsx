@@ -83,11 +83,11 @@ function Row({
             page: reason === "old_backup" ? "backups" : "replicas",
             namespace: name,
           })}
-          title={attention.map(({ detail }) => detail).join("\n")}
+          title={attention.map(({ detail }) => detail.replaceAll("`", "")).join("\n")}
         >
           {reason
             ? toSentence(attentionReasons[reason])
-            : row.asleep
+            : row.asleep && !row.requests_per_second
               ? "Healthy, asleep"
               : "Healthy"}
         </a>

@@ -2,7 +2,7 @@ import type { ComponentChildren, VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { isWildcard } from "../../protocol/namespace-set.ts";
 import type { StatusPage } from "../../protocol/store-status.ts";
-import { formatBytes, formatNumber, formatTimeOfDay } from "../model/format.ts";
+import { formatBytes, formatCount, formatNumber, formatTimeOfDay } from "../model/format.ts";
 import { needsAttention, sumOf } from "../model/namespaces.ts";
 import { formatRoute, keysOf } from "../model/route.ts";
 import { canManage, canMonitor } from "../model/scope.ts";
@@ -15,6 +15,7 @@ import { Checkbox } from "../parts/inputs.tsx";
 import { Waiting } from "../parts/loading.tsx";
 import { NeedsPermission } from "../parts/permission.tsx";
 import { ReplicasLink } from "../parts/replicas-link.tsx";
+import { withCommands } from "../parts/text.tsx";
 import { createNamespace, deleteNamespace, loadStatus } from "../store/namespaces.ts";
 import { Connect } from "./connect.tsx";
 import { type SafetyBackup, useLosses } from "./losses.tsx";
@@ -159,12 +160,21 @@ function Summary({ status }: { readonly status: StatusPage }): VNode {
   const [keys, bytes] = [sumOf(rows, "keys"), sumOf(rows, "bytes")];
   const troubled = rows.filter(needsAttention).length;
   const trouble = registry?.attention ?? [];
+  const down = rows.filter(({ attention }) => attention[0]?.reason === "no_majority").length;
+  const detail = withCommands(trouble[0]?.detail ?? "it has no leader");
   return (
     <>
+      {down === 0 ? null : (
+        <p class="notice bad headline" role="alert">
+          No majority in {formatCount(down, "namespace")}: writes and default reads fail.
+        </p>
+      )}
       {isConfirmed && trouble.length === 0 ? null : (
-        <p class="notice warning">
-          The registry of namespaces needs attention: {trouble[0]?.detail ?? "it has no leader"}.
-          {isConfirmed ? "" : " New namespaces may be missing here."}
+        <p class={down > 0 ? "muted" : "notice warning"}>
+          <span>
+            The registry of namespaces needs attention: {detail}.
+            {isConfirmed ? " " : " New namespaces may be missing here. "}
+          </span>
           <ReplicasLink />
         </p>
       )}

@@ -2,6 +2,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { toSentence } from "../model/format.ts";
 import { focusNew } from "../parts/focus.ts";
+import { withCommands } from "../parts/text.tsx";
 
 interface SignInProps {
   /** The reason why the store requires a token. */
@@ -26,7 +27,7 @@ export function SignIn({ reason, isRejected, onSignIn, onCancel }: SignInProps):
       >
         <h1>Sign in</h1>
         <p class={isRejected ? "notice bad" : ""} role={isRejected ? "alert" : "status"}>
-          {toSentence(reason)}
+          <span>{withCommands(toSentence(reason))}</span>
         </p>
         <label class="field">
           <span>Token</span>

@@ -55,7 +55,7 @@ test("Requests are counted by method, route, status and outcome", async () => {
     "GET /keys 200 ok",
     "HEAD /keys 400 bad_parameter",
     "PATCH /keys/{key} 405 method_not_allowed",
-    "POST /txn 200 ok",
+    "QUERY /txn 200 ok",
     "GET /client/v4/values/{key} 404 key_not_found",
     "GET /keys/{key} 200 ok",
   ]);

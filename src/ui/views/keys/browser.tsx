@@ -9,6 +9,7 @@ import { useApp } from "../../parts/context.ts";
 import { Failure } from "../../parts/failure.tsx";
 import { useLoad } from "../../parts/hooks.ts";
 import { Waiting } from "../../parts/loading.tsx";
+import { withCommands } from "../../parts/text.tsx";
 import type { LiveChange } from "../../store/changes.ts";
 import { addBatch, type Deletion } from "../../store/keys.ts";
 import { isMissing } from "../../store/namespaces.ts";
@@ -66,7 +67,9 @@ export function Browser({ onSelect, isSearch, ...props }: BrowserProps): VNode {
       )}
       {state.watchError instanceof Error ? (
         <div class="row hint">
-          <span class="grow">Changes do not appear here: {state.watchError.message}.</span>
+          <span class="grow">
+            Changes do not appear here: {withCommands(state.watchError.message)}.
+          </span>
           <button type="button" onClick={state.reload}>
             Refresh
           </button>

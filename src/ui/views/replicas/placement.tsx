@@ -83,7 +83,9 @@ export function PlacementPanel(props: PlacementPanelProps): VNode {
       {data !== null ? (
         <p>{withCommands(describePlacement(data, isSettled))}</p>
       ) : error !== null ? (
-        <p class="muted">The regions of the clients are unknown: {toMessage(error)}</p>
+        <p class="muted">
+          The regions of the clients are unknown: {withCommands(toMessage(error))}
+        </p>
       ) : (
         <Loading />
       )}

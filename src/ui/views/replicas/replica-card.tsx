@@ -37,6 +37,7 @@ export function ReplicaCard({
     ["Revision", revision === null ? "–" : formatNumber(revision)],
     ["Storage", storageBytes === null ? "–" : formatBytes(storageBytes)],
     ["Calls a second", load ? formatNumber(load.callsPerSecond) : "–"],
+    ["Release", replica.release ?? (role === null || role === "none" ? "–" : "0.10 or earlier")],
   ];
   return (
     <li class={`panel replica ${isLeader ? "leader" : ""}`}>
@@ -48,7 +49,7 @@ export function ReplicaCard({
       </div>
       <p class={`health ${health.level}`}>{health.text}</p>
       {damage === undefined ? null : <p class="notice warning">Cause: {damage}</p>}
-      {lastError ? <p class="notice warning">Last error: {lastError.message}</p> : null}
+      {lastError ? <p class="hint">Last error: {lastError.message}</p> : null}
       <p class="muted" title={region}>
         {nameRegion(region)}
         {replica.regionUncertain && " (uncertain)"}

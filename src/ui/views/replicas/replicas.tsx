@@ -49,6 +49,7 @@ export function Replicas({ namespace }: { readonly namespace: string }): VNode {
     action.then(setFaults, setFaultError);
   };
   const summary = status === null ? null : summarize(status, faults);
+  const isOutage = summary?.level === "bad";
   const batchers = Object.entries(status?.batchers ?? {})
     .map(([region, count]) => `${count} in ${region}`)
     .join(", ");
@@ -60,6 +61,7 @@ export function Replicas({ namespace }: { readonly namespace: string }): VNode {
     <main id="content" class="column">
       <div class="title">
         <h1>Replicas</h1>
+        {status?.release && <p class="hint">Worker release {status.release}</p>}
         {isEditing && status !== null ? (
           <button type="button" class="primary" onClick={() => setChange({ type: "add" })}>
             Add a replica
@@ -72,14 +74,14 @@ export function Replicas({ namespace }: { readonly namespace: string }): VNode {
       <Failure error={error} onRetry={reload} />
       <Failure error={faultError} />
       {summary === null || error !== null ? null : (
-        <p class={`health ${summary.level}`} role="status">
+        <p class={isOutage ? "notice bad headline" : `health ${summary.level}`} role="status">
           {summary.text}
         </p>
       )}
       {batchers === "" ? null : <p class="muted">Batchers in use: {batchers}</p>}
       {status?.warnings?.map(({ detail }) => (
-        <p key={detail} class="notice warning">
-          Warning: {withCommands(detail)}
+        <p key={detail} class={isOutage ? "muted" : "notice warning"}>
+          <span>Warning: {withCommands(detail)}</span>
         </p>
       ))}
       {status === null ? (

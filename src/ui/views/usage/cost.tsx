@@ -12,41 +12,33 @@ interface CostProps {
 }
 
 const rows: readonly (readonly [string, (bill: Bill) => number])[] = [
-  ["Worker", ({ worker }) => worker],
+  ["Worker, at most", ({ worker }) => worker],
   ["Operations", ({ operations }) => operations],
   ["Storage", ({ storage }) => storage],
   ["Total", ({ worker, operations, storage }) => worker + operations + storage],
 ];
 
 export function Cost({ intervals, bytes, basis }: CostProps): VNode {
-  const bills = useMemo(() => estimateMonth(intervals, bytes), [intervals]);
+  const bill = useMemo(() => estimateMonth(intervals, bytes), [intervals]);
   return (
     <section class="panel" aria-labelledby="cost-title">
       <h2 id="cost-title">Estimated cost of a month</h2>
       <div class="halves">
         <table class="bill">
-          <thead>
-            <tr>
-              <th scope="col">30 days</th>
-              <th scope="col">quorumkv</th>
-              <th scope="col">Workers KV</th>
-            </tr>
-          </thead>
           <tbody>
             {rows.map(([name, read]) => (
               <tr key={name}>
                 <th scope="row">{name}</th>
-                <td>{formatDollars(read(bills.quorumkv))}</td>
-                <td>{formatDollars(read(bills.workersKv))}</td>
+                <td>{formatDollars(read(bill))}</td>
               </tr>
             ))}
           </tbody>
         </table>
         <div class="stack">
-          <p>Extrapolated from {basis}, as if this load lasted all month.</p>
+          <p>Extrapolated from {basis}, as if this load lasted 30 days.</p>
           <p class="hint">
-            List prices, without the usage that your plan includes. For Workers KV, a batch or
-            transaction counts as one operation.
+            List prices, without the usage that your plan includes. The Worker row is an upper
+            bound: it bills a request for each call, but calls through a binding cost only CPU time.
           </p>
         </div>
       </div>

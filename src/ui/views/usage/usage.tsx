@@ -60,7 +60,7 @@ export function Usage({ namespace }: { readonly namespace: string }): VNode {
       {data === null || error !== null ? null : <Outage state={data.state} />}
       <Failure error={error} onRetry={reload} />
       {down.map(({ id }) => (
-        <p key={id} class="notice warning">
+        <p key={id} class="muted">
           Replica {id} does not respond, so the requests that it has counted may be missing here.
         </p>
       ))}
