@@ -134,7 +134,9 @@ test("A second run of replace-region continues the first, and adds no second rep
     world.replica("2", "b").strike("dead");
     const first = await store.cli(command);
     expect(first.code).toBe(1);
-    expect(first.stdout).toMatch(/^b: writes fail with 1 of 3 replicas; .*rebuild/m);
+    expect(first.stdout).toMatch(
+      /^b: writes fail with 1 of 3 replicas; default reads fail too; .*rebuild/m,
+    );
     expect(first.stderr).toMatch(
       /1 namespace cannot be changed now, and the change continues in 2/,
     );

@@ -38,6 +38,7 @@ describe("cluster status", () => {
       expect(await verdict(world)).toEqual([summary, 0, 1]);
       const { stderr } = await run(world, "cluster status");
       expect(stderr).toContain("warning: replica 2 does not respond");
+      expect(stderr).toContain("reads at the default consistency level fail too");
       const { stdout, code } = await run(world, "cluster status --json --check");
       expect([code, JSON.parse(stdout)]).toMatchObject([
         1,

@@ -33,6 +33,8 @@ export async function showStatus(context: Context, check: boolean): Promise<void
     summary,
     formatReplicas(status.replicas, replicasWith("degraded_replica", status.warnings)),
   );
+  if (state === "no_majority")
+    await context.tell("reads at the default consistency level fail too");
   if (status.release !== undefined) await context.tell(escapeControls(describeReleases(status)));
   for (const { id, lastError } of status.replicas) {
     if (lastError === undefined) continue;

@@ -71,7 +71,8 @@ function checkMajority(
       .toSorted((a, b) => a.spare - b.spare)[0]!;
   const statuses = statusesIn(state);
   const responding = countAmong(statuses.map(({ id }) => id));
-  if (responding.spare < 0) return because("no_majority", `writes fail with ${responding.share}`);
+  if (responding.spare < 0)
+    return because("no_majority", `writes fail with ${responding.share}; default reads fail too`);
   // A diverged replica votes, but never leads.
   if (statuses.every(({ id, diverged }) => diverged || !quorums.flat().includes(id)))
     return because("no_majority", "writes fail, because all voters that respond have diverged");
