@@ -22,10 +22,10 @@ import type { Limits } from "./options.ts";
 const expiryMarginMs = 10_000;
 
 export class Reads {
-  /** The time that all reads have taken. */
-  elapsedMs = 0;
   readonly #kv: QuorumKV;
   readonly #limits: Limits;
+  /** The duration of each read, in ms. */
+  readonly #times: number[] = [];
   /** The revision of the last read; 0 before the first, and in a namespace without a write. */
   #revision = 0;
   /** The earliest expiry among the values so far, as Unix time in ms. A lease can end at any time. */
@@ -47,17 +47,24 @@ export class Reads {
       for (const condition of conditions) txn.check(condition);
       for (const key of keys) txn.get(key, "text");
       const startMs = Date.now();
-      const outcome = await txn.commit().finally(() => (this.elapsedMs += Date.now() - startMs));
+      const outcome = await txn.commit();
+      this.#times.push(Date.now() - startMs);
       this.#firstExpiryMs = Math.min(this.#firstExpiryMs, ...outcome.results.map(expiryMsOf));
       return outcome;
     };
-    const near =
-      keys.length > 0 && this.#revision > 0 && !this.#mayHaveExpired && this.#beginNear();
+    // The nearest replica may be slow or hang, and each request can reach an isolate that does not know that yet.
+    const isSlow = this.#times.some((ms) => ms > this.#times[0]!);
+    const mayBeNear = keys.length > 0 && this.#revision > 0 && !this.#mayHaveExpired && !isSlow;
+    const near = mayBeNear && this.#beginNear();
     let outcome = near && (await read(near).catch(ignoreReplaced));
     if (!outcome || (outcome.revision ?? 0) < this.#revision || this.#mayHaveExpired)
       outcome = await read(this.#kv.txn(this.#limits()));
     this.#revision = outcome.revision ?? 0;
     return outcome;
+  }
+
+  get elapsedMs(): number {
+    return this.#times.reduce((sum, ms) => sum + ms, 0);
   }
 
   get #mayHaveExpired(): boolean {

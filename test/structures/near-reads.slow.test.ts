@@ -103,3 +103,11 @@ test("A transaction continues if the store refuses its bookmark", () =>
       path.includes("session") ? Response.json(problem, { status: 400 }) : send();
     expect(await transact(store.open({ intercept }), inOrder("x", "a"))).toEqual([null, "1"]);
   }));
+
+test("A slow replica gets only one read of a transaction", () =>
+  withStore(async (store) => {
+    const delay: Interceptor = ({ path }, send) =>
+      store.world.pause(path.includes("session") ? 2 * oceanMs : 0).then(send);
+    await transact(store.open({ intercept: delay }), inOrder("a", "b", "c", "d"));
+    expect(levelsOf(store)).toEqual(["linearizable", "session", "linearizable", "linearizable"]);
+  }));
