@@ -50,6 +50,9 @@ type Fetched = Entry<string | null> | null;
 /** The store's limit for the JSON of a transaction. */
 const maxBytes = 1024 * 1024;
 
+/** Each read repeats the conditions, so only the commit compares values beyond this total length. */
+const maxRepeatedCharacters = 4096;
+
 /** Code that lacks an `await` gets this many turns of the microtask queue to show itself before a commit. */
 const settleTurns = 32;
 
@@ -98,6 +101,7 @@ export class Attempt implements Tx {
   readonly #read = new Map<string, Seen | null>();
   /** The keys whose conditions `relax` must keep. */
   readonly #relied = new Set<string>();
+  readonly #relaxedAtCommit = new Map<string, Condition>();
   /** The keys for the next request, which concurrent reads share. */
   readonly #wanted = new Set<string>();
   /** The keys of `prefetch`, each with its entry at the last read; undefined if that read has not included it. */
@@ -164,8 +168,10 @@ export class Attempt implements Tx {
     const place = this.#conditions.findIndex((each) => each.key === key);
     if (place === -1 || this.#relied.has(key)) return;
     this.#relied.add(key);
-    this.#conditions.splice(place, 1, ...(value === undefined ? [] : [{ key, value }]));
     this.#characters += value?.length ?? 0;
+    if (value === undefined) this.#conditions.splice(place, 1);
+    else if (this.#characters <= maxRepeatedCharacters) this.#conditions[place] = { key, value };
+    else this.#relaxedAtCommit.set(key, { key, value });
   }
 
   /** Like `read`, for keys that the commit writes. In a new namespace that needs no request, since the commit checks the token's rights. */
@@ -391,7 +397,8 @@ export class Attempt implements Tx {
     if (this.#operations.length > maxSteps) throw tooLarge(`${maxSteps} writes`);
     // The store closes the connection of a body that is much too large, which would look like an outage.
     if (this.#characters > maxBytes) throw tooLarge("1 MiB of JSON");
-    const conditions = [...this.#conditions];
+    if (this.#conditions.length > maxSteps) throw tooLarge(`${maxSteps} reads`);
+    const conditions = this.#conditions.map((each) => this.#relaxedAtCommit.get(each.key) ?? each);
     // The expected values do not count against the reads of the function. Those without room are checked just before.
     const expected = [...this.#expected];
     for (const [key, value] of expected.splice(0, maxSteps - this.#conditions.length))

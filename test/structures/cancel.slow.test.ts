@@ -204,3 +204,15 @@ test("A cancellation needs the read and write permissions for the queue", () =>
     for (const other of others) expect(await codeOf(settle(other, id))).toBe("forbidden");
     expect([await settle(kv, id), await kv.get("settled")]).toEqual([true, "1"]);
   }));
+
+test.each([
+  [63, "no error"],
+  [64, "transaction_too_large"],
+])("Cancelling %d jobs, one of them claimed, ends with %s", (length, code) =>
+  withStore(async ({ kv }) => {
+    const ids = await Promise.all(Array.from({ length }, (_, n) => refunds(kv).enqueue(n)));
+    await refunds(kv).claim();
+    const cancelAll = (tx: Tx) => Promise.all(ids.map((id) => refunds(tx).cancel(id!)));
+    expect(await codeOf(transact(kv, cancelAll))).toBe(code);
+  }),
+);

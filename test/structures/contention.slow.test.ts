@@ -106,6 +106,19 @@ describe("touch", () => {
       }
     }));
 
+  test("sends each large value once, and has no conflict with another touch", () =>
+    withStore(async (store) => {
+      const ids = ["a", "b", "c", "d"];
+      for (const id of ids) await plain(store.kv).put(id, { user: "x".repeat(10_000) });
+      const touchAll = (tx: Tx) => Promise.all(ids.map((id) => plain(tx).touch(id, { ttl: 60 })));
+      store.requests.length = 0;
+      await transact(
+        overtakenBy(store, () => store.kv.touch("sessions/a", { ttl: 60 })),
+        touchAll,
+      );
+      expect(store.requests.map(({ body }) => body).join("").length).toBeLessThan(45_000);
+    }));
+
   test("works with a token for only the records", () =>
     withAccessControl(async (world) => {
       const store = new Store(world);

@@ -72,8 +72,8 @@ export async function touchRecord<Value>(
     if (!isTaken) tx.put(key, id, expiry);
   };
   await Promise.all([...entries].map(renew));
-  // The same value has the same entries, unless newer code adds one for a further index. Bytes that are not UTF-8 never
-  // equal their text.
+  // The same value has the same entries, unless newer code adds one for a further index. A changed index function
+  // must have a new name, and so counts as one. Bytes that are not UTF-8 never equal their text.
   if (!old.value.includes("\uFFFD") && (await hasAllIndexes(tx, layout)))
     tx.relax(recordKey, old.value);
   else await tx.read([recordKey]);

@@ -252,8 +252,8 @@ export class Transitions<Data> {
       // An earlier step may have cancelled the same job.
       if (!receipt || !(await tx.read([dataKey]))[0]) return null;
       const key = this.keys.due + receipt.text;
-      // A job that this transaction has enqueued is not in the store yet.
-      if (tx.revisionOf(dataKey)) tx.require({ key, exists: true });
+      // A job that this transaction has enqueued is not in the store yet, and a key that it has read is a condition already.
+      if (tx.revisionOf(dataKey) && !tx.revisionOf(key)) tx.require({ key, exists: true });
       tx.delete(key);
       tx.delete(dataKey);
       return receipt;
