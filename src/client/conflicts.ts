@@ -2,7 +2,7 @@
  * Decides whether `update` or a transaction makes another attempt after a conflict. An attempt that the deadline cuts off
  * would end with `timeout` and perhaps an unknown outcome, so a busy key would look like an outage.
  */
-import { minRetryMs, responseMarginMs, storeShare } from "./timeouts.ts";
+import { responseMarginMs, storeShare } from "./timeouts.ts";
 
 /**
  * Returns the pause before the next attempt, or null if that attempt cannot end in time.
@@ -12,13 +12,14 @@ import { minRetryMs, responseMarginMs, storeShare } from "./timeouts.ts";
 type NextPause = (attempt: number, functionMs: number) => number | null;
 
 export function pausesUntil(endMs: number, maxPauseMs: number): NextPause {
-  let startMs = 0;
+  let startMs = Date.now();
+  const marginMs = Math.min(responseMarginMs, (endMs - startMs) / 10);
   let longestMs = 0;
   return (attempt, functionMs) => {
     const nowMs = Date.now();
     // The requests of the first attempt do not count, since they may have waited for a cold start or a failover.
     if (attempt > 1) longestMs = Math.max(longestMs, nowMs - startMs);
-    const neededMs = Math.max(longestMs / storeShare, functionMs + minRetryMs) + responseMarginMs;
+    const neededMs = Math.max(longestMs / storeShare, functionMs + marginMs) + marginMs;
     const spareMs = endMs - nowMs - neededMs;
     if (spareMs < 0) return null;
     // Longer pauses let more clients pass.

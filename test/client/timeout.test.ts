@@ -219,6 +219,14 @@ describe.each(["a URL", "a binding"])("With %s", (source) => {
     expect(ms).toBeLessThan(1000);
   });
 
+  test("an update with a short timeout is retried after a conflict", async () => {
+    const { kv, requests } = open((_, { method }) =>
+      method === "GET" ? value() : problem(412, "precondition_failed"),
+    );
+    await failureOf(kv.update("a", () => "2", { timeout: "100ms" }));
+    expect(requests.length).toBeGreaterThan(2);
+  });
+
   test("nothing is written after the time, when a function returns late", async () => {
     const late = (): Promise<string> => after(5000).then(() => "late");
     const changing = open(value, { timeout: 1 });
