@@ -3,7 +3,7 @@
  * signal to all its requests, which find the deadline by it, so they share one timeout without a further parameter.
  */
 import { afterUnknownAttempt, invalidCall, type Outcome, QuorumKVError } from "./error.ts";
-import { abortWith, stop, type Timer, toMs, until } from "./time.ts";
+import { abortWith, ignore, stop, type Timer, toMs, until } from "./time.ts";
 import { maxTimerMs } from "./timeouts.ts";
 
 /** The options that every method accepts. */
@@ -122,8 +122,32 @@ export function signalOfAttempt(
   attempt: AbortSignal,
   isStreamed?: boolean,
 ): AbortSignal {
+  if (!AbortSignal.any) {
+    // As in the edge runtime of Next.js. Both signals are collected after the call, so neither needs detaching.
+    const either = new AbortController();
+    for (const signal of [call, attempt]) abortWith(signal, either);
+    return either.signal;
+  }
   const { given } = deadlineOf(call)!;
   if (!isStreamed || !given) return AbortSignal.any([call, attempt]);
   // The property keeps `given` alive: Node 22.12 would collect a signal of `AbortSignal.timeout`, which then never aborts.
   return Object.assign(AbortSignal.any([call, attempt, given]), { given });
+}
+
+/** Without `AbortSignal.any`, lets the application's signal abort the attempt of a streamed response until its body ends. */
+export function keepAbortable(
+  response: Response,
+  call: AbortSignal,
+  attempt: AbortController,
+): Response {
+  const { given } = deadlineOf(call)!;
+  if (typeof AbortSignal.any === "function" || !given || !response.body) return response;
+  const reader = response.body.getReader();
+  const detach = abortWith(given, attempt);
+  reader.closed.then(detach, detach);
+  const body = new ReadableStream({
+    pull: (to) => reader.read().then(({ done, value }) => (done ? to.close() : to.enqueue(value))),
+    cancel: (reason) => void reader.cancel(reason).catch(ignore),
+  });
+  return new Response(body, response);
 }

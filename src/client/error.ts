@@ -144,5 +144,6 @@ export const connectionError = (
 /** `fetch` of Node hides the reason in the cause of its error. */
 export function rootCause(error: unknown): { readonly code: string; readonly message: string } {
   const { cause, code = "", message = String(error) } = error as Partial<Error> & { code?: string };
-  return cause instanceof Error ? rootCause(cause) : { code, message: message || code };
+  // In a sandbox, the errors of `fetch` belong to another realm, and fail `instanceof`.
+  return "message" in Object(cause) ? rootCause(cause) : { code, message: message || code };
 }

@@ -28,7 +28,8 @@ export function failUnlessComplete(
       if (last?.["done"] !== true) throw incomplete(last?.["error"] ?? {});
       controller.close();
     },
-    cancel: (reason) => reader.cancel(reason),
+    // The cancellation of a cloned response waits for the clone, which may never be read.
+    cancel: (reason) => void reader.cancel(reason).catch(ignore),
   });
 }
 

@@ -6,7 +6,7 @@ import type { QuorumKV, ValueBody } from "../../client/index.ts";
 import { escapeKey, mark, unescapeKey } from "./escaped-keys.ts";
 import { sha256 } from "../../client/sha256.ts";
 import { readStream } from "../../client/stream.ts";
-import { dataToJson, isStream } from "../../client/value.ts";
+import { dataToJson, encode, isStream, streamOf, toBytes } from "../../client/value.ts";
 
 const maxNameBytes = 2048;
 
@@ -44,7 +44,8 @@ export const packText = (name: string, key: string, value: string): string =>
 export async function packValue(name: string, key: string, value: ValueBody): Promise<ValueBody> {
   if (!isShortened(name)) return value;
   const body = isStream(value) ? await readStream(value) : (dataToJson(value) ?? (value as string));
-  return new Blob([packText(name, key, ""), body]).arrayBuffer();
+  const bytes = typeof body === "string" ? encode(body) : toBytes(body);
+  return new Response(streamOf([encode(packText(name, key, "")), bytes])).arrayBuffer();
 }
 
 export const unpackText = (name: string, stored: string): string =>

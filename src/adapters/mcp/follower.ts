@@ -97,8 +97,12 @@ export class Follower {
     const { signal } = this.#stop;
     while (!signal.aborted) {
       const window = currentWindow();
-      await this.#watch(window === null ? signal : AbortSignal.any([signal, window.signal]));
-      if (!signal.aborted && window?.signal.aborted === true) await window.over;
+      const end = new AbortController();
+      const close = (): void => end.abort();
+      signal.addEventListener("abort", close);
+      window?.onClose(close);
+      await this.#watch(end.signal).finally(() => signal.removeEventListener("abort", close));
+      if (!signal.aborted && end.signal.aborted) await window?.over;
     }
   }
 

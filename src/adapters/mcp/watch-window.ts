@@ -17,8 +17,8 @@ export function startUnref(callback: () => void, ms: number): Timer {
 }
 
 export interface WatchWindow {
-  /** Aborts when the watches must close. */
-  readonly signal: AbortSignal;
+  /** Calls a function when the watches must close, or at once during the gap. */
+  onClose(close: () => void): void;
   /** Resolves when the next window can begin. */
   readonly over: Promise<void>;
 }
@@ -38,13 +38,16 @@ export function currentWindow(): WatchWindow | null {
 }
 
 function openWindow(): WatchWindow {
-  const closing = new AbortController();
-  startUnref(() => closing.abort(), openMs);
+  let waiting: (() => void)[] | null = [];
+  startUnref(() => {
+    for (const close of waiting!) close();
+    waiting = null;
+  }, openMs);
   const over = new Promise<void>((resolve) => {
     startUnref(() => {
       current = null;
       resolve();
     }, openMs + gapMs);
   });
-  return { signal: closing.signal, over };
+  return { onClose: (close) => (waiting ? void waiting.push(close) : close()), over };
 }

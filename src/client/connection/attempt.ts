@@ -4,7 +4,7 @@
  * A failed attempt returns a `QuorumKVError` whose outcome describes only this attempt. The store's errors state their
  * outcome. Without a complete response of the store, the outcome of a write is `unknown`.
  */
-import { signalOfAttempt } from "../deadline.ts";
+import { keepAbortable, signalOfAttempt } from "../deadline.ts";
 import { connectionError, invalidCall, QuorumKVError } from "../error.ts";
 import {
   type HeaderValues,
@@ -16,6 +16,7 @@ import {
 import { isResult, toError } from "../response.ts";
 import { ignore, stop, type Timer, until } from "../time.ts";
 import { foreignBodyMs, silenceTimeoutMs } from "../timeouts.ts";
+import { streamOf } from "../value.ts";
 import type { Endpoint } from "./endpoint.ts";
 
 /**
@@ -71,7 +72,8 @@ export async function sendOnce(
     workerLoadMs = 0;
     onHeaders!(response.headers);
     const hasSucceeded = isResult(response, method, isDataPath(path));
-    if (hasSucceeded && isStreamed && !end.aborted) return response;
+    if (hasSucceeded && isStreamed && !end.aborted)
+      return keepAbortable(response, signal!, timeout);
     const isForeign = response.ok && !hasSucceeded;
     if (isForeign) restartTimer(foreignBodyMs);
     const parts: Uint8Array<ArrayBuffer>[] = [];
@@ -83,8 +85,9 @@ export async function sendOnce(
       if (!isForeign) throw error;
     });
     // A short body has one part, and needs no copy. Some statuses allow no body, not even an empty one.
-    if (hasSucceeded) return new Response(parts[1] ? new Blob(parts) : parts[0], response);
-    return toError(response, await new Blob(parts).text(), isWrite, address);
+    const whole = parts[1] ? streamOf(parts) : parts[0];
+    if (hasSucceeded) return new Response(whole, response);
+    return toError(response, await new Response(whole).text(), isWrite, address);
   } catch (error) {
     signal?.throwIfAborted();
     // A custom `fetch` that throws this class knows the outcome, and whether a retry can help.

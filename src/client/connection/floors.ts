@@ -54,7 +54,7 @@ export function chooseFloors(
  * generated idempotency key would save that read, but its record does not outlast a deletion of the namespace.
  */
 export const needsFreshSequence = ({ body, headers }: StoreRequest): boolean =>
-  body instanceof Uint8Array && body.length > largeWriteBytes && !headers?.["Idempotency-Key"];
+  ArrayBuffer.isView(body) && body.length > largeWriteBytes && !headers?.["Idempotency-Key"];
 
 /**
  * Returns the floors to try instead; undefined unless the error refuses a floor. A write gets the store's time once, then only
