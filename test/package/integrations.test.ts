@@ -5,7 +5,7 @@
  * Not tested:
  * - `@astrojs/cloudflare` installs Wrangler, which takes longer than all others. `astro` is tested in Node, with the
  *   same driver.
- * - `next` is as large. Of `@opennextjs/cloudflare`, its caches are tested.
+ * - `@opennextjs/cloudflare`, apart from its caches. runtimes.test.ts tests `next` itself.
  * - `@upstash/ratelimit` sends Lua scripts, which a store does not run.
  */
 import { cpSync, readFileSync, rmSync, writeFileSync } from "node:fs";

@@ -1,0 +1,3 @@
+export { respond as GET } from "../../checks.mjs";
+
+export const runtime = "edge";

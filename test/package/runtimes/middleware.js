@@ -1,0 +1,3 @@
+export { respond as middleware } from "./checks.mjs";
+
+export const config = { matcher: "/middleware" };
