@@ -8,9 +8,11 @@ const showStatus = (more: object): Promise<Completed> =>
     fetch: async () => jsonResult({ leader: "1", replicas: [], ...more }),
   });
 
+const readsFail = "quorumkv: reads at the default consistency level fail too\n";
+
 test("prints the warnings of the store", async () => {
   const warnings = [{ code: "overlapping_regions", replicas: ["1", "3"], detail: "too close" }];
-  expect(await showStatus({ warnings })).toMatchObject({
+  expect(await showStatus({ warnings, replicas: [leader] })).toMatchObject({
     code: 0,
     stderr: "quorumkv: warning: too close\n",
   });
@@ -20,7 +22,7 @@ test("prints the last error of a replica in one line", async () => {
   const replica = { id: "3", region: "weur", role: null, storageBytes: null };
   const replicas = [{ ...replica, lastError: { message: "no\nroom", time: 1 } }];
   expect((await showStatus({ replicas })).stderr).toBe(
-    "quorumkv: replica 3, last error: no\\nroom\n",
+    `${readsFail}quorumkv: replica 3, last error: no\\nroom\n`,
   );
 });
 
@@ -37,7 +39,7 @@ test("prints the calls a second and the batchers, and no number for an unknown l
 });
 
 test("accepts the status of an older store, which has no warnings", async () => {
-  expect(await showStatus({})).toMatchObject({ code: 0, stderr: "" });
+  expect(await showStatus({ replicas: [leader] })).toMatchObject({ code: 0, stderr: "" });
 });
 
 const member = (id: number, role: string | null, more: object = {}): object => ({
@@ -99,6 +101,6 @@ test("does not repeat the statement of an older store that an unreachable replic
 test("does not take a replica without a status for one of an earlier release", async () => {
   const replicas = [{ ...leader, release: "0.12.0" }, member(2, null), member(3, "none")];
   expect((await showStatus({ release: "0.11.0", replicas })).stderr).toBe(
-    "quorumkv: releases: Worker 0.11.0; replicas 1 (0.12.0), 2 (unknown), 3 (unknown)\n",
+    `${readsFail}quorumkv: releases: Worker 0.11.0; replicas 1 (0.12.0), 2 (unknown), 3 (unknown)\n`,
   );
 });
