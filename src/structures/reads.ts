@@ -21,6 +21,9 @@ import type { Limits } from "./options.ts";
 /** The allowance for the difference between the clocks of the Worker and the leader. */
 const expiryMarginMs = 10_000;
 
+/** A healthy follower can take a little longer than the first read, while it waits for that revision. */
+const slowFactor = 1.5;
+
 export class Reads {
   readonly #kv: QuorumKV;
   readonly #limits: Limits;
@@ -53,7 +56,7 @@ export class Reads {
       return outcome;
     };
     // The nearest replica may be slow or hang, and each request can reach an isolate that does not know that yet.
-    const isSlow = this.#times.some((ms) => ms > this.#times[0]!);
+    const isSlow = this.#times.some((ms) => ms > slowFactor * this.#times[0]!);
     const mayBeNear = keys.length > 0 && this.#revision > 0 && !this.#mayHaveExpired && !isSlow;
     const near = mayBeNear && this.#beginNear();
     let outcome = near && (await read(near).catch(ignoreReplaced));
