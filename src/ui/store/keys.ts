@@ -72,7 +72,7 @@ async function readStart(
     parts.push(part.value);
     length += part.value.length;
     if (length > maxBytes) {
-      await reader?.cancel();
+      reader?.cancel().catch(() => {});
       break;
     }
   }
