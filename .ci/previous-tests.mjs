@@ -25,6 +25,10 @@ const intendedDifferences = ["With a URL", "With a binding"].flatMap((way) => [
   // The result is the same. A further request looks for a grant that the call has missed.
   `test/client/timeout.test.ts: ${way} lock ends at the timeout, and aborts its request`,
 ]);
+// New projects turn traces off. Existing projects keep their settings.
+intendedDifferences.push(
+  "test/cli/init-settings.slow.test.ts: wrangler and the store accept the template with all its sections uncommented",
+);
 
 /** The titles of intended differences that would hang until their timeout, as patterns. They do not run. */
 const skipped = [];
