@@ -1,4 +1,4 @@
-/** Workers of their own: a rollback under load, to each release that CHANGELOG.md calls safe, and to those that refuse to start. */
+/** Workers of their own: a rollback under load, to each release that the manual calls safe, and to those that refuse to start. */
 import { afterEach, test } from "vitest";
 import { eventually } from "../support/eventually.ts";
 import {
