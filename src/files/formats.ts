@@ -19,4 +19,4 @@ export const offerFormat = (format: StatedFormat): string =>
   `--format ${format} (in HTTP, ?format=${format})`;
 
 export const partialExportRefused =
-  "the export has only the keys with a prefix, or those of a damaged replica, so it cannot replace a whole namespace: import it without replacing";
+  "the export has only the keys with a prefix, or comes from a damaged replica, so it cannot replace a whole namespace: import it without replacing";

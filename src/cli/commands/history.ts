@@ -14,7 +14,7 @@ export function addHistoryCommand(program: Command, context: Context): void {
     .command("history <key>")
     .summary("list the earlier values of a key")
     .description(
-      "Lists the present and the earlier values of a key, the newest first: the revision, the time at which the value was replaced or deleted, and the value. Needs history.",
+      "Lists the current and earlier values of a key, the newest first: the revision, the time at which the value was replaced or deleted, and the value. Needs history.",
     )
     .option("--limit <n>", "list at most this many values", parseCount, defaultLimit)
     .action((key: string, { limit }: { readonly limit: number }) =>

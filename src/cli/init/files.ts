@@ -73,7 +73,7 @@ const bucketOf = (name: string): string => `${name.slice(0, 55)}-backups`;
 
 const wranglerToml = ({ name, regions = "auto" }: Project): string => `name = "${name}"
 main = "src/index.ts"
-# From this date on, the runtime compiles a module only when it is used, and tells the store when a client has gone.
+# From this date on, the runtime compiles a module only when it is used, and tells the store when a client disconnects.
 compatibility_date = "2026-11-17"
 
 # Uploads the store as separate modules, which halves its cold start. base_dir must be the real folder of the package,
@@ -112,7 +112,7 @@ required = ["KV_ROOT_TOKEN"]
 # The regions of a new namespace. With "auto", its first request decides, and one or two full copies are in North America.
 # A cron trigger has no location: before one uses the store, name regions near your users, like "weur,eeur,enam".
 REGIONS = "${regions}"
-# Other web pages may not use the store. "https://shop.example" allows those of one site, and "*" all.
+# Other web pages may not use the store. "https://shop.example" allows one site, and "*" allows all.
 CORS_ORIGINS = ""
 # The timeout of the client in src/index.ts: longer than a failover, and than the first write, which creates the store.
 CLIENT_TIMEOUT = "5s"

@@ -21,7 +21,7 @@ export function revisionAtTime({
     typeof fromMs === "number" ? `it begins at ${new Date(fromMs).toISOString()}, and ` : "";
   const detail =
     from === null
-      ? "this namespace keeps no history, so only the present state can be read; PUT …/history?keep=24h turns history on for later writes"
+      ? "this namespace keeps no history, so only the current state can be read; PUT …/history?keep=24h turns history on for later writes"
       : `the history does not reach back to this time; ${beginning}the oldest revision that can be read is ${from}`;
   throw new Problem("compacted", detail, { extra: { compact_revision: from } });
 }

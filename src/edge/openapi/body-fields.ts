@@ -15,7 +15,7 @@ export const bodyFields: Readonly<Record<string, Readonly<Record<string, string>
     value_b64: "the value in base64, instead of value",
     "put.value": "the value as text; a put needs value or value_b64",
     content_type: "Content-Type of later reads",
-    metadata: "stored beside the value",
+    metadata: "stored with the value",
     ttl: `TTL: ${duration}`,
     expires: "Unix time at which the value expires, in seconds",
     lease: "id of the lease to attach the value to",

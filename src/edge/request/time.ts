@@ -15,7 +15,7 @@ export function parseAt(text: string): number {
   const atMs = parseSeconds(text) ?? parseDateTime(text) ?? parseAgo(text, nowMs);
   if (atMs === null) throw invalidParameter("at", text);
   if (atMs <= nowMs + maxLeadMs) return Math.max(0, atMs);
-  const detail = `at is in the future: it is ${new Date(nowMs).toISOString()} now; leave it out to read the present state`;
+  const detail = `at is in the future: it is ${new Date(nowMs).toISOString()} now; leave it out to read the current state`;
   throw new Problem("bad_parameter", detail);
 }
 

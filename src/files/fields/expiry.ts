@@ -23,7 +23,7 @@ export function readTime(value: unknown, name: string): number | null {
   // Go and .NET have the year 1 for a time that is not set.
   if (seconds !== null) return unlessEndless(Math.max(0, seconds));
   throw new InvalidFile(
-    `${name} is ${quoteValue(value)}, but must be in seconds since 1970, or like 2027-01-31T12:00:00Z`,
+    `${name} is ${quoteValue(value)}, but must be a Unix time in seconds, or a date like 2027-01-31T12:00:00Z`,
   );
 }
 

@@ -49,7 +49,7 @@ export async function* splitElements(
       // Only an empty array has no element before its end.
       const isEmpty = whole.trim() === "";
       if (isEmpty && (count > 0 || !hasEnded))
-        throw invalid(`element ${count} is empty: remove the comma beside it`);
+        throw invalid(`element ${count} is empty: remove the comma next to it`);
       if (!isEmpty) yield whole;
       count++;
       element = "";

@@ -40,7 +40,7 @@ export function convertPair(element: JsonObject, text: string, report: ImportSum
 }
 
 const namesOnly =
-  "key: must be of type string, but is missing; a list of names, like that of wrangler kv key list, " +
+  "key: must be of type string, but is missing; a list of names, like the output of wrangler kv key list, " +
   "has no values: get them with wrangler kv bulk get";
 
 const keyInParts =

@@ -281,7 +281,7 @@ export class Collection<Input, Value, Unique extends string = never, Index exten
     const [name] = Object.keys(levelOf(options));
     if (kv === this.#store || name === undefined) return limits;
     throw badParameter(
-      `${method} has no option "${name}" in a transaction, which reads the present state: call it with the client`,
+      `${method} has no option "${name}" in a transaction, which reads the current state: call it with the client`,
     );
   }
 

@@ -55,7 +55,7 @@ function describeError(error: unknown): ErrorDescription {
   const title = details["title"] ?? (code === "connection_failed" ? "No connection" : "Failed");
   const advice =
     outcome === "unknown"
-      ? ". The change may have been applied, or may be applied later: read the present state first."
+      ? ". The change may have been applied, or may be applied later: read the current state first."
       : "";
   return {
     title: isForbidden ? "Not allowed" : (title as string),

@@ -58,7 +58,7 @@ export function explainOutage(error: Error, env: EdgeBindings, startMs: number):
   const isMixed = hasMixedReleasesSince(env, startMs) && !message.includes(incomplete);
   const cause =
     refusedSecretSince(env, startMs) ??
-    (isMixed ? `${incomplete}, and the old release cannot run beside the new one` : null);
+    (isMixed ? `${incomplete}, and the old release is not compatible with the new one` : null);
   if (cause === null || !outageCodes.has(code)) return error;
   return new Problem(code, `${cause}: ${message}`, { outcome, headers, extra });
 }
