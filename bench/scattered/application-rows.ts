@@ -21,7 +21,7 @@ const rowOf = (
   figures: (results: readonly PhaseResult[]) => Figure[],
 ): Row => ({
   id: `app-${id}`,
-  title: gets === 0 ? title : `${title}, beside ${gets} gets`,
+  title: gets === 0 ? title : `${title}, with ${gets} gets`,
   slowdown: heavySlowdown,
   isolates: 500,
   measure: async (run, conditions) =>
