@@ -2,7 +2,7 @@
  * Bills traffic that arrives at random, in virtual time: `npm run bench -- bill`. It writes the monthly bill and the prices of
  * docs/reference/cost.md, and takes about fifteen minutes. `npm run bench -- bill tenants` writes only the monthly bill and the price of
  * history, in six minutes. `npm run bench -- bill ttl get --rates 1,20` only prints some lines.
- * `npm run bench -- bill devices` writes the prices of the recipe for presence.
+ * `npm run bench -- bill devices` writes the prices of the recipe for presence. The monthly bill's row for streams comes from streams.ts.
  */
 import { parseArgs } from "node:util";
 import { billOf, loads } from "../test/world/bill.ts";

@@ -1,14 +1,10 @@
 /** The monthly bill of an application with many tenants. They are equally busy, so one namespace is simulated. */
-import { objectPrices, workerDollars } from "../src/protocol/prices.ts";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { messagesARequest, objectPrices, workerDollars } from "../src/protocol/prices.ts";
 import { peers } from "../test/replica/prices.ts";
-import {
-  billOf,
-  type Load,
-  loads,
-  secondsAMonth,
-  streamDollarsAMonth,
-} from "../test/world/bill.ts";
-import { table, writeMeasured } from "./markdown.ts";
+import { billOf, type Load, loads, secondsAMonth } from "../test/world/bill.ts";
+import { docs, table, writeMeasured } from "./markdown.ts";
 
 // The text of docs/reference/cost.md names these figures too.
 const tenants = 2000;
@@ -47,37 +43,49 @@ export async function writeTenantBill(): Promise<void> {
     tenants * perSecond,
     180,
   );
-  const stream = await streamDollarsAMonth();
-  // A tenant's object reads and counts in one call. Its WebSockets hibernate, which costs nothing.
+  // A tenant's object reads and counts in one call.
   const plain = peers["one Durable Object"]!.put - workerDollars;
-  // The replicas of a busy namespace seldom agree, so each isolate with streams also calls all three, up to twice in 30 s.
-  const checks = (2 * 3 * secondsAMonth) / 30 / 1e6;
-  const busyStream = stream + checks * objectPrices.request;
-  const items: readonly (readonly [title: string, dollars: readonly number[]])[] = [
-    ["The Worker's requests", Array<number>(3).fill(millions * workerDollars)],
-    ["A transaction in each request", [write, shared, plain].map((price) => millions * price)],
-    ["An open stream for each tenant", [tenants * stream, isolates * busyStream, 0]],
-  ];
-  const sum = (column: number): string =>
-    `**${items.reduce((total, [, dollars]) => total + Math.round(dollars[column]!), 0)}**`;
-  const bill = table(
-    [
-      "Dollars a month",
-      "A namespace for each tenant",
-      "One namespace for all",
-      "A plain Durable Object for each tenant",
-    ],
-    [
-      ...items.map(([title, dollars]) => [title].concat(dollars.map((each) => each.toFixed(0)))),
-      ["**Sum**", ...[0, 1, 2].map(sum)],
-    ],
-  );
+  const bill = writeRows({
+    "The Worker's requests": Array<number>(3).fill(millions * workerDollars),
+    "A transaction in each request": [write, shared, plain].map((price) => millions * price),
+  });
   // The history must be full, so that old values are removed too.
   const more = (await priceOf({ ...metering, history: "24h", warmUpSeconds: secondsADay })) - write;
   const history =
     `A history of 24 hours adds $${more.toFixed(2)} to a million transactions of the [application above](#a-month-with-many-tenants), ` +
     `or $${Math.round(millions * more)} to its month.\n`;
   console.log(`${bill}\n${history}`);
-  writeMeasured("reference/cost.md", bill, "tenants");
   writeMeasured("reference/cost.md", history, "history");
+}
+
+/** Writes the bill's row for streams, given the monthly price of one idle stream. */
+export function writeTenantStreams(idleDollars: number): void {
+  // The replicas of a busy namespace stay in memory, but seldom agree. So each isolate with streams sends a message and a call to all
+  // three, up to twice in 30 s.
+  const checks = (2 * 3 * secondsAMonth) / 30 / 1e6;
+  const busyDollars = checks * (1 + 1 / messagesARequest) * objectPrices.request;
+  // The WebSockets of a plain object hibernate, which costs nothing.
+  writeRows({
+    "An open stream for each tenant": [tenants * idleDollars, isolates * busyDollars, 0],
+  });
+}
+
+/** Replaces the rows with these titles and the sum, and returns the table. The other rows stay, since another benchmark writes them. */
+function writeRows(dollars: Record<string, readonly number[]>): string {
+  const page = readFileSync(join(docs, "reference/cost.md"), "utf8");
+  const lines = page
+    .split(/<!-- \/?tenants -->/)[1]!
+    .trim()
+    .split("\n");
+  const [head, , ...rows] = lines.slice(0, -1).map((line) => line.slice(2, -2).split(" | "));
+  for (const [title, cells] of Object.entries(dollars)) {
+    const row = rows.find(([first]) => first === title);
+    if (row === undefined) throw new Error(`the monthly bill has no row "${title}"`);
+    row.splice(1, cells.length, ...cells.map((each) => each.toFixed(0)));
+  }
+  const sum = (column: number): string =>
+    `**${rows.reduce((total, row) => total + Number(row[column]), 0)}**`;
+  const bill = table(head!, [...rows, ["**Sum**", ...[1, 2, 3].map(sum)]]);
+  writeMeasured("reference/cost.md", bill, "tenants");
+  return bill;
 }

@@ -30,8 +30,10 @@ function readmeFigures(): Edit[] {
   const faults = block(read("docs/reference/performance.md"), "regions");
   const load = block(read("docs/reference/load.md"), "measured");
   const anywhere = block(read("docs/reference/guarantees.md"), "anywhere");
-  const stream = `$${rows(block(cost, "stream"), "root, or a binding \\| 1")[0]![2]}`;
-
+  const streams = rows(block(cost, "stream"), "(?:root|scoped)[^|]*").map((cells) =>
+    Number(cells.at(-1)),
+  );
+  const stream = `about $${Math.min(...streams).toFixed(2)}–${Math.max(...streams).toFixed(2)}`;
   const [, busyStream] = /The calls cost \S+ to \$(\S+) a month/.exec(cost)!;
 
   const inTime = (tenant: string): string[] =>

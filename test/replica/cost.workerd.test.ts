@@ -298,7 +298,11 @@ describe("docs/reference/cost.md has the prices", () => {
       priced("one get a minute", coldGet, 60 * hours),
       priced("one scrape of `/metrics` a minute", coldScrape, 60 * hours),
       priced("one request a minute that wakes it", coldWake, 60 * hours),
-      priced(patient, patient, 60 * hours),
+      priced(
+        "one request a minute that wakes it, with `SLEEP_AFTER_MS` at 10000",
+        patient,
+        60 * hours,
+      ),
       priced("always awake, without requests", awakeWithoutRequests, 240 * hours, 0),
     ];
     expect(doc).toContain(linesOf(rows));
@@ -320,8 +324,8 @@ describe("docs/reference/cost.md has the prices", () => {
     const text = doc.replaceAll(/\s+/g, " ");
     expect(text).toContain(`${millions.toFixed(1)} million lines a month, which cost $${price}`);
     const hours = (anHour: number): string => `${(freePerDay / anHour).toFixed(1)} hours`;
-    expect(text).toContain(`the limit of requests after ${hours(invocationsAnHour)}`);
-    expect(text).toContain(`that of rows after ${hours(rowsAnHour)}`);
+    expect(text).toContain(`the daily limit on requests after ${hours(invocationsAnHour)}`);
+    expect(text).toContain(`the limit on rows written after ${hours(rowsAnHour)}`);
   });
 
   test("of other stores", () => {

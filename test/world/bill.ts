@@ -153,21 +153,6 @@ async function openStream(world: GeographySimulation): Promise<void> {
 
 export const secondsAMonth = 30 * 24 * 3600;
 
-/** Returns the price of one event stream for a month, in a namespace without requests. */
-export function streamDollarsAMonth(): Promise<number> {
-  const world = createWorld();
-  const seconds = 3600;
-  return world.run(async () => {
-    await world.succeed("enam", "PUT", "/keys/a", { body });
-    await openStream(world);
-    await world.pause(120_000);
-    const before = countsOfAll(world);
-    await world.pause(seconds * 1000);
-    const dollars = dollarsOf(difference(countsOfAll(world), before)) - workerDollars;
-    return (dollars * secondsAMonth) / seconds / 1e6;
-  });
-}
-
 /**
  * Sends a load with Poisson arrivals, by default from one isolate beside the leader, and bills `count` requests after
  * the warm-up. Replicas are evicted after 10 s, and their cold starts take 200 ms. Throws if a request fails.
