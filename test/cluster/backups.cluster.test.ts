@@ -154,8 +154,9 @@ test("The commands of the guide to production work in a store with access contro
   const client = { ...root, QUORUMKV_TOKEN: created.trim() };
   await runLine("quorumkv put -n shop cart/42 shoes", client);
   await expect(runLine("quorumkv backup create -n shop", client)).rejects.toThrow("admin");
+  expect(await followGuide("Keep a history")).toMatch(/history +86400 s/);
   await followGuide("Turn on backups");
-  await followGuide("Remove a store");
+  await follow("operations.md", "Remove a store", root);
   expect(await readFile(join(state, "shop.ndjson"), "utf8")).toContain("shoes");
   expect(await runLine("quorumkv ns list", root)).toBe("");
 });

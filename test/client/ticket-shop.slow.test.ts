@@ -1,0 +1,67 @@
+/** Runs the ticket shop of docs/guides/choose-a-write.md from the text of its page, in simulated time. */
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { queue } from "../../src/structures/queue.ts";
+import { sectionsOf, withRecipe } from "./recipe-under-test.ts";
+
+interface Shop {
+  readonly hold: (show: string, orderId: string) => Promise<string>;
+  readonly pay: (orderId: string, paymentId: string) => Promise<string>;
+  readonly expireHolds: () => Promise<unknown>;
+}
+
+const shop = sectionsOf("choose-a-write").get("Example: a ticket shop")!;
+const refunds = queue("refunds", z.unknown());
+
+test("Simultaneous buyers get no more tickets than there are", () =>
+  withRecipe<Shop>(shop, async (recipe) => {
+    const { kv, hold } = await recipe.start();
+    await kv.put("stock/a", 3);
+    const results = await Promise.all(Array.from({ length: 20 }, (_, i) => hold("a", `o${i}`)));
+    expect(results.filter((result) => result === "held")).toHaveLength(3);
+    expect(await kv.get("stock/a")).toBe("0");
+  }));
+
+test("Only an unpaid hold expires, and each late or second payment is refunded once", () =>
+  withRecipe<Shop>(shop, async (recipe) => {
+    const { kv, hold, pay, expireHolds } = await recipe.start();
+    await kv.put("stock/a", 1);
+    await hold("a", "o");
+    await recipe.pause(590);
+    await expireHolds();
+    expect(await kv.get("stock/a")).toBe("0");
+    await recipe.pause(20);
+    await expireHolds();
+    expect([await kv.get("stock/a"), await kv.get("stock/gig")]).toEqual(["1", "0"]);
+
+    const late = await Promise.all([pay("o", "late"), pay("o", "late")]);
+    expect(late.toSorted()).toEqual(["duplicate", "refund"]);
+    expect(await pay("order-1", "second")).toBe("refund");
+    expect(await refunds(kv).stats()).toMatchObject({ due: 2 });
+  }));
+
+test("An order whose payment races with its expiration is either paid or back in stock", () =>
+  withRecipe<Shop>(shop, async (recipe) => {
+    const { kv, hold, pay, expireHolds } = await recipe.start();
+    const ids = Array.from({ length: 9 }, (_, i) => `o${i}`);
+    await kv.put("stock/a", ids.length);
+    for (const id of ids) await hold("a", id);
+    await recipe.pause(610);
+    const payments = ids.map((id, i) => recipe.pause(i * i * 0.05).then(() => pay(id, id)));
+    await expireHolds();
+    const results = await Promise.all(payments);
+    expect(new Set(results)).toEqual(new Set(["paid", "refund"]));
+    const refunded = results.filter((result) => result === "refund");
+    expect(await kv.get("stock/a", "json")).toBe(refunded.length);
+  }));
+
+test.each(["dead", "silent"] as const)("Retries after an outage act once (%s replicas)", (mode) =>
+  withRecipe<Shop>(shop, async (recipe) => {
+    const { kv, hold, pay } = await recipe.start();
+    await kv.put("stock/a", 3);
+    await recipe.expectFailureInOutage(mode, () => hold("a", "o"));
+    expect([await hold("a", "o"), await hold("a", "o")]).toEqual(["held", "held"]);
+    await recipe.expectFailureInOutage(mode, () => pay("o", "p"));
+    expect([await pay("o", "p"), await kv.get("stock/a")]).toEqual(["paid", "2"]);
+  }),
+);
