@@ -23,7 +23,7 @@ export function findViolations(calls: readonly Call[], final: Lists): string[] {
     const counts = call.appends.map((key) => final[key]!.filter((each) => each === id).length);
     const due = { applied: 1, not_applied: 0, unknown: Math.min(1, ...counts) }[call.outcome];
     if (counts.some((count) => count !== due))
-      violations.push(`call ${id} is ${call.outcome}, with ${counts} appends`);
+      violations.push(`call ${id} is ${call.outcome}, with ${counts.join()} appends`);
     nodes[id]!.seen = call.runs.at(-1) ?? {};
     for (const seen of call.runs.slice(0, -1)) nodes.push({ ...call, id, seen, next: [] });
   }
@@ -44,7 +44,7 @@ export function findViolations(calls: readonly Call[], final: Lists): string[] {
   const visit = (n: number, path: number[]): void => {
     if (path.includes(n)) {
       const cycle = path.slice(path.indexOf(n)).map((each) => nodes[each]!.id);
-      violations.push(`the calls ${cycle} have no serial order`);
+      violations.push(`the calls ${cycle.join()} have no serial order`);
     }
     if (visited.has(n)) return;
     visited.add(n);

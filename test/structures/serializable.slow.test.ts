@@ -69,7 +69,7 @@ async function runCalls(store: Store, random: Random): Promise<Call[]> {
     if (call.outcome !== "unknown") call.endMs = Date.now();
   }
 
-  const pending = [];
+  const pending: Promise<void>[] = [];
   for (let round = 0; round < 6; round++) {
     if (round % 2 === 0) isolate(pick(ids));
     else pick(faults)();
