@@ -619,8 +619,7 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   "local: POST /_local/replicas/{id}/resume": () => injectFault("replicas/3/resume", noFaults),
   "local: POST /_local/partition": async () => {
     const groups = [["1"], ["2", "3"]];
-    const { json } = await api.ask("POST", "/_local/partition", JSON.stringify({ groups }));
-    expect(json).toEqual({ ...noFaults, groups });
+    await injectFault("partition", { groups }, JSON.stringify({ groups }));
   },
   "local: POST /_local/heal": () => injectFault("heal", noFaults),
 
@@ -984,9 +983,13 @@ async function whileKilled(count: number, work: (leader: string) => Promise<void
 const noFaults = { killed: [], paused: [], groups: null };
 
 /** Changes the faults, and compares those in force with the expected ones. */
-async function injectFault(path: string, inForce: object): Promise<void> {
-  const { json } = await api.ask("POST", `/_local/${path}`);
-  expect(json).toEqual({ ...noFaults, ...inForce });
+async function injectFault(path: string, inForce: object, body?: string): Promise<void> {
+  const { json } = await api.ask("POST", `/_local/${path}`, body);
+  const { warnings = [], ...faults } = json as { warnings?: string[] };
+  expect(faults).toEqual({ ...noFaults, ...inForce });
+  // Other cases create namespaces with their own regions, whose members have other ids.
+  for (const warning of warnings)
+    expect(warning).toMatch(/^namespace (?!default )\S+ has no replica /);
 }
 
 const rebuildBody = JSON.stringify({
