@@ -10,7 +10,7 @@ import {
   comparisonOf,
   seedsOf,
   summaryOf,
-  tableOfClasses,
+  tableForUsers,
   tableOfDimensions,
 } from "./anywhere/report.ts";
 import { exceededBackstops, regressionsIn } from "./anywhere/verdict.ts";
@@ -59,4 +59,4 @@ if (isChecked && isDefaultSample) faults.push(...exceededBackstops(all));
 for (const fault of faults) console.error(fault);
 if (faults.length > 0) process.exitCode = 1;
 else if (args.length === 0)
-  writeMeasured("reference/guarantees.md", tableOfClasses(all), "anywhere");
+  writeMeasured("reference/guarantees.md", tableForUsers(all), "anywhere");

@@ -36,11 +36,10 @@ function readmeFigures(): Edit[] {
   const stream = `about $${Math.min(...streams).toFixed(2)}–${Math.max(...streams).toFixed(2)}`;
   const [, busyStream] = /The calls cost \S+ to \$(\S+) a month/.exec(cost)!;
 
-  const inTime = (tenant: string): string[] =>
-    rows(anywhere, `during a fault, ${tenant} tenant`)[0]!
+  const inTime = (fault: string): string[] =>
+    rows(anywhere, `existing namespace, ${fault}`)[0]!
       .slice(2, 4)
       .map((missed) => `${(100 - Number(missed)).toFixed(1)} %`);
-  const slowestMs = Math.max(...rows(first, ".*").map(([, ms]) => Number(ms) || 0));
   const frozen = rows(faults, "leader frozen \\| quorumkv")[0]![2]!;
   const latencies = (method: string, table: number): string[] => {
     const labels = [`${method} with \`REGIONS=auto\``, `plain Durable Object: ${method}`];
@@ -61,20 +60,20 @@ function readmeFigures(): Edit[] {
   const updatesAtTen = rows(rates, "`update`")[0]![rows(rates, "Calls .*")[0]!.indexOf("10")]!;
 
   return [
-    row("Existing tenant", inTime("existing")),
-    row("New tenant", inTime("new")),
+    row("No fault", inTime("no fault")),
+    row("Leader's region unreachable", inTime("leader's region unreachable")),
+    row("Other faults", inTime("another fault")),
     row("First read", latencies("get", 0)),
     row("First write", latencies("put", 0)),
     row("Later read", latencies("get", 1)),
     row("Later write", latencies("put", 1)),
-    passage`Creating a namespace takes up to ${(slowestMs / 1000).toFixed(1)} s`,
     passage`a frozen leader stops writes for ${frozen}.`,
     row("A million reads", prices("get", 2)),
     row("A million writes", prices("put", 1)),
     row("An idle stream, monthly", [stream, `up to $${busyStream}`, "–", "$0"]),
     passage`serves ${fast[0]} small requests a second, a tenth of them writes (${fast[1]} % within 1 s)`,
     passage`With slow objects, it serves ${slow[0]} (${slow[1]} % within 1 s)`,
-    passage`at ten a second, ${Number.parseInt(updatesAtTen)} % of simulated updates succeed`,
+    passage`at ten, ${Number.parseInt(updatesAtTen)} % of simulated updates succeed`,
   ];
 }
 

@@ -1,4 +1,5 @@
 /** The tables of `npm run bench -- anywhere`. */
+import type { Outcome } from "../../test/world/anywhere/first-request.ts";
 import { type Dimension, weights } from "../../test/world/anywhere/situation.ts";
 import { table } from "../markdown.ts";
 import {
@@ -28,11 +29,41 @@ const rowOf = (title: string, outcomes: Outcomes): string[] => [
   percentileOf(outcomes, 0.95),
 ];
 
-export const tableOfClasses = (outcomes: Outcomes): string =>
+const tableOfClasses = (outcomes: Outcomes): string =>
   table(
     head,
     classes.map(({ title, has }) => rowOf(title, select(outcomes, has))),
   );
+
+function kindOf({ situation: { tenant, operation } }: Outcome): string {
+  if (tenant !== "new") return "existing namespace";
+  return operation === "get" || operation === "delete"
+    ? "get or delete in a missing namespace"
+    : "write that creates its namespace";
+}
+
+function faultOf({ situation, isPlainMissed }: Outcome): string {
+  if (situation.fault === "none") return "no fault";
+  return isPlainMissed ? "leader's region unreachable" : "another fault";
+}
+
+/** Each situation is in one row. The plain object serves all or none of a row, so its share does not depend on the odds of the draw. */
+export function tableForUsers(outcomes: Outcomes): string {
+  const groups = Map.groupBy(outcomes, (each) => `${kindOf(each)}, ${faultOf(each)}`);
+  const titles = [
+    "existing namespace",
+    "get or delete in a missing namespace",
+    "write that creates its namespace",
+  ].flatMap((kind) =>
+    ["no fault", "leader's region unreachable", "another fault"].map(
+      (fault) => `${kind}, ${fault}`,
+    ),
+  );
+  return table(
+    head,
+    titles.map((title) => rowOf(title, groups.get(title) ?? [])),
+  );
+}
 
 export function tableOfDimensions(outcomes: Outcomes): string {
   const rows = Object.entries(weights).flatMap(([name, odds]) =>
