@@ -32,3 +32,10 @@ test.each<[string, (id: string) => Promise<void>]>([
     [`quorumkv: namespace shop has no replica 1; its members are ${members.join(", ")}`],
   ]);
 });
+
+test("a deleted namespace causes no warning", async () => {
+  const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
+  await retryingFetch(`${cluster.url}/v1/ns/shop?confirm=shop`, { method: "DELETE" });
+  await cluster.kill("1");
+  expect(warn.mock.calls).toEqual([]);
+});

@@ -27,7 +27,7 @@ export class Faults {
   readonly objects = new Map<string, WeakRef<object>>();
   /** The objects whose alarm has rung while their replica was killed. */
   readonly missedAlarms = new Set<string>();
-  /** The members that each object had stored after its last call, with the position of that configuration in the log. */
+  /** The members that each object knew after its last call, and its applied index. A deleted namespace has none. */
   readonly memberships = new Map<string, { epoch: number; index: number; ids: string[] }>();
 
   /** Returns a warning for each namespace that lacks one of these replicas. It calls no replica, so it works in an outage. */
@@ -38,7 +38,7 @@ export class Faults {
     const newest = new Map(oldestFirst.map(([name, { ids }]) => [name.split("/")[0]!, ids]));
     return [...newest].flatMap(([namespace, ids]) => {
       const missing = replicas.filter((id) => id !== allBatchers && !ids.includes(id));
-      if (missing.length === 0 || namespace === systemNamespace) return [];
+      if (missing.length === 0 || ids.length === 0 || namespace === systemNamespace) return [];
       return `namespace ${namespace} has no replica ${missing.join(" or ")}; its members are ${ids.join(", ")}`;
     });
   }

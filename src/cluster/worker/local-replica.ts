@@ -1,4 +1,5 @@
 import { serveBatcherCall } from "../../batcher/batcher.ts";
+import { isDeleted } from "../../kv/state-machine.ts";
 import { ExpectedError } from "../../protocol/error-log.ts";
 import {
   isBatcherCall,
@@ -7,7 +8,6 @@ import {
   type ReplicaCall,
 } from "../../protocol/replica-call.ts";
 import { membersOf } from "../../raft/membership.ts";
-import type { Configuration } from "../../raft/types.ts";
 import { ensureOnlyInstance } from "../../replica/object/only-instance.ts";
 import type { ReplicaEnv } from "../../replica/replica.ts";
 import { StoreObject } from "../../roles/object.ts";
@@ -82,18 +82,12 @@ export class LocalReplica extends StoreObject {
   }
 
   #noteMembers(): void {
-    const query = "SELECT * FROM membership ORDER BY log_index DESC LIMIT 1";
-    try {
-      const row = this.ctx.storage.sql
-        .exec<{ log_index: number; configuration: string }>(query)
-        .one();
-      const stored = JSON.parse(row.configuration) as Configuration;
-      const ids = membersOf(stored).map(({ id }) => id);
-      faults.memberships.set(this.ctx.id.name!, { epoch: stored.epoch, index: row.log_index, ids });
-    } catch {
-      // The object is not a member, is damaged, or was killed during the call.
-      faults.memberships.delete(this.ctx.id.name!);
-    }
+    const name = this.ctx.id.name!;
+    if (this.runningDriver === undefined) return void faults.memberships.delete(name);
+    const { raft, machine } = this.runningDriver;
+    const { configuration } = raft.log;
+    const ids = isDeleted(machine.state) ? [] : membersOf(configuration).map(({ id }) => id);
+    faults.memberships.set(name, { epoch: configuration.epoch, index: raft.appliedIndex, ids });
   }
 
   async #waitWhilePaused(): Promise<void> {
