@@ -1,10 +1,7 @@
-import { writeFileSync } from "node:fs";
 import { cpus } from "node:os";
-import { join } from "node:path";
 import type { Figures } from "./load/measure.ts";
-import { docs, table, writeMeasured } from "./markdown.ts";
+import { table } from "./markdown.ts";
 import { median } from "./median.ts";
-import { drawCharts } from "./plot.ts";
 import type { SubjectName } from "./stores.ts";
 
 /** Figures of each round, by store and load. */
@@ -18,30 +15,20 @@ export interface Conditions {
   readonly seconds: number;
 }
 
-const counts = [1, 8, 32, 64, 128, 256];
-/** The numbers of connections in the tables; the chart has all. */
+/** The numbers of connections in the tables. */
 const shownCounts = [1, 64];
 const at = (what: string, count: number): string =>
   `${what}, ${count} ${count === 1 ? "connection" : "connections"}`;
 
-/** Updates docs/reference/performance.md and its chart. */
-export function writeReport(measured: MeasuredSubjects, conditions: Conditions): void {
+/** Returns the tables of rates and latencies. */
+export function reportOf(measured: MeasuredSubjects, conditions: Conditions): string {
   const results: Results = new Map(
     [...measured].map(([name, byLoad]) => [
       name,
       new Map([...byLoad].map(([load, all]) => [load, middle(all)])),
     ]),
   );
-  writeMeasured("reference/performance.md", describe(results, conditions));
-  const charts = ["puts", "gets"].map((what) => ({
-    title: `${what} per second, by connections`,
-    ticks: counts.map(String),
-    lines: [...results].map(([name, loads]) => ({
-      name,
-      values: counts.map((count) => loads.get(at(what, count))!.perSecond),
-    })),
-  }));
-  writeFileSync(join(docs, "reference/performance.svg"), drawCharts(charts));
+  return describe(results, conditions);
 }
 
 const middle = (all: readonly Figures[]): Figures => {
@@ -58,8 +45,6 @@ export function describeConditions({ rounds, seconds }: Conditions): string {
 
 function describe(results: Results, conditions: Conditions): string {
   return `${describeConditions(conditions)}
-
-![Requests per second by connections](performance.svg)
 
 **Requests per second**, by connections:
 

@@ -1,10 +1,10 @@
 /**
  * Compares quorumkv with the alternatives on this machine: `npm run bench`. Each round starts all
- * stores again and applies the same loads in turn. Updates docs/reference/performance.md and its chart with
- * the medians of all rounds.
+ * stores again and applies the same loads in turn. Prints the medians of all rounds, and writes
+ * those of the gets from the edge cache to docs/reference/performance.md.
  *
  * `--rounds N` (3), `--seconds S` per load (3), `--only TEXT` only loads whose name contains it;
- * this updates nothing. `--part stores` or `--part cache` measures and updates only the comparison of
+ * this updates nothing. `--part stores` or `--part cache` measures only the comparison of
  * the stores, or only the gets from the edge cache.
  */
 import { parseArgs } from "node:util";
@@ -13,7 +13,7 @@ import { type Figures, measure } from "./load/measure.ts";
 import { type NamedLoad, allLoads, filling } from "./loads.ts";
 import { writeMeasured } from "./markdown.ts";
 import { hasEtcd } from "./peers/etcd.ts";
-import { writeReport } from "./report.ts";
+import { reportOf } from "./report.ts";
 import { type SubjectName, startSubject, subjectNames } from "./stores.ts";
 import type { Subject } from "./subject.ts";
 
@@ -69,7 +69,7 @@ async function compareStores(): Promise<void> {
       for (const subject of subjects.values()) await subject.stop();
     }
   }
-  if (values.only === "") writeReport(measured, conditions);
+  if (values.only === "") console.log(`\n${reportOf(measured, conditions)}`);
 }
 
 if (part !== "cache") await compareStores();
