@@ -172,18 +172,30 @@ test.for([
   }),
 );
 
-test("[O5] A write just after a deletion succeeds although its wrong guess is still open", () =>
-  inWorld({}, async (world) => {
-    await world.succeed("enam", "POST", "/cluster/leader", { body: '{"replica":"3"}' });
-    await world.succeed("weur", "DELETE", "?confirm=shop");
-    const link = { from: "apac", to: "enam", callers: "edges" } as const;
-    const slow = world.degrade({ ...link, kind: "latency", degree: 1000 });
-    world.agenda.after(200, () => world.recover(slow));
-    // The value is too large for hedges, and the clock puts the time floor before the deletion.
-    const init = { body: "x".repeat(70_000), clockLeadMs: -900 };
-    const { status, text } = await world.ask("apac", "PUT", "/keys/b", init);
-    expect(status, text).toBe(201);
-  }));
+test.for([
+  { floor: "before", clockLeadMs: -3000, degree: 800 },
+  { floor: "after", clockLeadMs: -900, degree: 1000 },
+])(
+  "[O5] A write with a time floor $floor a deletion succeeds although its wrong guess is still open",
+  ({ floor, clockLeadMs, degree }) =>
+    inWorld({}, async (world) => {
+      await world.succeed("enam", "POST", "/cluster/leader", { body: '{"replica":"3"}' });
+      await world.succeed("weur", "DELETE", "?confirm=shop");
+      const link = { from: "apac", to: "enam", callers: "edges" } as const;
+      const slow = world.degrade({ ...link, kind: "latency", degree });
+      world.agenda.after(200, () => world.recover(slow));
+      const calls = recordCalls(world);
+      // The value is too large for hedges.
+      const init = { body: "x".repeat(70_000), clockLeadMs };
+      const { status, text } = await world.ask("apac", "PUT", "/keys/b", init);
+      expect(status, text).toBe(201);
+      const results = calls.flatMap(
+        ({ response }) => (response as Partial<ClientBatchResult> | undefined)?.results ?? [],
+      );
+      const refusal = results.find((result) => result.type === "missing")!;
+      expect(refusal.isAfterDeletion === true ? "after" : "before").toBe(floor);
+    }),
+);
 
 describe("[O6] a write that stores nothing in an empty namespace", () => {
   const txn = (body: object): WorldRequest => ({ body: JSON.stringify(body) });
