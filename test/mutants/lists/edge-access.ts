@@ -25,7 +25,8 @@ export const mutants: readonly Mutant[] = [
     in: "readTokenState",
     find: '{ type: "bounded", maxStalenessMs: boundMs }',
     replace: '{ type: "any" }',
-    caughtBy: "test/world/walk/revocations.slow.test.ts",
+    caughtBy: "test/service/tokens/revocations.slow.test.ts",
+    named: "the nearest replica of the registry has missed",
   },
   {
     name: "token-accepted-without-proof",
