@@ -173,16 +173,17 @@ test.for([
 );
 
 test.for([
-  { floor: "before", clockLeadMs: -3000, degree: 800 },
-  { floor: "after", clockLeadMs: -900, degree: 1000 },
+  { floor: "before", clockLeadMs: -3000 },
+  { floor: "before", clockLeadMs: -900 },
+  { floor: "after", clockLeadMs: 0 },
 ])(
-  "[O5] A write with a time floor $floor a deletion succeeds although its wrong guess is still open",
-  ({ floor, clockLeadMs, degree }) =>
+  "[O5] A write with a time floor $floor a deletion succeeds although its wrong guess is still open, with a clock lead of $clockLeadMs ms",
+  ({ floor, clockLeadMs }) =>
     inWorld({}, async (world) => {
       await world.succeed("enam", "POST", "/cluster/leader", { body: '{"replica":"3"}' });
       await world.succeed("weur", "DELETE", "?confirm=shop");
       const link = { from: "apac", to: "enam", callers: "edges" } as const;
-      const slow = world.degrade({ ...link, kind: "latency", degree });
+      const slow = world.degrade({ ...link, kind: "latency", degree: 1000 });
       world.agenda.after(200, () => world.recover(slow));
       const calls = recordCalls(world);
       // The value is too large for hedges.
