@@ -4,6 +4,8 @@ import type { Scene } from "../scene.ts";
 import { second } from "../time.ts";
 
 const secret = "of the earlier owner";
+const readRounds = 10;
+const readIntervalMs = 100;
 
 /** Must be the last step of a walk, because the oracle does not get these requests. */
 export async function checkNextOwner(scene: Scene, { http }: Clients): Promise<void> {
@@ -30,7 +32,13 @@ export async function checkNextOwner(scene: Scene, { http }: Clients): Promise<v
     history.count("reads of data before its deletion", (await findSecret()).length);
     await world.pause(15 * second);
     if ((await ask("DELETE", "?confirm=shop")).status >= 300) return;
-    const leaks = await Promise.all([findSecret(), ask("PUT", "").then(findSecret)]);
+    // A replica may drop the deleted rows before the creation has responded, so the reads begin at once and are repeated.
+    const reads = [ask("PUT", "").then(findSecret)];
+    for (let round = 0; round < readRounds; round++) {
+      reads.push(findSecret());
+      await world.pause(readIntervalMs);
+    }
+    const leaks = await Promise.all(reads);
     for (const path of new Set(leaks.flat()))
       history.find("next owner", `GET ${path} shows a value of owner ${owner}`);
     history.count("changes of the owner");
