@@ -264,7 +264,7 @@ describe("A lock", () => {
       const resume = store.store.stall();
       const path = "/locks/jobs/nightly?ttl=10s&wait=10s";
       const sent = store.send("POST", path, { body: "gone", headers, signal: client.signal });
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      await store.store.untilReceived(1);
       client.abort();
       resume();
       await sent;

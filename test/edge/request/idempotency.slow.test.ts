@@ -1,4 +1,4 @@
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { problemIn } from "../edge-under-test.ts";
 import {
   type Sent,
@@ -444,13 +444,26 @@ describe("a key is kept for a day", () => {
 describe("while a write is in progress", () => {
   const headers = { "Idempotency-Key": "k" };
 
+  /**
+   * On a slow machine, the edge would hedge a stalled write, and an open hedge makes the outcome of a refusal unknown.
+   * So only the short timers fire, with which the edge collects a batch.
+   */
+  function preventHedges(): void {
+    const { setTimeout } = globalThis;
+    const spy = vi
+      .spyOn(globalThis, "setTimeout")
+      .mockImplementation((run, ms = 0) => setTimeout(run, ms < 50 ? ms : dayMs));
+    onTestFinished(() => spy.mockRestore());
+  }
+
   /** A store that cannot commit, with one put in progress, and a function that lets it commit. */
   async function busy() {
     const store = new StoreUnderTest();
     await store.put("other");
+    preventHedges();
     const goOn = store.store.stall();
     const put = store.put("a", "x", headers);
-    while (store.store.driver.pendingRequestCount === 0) await new Promise(setImmediate);
+    await store.store.untilReceived(1);
     return { store, put, goOn };
   }
 
@@ -458,7 +471,7 @@ describe("while a write is in progress", () => {
     const { store, put, goOn } = await busy();
     const retry = putWith(store, "k");
     const other = store.put("a", "y", headers);
-    while (store.store.driver.pendingRequestCount < 3) await new Promise(setImmediate);
+    await store.store.untilReceived(3);
     goOn();
     expect((await put).status).toBe(201);
     expect(await retry).toBe("201 again");
@@ -474,7 +487,7 @@ describe("while a write is in progress", () => {
   test("writes with another key and without one are accepted", async () => {
     const { store, put, goOn } = await busy();
     const more = [store.put("b", "x", { "Idempotency-Key": "k2" }), store.put("c", "x")];
-    while (store.store.driver.pendingRequestCount < 3) await new Promise(setImmediate);
+    await store.store.untilReceived(3);
     goOn();
     const answers = await Promise.all([put, ...more]);
     expect(answers.map(({ status }) => status)).toEqual([201, 201, 201]);

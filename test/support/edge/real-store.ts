@@ -50,6 +50,7 @@ export class RealStore {
   #clock = new MonotonicClock(() => Date.now());
   #wakeAtMs: number | null = null;
   #stalled: Promise<void> = Promise.resolve();
+  #receivedCount = 0;
   #registry: RealStore | null = null;
   readonly #objects = {
     idFromName: (name: string) => name,
@@ -98,7 +99,13 @@ export class RealStore {
   stall(): () => void {
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#stalled = promise;
+    this.#receivedCount = 0;
     return resolve;
+  }
+
+  /** Waits until this many requests have arrived since `stall`, in any number of calls. */
+  async untilReceived(count: number): Promise<void> {
+    while (this.#receivedCount < count) await new Promise(setImmediate);
   }
 
   /** Restarts the replica from its disk. */
@@ -203,6 +210,7 @@ export class RealStore {
     const batch = parseClientBatch(fromBytes(body));
     const { version, report } = batch;
     this.reported.push(...(report?.requests.map(([kind]) => kind) ?? []));
+    this.#receivedCount += batch.requests.length;
     const served = await activeMember(this.#driver).execute(batch, beganMs);
     const description = batch.describe === true && {
       description: { status: describeStatus("1", this.#driver), metrics: idleMetrics() },
