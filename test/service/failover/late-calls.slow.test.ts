@@ -311,10 +311,13 @@ describe("[W3] Hedges", () => {
       },
     ));
 
+  // Both attempts ask a cold follower for the result. With jitter, the first question can arrive last and displace the second.
+  const inOrder = { weather: { jitter: 0 } };
+
   test.each([true, false])(
     "are not sent after the refusal of an old floor, if the followers only have to start (region known: %s)",
     (hasLocation) =>
-      warm({ coldStartMs: 700, vars: { SLEEP_AFTER_MS: "1000" } }, async (world) => {
+      warm({ ...inOrder, coldStartMs: 700, vars: { SLEEP_AFTER_MS: "1000" } }, async (world) => {
         // A deletion makes the floor 0 too old.
         await world.succeed("enam", "DELETE", "?confirm=shop");
         await world.succeed("enam", "PUT", "/keys/n", { body: "0" });

@@ -5,11 +5,13 @@ import { oceanMs } from "../../world/durations.ts";
 import { inWorld } from "../../world/in-world.ts";
 
 test("A DELETE of a new namespace that has lost its storage asks for a retry until it frees the name", () =>
-  inWorld({}, async (world) => {
+  inWorld({ vars: { SLEEP_AFTER_MS: "1000" } }, async (world) => {
     const remove = async (): Promise<unknown> =>
       JSON.parse((await world.ask("enam", "DELETE", "?confirm=shop")).text);
     await world.succeed("enam", "DELETE", "?confirm=shop");
     await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
+    // The group falls asleep, since a heartbeat on its way would tell a wiped follower of its peers.
+    await world.pause(10_000);
     for (const id of ["1", "2", "3"]) world.wipe(id);
     world.forget();
     expect(await remove()).toMatchObject({
