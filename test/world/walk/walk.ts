@@ -222,7 +222,10 @@ export class Walk {
       await reads.list(scene.rootPlace(), linearizable, "");
       await world.pause(healingMs);
     }
-    await checkConvergence(scene, this.#disks, this.#faults.unnoticedLoss);
+    const { unnoticedLoss } = this.#faults;
+    await checkConvergence(scene, this.#disks, unnoticedLoss);
+    // That check has started each member. One that was damaged in its sleep notices it only now, and sets an alarm to be replaced.
+    if (unnoticedLoss?.isDamaged === true) await world.pause(healingMs);
     await watches.stop();
     // An open watch has an alarm for its periodic check, which may have to ring once more.
     if (scene.history.watches.some(({ endedMs }) => endedMs !== null)) await world.pause(healingMs);
