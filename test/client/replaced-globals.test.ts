@@ -1,7 +1,7 @@
 /** Imitates what other runtimes and test tools lack or replace. test/package/runtimes.test.ts runs the real ones. */
 import { getEventListeners } from "node:events";
 import { runInNewContext } from "node:vm";
-import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { QuorumKVEvents } from "../../src/adapters/mcp.ts";
 import quorumkvDriver from "../../src/adapters/unstorage.ts";
 import { needsFreshSequence } from "../../src/client/connection/floors.ts";
@@ -82,7 +82,11 @@ describe("Without AbortSignal.any", () => {
 
   test("an MCP client gets the events of another server", async () => {
     const { kv } = new ClientUnderTest();
-    const open = () => new QuorumKVEvents(kv, { prefix: "mcp/" });
+    const open = () => {
+      const events = new QuorumKVEvents(kv, { prefix: "mcp/" });
+      onTestFinished(() => events.close());
+      return events;
+    };
     const sent = Promise.withResolvers<unknown>();
     const first = await open().storeEvent("s", {});
     await open().replayEventsAfter(first, { send: async (_, message) => sent.resolve(message) });
