@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
+import { Tokens } from "../../src/client/namespaces.ts";
 import type { ClusterStatus } from "../../src/cluster/start.ts";
 import {
   ann,
@@ -24,6 +25,7 @@ import {
   changesAt,
   initOf,
   namespaceUrl,
+  removedTenant,
   rootToken,
   unpack,
   vars,
@@ -265,6 +267,7 @@ function defineTests(release: (typeof releases)[number]): void {
       "0.8": "4102444801.124",
       "0.9": "4102444800.403",
       "0.10": "4102444801.897",
+      "0.11": "4102444801.056",
     }[release];
     expect(await names()).toContain(`{"name":"${namespace}","created":${created}`);
     const tag = (await client.get("a")).headers.get("ETag")!;
@@ -282,6 +285,24 @@ function defineTests(release: (typeof releases)[number]): void {
       const headers = { Authorization: `Bearer ${rootToken}` };
       const response = fetchFinal(`${workerd.url}/v1/tokens`, { headers });
       expect(await json(response)).toEqual({ revoked: [{ id: revoked }] });
+    });
+  }
+
+  if (releasesSince("0.11").includes(release)) {
+    test("the tokens that a deletion has revoked remain revoked", async () => {
+      // The clock of the recording is ahead, so a new token is older than the deletion.
+      const tokens = new Tokens(workerd.url, { token: rootToken, retryMs: 50_000 });
+      const { token } = await tokens.create({
+        namespaces: [removedTenant, "default"],
+        prefixes: [""],
+        can: ["read"],
+        ttl: "1h",
+      });
+      const headers = { Authorization: `Bearer ${token}` };
+      const get = (name: string) =>
+        fetchFinal(`${namespaceUrl(workerd.url, name)}/keys/a`, { headers });
+      expect(await get(removedTenant)).toMatchObject({ status: 401 });
+      expect(await get("default")).toMatchObject({ status: 200 });
     });
   }
 }

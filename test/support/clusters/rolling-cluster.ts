@@ -27,6 +27,7 @@ export const releases = [
   "0.8",
   "0.9",
   "0.10",
+  "0.11",
 ] as const;
 
 export type Release = (typeof releases)[number];
