@@ -14,21 +14,12 @@ import {
 } from "node:fs";
 import { join, relative, resolve } from "node:path";
 
-/** Release 0.10. */
-const commit = "0728b2a0";
+/** Release 0.11. */
+const commit = "ceb5c4e5";
 const folders = ["test/client/", "test/cli/"];
 
 /** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
-const intendedDifferences = ["With a URL", "With a binding"].flatMap((way) => [
-  // The changelog names the new error code.
-  `test/client/timeout.test.ts: ${way} an update that only met conflicts is not applied`,
-  // The result is the same. A further request looks for a grant that the call has missed.
-  `test/client/timeout.test.ts: ${way} lock ends at the timeout, and aborts its request`,
-]);
-// New projects turn traces off. Existing projects keep their settings.
-intendedDifferences.push(
-  "test/cli/init-settings.slow.test.ts: wrangler and the store accept the template with all its sections uncommented",
-);
+const intendedDifferences = [];
 
 /** The titles of intended differences that would hang until their timeout, as patterns. They do not run. */
 const skipped = [];
@@ -37,7 +28,7 @@ const skipped = [];
 const presentHelpers = [];
 
 /** The paths and names that these tests may import, and that have moved since. */
-const moves = { "free-ports.ts": "reserved-ports.ts", freePorts: "reservePorts" };
+const moves = {};
 
 const [target, ...filters] = process.argv.slice(2);
 mkdirSync(target);
