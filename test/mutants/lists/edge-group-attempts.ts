@@ -794,4 +794,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/edge/group/late-replicas.test.ts",
     named: "whose load explains",
   },
+  {
+    name: "far-hedge-cancelled",
+    what: "the hedge through the far relay is cancelled before its response can arrive",
+    in: "hedgeLimits",
+    find: "[1, 1.5, 1.5]",
+    replace: "[1, 2]",
+    caughtBy: "test/service/failover/layouts.slow.test.ts",
+    named: "passes a cut link",
+  },
 ];

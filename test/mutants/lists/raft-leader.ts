@@ -546,4 +546,13 @@ export const mutants: readonly Mutant[] = [
     named: "two values beside a dead",
     onlyCosts: "time",
   },
+  {
+    name: "change-during-transfer",
+    what: "a leader continues a membership change during its transfer",
+    in: "Leader.#continueMembershipChange",
+    find: "if (this.transferee !== null) return;",
+    replace: "",
+    caughtBy: "test/raft/leader/leadership-transfer.test.ts",
+    named: "promotes a learner only after",
+  },
 ];
