@@ -71,42 +71,23 @@ const isWorse = (one: Outcome, other: Outcome): boolean =>
   !other.isMissed && (one.isMissed || one.ms - other.ms >= minDifferenceMs);
 
 /**
- * In release 0.10, a request that creates nothing asked the registry as soon as one replica of its missing namespace had started slowly.
- * That saved a cold start, but a burst of such requests delayed the token checks of all tenants. An `update` begins with such a read.
- * So these situations form their own class in a comparison with that release. Of the 175 default ones, 85 are worse and 8 better.
- */
-const intendedLoss = {
-  title: "in a get, delete or update of a new tenant (intended loss against 0.10)",
-  has: ([{ situation }, { release }]: Pair): boolean =>
-    release === "0.10" &&
-    situation.tenant === "new" &&
-    ["get", "delete", "update"].includes(situation.operation),
-  share: (85 - 8) / 175,
-};
-
-/**
  * Returns the worse and the better seeds. `maxExcess` is the allowed difference of their numbers. Chance explains two standard
  * deviations of as many coin tosses: 8 worse and 2 better seeds pass, but 9 and 1 fail.
  */
-function changeOf(title: string, pairs: readonly Pair[], intendedShare = 0) {
+function changeOf(title: string, pairs: readonly Pair[]) {
   const worse = pairs.flatMap(([own, other]) => (isWorse(own, other) ? own.situation.seed : []));
   const better = pairs.flatMap(([own, other]) => (isWorse(other, own) ? own.situation.seed : []));
   const byChance = 2 * Math.sqrt(worse.length + better.length);
-  return { title, worse, better, maxExcess: Math.floor(intendedShare * pairs.length + byChance) };
+  return { title, worse, better, maxExcess: Math.floor(byChance) };
 }
 
-export function changesOf(pairs: readonly Pair[]) {
-  const intended = pairs.filter(intendedLoss.has);
-  const rest = pairs.filter((pair) => !intendedLoss.has(pair));
-  const changes = classes.map(({ title, has }) =>
+export const changesOf = (pairs: readonly Pair[]) =>
+  classes.map(({ title, has }) =>
     changeOf(
       title,
-      rest.filter(([own]) => has(own.situation)),
+      pairs.filter(([own]) => has(own.situation)),
     ),
   );
-  if (intended.length > 0) changes.push(changeOf(intendedLoss.title, intended, intendedLoss.share));
-  return changes;
-}
 
 /** Returns a line for each class that has become worse than in the other build. */
 export function regressionsIn(outcomes: Outcomes, others: Outcomes): string[] {

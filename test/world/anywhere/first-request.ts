@@ -25,8 +25,6 @@ export interface RunOptions {
 
 export interface Outcome {
   readonly situation: Situation;
-  /** The recorded release that has run; absent for the present source. */
-  readonly release?: string;
   /** True if the fault would keep the client from a plain Durable Object in the place of the leader. */
   readonly isPlainMissed: boolean;
   readonly ms: number;
@@ -72,8 +70,7 @@ export async function runFirstRequest(
 ): Promise<Outcome> {
   const { release } = options;
   const code = release ? await loadRecordedCode(release) : presentCode;
-  const outcome = await new FirstRequest(situation, code as typeof presentCode, options).run();
-  return release ? { ...outcome, release } : outcome;
+  return new FirstRequest(situation, code as typeof presentCode, options).run();
 }
 
 class FirstRequest {
@@ -121,7 +118,8 @@ class FirstRequest {
       const replicas = await this.#createTenant();
       const leader = replicas[0]!;
       const faulty = await this.#runPast(replicas.map(({ region }) => region));
-      const isCutOff = situation.fault === "edge-link" && faulty !== situation.client;
+      const isCutOff =
+        ["edge-link", "full-link"].includes(situation.fault) && faulty !== situation.client;
       const isDown = isCutOff || situation.fault === "dead" || situation.fault === "hanging";
       const { requests } = countsOfAll(world);
       const result = await this.#measure({ binding: undefined, root: rootToken, scoped: token });
@@ -175,9 +173,9 @@ class FirstRequest {
   /** Runs what precedes the request. Returns the region of the fault. */
   async #runPast(places: readonly Region[]): Promise<Region> {
     const world = this.#world;
-    const { seed, victim, since, deployment, tenant } = this.#situation;
+    const { seed, since, deployment, tenant } = this.#situation;
     const registry = world.replica("1", systemNamespace).region;
-    const faulty = victim === "registry" ? registry : drawFrom(seed, "region", places);
+    const faulty = this.#drawFaulty(places, registry);
     const put = (path: string, isolate: number) => (): void =>
       void world.ask(homeOf(this.#situation), "PUT", path, {
         ...bearer(rootToken),
@@ -203,6 +201,14 @@ class FirstRequest {
     return faulty;
   }
 
+  #drawFaulty(places: readonly Region[], registry: Region): Region {
+    const { seed, fault, victim, client } = this.#situation;
+    // The client's region is the other end of a `full-link`.
+    const isPossible = (region: Region): boolean => fault !== "full-link" || region !== client;
+    if (victim === "registry" && isPossible(registry)) return registry;
+    return drawFrom(seed, "region", places.filter(isPossible));
+  }
+
   #beginFault(region: Region, places: readonly Region[]): void {
     const world = this.#world;
     const { seed, fault, client } = this.#situation;
@@ -215,6 +221,7 @@ class FirstRequest {
     if (fault === "dead") world.strikeRegion(region, "dead");
     else if (fault === "hanging") world.strikeRegion(region, "silent");
     else if (fault === "slow") world.degrade({ region, kind: "latency", degree: 500 });
+    else if (fault === "full-link") world.degrade({ ...cut, from: client, isTwoWay: true });
     // An edge always reaches its own region.
     else if (fault === "edge-link" && region !== client)
       world.degrade({ ...cut, from: client, callers: "edges" });

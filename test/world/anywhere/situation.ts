@@ -22,8 +22,12 @@ export const weights = {
   creation: { "like-start": 40, "200-700": 40, "400-1300": 20 },
   /** A recent deployment was 5 s ago. */
   deployment: { old: 92, recent: 8 },
-  /** `slow` delays each call to the region by 500 ms. A link is cut to the client's edge, or to another replica's region. */
-  fault: { none: 30, dead: 15, hanging: 25, slow: 15, "edge-link": 7.5, "peer-link": 7.5 },
+  /**
+   * `slow` delays each call to the region by 500 ms. `edge-link` cuts it off from the client's edge, `full-link` from both the edge and
+   * the objects of the client's region, and `peer-link` from the objects of another replica's region.
+   */
+  // prettier-ignore
+  fault: { none: 30, dead: 15, hanging: 25, slow: 15, "edge-link": 5, "full-link": 5, "peer-link": 5 },
   /** The region of any replica of the tenant, or of the registry's leader. */
   victim: { replica: 85, registry: 15 },
   /** The age of the fault: 1 to 9 s, or 2 minutes in which another tenant was created. */

@@ -71,21 +71,6 @@ describe("The comparison of random situations", () => {
     ]);
   });
 
-  test.each([
-    ["0.10", "new", "get", 50, true],
-    ["0.10", "new", "get", 70, false],
-    ["0.10", "new", "put", 50, false],
-    ["0.10", "evicted", "get", 50, false],
-    ["0.11", "new", "get", 50, false],
-  ] as const)(
-    "allows only the intended loss: %s, %s tenant, %s, %i of 100 slower",
-    (release, tenant, operation, slower, passes) => {
-      const choices = { tenant, operation };
-      const now = run([slower, { ms: 900 }, choices], [100 - slower, {}, choices]);
-      expect(regressionsIn(now, run([100, { release }, choices]))).toHaveLength(passes ? 0 : 1);
-    },
-  );
-
   test("fails if the other build has run fewer or other situations", () =>
     expect(regressionsIn(run([3]), run([1], [1, {}, newTenant]))).toEqual([
       "The other build has run only 1 of the 3 situations",

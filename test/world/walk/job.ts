@@ -1,5 +1,5 @@
 /** A process of main.ts. It runs the walk of each seed that it gets, and sends back the result. */
-import { type BatcherMode, homes } from "./plan.ts";
+import { type BatcherMode, drawRegions } from "./plan.ts";
 import { Walk } from "./walk.ts";
 
 const [, , trace] = process.argv;
@@ -20,7 +20,7 @@ interface Job {
 
 async function run({ seed, batchers, replicas, mixed }: Job): Promise<void> {
   const fixed = {
-    ...(replicas !== undefined && { regions: homes.slice(0, Number(replicas)) }),
+    ...(replicas !== undefined && { regions: drawRegions(seed, Number(replicas)) }),
     ...(mixed && { worker: (await import("./mixed-worker.ts")).mixedWorker(seed) }),
   };
   process.send!(await new Walk(seed, tracer, batchers, fixed).run());

@@ -7,6 +7,7 @@ import { second } from "./time.ts";
 
 /** The regions of replicas. */
 export const homes: readonly Region[] = ["enam", "wnam", "weur", "eeur", "apac-se"];
+const europeanHomes: readonly Region[] = ["eeur", "wnam", "weur", "enam", "apac-se"];
 
 /** The regions of clients whose links can fail. */
 export const edges: readonly Region[] = ["enam", "wnam", "weur", "apac", "oc"];
@@ -94,9 +95,15 @@ function drawBytesPerSecond(seed: number): number {
   return seed > lastNamedSeed && draw() < 2 / 3 ? Math.round(1.5e6 * 32 ** draw()) : Infinity;
 }
 
+/** A third of the walks begin in Europe's default layout, whose only relay around the near link is far. The draw shifts no other one. */
+export function drawRegions(seed: number, count: number): readonly Region[] {
+  const isEuropean = seed > lastNamedSeed && drawsFor(`layout ${seed}`)() < 1 / 3;
+  return (isEuropean ? europeanHomes : homes).slice(0, count);
+}
+
 export function drawPlan(dice: Dice, seed: number, batchers: BatcherMode): Plan {
   const isSparse = dice.chance(40);
-  const regions = homes.slice(0, dice.chance(18) ? 5 : 3);
+  const regions = drawRegions(seed, dice.chance(18) ? 5 : 3);
   const hasLinksAndNoise = seed > lastNamedSeed && seed % 5 !== 0;
   const hasVaryingColdStarts = hasLinksAndNoise && dice.chance(25);
   // With longer cold starts, the first write of a store can time out. Only sparse walks expect that.
