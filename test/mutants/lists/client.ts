@@ -177,4 +177,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/writes/abandoned-locks.slow.test.ts",
     named: "does not take a free lock",
   },
+  {
+    name: "slow-first-attempt-counts",
+    what: "update and transact give up after a function that is slow only once",
+    in: "pausesUntil",
+    find: "attempt > 1",
+    replace: "true",
+    caughtBy: "test/structures/slow-functions.test.ts",
+    onlyCosts: "time",
+  },
 ];
