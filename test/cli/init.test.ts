@@ -2,10 +2,10 @@
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { projectFiles } from "../../src/cli/init/files.ts";
 import { checkEmpty } from "../../src/cli/init/folder.ts";
-import { copyContents } from "../../src/cli/init/pack.ts";
+import * as pack from "../../src/cli/init/pack.ts";
 import { CliUnderTest } from "./cli-under-test.ts";
 
 const cli = new CliUnderTest();
@@ -122,6 +122,23 @@ test("The copy that init packs leaves out the packages and secrets of an install
   const [from, to] = [join(parent, "example"), join(parent, "copy")];
   mkdirSync(join(from, "node_modules/vite"), { recursive: true });
   for (const name of ["README.md", ".dev.vars"]) writeFileSync(join(from, name), "");
-  await copyContents(from, to);
+  await pack.copyContents(from, to);
   expect(readdirSync(to)).toEqual(["README.md"]);
+});
+
+test.each([
+  ["sam,enam,weur", /sam and enam can share a region, .* change REGIONS/],
+  ["afr,me,enam", /afr and me can share a region, so an outage of weur/],
+  ["weur,enam", /replicas share a region/],
+  ["sam,wnam,weur", /^$/],
+  ["auto", /^$/],
+])("init warns if one outage can stop the replicas in %s", async (regions, warning) => {
+  const packInto = vi.spyOn(pack, "packInto").mockResolvedValue("quorumkv.tgz");
+  const folder = join(parent, "placed");
+  onTestFinished(() => {
+    packInto.mockRestore();
+    rmSync(folder, { recursive: true });
+  });
+  const { code, stderr } = await cli.run(["init", folder, "--regions", regions]);
+  expect([code, stderr]).toEqual([0, expect.stringMatching(warning)]);
 });

@@ -6,6 +6,7 @@ import { countSpareReplicas } from "../../protocol/tolerance.ts";
 import { checkOneNamespace } from "../cluster/check.ts";
 import { formatRegion, readStatus, showStatus } from "../cluster/cluster-status.ts";
 import { type KeyRange, tellSkipped, untilReady } from "../cluster/salvage.ts";
+import { adviseMove, warnAboutOverlap } from "../cluster/overlap-warning.ts";
 import type { Context } from "../context.ts";
 import { describeError, usageError } from "../failure.ts";
 import { formatTable } from "../terminal/format.ts";
@@ -265,9 +266,12 @@ function describeUnfinishedAddition(namespace: string, { id, members }: JsonMemb
     : `warning: replica ${id} is not a member, so the change may have been cancelled: check ${command}`;
 }
 
-/** Warns if the members after a change survive no further failure. */
+/** Warns if the members after a change survive no further failure, or can fail together. */
 async function warnAboutTolerance(context: Context, { members }: JsonMembers): Promise<void> {
-  const voters = members.filter(({ role }) => role === "voter").map(({ id }) => id);
+  const voting = members.filter(({ role }) => role === "voter");
+  const hints = voting.map(({ region }) => region);
+  await warnAboutOverlap(context, hints, adviseMove(context.namespace));
+  const voters = voting.map(({ id }) => id);
   const hasFew = countSpareReplicas(voters.length) <= 0;
   const silent = hasFew ? [] : await findSilent(context, voters);
   if (countSpareReplicas(voters.length, voters.length - silent.length) > 0) return;

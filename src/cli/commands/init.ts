@@ -4,6 +4,7 @@ import { basename, dirname, join, resolve } from "node:path";
 import { type Command, InvalidArgumentError } from "commander";
 import { createRootToken } from "../../deploy/root-token.ts";
 import { locationHints } from "../../protocol/settings.ts";
+import { warnAboutOverlap } from "../cluster/overlap-warning.ts";
 import type { Context } from "../context.ts";
 import { usageError } from "../failure.ts";
 import { projectFiles } from "../init/files.ts";
@@ -32,6 +33,7 @@ export function addInitCommand(program: Command, context: Context): void {
       await createProject(folder, name, regions);
       if (regions !== "auto" && new Set(regions.split(",")).size < 3)
         await context.tell("warning: replicas share a region, so its outage stops the store");
+      else await warnAboutOverlap(context, regions.split(","), "change REGIONS in wrangler.toml");
       if (context.json) await context.printJson({ name, folder });
       else await context.print(describeNextSteps(name, typed));
     });

@@ -1,4 +1,5 @@
 /** Derives from the members of a namespace what remains to be done to leave a region. So a second run continues the first. */
+import { canShareRegion, findWeakRegion } from "../../edge/placement/overlap.ts";
 import type { MemberStatus } from "../../protocol/management.ts";
 
 export interface RegionMove {
@@ -44,16 +45,14 @@ export function planMove(
     regions.push(region);
     return { type: "replace", id, region };
   });
-  const isWeak = (region: string): boolean =>
-    regions.length > 2 && 2 * countIn(regions, region) >= regions.length;
   return {
     steps: steps.toSorted((a, b) => stepOrder.indexOf(a.type) - stepOrder.indexOf(b.type)),
-    weakRegion: regions.find(isWeak) ?? null,
+    weakRegion: findWeakRegion(regions),
   };
 }
 
 const countIn = (regions: readonly string[], region: string): number =>
-  regions.filter((each) => each === region).length;
+  regions.filter((each) => canShareRegion(each, region)).length;
 
 /** Returns the first of the candidates that is used least. */
 export const chooseRegion = (candidates: readonly string[], used: readonly string[]): string =>

@@ -49,7 +49,7 @@ export async function showStoreStatus(
     return context.printJson(result);
   }
   await context.print(summary);
-  if (namespaces.length > 0) await context.print(...formatTotals(totals));
+  if (namespaces.length > 0) await context.print(...formatTotals(totals, namespaces));
   if (unhealthy.length > 0) await context.print("", formatUnhealthy(unhealthy.slice(0, maxRows)));
   if (unhealthy.length > maxRows)
     await context.print(`… and ${unhealthy.length - maxRows} more; --json prints all`);
@@ -126,12 +126,14 @@ const sumUp = (namespaces: readonly NamespaceStatus[]): Totals => ({
   ),
 });
 
-function formatTotals(totals: Totals): readonly string[] {
+function formatTotals(totals: Totals, namespaces: readonly NamespaceStatus[]): readonly string[] {
+  // `totals.asleep` also counts the namespaces that serve requests without waking.
+  const idle = namespaces.filter((each) => each.asleep && !each.requests_per_second).length;
   const bound = (isComplete: boolean): string => (isComplete ? "" : "at least ");
   const keys = bound(totals.keys_complete) + formatKeys(totals.keys);
   const bytes = bound(totals.bytes_complete) + megabytes(totals.bytes);
   return [
-    `${formatNamespaces(totals.namespaces)} (${totals.asleep} asleep), ${keys}, ${bytes} in one copy`,
+    `${formatNamespaces(totals.namespaces)} (${idle} asleep), ${keys}, ${bytes} in one copy`,
     ...Object.entries(totals.attention).map(
       ([reason, count]) => `  ${attentionReasons[reason as AttentionReason]}: ${count}`,
     ),

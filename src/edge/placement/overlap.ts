@@ -20,6 +20,13 @@ const regionsFor = (hint: string): readonly string[] => ambiguousHints.get(hint)
 export const canShareRegion = (a: string, b: string): boolean =>
   regionsFor(a).some((region) => regionsFor(b).includes(region));
 
+/** Returns a region whose outage can leave three or more voters with these hints without a majority; null if there is none. */
+export function findWeakRegion(hints: readonly string[]): string | null {
+  const isWeak = (region: string): boolean =>
+    2 * hints.filter((hint) => canShareRegion(hint, region)).length >= hints.length;
+  return hints.length < 3 ? null : (hints.flatMap(regionsFor).find(isWeak) ?? null);
+}
+
 export interface Overlap {
   /** A replica with an ambiguous hint. Replacing it removes the overlap. */
   readonly member: Member;
