@@ -10,7 +10,10 @@
  * - With a URL, all other state belongs to that URL, whatever the `fetch`.
  * - The retry budget of a binding belongs to the `fetch` method, which all bindings of an isolate have in common. Bindings to
  *   different stores or namespaces therefore share a budget unless their clients name different namespaces. That can only cost a retry.
+ * - A binding counts its open requests in two windows: its own, and one that it shares like the budget. The shared window finds a
+ *   burst that is spread over many bindings. With its own window, a binding need not wait for the requests of other tenants.
  */
+import { OpenRequests } from "./open-requests.ts";
 import { RetryBudget } from "./retry-budget.ts";
 
 /** Limits the memory for one store. */
@@ -30,6 +33,10 @@ export interface SharedState {
   /** The estimated travel time to the store, in ms: see attempt-times.ts. Only the state without a namespace has it. */
   travelMs?: number;
   readonly retryBudget: RetryBudget;
+  /** The own window first: see burst.ts. */
+  readonly windows: readonly OpenRequests[];
+  /** No other binding shares this window, so another tenant never delays a first attempt. */
+  readonly largeWrites: OpenRequests;
 }
 
 /** The states of one store, by namespace. */
@@ -47,12 +54,17 @@ export function sharedStateOf(store: string | object, namespace: string | null):
   if (!stores.has(store)) stores.set(store, new Map());
   const states = stores.get(store)!;
   if (states.size > maxNamespaces) states.clear();
-  if (!states.has(namespace)) states.set(namespace, { retryBudget: budgetOf(store, namespace) });
+  if (!states.has(namespace)) states.set(namespace, createState(store, namespace));
   return states.get(namespace)!;
 }
 
-function budgetOf(store: string | object, namespace: string | null): RetryBudget {
+function createState(store: string | object, namespace: string | null): SharedState {
   const { fetch } = store as { readonly fetch?: unknown };
   const isBinding = typeof store === "object" && typeof fetch === "function";
-  return isBinding ? sharedStateOf(fetch, namespace).retryBudget : new RetryBudget();
+  const common = isBinding ? sharedStateOf(fetch, namespace) : undefined;
+  return {
+    retryBudget: common?.retryBudget ?? new RetryBudget(),
+    windows: [new OpenRequests(), ...(common?.windows ?? [])],
+    largeWrites: new OpenRequests(),
+  };
 }

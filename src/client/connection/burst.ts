@@ -1,0 +1,123 @@
+/**
+ * Lets a burst, such as a `Promise.all` over 1,000 keys, wait for its own earlier requests.
+ *
+ * A small request leaves at once. Suppose that the store refuses it as overloaded, and that the client's _window_ of open
+ * requests has overflowed meanwhile. The client has then caused that refusal itself. So the request waits until the store has served a part of
+ * the window, and the window has room. That retry adds no overload, and needs no retry budget. Each window allows one such retry.
+ *
+ * The platform sheds excess large writes with an unknown outcome, so they wait before their first attempt.
+ */
+import { deadlineOf } from "../deadline.ts";
+import { QuorumKVError } from "../error.ts";
+import { isUpload, type StoreRequest } from "../request.ts";
+import { pause } from "../time.ts";
+import { minAttemptMs } from "../timeouts.ts";
+import type { OpenRequest, OpenRequests } from "./open-requests.ts";
+import type { SharedState } from "./shared-state.ts";
+
+/** A request weighs 1, and 1 more for every 32 KiB. From 64 KiB, it is large. */
+const weights = { bytes: 32 * 1024, large: 3, max: 50 };
+
+/** The store takes large writes of this weight at once, about 16 MB. */
+const unpacedWeight = 500;
+
+/** A waiting large write leaves if no other has left for this long, in ms: the open ones may have been cancelled. */
+const probeMs = 250;
+
+const remedy =
+  "there are too many parallel calls: start fewer at once, use get([keys]) or txn() for several keys, or raise the timeout";
+
+type Counts = readonly [window: OpenRequests, served: number, overflows: number];
+
+/** The place of one request, with all its attempts, in the windows of its client. */
+export class BurstPlace {
+  readonly #shared: SharedState;
+  readonly #signal: AbortSignal;
+  readonly #weight: number;
+  /** The windows that count this request. */
+  readonly #windows: readonly OpenRequests[];
+  /** The windows that can still allow a retry. */
+  #unused: readonly OpenRequests[];
+  /** The counts of those windows when the last attempt left. */
+  #before: readonly Counts[] = [];
+  #attempt: OpenRequest | undefined;
+
+  constructor(shared: SharedState, { body, waitMs }: StoreRequest, signal: AbortSignal) {
+    const { windows, largeWrites } = shared;
+    const weight = Math.min(weights.max, 1 + Math.floor((body?.length ?? 0) / weights.bytes));
+    this.#shared = shared;
+    this.#signal = signal;
+    // A request that waits for a lock or for the caller's stream can stay open without loading the store.
+    this.#weight = waitMs || isUpload(body) ? 0 : weight;
+    this.#windows = this.#weight < weights.large ? windows : [...windows, largeWrites];
+    this.#unused = windows;
+  }
+
+  /** True if the request must call `waitToBegin`. */
+  get isPaced(): boolean {
+    return this.#weight >= weights.large && this.#shared.largeWrites.weight >= unpacedWeight;
+  }
+
+  /** True if the client's own requests can explain a refusal of the last attempt. */
+  get isExcess(): boolean {
+    return this.#exceeded.length > 0;
+  }
+
+  /** Requests can overtake each other, so an overflow after the attempt has left counts too. */
+  get #exceeded(): Counts[] {
+    return this.#before.filter(([window, , overflows]) => window.overflows > overflows);
+  }
+
+  /** Counts the next attempt as open, unless it is counted already. */
+  take(): void {
+    if (this.#attempt) return;
+    this.#before = this.#unused.map((window) => [window, window.served, window.overflows]);
+    this.#attempt = { weight: this.#weight, sentMs: Date.now() };
+    for (const window of this.#windows) window.add(this.#attempt);
+  }
+
+  release(isServed = false): void {
+    if (this.#attempt) for (const window of this.#windows) window.remove(this.#attempt, isServed);
+    this.#attempt = undefined;
+  }
+
+  /** @throws `overloaded` if the call has too little time left. */
+  async waitToBegin(): Promise<void> {
+    const { largeWrites } = this.#shared;
+    const hasRoom = (): boolean => !largeWrites.isFull || largeWrites.idleMs >= probeMs;
+    const deadline = deadlineOf(this.#signal)!;
+    const fields = { code: "overloaded", outcome: deadline.outcome, retryable: true } as const;
+    deadline.cause = new QuorumKVError("the write was not sent", { ...fields, status: 503 });
+    await this.#takeWhen(hasRoom, deadline.cause, Infinity);
+    delete deadline.cause;
+  }
+
+  /**
+   * @param retryAtMs the Unix time of an ordinary retry, which this wait does not delay.
+   * @param retryEndMs the Unix time at which `retryMs` is over.
+   * @throws the refusal if the call has too little time left.
+   */
+  waitToRetry(refusal: QuorumKVError, retryAtMs: number, retryEndMs: number): Promise<void> {
+    const mayRetry = (): boolean => {
+      const [free] =
+        this.#exceeded.find(([each, served]) => each.served > served && !each.isFull) ?? [];
+      if (!free) return Date.now() >= retryAtMs && this.#shared.retryBudget.trySpend();
+      this.#unused = this.#unused.filter((window) => window !== free);
+      return true;
+    };
+    return this.#takeWhen(mayRetry, refusal, retryEndMs);
+  }
+
+  /** Gives up before the deadline, because a write that its deadline cuts off has an unknown outcome. */
+  async #takeWhen(mayLeave: () => boolean, error: QuorumKVError, untilMs: number): Promise<void> {
+    const { endMs } = deadlineOf(this.#signal)!;
+    const lastMs = Math.min(untilMs, endMs - Math.min(minAttemptMs, (endMs - Date.now()) / 2));
+    error.message += `; ${remedy}`;
+    while (Date.now() < lastMs) {
+      if (mayLeave()) return this.take();
+      const turnMs = this.#windows.at(-1)!.takePollTurn();
+      await pause(Math.min(turnMs, Math.ceil(lastMs - Date.now())), this.#signal);
+    }
+    throw error;
+  }
+}

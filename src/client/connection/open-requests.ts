@@ -1,0 +1,78 @@
+/**
+ * Counts the requests that have no response yet: a window of burst.ts.
+ *
+ * The runtime can cancel the request of a Worker at any time, and tells nobody. So this is plain data whose entries expire,
+ * and each waiting request polls it with its own timer.
+ */
+import { maxAttemptMs, minAttemptMs } from "../timeouts.ts";
+
+/** An isolate of the store always admits 256 small requests, and a leader queues 8 MiB. */
+const fullWeight = 200;
+
+/** The waiting requests poll in turn, with this gap. So their number does not raise the CPU time, up to 5,000. */
+const pollMs = { gap: 0.2, min: 5, max: 1000 };
+
+export interface OpenRequest {
+  readonly weight: number;
+  readonly sentMs: number;
+}
+
+export class OpenRequests {
+  /** The number of requests that the store has served. */
+  served = 0;
+  /** The number of requests that have left while the window was full. */
+  overflows = 0;
+  /** Oldest first. */
+  readonly #requests = new Set<OpenRequest>();
+  #weight = 0;
+  /** The `sentMs` of the request that was served last. */
+  #servedSentMs = 0;
+  #lastSentMs = 0;
+  #lastPollMs = 0;
+
+  get weight(): number {
+    this.#removeExpired();
+    return this.#weight;
+  }
+
+  get isFull(): boolean {
+    return this.weight >= fullWeight;
+  }
+
+  /** The time since the last request has left. */
+  get idleMs(): number {
+    return Math.abs(Date.now() - this.#lastSentMs);
+  }
+
+  add(request: OpenRequest): void {
+    if (this.isFull) this.overflows++;
+    this.#requests.add(request);
+    this.#weight += request.weight;
+    this.#lastSentMs = request.sentMs;
+  }
+
+  remove(request: OpenRequest, isServed: boolean): void {
+    if (this.#requests.delete(request)) this.#weight -= request.weight;
+    if (!isServed) return;
+    this.served++;
+    this.#servedSentMs = request.sentMs;
+  }
+
+  /** Returns the pause until the next free turn to poll, in ms. */
+  takePollTurn(): number {
+    const { gap, min, max } = pollMs;
+    const pauseMs = Math.min(max, Math.max(min, this.#lastPollMs + gap - Date.now()));
+    this.#lastPollMs = Date.now() + pauseMs;
+    return Math.ceil(pauseMs);
+  }
+
+  #removeExpired(): void {
+    for (const request of this.#requests) {
+      // A request that a later one has overtaken was probably cancelled, or belongs to another namespace.
+      const lifetimeMs = request.sentMs < this.#servedSentMs ? minAttemptMs : maxAttemptMs;
+      // The clock may have been set back.
+      if (Math.abs(Date.now() - request.sentMs) < lifetimeMs) break;
+      this.remove(request, false);
+    }
+  }
+}
