@@ -1,13 +1,13 @@
 /** Finds replicas that can be in the same region although their location hints differ. */
+import type { locationHints } from "../../protocol/settings.ts";
 import type { Member } from "../../raft/types.ts";
-import type { Region } from "../group/regions.ts";
 
 /**
  * The regions in which Cloudflare can create an object, for each hint that names no single one. `apac` contains its
  * two parts. Objects for the other hints are created "in a nearby location", which is documented only for `sam`
  * (developers.cloudflare.com/durable-objects/reference/data-location, 2026), so the nearest regions are assumed.
  */
-const ambiguousHints: ReadonlyMap<string, readonly Region[]> = new Map([
+const ambiguousHints: ReadonlyMap<string, readonly (typeof locationHints)[number][]> = new Map([
   ["apac", ["apac-ne", "apac-se"]],
   ["sam", ["enam"]],
   ["afr", ["weur", "eeur"]],
