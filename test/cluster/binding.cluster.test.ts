@@ -143,3 +143,18 @@ test("The user's Worker serves the HTTP API below a path", async () => {
     instance: "/api/kv/v1/ns/shop/replicas/9/keys/a",
   });
 });
+
+test.each([
+  [1000, 1],
+  [300, 100_000],
+])(
+  "%i parallel puts of %i bytes succeed after a request was cancelled in its burst",
+  async (count, bytes) => {
+    const prefix = `burst/${bytes}/`;
+    await call("SHOP", ["put", "lone", "1"], ["abandonBurst", count, bytes]);
+    expect(await call("SHOP", ["burst", prefix, count, bytes], ["count", { prefix }])).toEqual([
+      [],
+      count,
+    ]);
+  },
+);

@@ -46,7 +46,20 @@ function watchBriefly(kv, ms) {
   return watch(kv, { signal: AbortSignal.timeout(ms) });
 }
 
-const scenarios = { stream, watch, lock, watchBriefly };
+/** Starts puts at once, and returns their errors. */
+async function burst(kv, prefix, count, bytes) {
+  const put = (_, i) => attempt(() => kv.put(`${prefix}${i}`, "x".repeat(bytes)));
+  const results = await Promise.all(Array.from({ length: count }, put));
+  return results.filter(({ code }) => code !== undefined);
+}
+
+/** Returns after the first put of a burst, so that the runtime cancels the others. */
+function abandonBurst(kv, count, bytes) {
+  const put = (_, i) => kv.put(`abandoned/${i}`, "x".repeat(bytes));
+  return Promise.any(Array.from({ length: count }, put));
+}
+
+const scenarios = { stream, watch, lock, watchBriefly, burst, abandonBurst };
 
 async function attempt(call) {
   try {
