@@ -106,10 +106,20 @@ describe("In a new tenant", () => {
     expect(timesOf(/reserve/)[0]).toBeGreaterThan(timesOf(/> _quorumkv.*=>/)[1]);
   });
 
-  test("[B5] a read with little time does not ask the registry after the first slow response", async () => {
-    const { timesOf } = await run({ tenant, operation: "get", creation: "400-1300" });
-    expect(timesOf(/EDGE > _quorumkv/)[0]).toBeGreaterThanOrEqual(timesOf(/EDGE.*isMissing/)[0]);
-  });
+  test.for([
+    ["update", "400-1300", 2000, true],
+    ["delete", "400-1300", 2000, true],
+    ["get", "400-1300", 2000, false],
+    ["delete", "400-1300", 5000, false],
+    ["delete", "like-start", 2000, false],
+  ])(
+    "[B5] %s with creation times %s and a timeout of %i ms asks the registry early: %s",
+    async ([operation, creation, timeoutMs, isEarly]) => {
+      const { linesWith } = await run({ tenant, operation, creation }, { timeoutMs });
+      const [first] = linesWith(/EDGE > _quorumkv|EDGE.*isMissing/);
+      expect(first.includes("_quorumkv")).toBe(isEarly);
+    },
+  );
 
   test("[B5] a read with much time spares the registry", async () => {
     const { linesWith, code } = await run(
