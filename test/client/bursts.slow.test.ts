@@ -59,7 +59,7 @@ const finish = <Result>(work: Promise<Result>) => pass().then(() => work);
 
 test.each([
   [1000, "small", "1"],
-  [120, "large", large],
+  [100, "large", large],
 ])("%i %s writes that the store admits do not wait", async (count, _, value) => {
   const { connect, tenant } = createIsolate();
   tenant.limit = Infinity;
@@ -122,12 +122,25 @@ test.each([
   expect([errors.length, tenant.requests, ms]).toEqual([300, 300 + retries, retryMs]);
 });
 
+test("New large writes do not keep earlier ones waiting", async () => {
+  const { connect, tenant } = createIsolate();
+  const [kv, value, endMs] = [connect(tenant), new Uint8Array(1e6), Date.now() + 6000];
+  const upload = async () => {
+    while (Date.now() < endMs) await kv.put("a", value);
+  };
+  expect(await finish(burst(40, upload))).toEqual([]);
+});
+
 test("A signal ends the waiting calls, which are then never sent", async () => {
   const { connect, tenant } = createIsolate();
   const [kv, controller] = [connect(tenant), new AbortController()];
-  setTimeout(() => controller.abort(), 100);
+  const sent = pause(100).then(() => {
+    controller.abort();
+    return tenant.requests;
+  });
   const errors = await finish(burst(300, () => kv.put("a", large, { signal: controller.signal })));
-  expect([errors.length, tenant.requests]).toEqual([300, 125]);
+  expect([errors.length, tenant.requests]).toEqual([300, await sent]);
+  expect(tenant.requests).toBeLessThan(300);
 });
 
 test.each([
@@ -154,8 +167,8 @@ test("A refused call keeps its ordinary retry during the outage of another tenan
   other.travelMs = () => Infinity;
   void puts(300, connect(other));
   tenant.limit = 0;
-  setTimeout(() => (tenant.limit = 1), 500);
-  expect((await finish(puts(1, connect(tenant)))).errors).toEqual([]);
+  setTimeout(() => (tenant.limit = 10), 500);
+  expect((await finish(puts(10, connect(tenant, { timeout: "2s" })))).errors).toEqual([]);
 });
 
 test.each([
@@ -164,10 +177,10 @@ test.each([
   [600, "small", "1", 2000],
 ])("%i %s writes pass earlier requests that never end", async (count, _, value, maxMs) => {
   const { connect, tenant } = createIsolate();
-  const kv = connect(tenant);
-  tenant.travelMs = (request) => (request < 125 ? Infinity : 0);
-  void puts(125, kv, large);
-  const { errors, ms } = await finish(pause(10).then(() => puts(count, kv, value)));
+  const kv = connect(tenant, { timeout: "7s" });
+  tenant.travelMs = (request) => (request < 130 ? Infinity : 0);
+  void puts(130, kv, large);
+  const { errors, ms } = await finish(pause(3500).then(() => puts(count, kv, value)));
   expect(errors).toEqual([]);
   expect(ms).toBeLessThan(maxMs);
 });

@@ -18,13 +18,16 @@ import type { SharedState } from "./shared-state.ts";
 /** A request weighs 1, and 1 more for every 32 KiB. From 64 KiB, it is large. */
 const weights = { bytes: 32 * 1024, large: 3, max: 50 };
 
-/** The store takes large writes of this weight at once, about 16 MB. */
-const unpacedWeight = 500;
+/**
+ * Returns the weight of open large writes below which another one leaves: 13 to 16 MB, which the store takes at once. The limit rises
+ * with the wait, so that new writes cannot keep an earlier one waiting.
+ */
+const largeLimit = (waitedMs: number): number => 400 + Math.min(100, waitedMs / 20);
 
 /** A waiting large write leaves if no other has left for this long, in ms: the open ones may have been cancelled. */
 const probeMs = 250;
 
-const remedy =
+export const burstRemedy =
   "there are too many parallel calls: start fewer at once, use get([keys]) or txn() for several keys, or raise the timeout";
 
 type Counts = readonly [window: OpenRequests, served: number, overflows: number];
@@ -42,25 +45,30 @@ export class BurstPlace {
   #before: readonly Counts[] = [];
   #attempt: OpenRequest | undefined;
 
-  constructor(shared: SharedState, { body, waitMs }: StoreRequest, signal: AbortSignal) {
+  constructor(shared: SharedState, { body }: StoreRequest, signal: AbortSignal) {
     const { windows, largeWrites } = shared;
     const weight = Math.min(weights.max, 1 + Math.floor((body?.length ?? 0) / weights.bytes));
     this.#shared = shared;
     this.#signal = signal;
-    // A request that waits for a lock or for the caller's stream can stay open without loading the store.
-    this.#weight = waitMs || isUpload(body) ? 0 : weight;
+    // A request that waits for the caller's stream can stay open without loading the store.
+    this.#weight = isUpload(body) ? 0 : weight;
     this.#windows = this.#weight < weights.large ? windows : [...windows, largeWrites];
     this.#unused = windows;
   }
 
   /** True if the request must call `waitToBegin`. */
   get isPaced(): boolean {
-    return this.#weight >= weights.large && this.#shared.largeWrites.weight >= unpacedWeight;
+    return this.#weight >= weights.large && this.#shared.largeWrites.weight >= largeLimit(0);
   }
 
   /** True if the client's own requests can explain a refusal of the last attempt. */
   get isExcess(): boolean {
     return this.#exceeded.length > 0;
+  }
+
+  /** False if only the shared window has overflowed, perhaps with the requests of another tenant. */
+  get isOwnExcess(): boolean {
+    return this.#exceeded[0]?.[0] === this.#windows[0];
   }
 
   /** Requests can overtake each other, so an overflow after the attempt has left counts too. */
@@ -84,20 +92,21 @@ export class BurstPlace {
   /** @throws `overloaded` if the call has too little time left. */
   async waitToBegin(): Promise<void> {
     const { largeWrites } = this.#shared;
-    const hasRoom = (): boolean => !largeWrites.isFull || largeWrites.idleMs >= probeMs;
+    const startMs = Date.now();
+    const hasRoom = (): boolean =>
+      largeWrites.weight < largeLimit(Date.now() - startMs) || largeWrites.idleMs >= probeMs;
     const deadline = deadlineOf(this.#signal)!;
     const fields = { code: "overloaded", outcome: deadline.outcome, retryable: true } as const;
-    deadline.cause = new QuorumKVError("the write was not sent", { ...fields, status: 503 });
-    await this.#takeWhen(hasRoom, deadline.cause, Infinity);
-    delete deadline.cause;
+    if (await this.#takeWhen(hasRoom, Infinity)) return;
+    throw new QuorumKVError(`the write was not sent; ${burstRemedy}`, { ...fields, status: 503 });
   }
 
   /**
    * @param retryAtMs the Unix time of an ordinary retry, which this wait does not delay.
    * @param retryEndMs the Unix time at which `retryMs` is over.
-   * @throws the refusal if the call has too little time left.
+   * @returns false if the call has too little time left.
    */
-  waitToRetry(refusal: QuorumKVError, retryAtMs: number, retryEndMs: number): Promise<void> {
+  waitToRetry(retryAtMs: number, retryEndMs: number): Promise<boolean> {
     const mayRetry = (): boolean => {
       const [free] =
         this.#exceeded.find(([each, served]) => each.served > served && !each.isFull) ?? [];
@@ -105,19 +114,21 @@ export class BurstPlace {
       this.#unused = this.#unused.filter((window) => window !== free);
       return true;
     };
-    return this.#takeWhen(mayRetry, refusal, retryEndMs);
+    return this.#takeWhen(mayRetry, retryEndMs);
   }
 
   /** Gives up before the deadline, because a write that its deadline cuts off has an unknown outcome. */
-  async #takeWhen(mayLeave: () => boolean, error: QuorumKVError, untilMs: number): Promise<void> {
+  async #takeWhen(mayLeave: () => boolean, untilMs: number): Promise<boolean> {
     const { endMs } = deadlineOf(this.#signal)!;
     const lastMs = Math.min(untilMs, endMs - Math.min(minAttemptMs, (endMs - Date.now()) / 2));
-    error.message += `; ${remedy}`;
     while (Date.now() < lastMs) {
-      if (mayLeave()) return this.take();
+      if (mayLeave()) {
+        this.take();
+        return true;
+      }
       const turnMs = this.#windows.at(-1)!.takePollTurn();
       await pause(Math.min(turnMs, Math.ceil(lastMs - Date.now())), this.#signal);
     }
-    throw error;
+    return false;
   }
 }

@@ -6,7 +6,7 @@
  */
 import { maxAttemptMs, minAttemptMs } from "../timeouts.ts";
 
-/** An isolate of the store always admits 256 small requests, and a leader queues 8 MiB. */
+/** An isolate of the store always admits 256 small requests. The difference leaves room for single calls during a burst. */
 const fullWeight = 200;
 
 /** The waiting requests poll in turn, with this gap. So their number does not raise the CPU time, up to 5,000. */

@@ -50,6 +50,7 @@ test.for<[number, string, string, (kv: QuorumKV, i: number) => Promise<unknown>]
   [1000, "jobs", "HTTP", (kv, i) => mails(kv).enqueue(i)],
   [1000, "deletes of Workers KV", "a binding", (kv, i) => asKVNamespace(kv).delete(`k${i}`)],
   [1000, "gets of Redis", "HTTP", (kv, i) => asRedis(kv).get(`k${i}`)],
+  [500, "locks", "a binding", (kv, i) => kv.lock(`k${i}`).then((lock) => lock.release())],
   [300, "puts of 100 KB", "a binding", (kv, i) => kv.put(`k${i}`, "x".repeat(100_000))],
 ])("%i %s succeed through %s", ([count, , via, call]) =>
   withClient(via, async (kv) => expect(await burst(count, (i) => call(kv, i))).toEqual([])),
