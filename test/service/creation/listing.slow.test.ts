@@ -118,3 +118,15 @@ test("An overtaken creation that has certainly failed does not list the deleted 
     await world.pause(10_000);
     expect(await isListed(world)).toBe(false);
   }));
+
+test("The late listing of a failed creation does not outlast a deletion", () =>
+  inStore(async (world) => {
+    await remove(world);
+    void callWith(world, "createNamespace").then(() => strike(world, systemNamespace, "dead"));
+    expect((await world.ask("oc", "PUT", "/keys/a")).status).toBe(503);
+    await world.pause(2000);
+    strike(world, systemNamespace, null);
+    expect(await remove(world)).toBe(204);
+    await world.pause(90_000);
+    expect(await isListed(world)).toBe(false);
+  }));
