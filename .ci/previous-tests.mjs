@@ -28,7 +28,7 @@ const skipped = [];
 const presentHelpers = [];
 
 /** The paths and names that these tests may import, and that have moved since. */
-const moves = {};
+const moves = { "@module-tag soak": "@module-tag long" };
 
 const [target, ...filters] = process.argv.slice(2);
 mkdirSync(target);

@@ -3,8 +3,6 @@ import { execFile, spawnSync } from "node:child_process";
 import { relative } from "node:path";
 import { promisify } from "node:util";
 import { beforeAll, describe, expect, test } from "vitest";
-import { selectStages } from "../.ci/select-stages.mjs";
-import { safetyMutants } from "./mutants/mutants.ts";
 import { filesIn, inRoot, read } from "./support/imports.ts";
 
 const { scripts } = JSON.parse(read("package.json")) as { scripts: Record<string, string> };
@@ -17,19 +15,9 @@ const captures = (text: string, pattern: RegExp): string[] =>
 
 const soakStages = captures(read(".ci/soak"), /^soak_(.+)\(\)/gm);
 
-/** The projects that a script runs, each with the variable or filter that selects a part of it. */
-function projectsOf(script: string): string[] {
-  const text = read(script).replace(/npm test$/m, scripts["test"]!);
-  return captures(
-    text,
-    /^ *stage "(.*vitest run(?: --project \S+)+(?: '--tags-filter=\S+)?)$/gm,
-  ).flatMap((stage) => {
-    const part = /(?:SWEEPS|WALKS)=\w+|--tags-filter=[!\w]+/.exec(stage)?.[0];
-    return captures(stage, /--project (\S+)/g).map((project) =>
-      part === undefined || project === "slow" ? project : `${project} ${part}`,
-    );
-  });
-}
+/** The projects that a script runs. */
+const projectsOf = (script: string): string[] =>
+  captures(read(script).replace(/npm test$/m, scripts["test"]!), /--project (\w+)/g);
 
 let listed: { path: string; project: string }[];
 
@@ -47,32 +35,21 @@ test("Every test file belongs to exactly one project", () => {
   expect(listed.map(({ path }) => path).toSorted()).toEqual(testFiles.toSorted());
 });
 
-test("Every project runs in exactly one stage, or in two parts that complement each other", () => {
-  const parts: Record<string, string[]> = {
-    walks: ["SWEEPS=sample", "WALKS=300"],
-    sweeps: ["SWEEPS=sample", "SWEEPS=rest"],
-    package: ["--tags-filter=!soak", "--tags-filter=soak"],
-  };
-  const projects = [...new Set(listed.map(({ project }) => project))];
-  const expected = projects.flatMap(
-    (name) => parts[name]?.map((part) => `${name} ${part}`) ?? name,
-  );
-  const staged = [".ci/run", ".ci/soak"].flatMap(projectsOf);
-  expect(staged.toSorted()).toEqual(expected.toSorted());
+test("A merge runs every test that is not marked as long, apart from the mutants", () => {
+  const projects = [...projectsOf(".ci/run"), "mutants"];
+  const others = listed.filter(({ project }) => !projects.includes(project));
+  expect(others.filter(({ path }) => !read(path).startsWith("// @module-tag long"))).toEqual([]);
 });
 
-test("Every safety mutant names a file that .ci/run runs", () => {
-  const projects = new Set(projectsOf(".ci/run").map((each) => each.split(" ")[0]));
-  const files = new Set(
-    listed.filter(({ project }) => projects.has(project)).map(({ path }) => path),
-  );
-  expect(safetyMutants.filter(({ caughtBy }) => !files.has(caughtBy!))).toEqual([]);
+test(".ci/soak runs the long tests and the mutants", () => {
+  const projects = projectsOf(".ci/soak");
+  const others = listed.filter(({ project }) => !projects.includes(project));
+  expect(others.filter(({ path }) => /@module-tag|tags\b.*"long"/.test(read(path)))).toEqual([]);
+  expect(projects).toContain("mutants");
 });
 
-test("Every test that reads WALKS gets it", () => {
-  const readers = listed.filter(({ path }) => /env\["WALKS"\]/.test(read(path)));
-  expect(readers).toEqual(listed.filter(({ project }) => project === "walks"));
-  expect(read(".ci/soak")).toMatch(/ WALKS=300 npx vitest run --project walks$/m);
+test.each([".ci/run", ".ci/soak"])("%s runs no project twice", (script) => {
+  expect(projectsOf(script)).toEqual([...new Set(projectsOf(script))]);
 });
 
 test(".ci/soak runs every benchmark", () => {
@@ -80,72 +57,19 @@ test(".ci/soak runs every benchmark", () => {
   expect(captures(read(".ci/soak"), /^ +benchmark (\S+)/gm)).toEqual(benchmarks);
 });
 
-describe("The stages that a change selects", () => {
-  const select = (...paths: string[]): string[] => [...selectStages(paths).keys()];
-  const virtual = ["simulator", "simulator-tests", "searches", "walks"];
-  const heap = ["heap", "shared-isolate"];
-  const processes = ["tools", "package", "clusters", "endurance", "previous-tests", "third-party"];
-
-  test.each([
-    "wrangler.toml",
-    "package-lock.json",
-    "new/file.ts",
-    "test/fixtures/release-0.7/disk.br",
-  ])("are all but those of once per release, for the unknown path %s", (path) => {
-    const once = ["newest", "benchmarks", "mutants", "simulator-mutants"];
-    expect([...select("README.md", path), ...once].toSorted()).toEqual(soakStages.toSorted());
-  });
-
-  test("are all, for a change of the consensus", () => {
-    expect(select("src/raft/raft.ts")).toEqual(select("package.json"));
-  });
-
-  test("include no simulator, walk or heap, for any change of the CLI or the dashboard", () => {
-    const stages = select(
-      ...filesIn("src/cli"),
-      ...filesIn("src/ui"),
-      "src/edge/ui/assets.generated.ts",
-    );
-    expect(stages).toEqual(expect.arrayContaining(processes));
-    expect(stages.filter((name) => [...virtual, ...heap].includes(name))).toEqual([]);
-  });
-
-  test.each([
-    ["src/client/quorumkv.ts", "walks"],
-    ["src/edge/group/attempts/execution.ts", "heap"],
-    ["test/world/walk/job.ts", "walks"],
-    ["test/world/cloudflare-workers.ts", "searches"],
-    ["test/support/select-sweeps.ts", "sweeps"],
-    ["test/package/programs/keyv.mjs", "third-party"],
-    ["docs/guides/recipes.md", "tools"],
-  ])("include what imports, bundles, starts or reads %s: %s", (path, stage) => {
-    expect(selectStages([path]).get(stage)).toContain(path);
-  });
-
-  test("are none, for a test of npm test and a deleted module", () => {
-    expect(select("test/raft/log.test.ts", "test/raft/deleted.ts")).toEqual([]);
-  });
-});
-
 describe.skipIf(process.platform === "win32")(".ci/soak", () => {
   const soak = (...args: string[]) =>
     spawnSync("bash", [inRoot(".ci/soak"), ...args], { encoding: "utf8" });
 
-  test("runs each of its stages by default, and otherwise the named ones", () => {
-    const list = (...args: string[]) => captures(soak("--list", ...args).stdout, /^(\S+) /gm);
-    expect(list().toSorted()).toEqual(soakStages.toSorted());
-    expect(list("walks", "mutants", "walks")).toEqual(["walks", "mutants"]);
+  test("runs each stage either for a release or for its audit", () => {
+    const list = (...args: string[]) => captures(soak("--list", ...args).stdout, /(\S+)/g);
+    const audit = scripts["release:audit"]!.split(" ").slice(2);
+    expect([...list(), ...list(...audit)].toSorted()).toEqual(soakStages.toSorted());
   });
 
-  test.each([
-    [["walks", "mutant"], 'There is no stage "mutant". The stages are: clusters '],
-    [["--since", "no-revision"], '--since needs a Git revision, not "no-revision"'],
-    [["--since"], "--since needs a Git revision"],
-  ])("refuses %j", (args, message) => {
-    expect(soak(...args)).toMatchObject({
-      status: 2,
-      stdout: "",
-      stderr: expect.stringContaining(message),
-    });
+  test("refuses an unknown stage, and names all stages", () => {
+    const { status, stdout, stderr } = soak("walks", "mutant");
+    const [names] = captures(stderr, /There is no stage "mutant". The stages are: (.*)/g);
+    expect([status, stdout, names!.split(" ").toSorted()]).toEqual([2, "", soakStages.toSorted()]);
   });
 });

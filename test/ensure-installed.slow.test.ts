@@ -1,4 +1,3 @@
-// @module-tag soak
 /** A clone installs its packages when they are missing or outdated, as after `git pull`. */
 import { execFile } from "node:child_process";
 import {

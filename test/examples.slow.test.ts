@@ -1,4 +1,3 @@
-// @module-tag soak
 /** The TypeScript examples of the manual compile in strict mode, as users would copy them. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

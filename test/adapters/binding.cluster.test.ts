@@ -1,3 +1,4 @@
+// @module-tag long
 /** The driver for unstorage in a Worker whose configuration names a service binding. */
 import { build } from "esbuild";
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";

@@ -1,4 +1,3 @@
-// @module-tag soak
 import { describe, expect, test, vi } from "vitest";
 import { asKVNamespace } from "../../src/adapters/workers-kv.ts";
 import { QuorumKVError } from "../../src/client/index.ts";

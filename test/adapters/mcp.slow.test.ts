@@ -1,4 +1,3 @@
-// @module-tag soak
 import { afterEach, expect, onTestFinished, test, vi } from "vitest";
 import { QuorumKVEvents } from "../../src/adapters/mcp.ts";
 import { QuorumKV } from "../../src/client/index.ts";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Compares the adapters for bindings of Cloudflare with the bindings of miniflare. */
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** Compares adapters with the stores that they replace. test/package/integrations.test.ts compares the others. */
 import { readFileSync } from "node:fs";
 import { Keyv } from "keyv";

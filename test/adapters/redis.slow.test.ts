@@ -1,4 +1,3 @@
-// @module-tag soak
 import { createHash } from "node:crypto";
 import { describe, expect, test, vi } from "vitest";
 import { asRedis, asUpstash } from "../../src/adapters/redis.ts";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** A client and adapters at module level in workerd, whose earlier requests have ended in the middle of a call. */
 import { build } from "esbuild";
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";

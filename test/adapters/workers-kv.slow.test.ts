@@ -1,4 +1,3 @@
-// @module-tag soak
 import { createStorage } from "unstorage";
 import bindingDriver from "unstorage/drivers/cloudflare-kv-binding";
 import { describe, expect, test, vi } from "vitest";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** `backup verify --all` and `cluster replace-region`. */
 import { expect, test } from "vitest";
 import { MemoryBucket } from "../support/edge/memory-bucket.ts";

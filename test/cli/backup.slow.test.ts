@@ -1,4 +1,3 @@
-// @module-tag soak
 /** `quorumkv backup`, with a bucket in memory. test/cluster has the commands that use several namespaces. */
 import { describe, expect, test } from "vitest";
 import { compareExports } from "../../src/cli/backup/compare.ts";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** No command ends quietly if the user's aim was not reached. */
 import { SignJWT } from "jose";
 import { describe, expect, test } from "vitest";

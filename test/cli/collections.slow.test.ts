@@ -1,4 +1,3 @@
-// @module-tag soak
 /** The warnings of commands that bypass the indexes of a collection. */
 import { beforeEach, expect, test, vi } from "vitest";
 import { z } from "zod";

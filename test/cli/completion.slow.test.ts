@@ -1,4 +1,3 @@
-// @module-tag soak
 import { spawnSync } from "node:child_process";
 import { expect, test } from "vitest";
 import { CliUnderTest } from "./cli-under-test.ts";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** No command takes the response of a proxy, a login page or another server for a result. */
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { createServer } from "node:http";

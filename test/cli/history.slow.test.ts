@@ -1,4 +1,3 @@
-// @module-tag soak
 /** Reads of an earlier state. */
 import { expect, test, vi } from "vitest";
 import { onRealStores, startMs } from "../edge/store-under-test.ts";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** The wrangler.toml of a new project, after the changes that the manual asks for. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** With `--json`, a script can parse the standard error of a failed command. */
 import { expect, test } from "vitest";
 import { MemoryBucket } from "../support/edge/memory-bucket.ts";

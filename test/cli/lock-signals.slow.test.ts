@@ -1,4 +1,3 @@
-// @module-tag soak
 /** The command of `quorumkv lock` and its child processes do not outlive the CLI. Linux only. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Commands for namespaces, tokens and replicas, and those that get signals, with a cluster of `dev`. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdir, mkdtemp, readdir, rm } from "node:fs/promises";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`. All servers are local, and the host names resolve to them. */
 import dns from "node:dns";
 import { mkdtempSync, rmSync } from "node:fs";

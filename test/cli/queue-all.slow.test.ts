@@ -1,4 +1,3 @@
-// @module-tag soak
 /** `quorumkv queue list --all`. */
 import { expect, test } from "vitest";
 import { Tenants } from "../world/tenants.ts";

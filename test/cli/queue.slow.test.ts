@@ -1,4 +1,3 @@
-// @module-tag soak
 /** `quorumkv queue`. */
 import { beforeEach, expect, test } from "vitest";
 import { z } from "zod";

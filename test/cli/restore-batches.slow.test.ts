@@ -1,4 +1,3 @@
-// @module-tag soak
 /** Restores that need several writes. */
 import { expect, test, vi } from "vitest";
 import { onRealStores, startMs } from "../edge/store-under-test.ts";

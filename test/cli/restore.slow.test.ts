@@ -1,4 +1,3 @@
-// @module-tag soak
 import { describe, expect, test, vi } from "vitest";
 import { GuardedStore } from "../edge/access/guarded-store.ts";
 import { app, lifetime } from "../edge/edge-under-test.ts";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** Commands that destroy keys say so first, and leave a way back. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { EdgeBindings } from "../../src/edge/env.ts";

@@ -1,4 +1,3 @@
-// @module-tag soak
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import {

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** Undoing a deletion, and copying some keys to another store. */
 import { describe, expect, test, vi } from "vitest";
 import { urlOptions } from "../../src/cli/arguments/url-option.ts";

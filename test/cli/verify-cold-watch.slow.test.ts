@@ -1,4 +1,3 @@
-// @module-tag soak
 /** The idle watch of `quorumkv verify --cold`, with simulated replicas in virtual time. */
 import { afterEach, expect, test, vi } from "vitest";
 import { PositionCheck } from "../../src/edge/position-check.ts";

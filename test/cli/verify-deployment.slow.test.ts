@@ -1,4 +1,3 @@
-// @module-tag soak
 /** `quorumkv verify` in virtual time, with simulated replicas behind a proxy that imitates the faults of a deployment. */
 import { readFileSync } from "node:fs";
 import { afterEach, expect, test, vi } from "vitest";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** `quorumkv verify` tells whether simulated replicas are apart. */
 import { afterEach, expect, test, vi } from "vitest";
 import type { Distance } from "../../src/cli/verify/distances.ts";

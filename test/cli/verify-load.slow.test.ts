@@ -1,4 +1,3 @@
-// @module-tag soak
 /** `quorumkv verify --load` in virtual time, with a scripted store and with simulated replicas. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { pause } from "../../src/client/time.ts";

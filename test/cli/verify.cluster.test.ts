@@ -1,3 +1,4 @@
+// @module-tag long
 /** `quorumkv verify` with the replicas of a cluster. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";

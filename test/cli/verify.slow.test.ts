@@ -1,4 +1,3 @@
-// @module-tag soak
 /** `quorumkv verify`, with stores that make mistakes. The cluster tests have the replicas, and Ctrl-C. */
 import { expect, test } from "vitest";
 import { RealStore } from "../support/edge/real-store.ts";

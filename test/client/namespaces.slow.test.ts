@@ -1,4 +1,3 @@
-// @module-tag soak
 /** `quorumkv/namespaces` against a simulated store. */
 import { expect, test, vi } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";

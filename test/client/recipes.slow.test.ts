@@ -1,4 +1,3 @@
-// @module-tag soak
 /** The recipes of the manual, from the text of their pages: with `timeout: "2s"`, an outage and a failing step. */
 import { describe, expect, test } from "vitest";
 import { transact } from "../../src/structures/collection.ts";

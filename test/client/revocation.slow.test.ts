@@ -1,4 +1,3 @@
-// @module-tag soak
 /** Runs the recipe for API keys in docs/guides/cache-reads.md on several edges, in virtual time. */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Local cluster: backups in a bucket, and the commands of the manual that set up, restore and remove a store. */
 import { randomBytes } from "node:crypto";
 import { mkdtemp, readFile, rm } from "node:fs/promises";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Local cluster: invalid requests to the HTTP API and the control endpoints. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";

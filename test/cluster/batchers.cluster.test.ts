@@ -1,3 +1,4 @@
+// @module-tag long
 /** Local cluster: requests go through batchers, also while the leader or the batchers fail. */
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

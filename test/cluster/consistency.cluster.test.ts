@@ -1,3 +1,4 @@
+// @module-tag long
 /** Local cluster: the consistency levels of reads, also with an isolated follower. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** The edge cache on workerd, which can detach buffers, and ties each promise to the request that created it. */
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** workerd warns if a request resolves a promise of another one that has ended with its client. */
 import { get } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** The queue of a lock with the WebSockets and timers of workerd. */
 import { expect, onTestFinished, test } from "vitest";
 import { startCluster } from "../../src/cluster/start.ts";

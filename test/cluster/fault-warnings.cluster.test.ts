@@ -1,3 +1,4 @@
+// @module-tag long
 /** A fault that misses a namespace warns, so that an outage drill cannot pass by accident. */
 import { afterAll, afterEach, beforeAll, expect, test, vi } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";

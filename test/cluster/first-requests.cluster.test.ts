@@ -1,3 +1,4 @@
+// @module-tag long
 /** Code that is loaded on first use, in the real runtime. */
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { expect, test } from "vitest";

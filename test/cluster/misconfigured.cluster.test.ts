@@ -1,3 +1,4 @@
+// @module-tag long
 /** A Worker whose configuration lacks something that the store needs. */
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { beforeAll, expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Local cluster: namespaces that are created and deleted, also at the same time. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** A local cluster whose replicas move to its clients. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";

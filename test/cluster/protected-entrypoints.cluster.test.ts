@@ -1,3 +1,4 @@
+// @module-tag long
 /** Runs Workers without their secret in workerd. Each gets its first request through a binding, as a new isolate can. */
 import { build } from "esbuild";
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";

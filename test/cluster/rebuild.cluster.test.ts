@@ -1,3 +1,4 @@
+// @module-tag long
 /** Local cluster: rebuilding a group that has lost its quorum. */
 import { expect, test } from "vitest";
 import { startCluster } from "../../src/cluster/start.ts";

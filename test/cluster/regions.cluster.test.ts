@@ -1,3 +1,4 @@
+// @module-tag long
 /** Local cluster: latency between regions. A slow machine fails no test here. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Local cluster: access control. */
 import { afterEach, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";

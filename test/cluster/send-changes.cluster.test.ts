@@ -1,3 +1,4 @@
+// @module-tag long
 /** The Worker of docs/guides/send-changes.md on workerd. The tests continue each other. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

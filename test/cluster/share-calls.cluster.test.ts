@@ -1,3 +1,4 @@
+// @module-tag long
 /**
  * Local cluster: `SHARE_CALLS=off`, for runtimes that do not allow requests of several clients to
  * share a call.

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Local cluster: quiescent groups, and what wakes them. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** The directory of a local cluster: mistakes that are reported before it starts, and change nothing. */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";

@@ -1,4 +1,3 @@
-// @module-tag soak
 import { afterEach, expect, test, vi } from "vitest";
 import { warmUp } from "../../src/cluster/foreground.ts";
 import type { Cluster } from "../../src/cluster/start.ts";

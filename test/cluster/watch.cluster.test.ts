@@ -1,3 +1,4 @@
+// @module-tag long
 /** Local cluster: watch streams and sockets during outages, pauses and sleep. */
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Runs the Workers of the guides in workerd, with access control as in production. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

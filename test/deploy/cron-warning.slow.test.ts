@@ -1,4 +1,3 @@
-// @module-tag soak
 /** The real wrangler reads the settings, and an empty script replaces its program. */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** `npm run deploy` and `quorumkv deploy`, with a script in place of the package wrangler. */
 import { spawn } from "node:child_process";
 import {

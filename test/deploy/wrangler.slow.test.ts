@@ -1,4 +1,3 @@
-// @module-tag soak
 /** Runs a script in place of wrangler. */
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** A web page in Chromium whose host name leads to the local cluster, as after DNS rebinding. */
 import { type Browser, chromium, type Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";

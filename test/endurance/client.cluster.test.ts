@@ -1,3 +1,4 @@
+// @module-tag long
 /** The client library on a local cluster whose leader is killed again and again. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { QuorumKV, QuorumKVError } from "../../src/client/index.ts";

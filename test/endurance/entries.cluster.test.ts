@@ -1,3 +1,4 @@
+// @module-tag long
 /** Limits, one-time codes and events of two servers while leaders are killed. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { quorumkvStorage } from "../../src/adapters/better-auth.ts";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** One workerd: clients that disconnect must not affect others whose requests share their calls. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { connect } from "node:net";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Events that end after any of their operations on the bucket, as when a Worker exceeds a limit. */
 import { createHash } from "node:crypto";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";

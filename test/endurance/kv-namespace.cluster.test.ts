@@ -1,3 +1,4 @@
+// @module-tag long
 /** Compares the methods of a KVNamespace in miniflare's Workers KV with those of a store. */
 import { beforeAll, expect, test } from "vitest";
 import { type Results, runOnMiniflare, runOnStore } from "../adapters/workers-kv/runtimes.ts";

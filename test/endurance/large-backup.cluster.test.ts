@@ -1,3 +1,4 @@
+// @module-tag long
 /**
  * A large backup, restored and made again, with the memory of the edge as Cloudflare measures it. The edge
  * has a process of its own, and the replica another.

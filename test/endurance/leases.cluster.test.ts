@@ -1,3 +1,4 @@
+// @module-tag long
 /** Local cluster: leases whose leader fails. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";

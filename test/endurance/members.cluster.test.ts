@@ -1,3 +1,4 @@
+// @module-tag long
 /** Local cluster: leadership transfers and membership changes under load. */
 import { expect, test } from "vitest";
 import { startCluster } from "../../src/cluster/start.ts";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Local cluster: partitions with and without a majority. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Local cluster: five replicas with a paused leader, and with two and three of them dead. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** The client against a local cluster, in Node and in a browser. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Local cluster: a follower that needs a snapshot. */
 import { expect, test } from "vitest";
 import { startCluster } from "../../src/cluster/start.ts";

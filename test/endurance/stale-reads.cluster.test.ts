@@ -1,3 +1,4 @@
+// @module-tag long
 /** Torture run: it must notice reads that no other voter has confirmed. */
 import { expect, test } from "vitest";
 import { mutantsNamed } from "../mutants/mutants.ts";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** The platform's traces: one worker receives the spans of another that runs a store. */
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
 import { expect, test } from "vitest";

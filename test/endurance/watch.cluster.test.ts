@@ -1,3 +1,4 @@
+// @module-tag long
 /** Local cluster: watch streams and sockets while leaders fail. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Wrangler with a local cluster in the place of Cloudflare's API. */
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";

@@ -1,4 +1,3 @@
-// @module-tag soak
 import { expect, test } from "vitest";
 import { readFile } from "../../src/files/file.ts";
 

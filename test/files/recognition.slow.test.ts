@@ -1,4 +1,3 @@
-// @module-tag soak
 /** The format that is recognised does not depend on the contents of keys and values. */
 import { describe, expect, test } from "vitest";
 import { type ReadOptions, readFile } from "../../src/files/file.ts";

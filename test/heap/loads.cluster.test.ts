@@ -1,3 +1,4 @@
+// @module-tag long
 /** A busy object is never evicted, so whatever it keeps for each request fills its isolate in the end. */
 import { test } from "vitest";
 import { expectHeapToLevelOff } from "./levels-off.ts";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Objects of one class can share an isolate, so the replicas of many busy namespaces must fit into one. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** A short version of loads.cluster.test.ts, which finds a replica that keeps the values that it has removed. */
 import { test } from "vitest";
 import { expectHeapToLevelOff } from "./levels-off.ts";

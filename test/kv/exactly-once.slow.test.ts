@@ -1,4 +1,3 @@
-// @module-tag sample
 import { describe, expect, test } from "vitest";
 import type { PutCommand } from "../../src/kv/command.ts";
 import { dedupWindowSize } from "../../src/kv/dedup/dedup-window.ts";

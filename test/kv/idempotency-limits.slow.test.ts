@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The limits that commands carry for the records of idempotency keys, on the deployed storage code. */
 import { expect, test } from "vitest";
 import type { Command, RecordLimits } from "../../src/kv/command.ts";

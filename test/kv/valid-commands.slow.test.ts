@@ -66,9 +66,9 @@ function isValid(command: unknown): command is Command {
   }
 }
 
-/** `WALKS=300` runs more seeds. */
+/** `SEARCHES=300` runs more seeds. */
 const seeds = Array.from(
-  { length: Math.ceil(Number(process.env["WALKS"] ?? 40) / 8) },
+  { length: Math.ceil(Number(process.env["SEARCHES"] ?? 40) / 8) },
   (_, i) => i + 1,
 );
 

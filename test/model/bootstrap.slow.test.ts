@@ -1,4 +1,3 @@
-// @module-tag soak
 import { describe, expect, test } from "vitest";
 import { searchBootstrap, type Violation } from "./bootstrap/search.ts";
 import type { Mistake, Scenario } from "./bootstrap/state.ts";

@@ -1,4 +1,3 @@
-// @module-tag soak
 import { describe, expect, test } from "vitest";
 import type { Scenario } from "./scenario.ts";
 import { search } from "./search.ts";

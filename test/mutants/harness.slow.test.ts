@@ -1,4 +1,3 @@
-// @module-tag soak
 /** The controls of the harnesses for mutants: unchanged code survives, and only a failed check is a catch. */
 import { describe, expect, test } from "vitest";
 import { read } from "../support/imports.ts";

@@ -15,11 +15,6 @@ export const allMutants = [...lists.values()].flat();
 /** `npm run sim:mutants` runs these, and tested-mutants.test.ts the others. */
 export const simulatorMutants = allMutants.filter(({ caughtBy }) => caughtBy === undefined);
 
-/** Every merge runs the tests that these mutants name. */
-export const safetyMutants = allMutants.filter(
-  ({ caughtBy, onlyCosts }) => caughtBy !== undefined && onlyCosts === undefined,
-);
-
 /** Returns the mutant of this name, or the mutants of a source folder and its subfolders, such as `edge-group`. */
 export function mutantsNamed(name: string): readonly Mutant[] {
   const named = [...lists].flatMap(([list, mutants]) =>

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** Clients of the HTTP API that do not use the library: a generated one, and the manual's example in Python. */
 import { execFile } from "node:child_process";
 import { once } from "node:events";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Cloudflare's own client of the REST API, with a local cluster as its `baseURL`. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -12,7 +12,7 @@ import { createProject, root, run, userEnv } from "./user-project.ts";
 
 const patience = { timeout: 120_000, interval: 200 };
 
-describe("The example catalog", { tags: "soak" }, () => {
+describe("The example catalog", { tags: "long" }, () => {
   let parent: string;
   let project: string;
 

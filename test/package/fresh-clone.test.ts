@@ -1,3 +1,4 @@
+// @module-tag long
 /** Each `npx quorumkv` of README.md works as the first command in a clone of the last commit, with the oldest Node that it names. */
 import { execFile } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";

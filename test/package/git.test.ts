@@ -1,3 +1,4 @@
+// @module-tag long
 import { rmSync } from "node:fs";
 import { expect, test } from "vitest";
 import { createProject, root, run } from "./user-project.ts";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Generated clients and SSE clients of other projects, on workerd, with the options that the manual names. */
 import { copyFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,3 +1,4 @@
+// @module-tag long
 /**
  * Popular packages with a local cluster. Each program in `programs` does the main job of one, as its users need it.
  * Install scripts do not run, and peers are installed only if a program needs them.

@@ -1,3 +1,4 @@
+// @module-tag long
 /** The oldest wrangler and test runner that docs/guides/add-to-a-worker.md names, each in a project with its own workerd. */
 import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

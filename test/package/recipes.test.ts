@@ -1,3 +1,4 @@
+// @module-tag long
 /** The recipes that need a user's project: docs/guides/test-routes-and-workers.md, and the script of docs/guides/recipes.md. */
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";

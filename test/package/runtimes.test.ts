@@ -1,3 +1,4 @@
+// @module-tag long
 /** Runs `runtimes/checks.mjs` in each runtime that docs/reference/client.md lists. That folder is also a Next.js application. */
 import { spawn } from "node:child_process";
 import { cpSync, rmSync } from "node:fs";

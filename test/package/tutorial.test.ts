@@ -1,3 +1,4 @@
+// @module-tag long
 /** Follows docs/guides/tutorial.md with the packed package: writes its files, and runs its commands, in their order. */
 import {
   appendFileSync,

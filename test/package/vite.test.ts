@@ -64,7 +64,7 @@ async function statusOf(url: string): Promise<number> {
   return response.status;
 }
 
-describe("Version 1 of the plugin", { tags: "soak" }, () => {
+describe("Version 1 of the plugin", { tags: "long" }, () => {
   let project: string;
 
   beforeAll(async () => {
@@ -167,7 +167,7 @@ describe("Version 1 of the plugin", { tags: "soak" }, () => {
   );
 });
 
-test("Version 2 of the plugin serves and builds the store", { tags: "soak" }, async () => {
+test("Version 2 of the plugin serves and builds the store", { tags: "long" }, async () => {
   const project = await createViteProject([plugin2], ["cloudflare.config.ts"]);
   onTestFinished(() => rmSync(project, { recursive: true, force: true }));
   await run(project, process.execPath, viteProgram, "build");

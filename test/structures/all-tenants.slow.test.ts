@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The recipe of docs/guides/queues-for-tenants.md that visits all tenants. */
 import { expect, test } from "vitest";
 import { z } from "zod";
@@ -172,7 +171,7 @@ test("A rollup counts each tenant once, despite a crash, overlapping events and 
 
 test(
   "A rollup over 2,000 sleeping tenants stays within the limits of each event",
-  { tags: "soak", timeout: 3_600_000 },
+  { tags: "long", timeout: 3_600_000 },
   () =>
     Fleet.run(rollup, async (fleet) => {
       await fleet.create(range(2000));
@@ -191,7 +190,7 @@ test(
     }),
 );
 
-test("A rollup survives a crash at any point", { tags: "soak" }, () =>
+test("A rollup survives a crash at any point", { tags: "long" }, () =>
   Fleet.run(smallPages, async (fleet) => {
     await fleet.create(range(3));
     for (let nth = 0, hasCrashed = true; hasCrashed; nth++) {

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Values and options that are not what they seem are understood, or refused before anything changes. */
 import { Readable } from "node:stream";
 import { runInNewContext } from "node:vm";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Exports, backups and restores of collections and queues, and the limits that the manual names. */
 import { expect, test } from "vitest";
 import { z } from "zod";

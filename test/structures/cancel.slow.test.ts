@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A transaction cancels a job: either its writes commit or those of the job's handler, but never both. */
 import { expect, test } from "vitest";
 import { z } from "zod";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Queries beside writes, the bounds of later pages, and renewed records. */
 import { expect, test } from "vitest";
 import { z } from "zod";

@@ -1,4 +1,3 @@
-// @module-tag sample
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { collection, transact } from "../../src/structures/collection.ts";

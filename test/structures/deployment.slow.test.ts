@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Old and new code on one collection. */
 import { expect, test } from "vitest";
 import { z } from "zod";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Collections whose keys other tools change, and their repair. `STRUCTURE_SEEDS=4-33` runs other seeds. */
 import { expect, test } from "vitest";
 import { z } from "zod";
@@ -47,7 +46,6 @@ const [first = 1, last = first] = (process.env["STRUCTURE_SEEDS"] ?? "1-2").spli
 
 test.each(Array.from({ length: last - first + 1 }, (_, i) => first + i))(
   "Queries return only matching records after any edit, and all of them after a rewrite, with seed %d",
-  { tags: "soak" },
   (seed) =>
     withStore(
       async (store) => {

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Collections compare values, and not their JSON text. */
 import { expect, test } from "vitest";
 import { z } from "zod";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A consumer that has lost the response to its claim finds out whether it has the job. */
 import { expect, test } from "vitest";
 import { z } from "zod";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Ordinary mistakes with collections and transactions give the right result, a warning or a clear error. */
 import { expect, test } from "vitest";
 import { z } from "zod";

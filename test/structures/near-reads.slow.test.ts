@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The reads of a transaction after its first one. The client is in weur, next to replica 3. */
 import { expect, test } from "vitest";
 import { transact, type Tx } from "../../src/structures/collection.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Consumers with concurrency, limits and careless callbacks, and the methods for operators. */
 import { expect, test } from "vitest";
 import { z } from "zod";

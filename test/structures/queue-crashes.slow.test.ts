@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Queues with producers that reuse their data, with outages, and with consumers that crash. */
 import { describe, expect, test } from "vitest";
 import { z } from "zod";

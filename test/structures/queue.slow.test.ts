@@ -1,4 +1,3 @@
-// @module-tag sample
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { queue, transact, type Tx } from "../../src/structures/queue.ts";
@@ -231,7 +230,7 @@ function startListeners(store: Store, count: number) {
 
 test(
   "Idle listeners send no requests, before a job, after it, and while a delayed one waits",
-  { tags: "soak" },
+  { tags: "long" },
   () =>
     withStore(async (store) => {
       const { kv, world } = store;

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Cached, stale and past reads of a collection. */
 import { expect, test } from "vitest";
 import { z } from "zod";
@@ -176,7 +175,7 @@ test("find does not take a record from an older state for a missing one", () =>
 
 test.each([{ maxStaleness: "10s" }, { consistency: "bounded" }] as const)(
   "A cached client completes the level %o, for an empty collection and for a long index",
-  { tags: "soak" },
+  { tags: "long" },
   (level) =>
     withStore(async (store) => {
       const cached = players(store.kv.cached("5s"));

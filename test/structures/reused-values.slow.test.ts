@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A write of a collection or a transaction stores its data as it was at the call. */
 import { expect, test } from "vitest";
 import { z } from "zod";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** More consumers are faster, and more data costs no more. */
 import { expect, test } from "vitest";
 import { z } from "zod";
@@ -8,7 +7,7 @@ import { type Store, withStore } from "./store.ts";
 
 test(
   "Eight consumers finish a backlog five times as fast as one, with at most 3.5 requests a job",
-  { tags: "soak" },
+  { tags: "long" },
   async () => {
     const [one, eight] = [await backlog(200, 1), await backlog(200, 8)];
     // One of the requests is the `enqueue`.
@@ -25,7 +24,7 @@ test("With concurrency, one consumer runs 60 jobs a second, for less than $1.20 
 
 test(
   "The consumers that requests start do not multiply, and leave no job behind",
-  { tags: "soak" },
+  { tags: "long" },
   async () => {
     expect((await signUps(30, "run")).requests).toBeLessThanOrEqual(8);
     expect((await signUps(80, "drain")).requests).toBeLessThanOrEqual(18);
@@ -79,7 +78,7 @@ const vars = { ...deployed.vars, DEFAULT_HISTORY: process.env["STRUCTURE_HISTORY
 test(
   "list, find and claim cost the same with 1,000 and 100,000 records and finished jobs",
   // The test needs about a minute on an idle machine.
-  { tags: "soak", timeout: 900_000 },
+  { tags: "long", timeout: 900_000 },
   async () => {
     const [few, many] = await withStore(
       async (store) => {

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Runs the manual's example of a schema change. */
 import { readFileSync } from "node:fs";
 import { stripTypeScriptTypes } from "node:module";

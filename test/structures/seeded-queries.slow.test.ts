@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Queries beside random updates of indexed fields. `STRUCTURE_SEEDS=4-33` runs other seeds. */
 import { expect, test } from "vitest";
 import { z } from "zod";

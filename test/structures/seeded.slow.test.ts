@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Collections and queues under faults. `STRUCTURE_SEEDS=4-33` runs other seeds. */
 import { expect, test } from "vitest";
 import { runSeed } from "./seeded-run.ts";
@@ -35,12 +34,8 @@ const inEachRun = [
   "read-only transaction",
 ];
 
-test.each(seeds)(
-  "Records, indexes and jobs stay consistent with seed %d",
-  { tags: "soak" },
-  async (seed) => {
-    const { problems, events } = await runSeed(seed);
-    expect(problems, problems[0]).toEqual([]);
-    expect(inEachRun.filter((event) => !events[event])).toEqual([]);
-  },
-);
+test.each(seeds)("Records, indexes and jobs stay consistent with seed %d", async (seed) => {
+  const { problems, events } = await runSeed(seed);
+  expect(problems, problems[0]).toEqual([]);
+  expect(inEachRun.filter((event) => !events[event])).toEqual([]);
+});

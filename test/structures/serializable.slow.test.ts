@@ -1,4 +1,4 @@
-/** Random transactions during faults are strictly serializable. `WALKS=300` runs 30 seeds. */
+/** Random transactions during faults are strictly serializable. `SEARCHES=300` runs 30 seeds. */
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { type QuorumKV, QuorumKVError } from "../../src/client/index.ts";
@@ -10,7 +10,7 @@ import { GeographySimulation } from "../world/world.ts";
 import { type Call, findViolations, type Lists } from "./serial-order.ts";
 import { type Interceptor, Store } from "./store.ts";
 
-const seeds = Math.ceil(Number(process.env["WALKS"] ?? 20) / 10);
+const seeds = Math.ceil(Number(process.env["SEARCHES"] ?? 20) / 10);
 const lists = collection("lists", z.array(z.number()));
 const keys = ["a", "b", "c", "d", "e"];
 const ids = ["1", "2", "3"];

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The scheduler for tenants, as docs/guides/queues-for-tenants.md uses it, and beside the recipe of release 0.7. */
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
@@ -265,7 +264,7 @@ test("A visit tells a new tenant from a deleted one", () =>
 
 test(
   "No job is stranded by a crash at any point of a producer or a cron run",
-  { tags: "soak" },
+  { tags: "long" },
   () =>
     Application.run(async (app) => {
       const expectNoJob = async () => {

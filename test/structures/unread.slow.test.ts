@@ -1,4 +1,3 @@
-// @module-tag sample
 /** An insert and a transaction that save a read decide as if they had made it. */
 import { describe, expect, test } from "vitest";
 import { z } from "zod";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** The copy buttons of the dashboard in Chromium, with a clock and a clipboard that the test controls. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { browserPath } from "../support/programs/browser.ts";

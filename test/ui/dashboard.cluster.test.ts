@@ -1,3 +1,4 @@
+// @module-tag long
 /** The dashboard in Chromium. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { browserPath } from "../support/programs/browser.ts";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** The dashboard in Chromium, with 1,000 namespaces and more than 100,000 keys. */
 import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";

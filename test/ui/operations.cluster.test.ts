@@ -1,3 +1,4 @@
+// @module-tag long
 /** The pages of the dashboard for operators, in Chromium: overview, usage, tokens, backups and outages. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";

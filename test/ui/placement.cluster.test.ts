@@ -1,3 +1,4 @@
+// @module-tag long
 /** The map of replicas and clients on the dashboard, in Chromium. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Queues in the dashboard, in Chromium. */
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { z } from "zod";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Workers of their own: a large state of release 0.2 is converted while replicas are killed and written to. */
 import { afterEach, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";

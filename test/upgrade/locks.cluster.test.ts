@@ -1,3 +1,4 @@
+// @module-tag long
 /** Workers of their own: locks of the present client during an upgrade from a release. */
 import { afterEach, expect, test } from "vitest";
 import type { QuorumKV } from "../../src/client/index.ts";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Workers of their own: retries after a restore, during an upgrade. */
 import { afterEach, expect, test } from "vitest";
 import { peerReleases, RollingCluster } from "../support/clusters/rolling-cluster.ts";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Workers of their own: a rollback under load, to each release that the manual calls safe, and to those that refuse to start. */
 import { afterEach, test } from "vitest";
 import { eventually } from "../support/eventually.ts";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** Workers of their own: groups that are upgraded from a release, or whose members change then. */
 import { afterEach, expect, test } from "vitest";
 import { eventually } from "../support/eventually.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The runner of scenarios itself. Tests of the store's availability are in test/service/failover. */
 import { expect, test } from "vitest";
 import { plainWorker } from "../../bench/scattered/plain-object.ts";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** Scheduled backups at the limits of their event. */
 import { afterEach, expect, test, vi } from "vitest";
 import { BackupRunner } from "../../../src/edge/backups/run.ts";

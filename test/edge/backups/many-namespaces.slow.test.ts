@@ -1,4 +1,3 @@
-// @module-tag soak
 /** Scheduled backups of more namespaces than one event can handle. */
 import { afterEach, expect, test, vi } from "vitest";
 import { Deadline } from "../../../src/edge/deadline.ts";

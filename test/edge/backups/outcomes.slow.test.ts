@@ -1,4 +1,3 @@
-// @module-tag soak
 /** The outcome of a request for a backup whose bucket fails. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { onRealStores } from "../store-under-test.ts";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** The event of a cron trigger, with real stores and a bucket in memory. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { BackupRunner } from "../../../src/edge/backups/run.ts";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** Backups of one namespace, with a real store and a bucket in memory. */
 import { createHash } from "node:crypto";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** Dumps of other stores whose meaning shows only in their whole structure. */
 import { describe, expect, test } from "vitest";
 import { parameters } from "../../../src/edge/request/parameters.ts";

@@ -1,4 +1,3 @@
-// @module-tag soak
 import { describe, expect, test } from "vitest";
 import { problemIn } from "../edge-under-test.ts";
 import { StoreUnderTest, jsonIn, lineOf, onRealStores } from "../store-under-test.ts";

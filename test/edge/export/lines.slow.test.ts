@@ -1,4 +1,3 @@
-// @module-tag soak
 import { describe, expect, test } from "vitest";
 import { StoreUnderTest, jsonIn, onRealStores, startMs, titled } from "../store-under-test.ts";
 

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** Exports with values that are too large to hold in memory. */
 import { describe, expect, test } from "vitest";
 import { LongLineReader } from "../../../src/edge/export/long-line.ts";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** Imports with `replace`, on a real store. */
 import { describe, expect, test } from "vitest";
 import { allKeys } from "../../../src/kv/key-range.ts";

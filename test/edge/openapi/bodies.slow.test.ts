@@ -1,4 +1,3 @@
-// @module-tag soak
 /** The request bodies that /docs shows. */
 import { expect, test } from "vitest";
 import { operations } from "../../../src/edge/openapi/operations.ts";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** The commands that /docs shows. */
 import { expect, test } from "vitest";
 import type { ApiOperation } from "../../../src/edge/operation.ts";

@@ -1,3 +1,4 @@
+// @module-tag long
 /** The page /docs in Chromium. */
 import { type Browser, type BrowserContextOptions, chromium, type Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** Groups that take the steps of choosePlacement, for many mixtures of clients. */
 import { describe, expect, test } from "vitest";
 import { regions, roundTripMs } from "../../../src/edge/group/regions.ts";

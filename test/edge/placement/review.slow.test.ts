@@ -1,4 +1,3 @@
-// @module-tag soak
 /** The steps that an edge takes by itself, after the response to a client. */
 import { beforeEach, expect, test, vi } from "vitest";
 import { inVirtualTime } from "../virtual-time.ts";

@@ -1,4 +1,3 @@
-// @module-tag soak
 import { describe, expect, test } from "vitest";
 import { accessControl, rootHeaders } from "../namespaces/namespaces-under-test.ts";
 import { onRealStores, startMs } from "../store-under-test.ts";

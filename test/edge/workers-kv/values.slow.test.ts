@@ -1,4 +1,3 @@
-// @module-tag soak
 import { describe, expect, test, vi } from "vitest";
 import { Problem } from "../../../src/edge/problem.ts";
 import { toErrorResponse } from "../../../src/edge/workers-kv/errors.ts";

@@ -28,7 +28,6 @@ export const mutants: readonly Mutant[] = [
     replace: "0",
     caughtBy: "test/service/load/batchers.slow.test.ts",
     named: "longer for a call that it has sent",
-    onlyCosts: "time",
   },
   {
     name: "batcher-shares-all-changes",
@@ -48,7 +47,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/data/slow-links.slow.test.ts",
     named: "a large PUT",
-    onlyCosts: "time",
   },
   {
     name: "batcher-repeats-large-read",
@@ -58,7 +56,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/data/slow-links.slow.test.ts",
     named: "a large GET",
-    onlyCosts: "time",
   },
   {
     name: "read-joins-sent-batch",
@@ -78,7 +75,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/load/batcher-links.slow.test.ts",
     named: "only through a relay",
-    onlyCosts: "time",
   },
   {
     name: "batcher-forgets-call-in-flight",
@@ -106,7 +102,6 @@ export const mutants: readonly Mutant[] = [
     replace: "if (true)",
     caughtBy: "test/service/load/applications.slow.test.ts",
     named: "Gets of a large value",
-    onlyCosts: "time",
   },
   {
     name: "own-cost-is-a-queue",
@@ -143,7 +138,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "in flight are lost",
-    onlyCosts: "time",
   },
   {
     name: "relay-searches-block-checks",
@@ -153,7 +147,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "(BATCHERS=on)",
-    onlyCosts: "time",
   },
   {
     name: "batcher-measures-no-write",
@@ -163,6 +156,5 @@ export const mutants: readonly Mutant[] = [
     replace: "void 0",
     caughtBy: "test/service/data/slow-links.slow.test.ts",
     named: "twice the time of the last one",
-    onlyCosts: "time",
   },
 ];

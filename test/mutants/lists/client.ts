@@ -36,7 +36,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/writes/client-floors.slow.test.ts",
     named: "is uploaded once to this release",
-    onlyCosts: "time",
   },
   {
     name: "stores-share-sequence",
@@ -184,7 +183,6 @@ export const mutants: readonly Mutant[] = [
     find: "attempt > 1",
     replace: "true",
     caughtBy: "test/structures/slow-functions.test.ts",
-    onlyCosts: "time",
   },
   {
     name: "burst-retries-without-progress",

@@ -135,6 +135,5 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/hanging-region.slow.test.ts",
     named: "With 3 replicas",
-    onlyCosts: "time",
   },
 ];

@@ -9,7 +9,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/load/overload.slow.test.ts",
     named: "one isolate refuses the excess",
-    onlyCosts: "time",
   },
   {
     name: "confirmation-requested-before-the-read",
@@ -79,7 +78,6 @@ export const mutants: readonly Mutant[] = [
     replace: "0",
     caughtBy: "test/service/sleep/cold-starts.slow.test.ts",
     named: "a rare read from an edge that knows the leader",
-    onlyCosts: "time",
   },
   {
     name: "cache-miss-unconfirmed",
@@ -107,7 +105,6 @@ export const mutants: readonly Mutant[] = [
     replace: "this.#group.voters",
     caughtBy: "test/service/failover/late-calls.slow.test.ts",
     named: "confirms a read with an added voter",
-    onlyCosts: "time",
   },
   {
     name: "read-awaits-last-entry",
@@ -117,7 +114,6 @@ export const mutants: readonly Mutant[] = [
     replace: "state.lost",
     caughtBy: "test/service/creation/signposts.slow.test.ts",
     named: "the third hangs (GET)",
-    onlyCosts: "time",
   },
   {
     name: "empty-batch-needs-no-evidence",
@@ -201,7 +197,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/connections.slow.test.ts",
     named: "if it is silent in memory",
-    onlyCosts: "time",
   },
   {
     name: "hedges-take-no-relay",
@@ -211,7 +206,6 @@ export const mutants: readonly Mutant[] = [
     replace: "paths[0]",
     caughtBy: "test/service/failover/late-calls.slow.test.ts",
     named: "passes a cut link",
-    onlyCosts: "time",
   },
   {
     name: "takeover-without-relayed-hedge",
@@ -221,7 +215,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true ||",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "from wnam > (hedges: true)",
-    onlyCosts: "time",
   },
   {
     name: "arriving-response-hedged",
@@ -231,7 +224,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/data/slow-links.slow.test.ts",
     named: "the large response to",
-    onlyCosts: "time",
   },
   {
     name: "late-result-is-dropped",
@@ -241,7 +233,6 @@ export const mutants: readonly Mutant[] = [
     replace: "return;",
     caughtBy: "test/service/failover/late-calls.slow.test.ts",
     named: "An error of a later attempt",
-    onlyCosts: "time",
   },
   {
     name: "refusal-stays-unknown",
@@ -613,7 +604,6 @@ export const mutants: readonly Mutant[] = [
     replace: "Math.max(0,",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "while all replicas start",
-    onlyCosts: "time",
   },
   {
     name: "active-leader-may-be-starting",
@@ -623,7 +613,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/sleep/cold-starts.slow.test.ts",
     named: "allows for no start",
-    onlyCosts: "time",
   },
   {
     name: "slow-leader-is-checked-often",
@@ -633,7 +622,6 @@ export const mutants: readonly Mutant[] = [
     replace: "1",
     caughtBy: "test/service/failover/late-calls.slow.test.ts",
     named: "keeps responding late",
-    onlyCosts: "time",
   },
   {
     name: "cold-start-wakes-group",
@@ -643,7 +631,6 @@ export const mutants: readonly Mutant[] = [
     replace: "probesOnly: false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "does not wake for a leader that only starts slowly",
-    onlyCosts: "money",
   },
   {
     name: "edge-awaits-election",
@@ -653,7 +640,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "A single write",
-    onlyCosts: "time",
   },
   {
     name: "former-candidate-gets-writes",
@@ -663,7 +649,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "has lost its election",
-    onlyCosts: "time",
   },
   {
     name: "relay-shares-bad-link",
@@ -673,7 +658,6 @@ export const mutants: readonly Mutant[] = [
     replace: "i !== 0",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "from wnam > (hedges: false)",
-    onlyCosts: "time",
   },
   {
     name: "takeover-without-time",
@@ -683,7 +667,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "too little time",
-    onlyCosts: "time",
   },
   {
     name: "retry-has-no-time",
@@ -693,7 +676,6 @@ export const mutants: readonly Mutant[] = [
     replace: "Infinity",
     caughtBy: "test/service/failover/late-calls.slow.test.ts",
     named: "waited at a former leader",
-    onlyCosts: "time",
   },
   {
     name: "no-takeover",
@@ -703,7 +685,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "from wnam > succeeds once within 2 s",
-    onlyCosts: "time",
   },
   {
     name: "takeover-during-cold-start",
@@ -713,7 +694,6 @@ export const mutants: readonly Mutant[] = [
     replace: "500 +",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "from wnam > wakes no group",
-    onlyCosts: "time",
   },
   {
     name: "takeover-without-relayed-batch",
@@ -723,7 +703,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false && sendClientBatch",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "from wnam > (hedges: false)",
-    onlyCosts: "time",
   },
   {
     name: "silent-follower-takes-over",
@@ -733,7 +712,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "a follower that has responded",
-    onlyCosts: "time",
   },
   {
     name: "takeover-ignores-time-left",
@@ -743,7 +721,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/any-situation.slow.test.ts",
     named: "a takeover meets 2 s",
-    onlyCosts: "time",
   },
   {
     name: "takeover-counts-from-write",
@@ -753,7 +730,6 @@ export const mutants: readonly Mutant[] = [
     replace: "0",
     caughtBy: "test/service/failover/any-situation.slow.test.ts",
     named: "a takeover meets 2 s",
-    onlyCosts: "time",
   },
   {
     name: "lost-write-starts-no-leader",
@@ -763,7 +739,6 @@ export const mutants: readonly Mutant[] = [
     replace: "if (false &&",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "One lost call from a new isolate",
-    onlyCosts: "time",
   },
   {
     name: "insert-asks-first",
@@ -773,7 +748,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/any-situation.slow.test.ts",
     named: "An insert takes",
-    onlyCosts: "time",
   },
   {
     name: "takeover-without-majority",
@@ -783,7 +757,6 @@ export const mutants: readonly Mutant[] = [
     replace: "0",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "other follower is dead",
-    onlyCosts: "time",
   },
   {
     name: "takeover-under-load",

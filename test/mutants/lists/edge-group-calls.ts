@@ -9,7 +9,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/load/batchers.slow.test.ts",
     named: "While the replicas report load",
-    onlyCosts: "time",
   },
   {
     name: "registry-not-fenced",
@@ -28,7 +27,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/hanging-region.slow.test.ts",
     named: "After the silent call",
-    onlyCosts: "time",
   },
   {
     name: "creation-confirmed-late",
@@ -38,7 +36,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/creation/first-write.slow.test.ts",
     named: "loses a race",
-    onlyCosts: "time",
   },
   {
     name: "registry-has-own-effects",
@@ -57,7 +54,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/relay.slow.test.ts",
     named: "a new edge finds the leader",
-    onlyCosts: "time",
   },
   {
     name: "late-replica-is-awaited",
@@ -67,7 +63,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "waits only until the replica is late",
-    onlyCosts: "time",
   },
   {
     name: "statuses-wait-again",
@@ -77,7 +72,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/hanging-region.slow.test.ts",
     named: "With 3 replicas",
-    onlyCosts: "time",
   },
   {
     name: "slow-start-is-late",
@@ -87,7 +81,6 @@ export const mutants: readonly Mutant[] = [
     replace: "0",
     caughtBy: "test/service/creation/late-region.slow.test.ts",
     named: "starts more slowly",
-    onlyCosts: "time",
   },
   {
     name: "arriving-response-is-late",
@@ -97,7 +90,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/data/slow-links.slow.test.ts",
     named: "the large response to a get",
-    onlyCosts: "time",
   },
   {
     name: "relay-kept-for-good",
@@ -108,7 +100,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/relay.slow.test.ts",
     named: "direct again",
-    onlyCosts: "time",
   },
   {
     name: "reservation-blames-replica",
@@ -118,7 +109,6 @@ export const mutants: readonly Mutant[] = [
     replace: "if (isFault) health.noteFailure(id, startMs, true);",
     caughtBy: "test/service/creation/bootstrap-routes.slow.test.ts",
     named: "After a reservation",
-    onlyCosts: "time",
   },
   {
     name: "cancelled-call-blames-batcher",
@@ -137,6 +127,5 @@ export const mutants: readonly Mutant[] = [
     replace: "Infinity",
     caughtBy: "test/service/creation/late-member.slow.test.ts",
     named: "does not double",
-    onlyCosts: "time",
   },
 ];

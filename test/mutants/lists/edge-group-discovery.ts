@@ -9,7 +9,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/creation/late-region.slow.test.ts",
     named: "The first put",
-    onlyCosts: "time",
   },
   {
     name: "registry-avoids-other-regions",
@@ -19,7 +18,6 @@ export const mutants: readonly Mutant[] = [
     replace: "region === member.region",
     caughtBy: "test/service/creation/bootstrap-routes.slow.test.ts",
     named: "one empty batch",
-    onlyCosts: "time",
   },
   {
     name: "registry-avoids-all-regions",
@@ -29,7 +27,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true ||",
     caughtBy: "test/service/creation/late-region.slow.test.ts",
     named: "without a fault",
-    onlyCosts: "time",
   },
   {
     name: "registry-avoids-unknown-region",
@@ -39,7 +36,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/creation/bootstrap-routes.slow.test.ts",
     named: "one empty batch",
-    onlyCosts: "time",
   },
   {
     name: "registry-is-impatient",
@@ -76,7 +72,6 @@ export const mutants: readonly Mutant[] = [
     replace: "lost",
     caughtBy: "test/service/creation/signposts.slow.test.ts",
     named: "the third hangs (DELETE)",
-    onlyCosts: "time",
   },
   {
     name: "search-asks-no-signpost",
@@ -86,7 +81,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/creation/signposts.slow.test.ts",
     named: "main signposts are lost too",
-    onlyCosts: "time",
   },
   {
     name: "statuses-wait-for-late-member",
@@ -96,7 +90,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/hanging-region.slow.test.ts",
     named: "With 3 replicas",
-    onlyCosts: "time",
   },
   {
     name: "statuses-end-without-group",
@@ -189,7 +182,6 @@ export const mutants: readonly Mutant[] = [
     replace: "health.isUnreachable(id)",
     caughtBy: "test/service/creation/late-region.slow.test.ts",
     named: "The first put",
-    onlyCosts: "time",
   },
   {
     name: "reservation-skips-slow-member",
@@ -199,7 +191,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/creation/bootstrap-routes.slow.test.ts",
     named: "slow member",
-    onlyCosts: "time",
   },
   {
     name: "empty-entry-hides-signposts",
@@ -245,7 +236,6 @@ export const mutants: readonly Mutant[] = [
     replace: "health.isUnreachable(each.id)",
     caughtBy: "test/service/failover/hanging-region.slow.test.ts",
     named: "has not joined yet",
-    onlyCosts: "time",
   },
   {
     name: "second-member-leads",
@@ -255,6 +245,5 @@ export const mutants: readonly Mutant[] = [
     replace: "0",
     caughtBy: "test/service/creation/late-member.slow.test.ts",
     named: "is left out is led from",
-    onlyCosts: "time",
   },
 ];

@@ -9,7 +9,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/load/batchers.slow.test.ts",
     named: "has heard of it 11 s ago",
-    onlyCosts: "time",
   },
   {
     name: "stall-is-ignored",
@@ -19,7 +18,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/load/applications.slow.test.ts",
     named: "a jump to twice the rate",
-    onlyCosts: "time",
   },
   {
     name: "slow-leader-gets-hedges",
@@ -29,7 +27,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/slow-objects.slow.test.ts",
     named: "need 30 ms",
-    onlyCosts: "time",
   },
   {
     name: "hedges-have-no-budget",
@@ -39,7 +36,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/late-calls.slow.test.ts",
     named: "within the budget",
-    onlyCosts: "time",
   },
   {
     name: "every-refusal-is-overload",
@@ -49,7 +45,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "a follower without load refuses it",
-    onlyCosts: "time",
   },
   {
     name: "late-call-forgets-new-relay",
@@ -59,7 +54,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/relay.slow.test.ts",
     named: "leaves the relay",
-    onlyCosts: "time",
   },
   {
     name: "reservation-forgets-timeout",
@@ -69,7 +63,6 @@ export const mutants: readonly Mutant[] = [
     replace: "!isSilent &&",
     caughtBy: "test/service/failover/hanging-region.slow.test.ts",
     named: "After the silent call",
-    onlyCosts: "time",
   },
   {
     name: "body-excuses-for-ever",
@@ -88,7 +81,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/data/slow-links.slow.test.ts",
     named: "a stalled response",
-    onlyCosts: "time",
   },
   {
     name: "empty-for-ever",
@@ -107,7 +99,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/load/overload.slow.test.ts",
     named: "isolates throttle",
-    onlyCosts: "time",
   },
   {
     name: "overload-never-lasts",
@@ -126,7 +117,6 @@ export const mutants: readonly Mutant[] = [
     replace: "Infinity",
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "while a PUT times out",
-    onlyCosts: "time",
   },
   {
     name: "candidate-hides-winner",

@@ -62,7 +62,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/hanging-region.slow.test.ts",
     named: "share their calls",
-    onlyCosts: "time",
   },
   {
     name: "read-before-missed-deletion",

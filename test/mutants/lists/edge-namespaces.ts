@@ -37,7 +37,6 @@ export const mutants: readonly Mutant[] = [
     replace: "{}",
     caughtBy: "test/service/creation/late-region.slow.test.ts",
     named: "another request",
-    onlyCosts: "time",
   },
   {
     name: "resumption-without-majority",
@@ -110,7 +109,6 @@ export const mutants: readonly Mutant[] = [
     replace: "isForWrite: false",
     caughtBy: "test/service/creation/first-write.slow.test.ts",
     named: "overtakes the bootstrap",
-    onlyCosts: "time",
   },
   {
     name: "creation-beside-bootstrap",

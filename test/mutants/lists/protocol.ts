@@ -36,6 +36,5 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/creation/signposts.slow.test.ts",
     named: "main signposts are lost too",
-    onlyCosts: "time",
   },
 ];

@@ -186,7 +186,6 @@ export const mutants: readonly Mutant[] = [
     replace: "return void (this.#contact = null);",
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "needs no second contact",
-    onlyCosts: "time",
   },
   {
     name: "early-timeout-counts-at-once",

@@ -258,7 +258,6 @@ export const mutants: readonly Mutant[] = [
     replace: "[]",
     caughtBy: "test/service/failover/healing.slow.test.ts",
     named: "[Q2]",
-    onlyCosts: "time",
   },
   {
     name: "match-beyond-the-log",
@@ -277,7 +276,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "until latency",
-    onlyCosts: "time",
   },
   {
     name: "new-member-contacted-before-commit",
@@ -317,7 +315,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/data/slow-links.slow.test.ts",
     named: "a lost large append at 3",
-    onlyCosts: "time",
   },
   {
     name: "small-message-awaited",
@@ -425,7 +422,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/healing.slow.test.ts",
     named: "lets the group sleep",
-    onlyCosts: "money",
   },
   {
     name: "replaced-leader-keeps-group-active",
@@ -435,7 +431,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "sleeps again soon",
-    onlyCosts: "money",
   },
   {
     name: "entries-carry-the-previous-round",
@@ -515,7 +510,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "A single write",
-    onlyCosts: "time",
   },
   {
     name: "probe-follows-foreign-log",
@@ -534,7 +528,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true ? ms",
     caughtBy: "test/service/data/slow-links.slow.test.ts",
     named: "one value after a slow flush",
-    onlyCosts: "time",
   },
   {
     name: "second-message-delays-repetition",
@@ -544,7 +537,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false &&",
     caughtBy: "test/service/data/slow-links.slow.test.ts",
     named: "two values beside a dead",
-    onlyCosts: "time",
   },
   {
     name: "change-during-transfer",

@@ -254,7 +254,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/after-failover.slow.test.ts",
     named: "replace a dead leader",
-    onlyCosts: "time",
   },
   {
     name: "leader-campaigns-again-and-again",

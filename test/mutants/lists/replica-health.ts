@@ -9,7 +9,6 @@ export const mutants: readonly Mutant[] = [
     replace: "Infinity",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "flushes are slow",
-    onlyCosts: "time",
   },
   {
     name: "own-slow-calls-are-hidden",
@@ -19,7 +18,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/late-calls.slow.test.ts",
     named: "whose own calls are slow",
-    onlyCosts: "time",
   },
   {
     name: "ejection-keeps-messages",
@@ -29,7 +27,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "latency of 700, 4 calls",
-    onlyCosts: "time",
   },
   {
     name: "ejection-never-ends",
@@ -39,7 +36,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "takes part again",
-    onlyCosts: "time",
   },
   {
     name: "suspicion-after-short-stall",
@@ -49,7 +45,6 @@ export const mutants: readonly Mutant[] = [
     replace: "0",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "after a short stall",
-    onlyCosts: "time",
   },
   {
     name: "suspicion-without-comparison",
@@ -59,7 +54,6 @@ export const mutants: readonly Mutant[] = [
     replace: "0",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "refuse some calls",
-    onlyCosts: "time",
   },
   {
     name: "ejection-without-majority",
@@ -69,7 +63,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "only one follower",
-    onlyCosts: "time",
   },
   {
     name: "ejection-under-own-load",
@@ -79,7 +72,6 @@ export const mutants: readonly Mutant[] = [
     replace: "-Infinity",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "its own overload",
-    onlyCosts: "time",
   },
   {
     name: "queued-probe-fails",
@@ -89,7 +81,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "may be its queue",
-    onlyCosts: "time",
   },
   {
     name: "probes-never-end",
@@ -99,7 +90,6 @@ export const mutants: readonly Mutant[] = [
     replace: "Infinity",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "Probes end",
-    onlyCosts: "money",
   },
   {
     name: "probes-write-nothing",
@@ -109,7 +99,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "for a better placement",
-    onlyCosts: "time",
   },
   {
     name: "sleeping-group-keeps-slow-leader",
@@ -119,7 +108,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "that has a slow disk by probes",
-    onlyCosts: "time",
   },
   {
     name: "arrived-entry-is-ignored",
@@ -129,7 +117,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "although the probes are lost",
-    onlyCosts: "time",
   },
   {
     name: "slow-leader-counts-as-starting",
@@ -139,7 +126,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "latency of 750 ms looks like a cold start",
-    onlyCosts: "time",
   },
   {
     name: "ejection-is-no-suspicion",
@@ -149,7 +135,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "latency of 900 ms looks like a cold start",
-    onlyCosts: "time",
   },
   {
     name: "ejection-of-needed-leader",
@@ -159,7 +144,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true)",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "if the other voters are no majority",
-    onlyCosts: "time",
   },
   {
     name: "cold-start-ends-in-election",
@@ -169,7 +153,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "keeps a leader that alone needs",
-    onlyCosts: "time",
   },
   {
     name: "active-follower-takes-over",
@@ -179,7 +162,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "has restarted and booted",
-    onlyCosts: "time",
   },
   {
     name: "takeover-is-final",
@@ -189,7 +171,6 @@ export const mutants: readonly Mutant[] = [
     replace: "leader, false",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "ends a takeover",
-    onlyCosts: "time",
   },
   {
     name: "revoked-takeover-holds-voters",
@@ -199,7 +180,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "a revoked takeover frees",
-    onlyCosts: "time",
   },
   {
     name: "failed-probe-ends-wait-for-vote",

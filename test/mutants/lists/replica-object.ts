@@ -44,7 +44,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/sleep/alarm-reasons.slow.test.ts",
     named: "just before the alarm of a sweep",
-    onlyCosts: "time",
   },
   {
     name: "sweep-alarm-postponed",
@@ -54,7 +53,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/sleep/lazy-expiry.slow.test.ts",
     named: "set few alarms",
-    onlyCosts: "money",
   },
   {
     name: "back-off-restarts",
@@ -64,7 +62,6 @@ export const mutants: readonly Mutant[] = [
     replace: "maxDelayMs",
     caughtBy: "test/service/failover/healing.slow.test.ts",
     named: "other events restart",
-    onlyCosts: "money",
   },
   {
     name: "allocation-is-damage",
@@ -128,6 +125,5 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/healing.slow.test.ts",
     named: "stops campaigning",
-    onlyCosts: "money",
   },
 ];

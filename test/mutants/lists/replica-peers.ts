@@ -45,7 +45,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/caller-limits.slow.test.ts",
     named: "A leader stays one",
-    onlyCosts: "time",
   },
   {
     name: "step-down-is-hidden",
@@ -55,7 +54,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "[E28]",
-    onlyCosts: "time",
   },
   {
     name: "damage-wakes-nobody",
@@ -83,7 +81,6 @@ export const mutants: readonly Mutant[] = [
     replace: "!areDone[i] && false &&",
     caughtBy: "test/service/creation/referrals.slow.test.ts",
     named: "after it was dead",
-    onlyCosts: "time",
   },
   {
     name: "registry-informs-no-signpost",
@@ -111,7 +108,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/sleep/cold-starts.slow.test.ts",
     named: "deposes no leader that is starting",
-    onlyCosts: "time",
   },
   {
     name: "answered-contact-stays-pending",
@@ -121,7 +117,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/leader-checks.slow.test.ts",
     named: "once it is dead",
-    onlyCosts: "time",
   },
   {
     name: "slow-disk-keeps-group-active",
@@ -131,7 +126,6 @@ export const mutants: readonly Mutant[] = [
     replace: "0",
     caughtBy: "test/service/sleep/slow-disks.slow.test.ts",
     named: "0, 600 and 2400",
-    onlyCosts: "money",
   },
   {
     name: "flag-waits-for-one-flush",
@@ -150,7 +144,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "At 20 writes a second (BATCHERS=off)",
-    onlyCosts: "time",
   },
   {
     name: "lost-appends-hold-connections",

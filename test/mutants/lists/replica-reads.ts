@@ -9,7 +9,6 @@ export const mutants: readonly Mutant[] = [
     replace: "< 0",
     caughtBy: "test/service/load/applications.slow.test.ts",
     named: "Gets of a large value",
-    onlyCosts: "time",
   },
   {
     name: "dropped-values-are-read",
@@ -19,7 +18,6 @@ export const mutants: readonly Mutant[] = [
     replace: "return execute() && dropped;",
     caughtBy: "test/service/load/applications.slow.test.ts",
     named: "does not read the large values",
-    onlyCosts: "time",
   },
   {
     name: "follower-reads-before-it-has-applied",
@@ -68,7 +66,6 @@ export const mutants: readonly Mutant[] = [
     replace: "[]",
     caughtBy: "test/service/sleep/lazy-expiry.slow.test.ts",
     named: "has to find its leader",
-    onlyCosts: "time",
   },
   {
     name: "cache-rare-reads-renew",
@@ -78,7 +75,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/reads/read-cache.slow.test.ts",
     named: "[K7] Rare reads",
-    onlyCosts: "money",
   },
   {
     name: "weak-read-shows-overdue-value",
@@ -262,7 +258,6 @@ export const mutants: readonly Mutant[] = [
     replace: "void 0",
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "[C8]",
-    onlyCosts: "time",
   },
   {
     name: "read-awaits-deferred-entry",
@@ -272,6 +267,5 @@ export const mutants: readonly Mutant[] = [
     replace: "void 0",
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "has overtaken the round",
-    onlyCosts: "time",
   },
 ];

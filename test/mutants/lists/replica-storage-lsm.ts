@@ -70,7 +70,6 @@ export const mutants: readonly Mutant[] = [
     replace: "first > end &&",
     caughtBy: "test/replica/storage/compaction.slow.test.ts",
     named: "ten times the versions",
-    onlyCosts: "time",
   },
   {
     name: "delete-before-a-checkpoint-ignored",

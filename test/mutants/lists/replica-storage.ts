@@ -18,7 +18,6 @@ export const mutants: readonly Mutant[] = [
     replace: "() => false",
     caughtBy: "test/replica/storage/compaction.slow.test.ts",
     named: "an open view",
-    onlyCosts: "money",
   },
   {
     name: "durable-before-it-is",
@@ -283,6 +282,5 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/status/check.slow.test.ts",
     named: "bounded calls",
-    onlyCosts: "time",
   },
 ];

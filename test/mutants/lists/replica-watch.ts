@@ -91,7 +91,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/watches/positions.slow.test.ts",
     named: "causes no call",
-    onlyCosts: "money",
   },
   {
     name: "progress-request-ignored",
@@ -101,6 +100,5 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/watches/orphaned-sockets.slow.test.ts",
     named: "writes to other keys",
-    onlyCosts: "time",
   },
 ];

@@ -200,6 +200,5 @@ export const mutants: readonly Mutant[] = [
     replace: "if (false)",
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "share one commit",
-    onlyCosts: "time",
   },
 ];

@@ -48,7 +48,6 @@ export const mutants: readonly Mutant[] = [
     replace: "null",
     caughtBy: "test/service/sleep/quiescent-reads.slow.test.ts",
     named: "[R28]",
-    onlyCosts: "money",
   },
   {
     name: "guess-wakes-follower",
@@ -58,7 +57,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/writes/guessed-leader.slow.test.ts",
     named: "leaves the group asleep",
-    onlyCosts: "money",
   },
   {
     name: "erasure-misses-the-end-of-an-export",
@@ -176,7 +174,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/healing.slow.test.ts",
     named: "lets the group sleep",
-    onlyCosts: "money",
   },
   {
     name: "mark-always-trusted",
@@ -186,7 +183,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true ||",
     caughtBy: "test/service/sleep/alarm-reasons.slow.test.ts",
     named: "look marked, and its leader",
-    onlyCosts: "time",
   },
   {
     name: "unmarked-alarm-ignored",
@@ -196,7 +192,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/sleep/alarm-reasons.slow.test.ts",
     named: "with exact times",
-    onlyCosts: "time",
   },
   {
     name: "timeless-alarm-ignored",
@@ -206,7 +201,6 @@ export const mutants: readonly Mutant[] = [
     replace: "alarmMs !== null &&",
     caughtBy: "test/service/sleep/alarm-reasons.slow.test.ts",
     named: "without times",
-    onlyCosts: "time",
   },
   {
     name: "erasure-wakes-the-group",
@@ -216,7 +210,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/data/erasure.slow.test.ts",
     named: "wakes nobody",
-    onlyCosts: "money",
   },
   {
     name: "watched-leader-never-checks",
@@ -235,7 +228,6 @@ export const mutants: readonly Mutant[] = [
     replace: "true",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "from another leader",
-    onlyCosts: "time",
   },
   {
     name: "late-entry-defeats-vote",
@@ -245,7 +237,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false &&",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "A granted pre-vote holds",
-    onlyCosts: "time",
   },
   {
     name: "vote-names-no-id",
@@ -409,7 +400,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/degraded.slow.test.ts",
     named: "that reaches no follower by probes",
-    onlyCosts: "time",
   },
   {
     name: "batch-record-ignored",
@@ -419,7 +409,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/creation/first-write.slow.test.ts",
     named: "overtakes the bootstrap",
-    onlyCosts: "time",
   },
   {
     name: "damage-never-expires",
@@ -509,7 +498,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "has restarted since",
-    onlyCosts: "time",
   },
   {
     name: "heard-leader-is-hidden",
@@ -519,7 +507,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/service/failover/takeover.slow.test.ts",
     named: "have just heard their leader",
-    onlyCosts: "time",
   },
   {
     name: "position-with-unapplied-command",

@@ -170,7 +170,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/service/failover/any-situation.slow.test.ts",
     named: "proves once",
-    onlyCosts: "time",
   },
   {
     name: "touch-ignores-value",

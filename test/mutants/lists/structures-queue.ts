@@ -108,7 +108,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/structures/queue-crashes.slow.test.ts",
     named: "lets a busy listener begin other jobs",
-    onlyCosts: "time",
   },
   {
     name: "suspect-starves",
@@ -145,7 +144,6 @@ export const mutants: readonly Mutant[] = [
     replace: "",
     caughtBy: "test/structures/queue-crashes.slow.test.ts",
     named: "its ack, with seed 1",
-    onlyCosts: "time",
   },
   {
     name: "visit-skips-unchanged-list",
@@ -184,7 +182,6 @@ export const mutants: readonly Mutant[] = [
     replace: "crypto.randomUUID()",
     caughtBy: "test/structures/tenant-queues.slow.test.ts",
     named: "share their pointers",
-    onlyCosts: "money",
   },
   {
     name: "tenant-takes-every-visit",
@@ -194,7 +191,6 @@ export const mutants: readonly Mutant[] = [
     replace: "false",
     caughtBy: "test/structures/tenant-queues.slow.test.ts",
     named: "after ever shorter delays",
-    onlyCosts: "time",
   },
   {
     name: "extra-visit-skips-write",
@@ -267,7 +263,6 @@ export const mutants: readonly Mutant[] = [
     replace: "signal",
     caughtBy: "test/structures/queue-crashes.slow.test.ts",
     named: "its claim, with seed 3",
-    onlyCosts: "time",
   },
   {
     name: "cancel-ignores-claim",

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The seeded tests of the storage can find only the faults of commands that their generator draws. */
 import { expect, test, vi } from "vitest";
 import { StateMachine } from "../../../src/kv/state-machine.ts";

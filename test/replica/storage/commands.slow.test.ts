@@ -1,4 +1,3 @@
-// @module-tag soak
 /** All kinds of commands, on replicas that write their states at random moments and crash within transactions. */
 import { afterAll, describe, expect, test } from "vitest";
 import type { Command } from "../../../src/kv/command.ts";
@@ -375,7 +374,7 @@ const textOf = (data: Uint8Array | null): string | null =>
 afterAll(resetStorageLimits);
 
 /** .ci/soak runs more of them. */
-const seeds = Math.ceil(Number(process.env["WALKS"] ?? 40) / 10);
+const seeds = Math.ceil(Number(process.env["SEARCHES"] ?? 40) / 10);
 
 describe("Replicas agree on the results and effects of all commands", () => {
   const total: Record<string, number> = {};

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Compaction of garbage, with the real sizes of blocks and slices. */
 import { expect, test } from "vitest";
 import { allKeys } from "../../../src/kv/key-range.ts";

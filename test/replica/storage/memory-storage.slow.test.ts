@@ -1,4 +1,3 @@
-// @module-tag sample
 import { MemoryDisk } from "../../support/replica/memory-storage.ts";
 import { describeStorage } from "./contract/storage.ts";
 

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The storage of a replica, on SQLite in Node. */
 import { DurableStorage } from "../../../src/replica/storage/storage.ts";
 import { MemoryDatabase } from "../../support/storage/sqlite.ts";

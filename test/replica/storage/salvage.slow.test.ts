@@ -92,7 +92,7 @@ function read(sql: MemoryDatabase) {
 }
 
 /** .ci/soak runs more of them. */
-const seeds = Array.from({ length: Number(process.env["WALKS"] ?? 40) / 4 }, (_, i) => i + 1);
+const seeds = Array.from({ length: Number(process.env["SEARCHES"] ?? 40) / 4 }, (_, i) => i + 1);
 
 test.each(seeds)("[J6] A salvage names each wrong key after two damages, seed %i", (seed) => {
   const random = new Random(seed);

@@ -244,7 +244,7 @@ function plainOf(value: unknown): unknown {
 afterAll(resetStorageLimits);
 
 /** .ci/soak runs more of them. */
-const seeds = Math.ceil(Number(process.env["WALKS"] ?? 40) / 10);
+const seeds = Math.ceil(Number(process.env["SEARCHES"] ?? 40) / 10);
 
 describe("A snapshot and an export show one moment", () => {
   const seen = new Set<string>();

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The replicas that an edge avoids while and after it creates a group. The edge is in wnam, beside replica 2. */
 import { expect, test } from "vitest";
 import { maxDelayMs } from "../../../src/protocol/cold-starts.ts";

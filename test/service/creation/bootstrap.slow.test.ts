@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The creation of groups: while a region is down, and never a second time. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The setting DEFAULT_HISTORY. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { StateMachine } from "../../../src/kv/state-machine.ts";

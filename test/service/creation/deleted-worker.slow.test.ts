@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Separate Workers, one of which is deleted or has lost its route: the platform then responds with 404. */
 import { afterEach, expect, test, vi } from "vitest";
 import { GeographySimulation } from "../../world/world.ts";

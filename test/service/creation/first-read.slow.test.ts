@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Cloudflare creates a replica at its first request, even a read of a namespace that does not exist yet. */
 import { expect, test } from "vitest";
 import { type Region, regions, roundTripMs } from "../../../src/edge/group/regions.ts";

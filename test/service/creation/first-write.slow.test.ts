@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The write that creates a namespace: its trips, and faults while it travels beside the bootstrap. */
 import { describe, expect, test } from "vitest";
 import { createApp } from "../../../src/edge/app.ts";

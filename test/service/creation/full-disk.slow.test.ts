@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A statement fails while the replicas of a new namespace create their tables. */
 import { afterEach, expect, test, vi } from "vitest";
 import { Disk } from "../../world/disk.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A write whose namespace is created during a fault. */
 import { expect, test } from "vitest";
 import { QuorumKV } from "../../../src/client/quorumkv.ts";

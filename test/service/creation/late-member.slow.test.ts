@@ -1,4 +1,3 @@
-// @module-tag sample
 /** One slow region during a creation with `REGIONS=auto`. */
 import { expect, test } from "vitest";
 import { replicas } from "../../world/in-world.ts";

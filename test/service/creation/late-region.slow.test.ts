@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A creation and a read of a missing namespace do not wait for a late replica, and are safe without it (B1, B2, B5 to B7). */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { type Region, roundTripMs } from "../../../src/edge/group/regions.ts";

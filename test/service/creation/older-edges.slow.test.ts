@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Edges that leave the creation of a group to replica 1 meet present replicas, until a deployment is complete. */
 import { describe, expect, test } from "vitest";
 import { Replica } from "../../../src/worker.ts";

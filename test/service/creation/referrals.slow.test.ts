@@ -1,4 +1,3 @@
-// @module-tag sample
 /** How a new isolate finds a group whose first replicas were removed: docs/internals/raft-rules.md, H7. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The first call to an object creates it, which can take much longer than a later cold start. */
 import { describe, expect, test } from "vitest";
 import { replicas } from "../../world/in-world.ts";

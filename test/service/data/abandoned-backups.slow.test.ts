@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Backups whose Worker is killed, in a store without a cron trigger. */
 import { expect, test } from "vitest";
 import worker, { Replica } from "../../../src/worker.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Backups during the loss of a region, and after a rebuild. */
 import { expect, test } from "vitest";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";

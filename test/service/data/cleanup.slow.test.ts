@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Ticks for old history and old records of idempotency keys, in groups without writes. */
 import { describe, expect, test } from "vitest";
 import { inWorld, served } from "../../world/in-world.ts";

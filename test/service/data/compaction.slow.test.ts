@@ -1,4 +1,3 @@
-// @module-tag sample
 /** `POST …/compact`, from the request to the rows of each replica. */
 import { describe, expect, test } from "vitest";
 import { replicas } from "../../world/in-world.ts";

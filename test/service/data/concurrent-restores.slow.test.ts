@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A restore does not discard another one that is in progress. */
 import { expect, test } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 import { expect, test } from "vitest";
 import type { ClientBatchResult } from "../../../src/protocol/client.ts";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Deleted values leave all rows within a day, and a full namespace recovers, without a further request. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { toBytes } from "../../../src/protocol/codec.ts";
@@ -232,7 +231,7 @@ test("A history that is turned on during its deletion loses its old values, and 
     expect((await send(world, "GET", `/keys/k0?revision=${revision}`)).text).toBe("x");
   }));
 
-test("A compaction covers a history that was turned on during its deletion", { tags: "soak" }, () =>
+test("A compaction covers a history that was turned on during its deletion", { tags: "long" }, () =>
   asleep(async (world) => {
     await restartLongHistory(world);
     expect(await compact(world, 60)).toBe(true);
@@ -282,7 +281,7 @@ describe("A compaction is done when a deleted large value is gone,", () => {
       }),
   );
 
-  test("if ticks are still deleting the history that has the value", { tags: "soak" }, () =>
+  test("if ticks are still deleting the history that has the value", { tags: "long" }, () =>
     asleep(async (world) => {
       await put(world, "other", other);
       await send(world, "DELETE", "/keys/other");

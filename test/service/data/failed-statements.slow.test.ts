@@ -1,4 +1,3 @@
-// @module-tag sample
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { Disk } from "../../world/disk.ts";
 import { inWorld } from "../../world/in-world.ts";

@@ -1,4 +1,3 @@
-// @module-tag soak
 /** Random deletions, expiry, histories and crashes, against a model of the values, the size and the rows read. */
 import { expect, test } from "vitest";
 import { replicas } from "../../world/in-world.ts";
@@ -132,7 +131,7 @@ class Shop {
 
 /** .ci/soak runs more of them. */
 const seeds = Array.from(
-  { length: Math.ceil(Number(process.env["WALKS"] ?? 30) / 30) },
+  { length: Math.ceil(Number(process.env["SEARCHES"] ?? 30) / 30) },
   (_, i) => i + 1,
 );
 

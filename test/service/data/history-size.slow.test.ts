@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A history that fills a namespace is named by the status and by the error. */
 import { expect, test } from "vitest";
 import type { QuorumKV } from "../../../src/client/index.ts";
@@ -39,7 +38,7 @@ const loads: Record<string, (kv: QuorumKV) => Promise<unknown>> = {
 
 test.each(Object.keys(loads))(
   "The estimate for %s is near the space that the history takes",
-  { tags: "soak" },
+  { tags: "long" },
   async (name) => {
     const measure = (history: string) =>
       withStore(async (store) => {

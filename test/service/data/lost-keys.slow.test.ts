@@ -1,4 +1,3 @@
-// @module-tag sample
 /** One replica has lost a block of keys, which only the key sum shows. */
 import { gunzipSync } from "node:zlib";
 import { expect, test } from "vitest";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** An operator gets the intact data back from replicas that are all damaged. */
 import { readFileSync } from "node:fs";
 import { afterEach, describe, expect, test, vi } from "vitest";

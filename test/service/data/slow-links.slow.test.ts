@@ -1,4 +1,3 @@
-// @module-tag sample
 import { describe, expect, test } from "vitest";
 import { type Region, regions } from "../../../src/edge/group/regions.ts";
 import { deployedTimers } from "../../../src/cluster/vars.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A gradual deployment hides no data, and cuts off no healthy replica: docs/internals/raft-rules.md, B7 and "Mixed releases". */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { systemNamespace } from "../../../src/protocol/limits.ts";

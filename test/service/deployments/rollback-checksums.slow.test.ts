@@ -1,4 +1,3 @@
-// @module-tag sample
 /** An older release changes data that has checksums. The world fails a test in which an undamaged replica reports damage. */
 import { expect, test } from "vitest";
 import { releasesSince } from "../../support/clusters/rolling-cluster.ts";

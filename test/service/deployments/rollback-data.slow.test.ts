@@ -1,4 +1,3 @@
-// @module-tag sample
 /**
  * The present code stores every kind of data, and an older release opens it. A change of a stored format fails these tests,
  * and needs a new line in docs/guides/upgrade.md#roll-back. The cases of the previous release have the tag `merge`, so .ci/run always runs them.
@@ -187,7 +186,7 @@ const rollBackAndUpgrade = (release: Release): Promise<void> =>
     await expectNoDamage(store);
   });
 
-const tagsOf = (release: string) => ({ tags: release === releases.at(-1) ? "merge" : "soak" });
+const tagsOf = (release: string) => ({ tags: release === releases.at(-1) ? [] : ["long"] });
 
 for (const release of releasesSince("0.6")) {
   test(
@@ -227,7 +226,7 @@ for (const release of releasesSince("0.6"))
       ),
   );
 
-test("After a rollback to 0.5, each read has its result or fails", { tags: "soak" }, () =>
+test("After a rollback to 0.5, each read has its result or fails", { tags: "long" }, () =>
   new Deployment("present", { LOG_BYTES: "20000" }).run(async (store) => {
     const reads = (await fill(store)).filter(
       ({ method, path }) => method === "GET" && /\/(?:keys|export)/.test(path),

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A rollback of the Worker: docs/guides/upgrade.md#roll-back. rollback-data.slow.test.ts has all kinds of data. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { releasesSince } from "../../support/clusters/rolling-cluster.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /**
  * A deployment over a release before the previous one does not replace all edges and objects at one moment.
  * Until it is complete, requests may fail, but no response may be wrong. `WINDOW_SEEDS=3-30` runs other seeds.
@@ -206,7 +205,7 @@ const deployments = variants.flatMap((variant) =>
 describe.each(deployments)("A deployment over release %s with %s", (old, _, variant) => {
   const { vars, origins, isExcused = () => false } = variant;
   // Only the three newest are in the sample, so that a further release does not slow the merge check.
-  const tags = oldReleases.slice(-3).includes(old) ? [] : ["soak"];
+  const tags = oldReleases.slice(-3).includes(old) ? [] : ["long"];
   test.for(seeds)("loses nothing, and ends without an operator: seed %i", { tags }, (seed) =>
     new Deployment(old, vars).run(
       async (store) => {

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Quotas and spending limits of the Cloudflare account, and other errors of calls. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { PeerRequest } from "../../../src/protocol/peer.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Writes that meet replaced members, an old floor, or several cold starts in sequence. */
 import { describe, expect, test } from "vitest";
 import { maxBackoffMs } from "../../../src/edge/group/calls/lateness.ts";

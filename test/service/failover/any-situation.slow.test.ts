@@ -1,4 +1,3 @@
-// @module-tag sample
 /** First requests whose token, leader, regions and start times differ from the usual ones. `bench anywhere` has the odds. */
 import { describe, expect, test } from "vitest";
 import { runFirstRequest } from "../../world/anywhere/first-request.ts";

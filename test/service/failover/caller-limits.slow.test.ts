@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Calls that the caller's own runtime refuses say nothing about the replica. */
 import { afterEach, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";

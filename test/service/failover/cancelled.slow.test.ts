@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A request that the runtime ends, or whose client disconnects, harms no other request of its isolate. */
 import { describe, expect, test } from "vitest";
 import { bearer, createToken, withAccessControl } from "../../world/access-control.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A request has six connections, which it shares with its application. */
 import { expect, test } from "vitest";
 import { startingMs } from "../../../src/protocol/cold-starts.ts";

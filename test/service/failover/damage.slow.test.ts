@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Replicas that find their storage damaged. */
 import { afterEach, expect, test, vi } from "vitest";
 import { toBytes } from "../../../src/protocol/codec.ts";

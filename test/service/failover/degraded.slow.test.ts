@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A region fails in part: its heartbeats arrive, but its calls are slow or fail. */
 import { describe, expect, test } from "vitest";
 import type { PeerRequest } from "../../../src/protocol/peer.ts";
@@ -259,7 +258,7 @@ describe("[G8] A sleeping group", () => {
 
   test(
     "replaces the leader although a put of the isolate was cancelled at any step",
-    { tags: "soak" },
+    { tags: "long" },
     async () => {
       let steps = Infinity;
       for (let atStep = 0; atStep <= steps; atStep++)
@@ -393,7 +392,7 @@ describe("The leader stays", () => {
 
   // An ejection would take about as long as this overload, so the terms may not show it. But it needs probes, which the
   // first leader check would start.
-  test("[G3] under its own overload, and no follower probes it", { tags: "soak" }, async () => {
+  test("[G3] under its own overload, and no follower probes it", { tags: "long" }, async () => {
     let [leaderChecks, probes] = [0, 0];
     const countCalls = (world: GeographySimulation): void =>
       world.observeCalls(({ to, path, request }) => {

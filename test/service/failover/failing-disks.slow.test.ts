@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Storage that fails for a while. The runtime resets an object at each write meanwhile. */
 import { expect, test } from "vitest";
 import { GeographySimulation } from "../../world/world.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Each step of the replacement of an active leader that hangs, and what the edges and followers must not wait for. */
 import { expect, test } from "vitest";
 import { maxDelayMs } from "../../../src/protocol/cold-starts.ts";
@@ -72,7 +71,7 @@ const writeThroughHang = (seed: number, BATCHERS: string) =>
 
 test.each(["off", "on"])(
   "[F1] [N9] At 20 writes a second (BATCHERS=%s), a write waits for one election",
-  { tags: "soak" },
+  { tags: "long" },
   async (BATCHERS) => {
     // The longest write has usually left before the hang, and may just miss the first commit.
     const usualMs = writeMs("weur", "enam", "wnam") + failoverMs("weur");

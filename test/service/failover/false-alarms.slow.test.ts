@@ -1,4 +1,3 @@
-// @module-tag soak
 /**
  * A random search for a healthy replica that reports damage, which fails a world. Statements fail for limits of the platform,
  * while clients write unusual keys, and operators restore, erase and change the members.
@@ -122,7 +121,7 @@ async function search(store: Deployment, seed: number, builds: readonly Build[])
 
 /** .ci/soak runs more of them. */
 const seeds = Array.from(
-  { length: Math.ceil(Number(process.env["WALKS"] ?? 40) / 50) },
+  { length: Math.ceil(Number(process.env["SEARCHES"] ?? 40) / 50) },
   (_, i) => i + 1,
 );
 

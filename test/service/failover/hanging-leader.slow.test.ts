@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Writes while the leader hangs, is slow, or cannot be reached by some. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { takeoverAfterMs } from "../../../src/edge/group/attempts/next-attempt.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Requests of new isolates beside a region that is down, usually long after the failover. */
 import { expect, test } from "vitest";
 import { startingMs } from "../../../src/protocol/cold-starts.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Work that an outage leaves undone in a sleeping group, which must finish without any request. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";
@@ -344,7 +343,7 @@ test.each([
   ["silent", five],
 ] as const)(
   "[H4] [H6] A month with a %s replica costs less than $0.05",
-  { tags: "soak" },
+  { tags: "long" },
   (fate, regions) =>
     asleep(async (world) => {
       const counts = await world.count(async () => {

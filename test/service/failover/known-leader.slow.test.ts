@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Requests that depend on the leader and the members that their isolate knows. */
 import { expect, test, vi } from "vitest";
 import { Replica } from "../../../src/replica/replica.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A late call stays open beside further attempts, so that recovery fails no request that would have succeeded. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";
@@ -429,7 +428,7 @@ test("[E23] A leader recovers at once each time its only follower fails for a mo
 
 test(
   "[G7] Five replicas serve all calls beside a slow region and a lossy one",
-  { tags: "soak" },
+  { tags: "long" },
   async () => {
     const faults = [
       { region: "enam", kind: "latency", degree: 1400 },

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Rates and latencies of scenarios that also run on real clusters, where they depend on the machine. */
 import { expect, test } from "vitest";
 import { maxBaseLatencyMs } from "../../../src/edge/group/attempts/limits.ts";

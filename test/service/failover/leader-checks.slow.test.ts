@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Leader checks that reach a follower while its leader is healthy. */
 import { expect, test } from "vitest";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";

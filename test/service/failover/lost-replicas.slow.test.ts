@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Deletions and exports of a namespace that has lost replicas. */
 import { expect, test } from "vitest";
 import { oceanMs } from "../../world/durations.ts";

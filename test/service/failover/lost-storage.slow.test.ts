@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Replicas whose objects lose their storage. */
 import { afterEach, expect, test, vi } from "vitest";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A request with several attempts reports the outcome that all of them have together. */
 import { describe, expect, test } from "vitest";
 import { inWorld, replicas } from "../../world/in-world.ts";

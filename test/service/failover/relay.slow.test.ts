@@ -1,4 +1,3 @@
-// @module-tag sample
 /** An edge that cannot reach a healthy leader, but reaches a follower. */
 import { describe, expect, test, vi } from "vitest";
 import { relayBusyStatus } from "../../../src/protocol/relay.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A stall ends with its cause, although the clients never stop sending. */
 import { describe, expect, test } from "vitest";
 import { runSlowMinute, type SlowMinute, slownesses } from "./slow-objects.ts";
@@ -22,14 +21,14 @@ describe.each(["off", "on"])("With batchers %s, writes resume within 15 s", (BAT
 
   test.each(Object.keys(slownesses) as SlowMinute["slowness"][])(
     "after a minute of the slowness '%s', with the usual and with short timers",
-    { tags: "soak" },
+    { tags: "long" },
     async (slowness) => {
       await expectRecovery({ slowness, seed: 2, vars: { BATCHERS } });
       await expectRecovery({ slowness, ms: 3000, seed: 3, vars: { BATCHERS, ...shortTimers } });
     },
   );
 
-  test("at objects that need 20 ms for a call even afterwards", { tags: "soak" }, () =>
+  test("at objects that need 20 ms for a call even afterwards", { tags: "long" }, () =>
     expectRecovery({
       slowness: "refusing threads",
       clients: 12,
@@ -43,7 +42,7 @@ describe.each(["off", "on"])("With batchers %s, writes resume within 15 s", (BAT
 // The puts alone nearly fill the leader's thread, but are too few for it to report load.
 test.each([4, 5, 7])(
   "[W3] Writes resume at objects that need 30 ms for a call even afterwards (seed %d)",
-  { tags: "soak" },
+  { tags: "long" },
   (seed) =>
     expectRecovery({
       slowness: "threads",

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Separate Workers that do not have the same REPLICA_SECRET. */
 import { afterEach, expect, test, vi } from "vitest";
 import { handleGatewayRequest } from "../../../src/replica/gateway.ts";

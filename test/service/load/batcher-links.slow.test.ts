@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Requests through a batcher succeed again after its calls to the leader, or to all replicas, get no response. */
 import { describe, expect, test } from "vitest";
 import { inWorld, replicas } from "../../world/in-world.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** During a deployment, edges with `BATCHERS=on` meet objects of earlier releases, and earlier edges meet new replicas. */
 import { readFileSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";

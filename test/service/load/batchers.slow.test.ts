@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The rules of batchers, each with few requests: docs/internals/raft-rules.md, N1 to N7. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type {

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The frequent kinds of requests share calls to the leader, and keep their results at replicas that refuse a batch. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { countHit } from "../../../src/adapters/rate-limit/counter.ts";

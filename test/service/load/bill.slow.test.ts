@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The limits of the prices in docs/reference/cost.md, with fewer requests than `npm run bench -- bill` sends. */
 import { expect, test } from "vitest";
 import { billOf, countsOfAll, loads } from "../../world/bill.ts";
@@ -16,7 +15,7 @@ const pairs = <T>(names: readonly T[], rates: readonly number[]) =>
 
 test.each(pairs(writes, [0.02, 0.2, 1, 3]))(
   "The write %s at %d a second costs at most 10 % more than on Workers KV",
-  { tags: "soak" },
+  { tags: "long" },
   async (name, rate) => expect(await priceOf(name, rate)).toBeLessThan(1.1 * loads[name].workersKv),
 );
 

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The work of the registry for a request does not grow with the number of namespaces, or grows by pages of 1,000. */
 import { expect, test } from "vitest";
 import { Deadline } from "../../../src/edge/deadline.ts";

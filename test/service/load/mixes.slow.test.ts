@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Batchers must cost no request its success, on random mixes of kinds, sizes and TTLs. MIXES sets the number of mixes. */
 import { expect, test } from "vitest";
 import type { QuorumKV } from "../../../src/client/index.ts";
@@ -79,7 +78,7 @@ const seeds = Array.from({ length: Number(process.env["MIXES"] ?? 2) }, (_, i) =
 
 test.each(seeds)(
   "Whatever succeeds without batchers succeeds with them: mix %i",
-  { tags: "soak" },
+  { tags: "long" },
   async (seed) => {
     const without = await failuresOf(seed, "off");
     const added = [...(await failuresOf(seed, "on"))].filter(([n]) => !without.has(n));

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Scattered traffic at objects that take 250 calls a second. `npm run bench -- load` has the runs at full size. */
 import { describe, expect, test } from "vitest";
 import {
@@ -28,7 +27,7 @@ const mostCalls = ({ replicas }: PhaseResult): number =>
 
 test(
   "Batchers start above 140 requests a second, and stop again at 90",
-  { tags: "soak" },
+  { tags: "long" },
   async () => {
     const [quiet, , busy, , after] = await run({
       slowdown: 1,
@@ -45,7 +44,7 @@ test(
   },
 );
 
-test("100 requests a second from 1,000 isolates start no batcher", { tags: "soak" }, async () => {
+test("100 requests a second from 1,000 isolates start no batcher", { tags: "long" }, async () => {
   const phases = [3, 10].map((seconds) => ({ perSecond: 100, seconds }));
   const results = await run({ slowdown: 1, isolates: 1000, phases });
   expect(results.map(batcherCount)).toEqual([0, 0]);
@@ -82,7 +81,7 @@ describe("Without batchers", () => {
 
 test(
   "Batchers refuse no request while a leader that has hung is replaced",
-  { tags: "soak" },
+  { tags: "long" },
   async () => {
     const rate = { perSecond: 600, seconds: 1.5 };
     const phases = [rate, { ...rate, seconds: 3.5, event: "hanging-leader" }] as const;
@@ -113,13 +112,13 @@ describe("At twice the rate that a replica takes", () => {
     },
   );
 
-  test("the clients of a region continue when its batchers die", { tags: "soak" }, async () => {
+  test("the clients of a region continue when its batchers die", { tags: "long" }, async () => {
     const [, failure] = await run({ phases: [before, { ...before, event: "dead-batchers" }] });
     expect(failure!.failedShare).toBe(0);
     expect(failure!.gapMsByRegion.enam).toBeLessThan(1000);
   });
 
-  test("the new isolates of a deployment find the batchers", { tags: "soak" }, async () => {
+  test("the new isolates of a deployment find the batchers", { tags: "long" }, async () => {
     const phases = [before, { ...before, seconds: 3, event: "deployment" }, before] as const;
     const [, deployment, after] = await run({ phases });
     expect([deployment!.failedShare, after!.failedShare]).toEqual([0, 0]);
@@ -128,7 +127,7 @@ describe("At twice the rate that a replica takes", () => {
 
   test(
     "a group without batchers refuses the excess, and keeps its leader",
-    { tags: "soak" },
+    { tags: "long" },
     async () => {
       const phases = [
         { perSecond: 100, seconds: 1 },
@@ -145,7 +144,7 @@ describe("At twice the rate that a replica takes", () => {
 
 test(
   "Batchers refuse the puts that the leader cannot take, and keep its queue short",
-  { tags: "soak" },
+  { tags: "long" },
   async () => {
     const burst = { perSecond: 2000, seconds: 1.5 };
     const calm = { perSecond: 200, seconds: 1.5 };

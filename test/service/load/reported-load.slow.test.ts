@@ -1,4 +1,3 @@
-// @module-tag sample
 import { expect, test } from "vitest";
 import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { sendBatch } from "../../world/fill-window.ts";
@@ -41,7 +40,7 @@ test("[G3] One burst hides a load only for some seconds", async () => {
 
 test(
   "[G3] A lasting load renews the peak, even if it stays below the first one",
-  { tags: "soak" },
+  { tags: "long" },
   async () => {
     expect(await isLoadedAfter("on", [520, 5], [500, 55], [170, 10])).toBe(false);
   },

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** `cluster replace-region` leaves nothing in a region, and automatic placement does not return there. */
 import { expect, test } from "vitest";
 import type { StatusPage } from "../../../src/protocol/store-status.ts";

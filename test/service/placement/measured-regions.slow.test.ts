@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The round trips between the replicas settle a region that the creation has left uncertain. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Requests after all replicas have moved to other regions, from an edge that knew the group before. */
 import { expect, test } from "vitest";
 import { whileWorking } from "../../world/clients.ts";

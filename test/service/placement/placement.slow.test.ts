@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Replicas near their clients, wherever those are. */
 import { expect, test } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The number of times that a request crosses an ocean: the deployed Worker in simulated time, where only distances count. */
 import { describe, expect, test } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";

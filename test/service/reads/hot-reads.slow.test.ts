@@ -1,11 +1,10 @@
-// @module-tag sample
 /** The limits of latency and price for bounded reads, with shorter runs than `npm run bench -- geography`. */
 import { expect, test } from "vitest";
 import { type HotReads, measureHotReads } from "../../world/hot-reads.ts";
 
 test(
   "Hot reads far from all replicas take no time, and hardly any calls",
-  { tags: "soak" },
+  { tags: "long" },
   async () => {
     const load = { perSecond: 100, bound: "1s", warmUpSeconds: 200, seconds: 40 };
     const { p99Ms, calls, dollars } = await measureHotReads({ ...load, from: "sam" });

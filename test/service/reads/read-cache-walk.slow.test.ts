@@ -1,4 +1,3 @@
-// @module-tag sample
 /**
  * Bounded reads under random writes and faults (docs/internals/raft-rules.md, K1 to K8). SEED=17 repeats one walk, and SEEDS=100
  * runs that many. By default, the seeds follow from the committed source: each change of `src` gets new ones.
@@ -15,7 +14,7 @@ afterEach(() => vi.restoreAllMocks());
 
 test.for(seeds)(
   "No answer is older than it says, or than a write through its isolate, with SEED=%i",
-  { tags: "soak" },
+  { tags: "long" },
   async (seed, { annotate }) => {
     const { answers, hits, wrong, interrupted, slowestFinalMs } = await new CacheWalk(seed).run();
     await annotate(`${answers} answers, ${hits} from memory, ${interrupted} interrupted`);

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Bounded reads from the memory of the edge: docs/internals/raft-rules.md, K1 to K8. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The parameter `at`, which reads the state of a time. */
 import { describe, expect, test } from "vitest";
 import { inWorld } from "../../world/in-world.ts";

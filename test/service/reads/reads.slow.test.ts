@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Reads of sessions, of sleeping groups, and after failures, in a world where each region has an edge. */
 import { expect, test } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Streamed lists and exports beside a slow replica. */
 import { expect, test } from "vitest";
 import type { ClientBatchResult } from "../../../src/protocol/client.ts";

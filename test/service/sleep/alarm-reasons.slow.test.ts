@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A new instance reads from the time of its alarm whether it must boot, also if that time is wrong or of another release. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import type { PeerRequest } from "../../../src/protocol/peer.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Rare requests to a sleeping group whose replicas need time to start: E24. */
 import { describe, expect, test } from "vitest";
 import { startingMs } from "../../../src/protocol/cold-starts.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Guarantees that must also hold when a leader continues its term from a quiescence record. */
 import { describe, expect, test } from "vitest";
 import { inWorld } from "../../world/in-world.ts";

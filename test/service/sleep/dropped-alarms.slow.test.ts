@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The platform drops an alarm after six failed attempts. The next request must replace it, even a read. */
 import { afterEach, expect, test, vi } from "vitest";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Values that expire while their group is quiescent and its replicas are evicted: docs/internals/raft-rules.md, X. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { startingMs } from "../../../src/protocol/cold-starts.ts";
@@ -409,7 +408,7 @@ describe("[X4] Without another request", () => {
     },
   );
 
-  test("more values than one tick removes do not wait for a list", { tags: "soak" }, async () => {
+  test("more values than one tick removes do not wait for a list", { tags: "long" }, async () => {
     await evicted(async (world) => {
       await Promise.all(
         Array.from({ length: 2000 }, (_, i) =>

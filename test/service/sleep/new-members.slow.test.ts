@@ -1,4 +1,3 @@
-// @module-tag sample
 /** New members of a namespace whose replicas are evicted between its writes. */
 import { expect, test } from "vitest";
 import { replicas } from "../../world/in-world.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Linearizable reads of a quiescent group that the edge cannot confirm: docs/internals/raft-rules.md, R25 to R28. */
 import { describe, expect, test } from "vitest";
 import { inWorld, trips } from "../../world/in-world.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Writes to a group that sleeps, also after its replicas have left memory: Q10 to Q12, D8 and D9. */
 import { describe, expect, test } from "vitest";
 import { inWorld, served } from "../../world/in-world.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Without a fault, each kind of read succeeds at each consistency level, and leaves a sleeping group asleep. */
 import { describe, expect, test } from "vitest";
 import { inWorld } from "../../world/in-world.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A follower flushes before it confirms the quiesce flag, but not before it confirms a heartbeat. */
 import { expect, test } from "vitest";
 import type { PeerRequest } from "../../../src/protocol/peer.ts";

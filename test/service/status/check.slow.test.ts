@@ -1,4 +1,3 @@
-// @module-tag sample
 /** `quorumkv cluster check`, and the status of wrong replicas, from the CLI to the rows of each replica. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { StateMachine } from "../../../src/kv/state-machine.ts";

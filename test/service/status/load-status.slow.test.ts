@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The cluster status shows the load that real replicas measure. */
 import { expect, test } from "vitest";
 import { inWorld } from "../../world/in-world.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** `Server-Timing` says where the time of a request went. */
 import { expect, test } from "vitest";
 import { systemNamespace } from "../../../src/protocol/limits.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The status and the metrics of replicas that respond late. */
 import { expect, test, vi } from "vitest";
 import type { EdgeBindings } from "../../../src/edge/env.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The status of all namespaces: `/v1/status`, `/metrics` without names, and `cluster status --all`. */
 import { expect, test } from "vitest";
 import { Deadline } from "../../../src/edge/deadline.ts";
@@ -183,7 +182,7 @@ async function addTenants(store: Tenants, count: number) {
 
 test(
   "With 10,000 namespaces, each request makes few calls, and the totals are complete",
-  { tags: "soak" },
+  { tags: "long" },
   () =>
     new Tenants().run(["shop"], async (store) => {
       const state = await addTenants(store, 10_000);

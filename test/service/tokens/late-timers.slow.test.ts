@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A watch checks its token after a timer. A late timer is not a clock that was set back, but a real step counts. */
 import { expect, test } from "vitest";
 import { systemNamespace } from "../../../src/protocol/limits.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Small versions of the rows for tokens and watchers of `npm run bench -- load`. */
 import { describe, expect, test } from "vitest";
 import { sum } from "../../world/traffic-results.ts";
@@ -22,7 +21,7 @@ function expectNoFailureAndTimelyRevocation({ phases, revocations }: TrafficResu
 describe("All requests succeed, and a revoked token is refused within 10 s,", () => {
   test(
     "with more token checks than a replica takes, while the leader of the registry dies",
-    { tags: "soak" },
+    { tags: "long" },
     async () => {
       const result = await run({
         load: "gets",
@@ -45,7 +44,7 @@ describe("All requests succeed, and a revoked token is refused within 10 s,", ()
 
   test(
     "with 20,000 revoked tokens at five requests a second",
-    { tags: "soak" },
+    { tags: "long" },
     async () => {
       const result = await run({
         load: "gets",
@@ -63,7 +62,7 @@ describe("All requests succeed, and a revoked token is refused within 10 s,", ()
 // The goal is $0.20, which would allow about one call for each check. Most checks also need a second replica.
 test.each(["gets", "cached-gets", "puts"] as const)(
   "At one request a second from 30 isolates, token checks add at most $0.40 and 25 ms to %s",
-  { tags: "soak" },
+  { tags: "long" },
   async (load) => {
     const measure = async (tokens: number, seed: number) => {
       const phases = [{ perSecond: 1, seconds: 120 }];
@@ -88,7 +87,7 @@ test.each(["gets", "cached-gets", "puts"] as const)(
 // The goal is $15, which is the price of one call in 7.8 s from each isolate, without any call between replicas.
 test(
   "Idle watchers with a scoped token in 300 isolates cost at most $22 a month, and $12 for the checks of their replicas",
-  { tags: "soak" },
+  { tags: "long" },
   async () => {
     const { phases, lostWatchers } = await run({
       load: "gets",

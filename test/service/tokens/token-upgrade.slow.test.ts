@@ -1,4 +1,3 @@
-// @module-tag sample
 /** During a deployment, tokens and revocations of one release have their effect in the edges and replicas of the other. */
 import { describe, expect, test } from "vitest";
 import present, { Replica } from "../../../src/worker.ts";

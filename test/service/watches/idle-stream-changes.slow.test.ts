@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A user expects that changes of a group hide neither a revocation nor a write from an idle stream. */
 import { expect, test } from "vitest";
 import { systemNamespace } from "../../../src/protocol/limits.ts";

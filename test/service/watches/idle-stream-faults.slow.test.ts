@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A user expects that an idle stream keeps the promised times: 10 s for a revocation, 45 s for a change, 5 minutes for a secret. */
 import { expect, test } from "vitest";
 import { systemNamespace } from "../../../src/protocol/limits.ts";

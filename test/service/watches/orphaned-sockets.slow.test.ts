@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The reset of an object can leave its sockets open. They still respond to pings, but reach no instance. */
 import { describe, expect, test } from "vitest";
 import { systemNamespace, watchWindowBytes } from "../../../src/protocol/limits.ts";
@@ -60,7 +59,7 @@ const messagesIn = async (world: World, ms: number): Promise<number> => {
 };
 
 describe.each(["calls", "positions"] as const)("[H11] With checks by %s,", (check) => {
-  test("all orphaned watches of an isolate end, and a newer one stays", { tags: "merge" }, () =>
+  test("all orphaned watches of an isolate end, and a newer one stays", () =>
     withOrphans(async (world) => {
       const { token } = await createToken(world, { can: ["watch"] });
       const orphaned = [
@@ -78,8 +77,7 @@ describe.each(["calls", "positions"] as const)("[H11] With checks by %s,", (chec
       await world.pause(promisedMs);
       expect(orphaned.map(({ isOpen }) => isOpen)).toEqual([false, false, false]);
       expect(newer).toEqual({ isOpen: true, text: expect.stringContaining("event: put") });
-    }),
-  );
+    }));
 
   test("an orphaned watch ends although nobody applies the expiry of its key", () =>
     withOrphans(async (world) => {

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Position checks replace the calls of idle streams, and hide no change and no revocation. */
 import { expect, test } from "vitest";
 import { systemNamespace } from "../../../src/protocol/limits.ts";

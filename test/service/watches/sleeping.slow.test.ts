@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A new watch leaves a sleeping namespace asleep, unless its replica is behind. */
 import { expect, test } from "vitest";
 import { dollarsOf } from "../../world/bill.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** No batcher can carry the calls that open position sockets, so isolates must not make them together. */
 import { expect, test } from "vitest";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
@@ -23,7 +22,7 @@ async function largestWave(world: World): Promise<number> {
 
 test(
   "[H9] Isolates open their position sockets at different times, also after a reset",
-  { tags: "soak" },
+  { tags: "long" },
   () =>
     withAccessControl(
       async (world) => {

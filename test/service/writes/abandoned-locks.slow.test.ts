@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A client that stops waiting for a lock leaves no lock without a holder. */
 import { expect, test } from "vitest";
 import { QuorumKV, type QuorumKVOptions } from "../../../src/client/index.ts";

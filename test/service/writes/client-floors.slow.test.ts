@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The client retries a write for which it has no recent sequence number. */
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
@@ -189,7 +188,7 @@ describe.each(losses)("A first write whose %s is lost", (loss) => {
 
 test(
   "A first write, and one after a pause, are retried beyond the last writes",
-  { tags: "soak" },
+  { tags: "long" },
   () =>
     inWorld({ regions: ["enam"], hasLightBodies: true }, async (world) => {
       const idle = new Application(world);

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Waiters get a lock in their order of arrival, and those that have gone delay the others only briefly. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { QuorumKV } from "../../../src/client/index.ts";

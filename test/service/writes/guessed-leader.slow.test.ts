@@ -1,4 +1,3 @@
-// @module-tag sample
 /** The first write of an isolate goes to replica 1, while the isolate asks another replica for the leader. */
 import { describe, expect, test } from "vitest";
 import { QuorumKV } from "../../../src/client/index.ts";

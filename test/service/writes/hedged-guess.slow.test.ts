@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Guesses that other requests overtake. */
 import { afterEach, expect, test, vi } from "vitest";
 import { fromBytes } from "../../../src/protocol/codec.ts";

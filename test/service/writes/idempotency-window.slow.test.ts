@@ -1,4 +1,3 @@
-// @module-tag sample
 /** An idempotency key lasts its 24 hours, its record gives way to other data, and replicas of two releases agree on it. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { PeerRequest } from "../../../src/protocol/peer.ts";
@@ -67,7 +66,7 @@ async function expectAgreement(world: World): Promise<void> {
 
 test(
   "Large responses do not shorten the 24 hours, also while a replica is down",
-  { tags: "soak" },
+  { tags: "long" },
   () =>
     inWorld({}, async (world) => {
       // A new leader does not learn the version of the dead replica.
@@ -111,7 +110,7 @@ test("Large responses are erased, whether they are discarded or expire", () =>
 
 test(
   "Idempotency keys do not fill a small storage, and the status shows their window",
-  { tags: "soak" },
+  { tags: "long" },
   () =>
     inWorld(small, async (world) => {
       const sentMs: number[] = [];
@@ -163,7 +162,7 @@ test("Replicas with different storage limits agree", () =>
 
 test(
   "The idempotency keys of release 0.5 outlast its fixed limits after the upgrade",
-  { tags: "soak" },
+  { tags: "long" },
   () =>
     new Deployment("0.5").run(async (store) => {
       const { world } = store;

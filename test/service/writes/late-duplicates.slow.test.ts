@@ -1,4 +1,3 @@
-// @module-tag sample
 /** No clock can make a write take effect twice, even if its calls arrive after the dedup window has forgotten it. */
 import { describe, expect, test } from "vitest";
 import { fillWindow, sendBatch } from "../../world/fill-window.ts";
@@ -85,7 +84,7 @@ describe("[O1] [O2] [O4] late duplicates of a write", () => {
     for (const [cause, forget] of Object.entries(waysToForget))
       test.for(Object.entries(clocks))(
         `of ${sender} expire after ${cause}, with a clock that is %s`,
-        cause === "a full window" ? { tags: "soak" } : {},
+        cause === "a full window" ? { tags: "long" } : {},
         ([, leadMs]) =>
           withOldNamespace({}, async (world) => {
             const calls = recordCalls(world);
@@ -225,7 +224,7 @@ for (const [cause, forget] of Object.entries({
 }))
   test.for(["apac", "enam"] as const)(
     `[O4] A first request with a sequence number is refused after its retry and ${cause}, in %s`,
-    cause === "a full window" ? { tags: "soak" } : {},
+    cause === "a full window" ? { tags: "long" } : {},
     (from) =>
       withOldNamespace({}, async (world) => {
         const sequence = (await createNamespace(world)).headers.get("KV-Sequence")!;

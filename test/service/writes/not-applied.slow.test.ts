@@ -1,4 +1,3 @@
-// @module-tag sample
 /**
  * The outcome `not_applied` promises that a request has changed nothing, and will change nothing later. These tests
  * compare all that clients can see before and after requests with several steps.

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A deletion must not overtake a write that waits inside the leader. */
 import { expect, test } from "vitest";
 import { inWorld } from "../../world/in-world.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Retries of writes whose first attempt was before a restore. */
 import { describe, expect, test } from "vitest";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";

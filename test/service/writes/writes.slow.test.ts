@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Writes of a client beside a follower, which may know the result before the leader's response arrives: C7 to C9. */
 import { expect, test } from "vitest";
 import { heartbeatMs } from "../../world/durations.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Each walk ends with checks/locks.ts. Mutants of the lock queue name this test to show that the check can fail. */
 import { expect, test } from "vitest";
 import { Walk } from "./walk.ts";

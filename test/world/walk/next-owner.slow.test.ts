@@ -1,4 +1,3 @@
-// @module-tag sample
 /**
  * Each walk ends with checks/next-owner.ts. A mutant names this test to show that the check can fail. It has several
  * seeds, because in some walks the replicas drop the deleted rows before the next owner can read.

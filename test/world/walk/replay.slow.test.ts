@@ -1,4 +1,3 @@
-// @module-tag sample
 /** A failing seed must fail again when it is replayed alone. `npm run walk` runs the walks themselves. */
 import { expect, test } from "vitest";
 import { Walk } from "./walk.ts";

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Walks in which clients often revoke tokens while the registry has faults. Other walks do that too, but rarely. */
 import { expect, test } from "vitest";
 import { batcherModeOf } from "./plan.ts";
@@ -8,7 +7,6 @@ const plan = { hasTokens: true, revocationWeight: 150, faultPercent: 80, largePe
 
 test.each([1, 2])(
   "Walk %i refuses each revoked token in time",
-  { tags: "soak" },
   async (seed) => {
     const { findings, counts } = await new Walk(seed, null, batcherModeOf(seed), plan).run();
     expect(findings).toEqual([]);

@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Each stored value is in one entry, or its owner has been told that it is not any more. */
 import { expect, test } from "vitest";
 import { allKeys, compareKeys, isInRange } from "../../../../src/kv/key-range.ts";

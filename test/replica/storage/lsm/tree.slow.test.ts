@@ -1,4 +1,3 @@
-// @module-tag sample
 /** Keys in shared rows, against a map, with small blocks and a crash at every statement. */
 import { describe, expect, test } from "vitest";
 import {

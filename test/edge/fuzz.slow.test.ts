@@ -1,4 +1,3 @@
-// @module-tag soak
 import { expect, test } from "vitest";
 import { Problem, type ProblemCode } from "../../src/edge/problem.ts";
 import { Random } from "../../src/raft/random.ts";
@@ -7,8 +6,8 @@ import { type Sent, StoreUnderTest, onRealStores, startMs } from "./store-under-
 
 onRealStores();
 
-/** .ci/soak runs WALKS=300, so 30 of these long walks. */
-const seeds = Math.ceil(Number(process.env["WALKS"] ?? 40) / 10);
+/** .ci/soak runs SEARCHES=300, so 30 of these long walks. */
+const seeds = Math.ceil(Number(process.env["SEARCHES"] ?? 40) / 10);
 const requestsPerSeed = 400;
 
 interface FuzzRequest extends Sent {

@@ -1,12 +1,11 @@
-// @module-tag soak
 /**
- * A short random search for unknown errors. SEED=17 repeats one walk. .ci/soak runs WALKS=300.
+ * A short random search for unknown errors. SEED=17 repeats one walk. .ci/soak runs SEARCHES=300.
  */
 import { expect, test } from "vitest";
 import { RandomWalk } from "../support/raft/random-walk.ts";
 
 const firstSeed = Number(process.env["SEED"] ?? 1);
-const walks = Number(process.env["WALKS"] ?? (process.env["SEED"] === undefined ? 12 : 1));
+const walks = Number(process.env["SEARCHES"] ?? (process.env["SEED"] === undefined ? 12 : 1));
 const actions = 1000;
 
 test.each([3, 5])(

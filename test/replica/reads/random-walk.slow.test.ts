@@ -1,4 +1,3 @@
-// @module-tag soak
 /**
  * Replicas, links and clients with random actions, drawn from a seed. Every read must show what its
  * level promises, and must not report a lower staleness than is true.
@@ -198,7 +197,7 @@ class Walk {
 const newest = (writes: readonly Acknowledged[]): number =>
   Math.max(0, ...writes.map(({ revision }) => revision));
 
-const seeds = Number(process.env["WALKS"] ?? 10);
+const seeds = Number(process.env["SEARCHES"] ?? 10);
 
 describe(`${seeds} walks`, () => {
   const seen = new Map<string, number>();
@@ -213,7 +212,7 @@ describe(`${seeds} walks`, () => {
   });
 
   test("the seeds cover all levels and the rare events", () => {
-    if (process.env["WALKS"] !== undefined) console.log(Object.fromEntries(seen));
+    if (process.env["SEARCHES"] !== undefined) console.log(Object.fromEntries(seen));
     for (const level of ["any", "session", "bounded", "linearizable"]) {
       expect([...seen.keys()]).toContain(`${level} at follower`);
     }

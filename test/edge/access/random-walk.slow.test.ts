@@ -1,9 +1,8 @@
-// @module-tag soak
 /**
  * Random requests with random tokens. Each token works in two stores that are equal in what it may
  * see and differ in everything else: if all responses are the same, it learns nothing else, neither
  * from values nor from counts, cursors, errors or headers. SEED=17 repeats one walk. .ci/soak runs
- * WALKS=300.
+ * SEARCHES=300.
  */
 import { gunzipSync } from "node:zlib";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
@@ -24,7 +23,7 @@ import {
 } from "./token-model.ts";
 
 const firstSeed = Number(process.env["SEED"] ?? 1);
-const walks = Number(process.env["WALKS"] ?? (process.env["SEED"] === undefined ? 4 : 1));
+const walks = Number(process.env["SEARCHES"] ?? (process.env["SEED"] === undefined ? 4 : 1));
 const requestsPerWalk = 50;
 
 beforeEach(() => {

@@ -1,12 +1,11 @@
-// @module-tag soak
 import { expect, test } from "vitest";
 import { Random } from "../../../src/raft/random.ts";
 import { type FakeBehavior, FakeTable } from "../../support/edge/fake-group.ts";
 import { EdgeUnderTest, problemIn } from "../edge-under-test.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 
-/** .ci/soak runs WALKS=300. */
-const seeds = Number(process.env["WALKS"] ?? 60);
+/** .ci/soak runs SEARCHES=300. */
+const seeds = Number(process.env["SEARCHES"] ?? 60);
 const clients = 3;
 const writesPerClient = 4;
 /** Small, so that results leave the deduplication window while requests are still pending. */
