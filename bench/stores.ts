@@ -25,10 +25,6 @@ export const subjectNames = Object.keys(starts) as readonly SubjectName[];
 /** Starts a store on an empty disk. Resolves when it responds. */
 export const startSubject = (name: SubjectName): Promise<Subject> => starts[name]();
 
-/** Starts a Worker that only checks access tokens. */
-export const startTokenChecks = (): Promise<Subject> =>
-  startWorker("bench/peers/token-checks.ts", "/");
-
 /** Starts a host for many groups that stay awake and in memory, with as few heartbeats as that allows. */
 export const startWithLongTimeouts = (): Promise<Subject> =>
   startQuorumkv(3, {
