@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import present, { Replica } from "../../../src/worker.ts";
 import { loadRecordedCode } from "../../fixtures/recorded-code.ts";
-import { peerReleases } from "../../support/clusters/rolling-cluster.ts";
+import { peerReleases, releasesSince } from "../../support/clusters/rolling-cluster.ts";
 import { bearer, rootToken, withAccessControl } from "../../world/access-control.ts";
 import type { GeographySimulation as World, OtherWorker } from "../../world/world.ts";
 
@@ -50,7 +50,7 @@ describe.each(peerReleases)("Beside release %s", async (release) => {
     );
   });
 
-  test("an old edge serves a name whose tokens a deletion has revoked, and keeps that record", () => {
+  test("an old edge keeps the record of tokens that a deletion has revoked, and refuses them since 0.11", () => {
     const worker = bothEdgesWith(old.Replica);
     return withAccessControl(
       async (world) => {
@@ -68,7 +68,8 @@ describe.each(peerReleases)("Beside release %s", async (release) => {
           expect((await ask(world, "old", rootToken, "PUT", "/keys/a", "2")).status).toBe(201);
         }
         await world.pause(10_000);
-        expect(await statusesOf(world, token)).toEqual([200, 401]);
+        const atOldEdge = releasesSince("0.11").includes(release) ? 401 : 200;
+        expect(await statusesOf(world, token)).toEqual([atOldEdge, 401]);
         const { text } = await ask(world, "old", rootToken, "GET", "/v1/ns");
         expect(JSON.parse(text).namespaces).toMatchObject([{ name: "shop" }]);
       },
