@@ -42,8 +42,6 @@ export interface SalvageSummary {
   readonly sum: number;
   /** True if no key is in doubt. */
   readonly isComplete: boolean;
-  /** True if the replica could not apply its whole log. Only edges of release 0.10 read it. */
-  readonly lacksEntries: boolean;
 }
 
 export type SummaryResult =

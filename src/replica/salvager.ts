@@ -110,7 +110,7 @@ export class Salvager {
     const { last, count, sum } = counted;
     if (last !== null) return { type: "reading" };
     const isComplete = salvage.skipped.length === 0;
-    return { type: "summary", count, sum, isComplete, lacksEntries: this.#lacksEntries };
+    return { type: "summary", count, sum, isComplete };
   }
 
   /** Returns the counters with which the next epoch begins, or the reason why the replica refuses the rebuild. */

@@ -21,7 +21,7 @@ const replica = (id: string, fields: object = {}): Candidate => ({
 
 const damaged = (count: number, sum: number, isComplete = false) => ({
   isDamaged: true,
-  summary: { count, sum, isComplete, lacksEntries: false },
+  summary: { count, sum, isComplete },
 });
 
 function adviceFor(chosen: Candidate, all: readonly Candidate[]): string | undefined {

@@ -62,8 +62,7 @@ export class Scene {
       weather: { lost, bytesPerSecond: this.plan.bytesPerSecond },
       backups: this.bucket.binding,
       worker: this.plan.worker,
-      // Release 0.10 does not notice such sockets.
-      orphansSockets: this.plan.orphansSockets && this.plan.worker === undefined,
+      orphansSockets: this.plan.orphansSockets,
     });
     this.group = new GroupView(this.world);
     tracer?.write(show(this.plan));

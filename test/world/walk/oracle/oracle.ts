@@ -18,13 +18,13 @@ import { checkWatch } from "./watches.ts";
 import { checkUnchanged } from "./writes.ts";
 
 /** Adds each broken guarantee to the findings of the history. */
-export function checkHistory(history: History, { coldStartMs, worker }: Plan): void {
+export function checkHistory(history: History, { coldStartMs }: Plan): void {
   checkErrors(history);
   checkAvailability(history, sufficientMs(coldStartMs));
   checkTokens(history);
   const writes = history.writes.flatMap((sent) => toWrites(history, sent));
   const timeline = new Timeline(history);
-  new WriteOrder(timeline, writes, worker !== undefined).fillTimeline();
+  new WriteOrder(timeline, writes).fillTimeline();
   history.count("revisions", timeline.steps.length);
   history.count(
     "revisions with unknown keys",

@@ -39,15 +39,12 @@ export class WriteOrder {
   readonly #events = new Map<number, WatchEvent[]>();
   /** The writes with an unknown outcome that no revision has used yet. */
   readonly #unknown: Set<Write>;
-  readonly #isMixed: boolean;
 
-  /** @param isMixed true if some replicas run the previous release. */
-  constructor(timeline: Timeline, writes: readonly Write[], isMixed: boolean) {
+  constructor(timeline: Timeline, writes: readonly Write[]) {
     const { history } = timeline;
     this.#timeline = timeline;
     this.#history = history;
     this.#writes = writes;
-    this.#isMixed = isMixed;
     this.#unknown = new Set(writes.filter(({ answer }) => answer === "unknown"));
     const hint = (key: string, shown: Shown): void => {
       const id = `${key}@${shown.revision}`;
@@ -209,29 +206,7 @@ export class WriteOrder {
     }
     if (events === undefined) return {};
     if (events.every(({ type }) => type === "expire")) return this.#expired(rows, revision, events);
-    const takeover = this.#isMixed ? this.#takenOver(rows, revision, events) : null;
-    return takeover ?? this.#guessWrite(before, revision, events);
-  }
-
-  /** A leader of release 0.10 first deletes the key of a requested lock, if that has a lease and is unchanged since a restore. */
-  #takenOver(before: Rows, revision: number, events: readonly WatchEvent[]): Partial<Step> | null {
-    const { type, key } = events[0]!;
-    const row = before.get(key);
-    if (events.length > 1 || type !== "delete" || !row?.lease) return null;
-    const restore = this.#timeline.steps.findLast(({ cause }) => cause === "restore");
-    if (row.revision !== restore?.revision) return null;
-    const isRequested = this.#history.calls.some(
-      (call) =>
-        call.name.includes(" POST ") &&
-        call.name.includes(`/locks/${key}?`) &&
-        call.beganMs <= this.#timeline.seenMs(revision) &&
-        (call.bookmark ?? Infinity) >= revision,
-    );
-    if (!isRequested) return null;
-    this.#history.count("restored locks that were taken over");
-    const rows = new Map(before);
-    rows.delete(key);
-    return { cause: "write", rows, changed: [key] };
+    return this.#guessWrite(before, revision, events);
   }
 
   #expired(before: Rows, revision: number, events: readonly WatchEvent[]): Partial<Step> {
