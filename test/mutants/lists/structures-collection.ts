@@ -36,6 +36,14 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/structures/unread.slow.test.ts",
   },
   {
+    name: "put-assumes-entry-of-edited-record",
+    what: "a put adds no index entry for a value that another tool has written",
+    in: "writeRecord",
+    find: "named.includes(entry) && due.includes(entry)",
+    replace: "named.includes(entry) || due.includes(entry)",
+    caughtBy: "test/structures/put-after-edit.test.ts",
+  },
+  {
     name: "entry-counts-without-value",
     what: "a query returns a record whose value another tool has changed",
     in: "Layout.holder",
