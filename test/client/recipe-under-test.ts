@@ -48,6 +48,8 @@ export type Process<Functions> = Functions & {
   readonly kv: client.QuorumKV;
   /** Lets the store apply the next request, and loses its response. `meanwhile` runs before the client notices. */
   readonly loseResponse: (meanwhile?: () => Promise<unknown>) => void;
+  /** Lets the store apply the next transaction with a put, and loses its response. Resolves after the loss. */
+  readonly loseCommitResponse: () => Promise<void>;
   /** While true, the requests of this process get no response. */
   readonly disconnect: (isDisconnected?: boolean) => void;
 };
@@ -73,11 +75,13 @@ export class RecipeUnderTest<Functions> {
   /** Runs the example, which checks the results that it shows. */
   async start(options: ClientOptions = {}, names: object = {}): Promise<Process<Functions>> {
     let loss: (() => Promise<unknown>) | null = null;
+    let commitLoss: (() => Promise<unknown>) | null = null;
     let isDisconnected = false;
     const kv = this.store.open({
       timeout: "2s",
-      async intercept(_, send) {
+      async intercept({ body }, send) {
         if (isDisconnected) return new Promise(() => {});
+        if (commitLoss && body.includes('"put"')) [loss, commitLoss] = [commitLoss, null];
         const meanwhile = loss;
         loss = null;
         const response = await send();
@@ -93,6 +97,7 @@ export class RecipeUnderTest<Functions> {
       ...((await run(this.#program, globals)) as Functions),
       kv,
       loseResponse: (meanwhile = async () => {}) => void (loss = meanwhile),
+      loseCommitResponse: () => new Promise((resolve) => void (commitLoss = async () => resolve())),
       disconnect: (is = true) => void (isDisconnected = is),
     };
   }

@@ -646,3 +646,36 @@ describeRecipe<Orders>(correction, ({ it, inOutage }) => {
     expect(await outputOf(update!)).toEqual(canceled);
   });
 });
+
+interface Devices {
+  readonly addDevice: (user: string, device: string) => Promise<string>;
+}
+
+describeRecipe<Devices>("Guard key for a list", ({ it, inOutage }) => {
+  it("gives the last place to one of two callers, whenever the second begins", async (recipe) => {
+    const [one, other] = [await recipe.start(), await recipe.start()];
+    for (let ms = 0; ms <= 900; ms += 100) {
+      await one.addDevice(`u${ms}`, "a");
+      const results = await Promise.all([
+        one.addDevice(`u${ms}`, "b"),
+        recipe.pause(ms / 1000).then(() => other.addDevice(`u${ms}`, "c")),
+      ]);
+      expect(results.toSorted()).toEqual(["added", "too many"]);
+      expect(await recipe.store.names(`devices/u${ms}/`)).toHaveLength(2);
+    }
+  });
+
+  it("keeps the last place after a lost response, and in a retry", async (recipe) => {
+    const { addDevice, loseCommitResponse } = await recipe.start();
+    await addDevice("bob", "a");
+    const [, result] = await Promise.all([loseCommitResponse(), addDevice("bob", "b")]);
+    expect([result, await addDevice("bob", "b")]).toEqual(["added", "added"]);
+    expect(await addDevice("bob", "c")).toBe("too many");
+  });
+
+  inOutage("throws, and a retry adds the device", async (recipe, mode) => {
+    const { addDevice } = await recipe.start();
+    await recipe.expectFailureInOutage(mode, () => addDevice("bob", "a"));
+    expect(await addDevice("bob", "a")).toBe("added");
+  });
+});
