@@ -1,11 +1,17 @@
 /**
  * Lets many clients change one key, in virtual time: `npm run bench -- contention [PART…] [--seeds 2] [--calls 100]`.
- * The parts are `rates`, `combiner` and `operations`. They write the tables of docs/guides/choose-a-write.md and
+ * The parts are `rates`, `combiner`, `operations` and `bookings`. They write the tables of docs/guides/choose-a-write.md and
  * docs/internals/benchmarks.md, unless an option changes their size.
  */
 import { parseArgs } from "node:util";
 import type { GeographySimulation } from "../test/world/world.ts";
-import { operations, sampleOperation } from "./contention/operations.ts";
+import { bookingWays } from "./contention/bookings.ts";
+import {
+  type Operation,
+  operations,
+  type Sample,
+  sampleOperation,
+} from "./contention/operations.ts";
 import {
   type Call,
   isOutage,
@@ -147,14 +153,20 @@ async function measureCombiner(): Promise<void> {
   );
 }
 
+const sampleByRegion = (operation: Operation): Promise<Sample[][]> =>
+  inTurn(shownRegions, async (region) =>
+    (await inTurn(seeds, (seed) => sampleOperation(operation, region, seed))).flat(),
+  );
+
+const medianRequests = (samples: readonly Sample[]): string =>
+  String(median(samples.map(({ requests }) => requests)));
+
 async function measureOperations(): Promise<void> {
   const rows = await inTurn(operations, async (operation) => {
-    const samples = await inTurn(shownRegions, async (region) =>
-      (await inTurn(seeds, (seed) => sampleOperation(operation, region, seed))).flat(),
-    );
+    const samples = await sampleByRegion(operation);
     return [
       operation.title,
-      String(median(samples.flat().map(({ requests }) => requests))),
+      medianRequests(samples.flat()),
       samples.map(medianMs).join(" / "),
       percent(samples.flat(), ({ ms }) => ms === Infinity),
     ];
@@ -162,10 +174,33 @@ async function measureOperations(): Promise<void> {
   report("operations", ["Operation", "Store requests", "Median ms", "Failed"], rows);
 }
 
+async function measureBookings(): Promise<void> {
+  const rates = [10, 50];
+  const rows = await inTurn(bookingWays, async (way) => {
+    const loads = await inTurn(rates, (rate) =>
+      measure(way, rate, { seconds: callsOfSeed / rate }),
+    );
+    const samples = await sampleByRegion(way);
+    return [
+      way.title,
+      ...loads.flat().map(served),
+      samples.map(medianMs).join(" / "),
+      medianRequests(samples.flat()),
+    ];
+  });
+  const shares = rates.map((rate) => `Served at ${rate} a second`);
+  report(
+    "bookings",
+    ["", ...shares, "One booking: median ms", "One booking: store requests"],
+    rows,
+  );
+}
+
 const parts = new Map([
   ["rates", measureRates],
   ["combiner", measureCombiner],
   ["operations", measureOperations],
+  ["bookings", measureBookings],
 ]);
 for (const name of positionals.length > 0 ? positionals : parts.keys()) {
   const part = parts.get(name);

@@ -106,7 +106,9 @@ export function sampleOperation(
     for (let round = 0; round <= rounds; round++) {
       await world.pause(2000);
       samples.push(
-        await Promise.all(Array.from({ length: isolates }, (_, i) => sample(i, `${round}-${i}`))),
+        await Promise.all(
+          Array.from({ length: isolates }, (_, i) => sample(i, String(round * isolates + i))),
+        ),
       );
     }
     return samples.slice(1).flat();
