@@ -81,6 +81,26 @@ export async function checkReadable<Value>(
   throw incomplete(layout.name, index);
 }
 
+/**
+ * Makes the completeness of an index a condition. `allowIncomplete` does not apply: a range that lacks records protects nothing.
+ *
+ * @throws QuorumKVError `index_incomplete`
+ */
+export async function requireComplete<Value>(
+  tx: Attempt,
+  layout: Layout<Value>,
+  index: string,
+): Promise<void> {
+  const [stored] = await tx.read([layout.statesKey]);
+  if (parseStates(stored?.value)[index] === "complete") return;
+  if (!stored) {
+    if (tx.isNamespaceNew || (await isEmpty(tx.kv, layout, tx.limits))) return;
+    // If the first write has happened since the read, the attempt has a conflict.
+    await tx.lookUp([]);
+  }
+  throw incomplete(layout.name, index);
+}
+
 export async function isEmpty<Value>(
   kv: QuorumKV,
   layout: Layout<Value>,
