@@ -28,7 +28,17 @@ export type Rows = ReadonlyMap<string, Row>;
 
 export type Lifetime = { ttlMs: number } | { expiresMs: number } | { lease: string } | null;
 
-export type Condition = { readonly key: string } & (
+/** The condition that the keys from `key` to before `end` are still those that a list has shown. */
+export interface ListedRange {
+  readonly key: string;
+  readonly listed: { readonly end: string; readonly count: number; readonly revision: number };
+  /** The store gets only `listed`. The model compares each key and its revision instead. */
+  readonly shown: ReadonlyMap<string, { readonly revision: number }>;
+}
+
+export type Condition = ListedRange | KeyCondition;
+
+type KeyCondition = { readonly key: string } & (
   | { revision: number }
   | { create_revision: number }
   | { exists: boolean }
@@ -59,7 +69,20 @@ export interface Effect {
   readonly results: readonly (Row | number | null)[];
 }
 
-function holds(condition: Condition, row: Row | undefined): boolean {
+export const isInRange = (range: ListedRange, key: string): boolean =>
+  range.key <= key && key < range.listed.end;
+
+export const rangesOf = (txn: Transaction): ListedRange[] =>
+  txn.if.filter((each) => "listed" in each);
+
+export const isUnchanged = (range: ListedRange, rows: Rows): boolean =>
+  [...rows.keys(), ...range.shown.keys()]
+    .filter((key) => isInRange(range, key))
+    .every((key) => rows.get(key)?.revision === range.shown.get(key)?.revision);
+
+function holds(condition: Condition, rows: Rows): boolean {
+  if ("listed" in condition) return isUnchanged(condition, rows);
+  const row = rows.get(condition.key);
   if ("exists" in condition) return condition.exists === (row !== undefined);
   if ("revision" in condition) return condition.revision === (row?.revision ?? 0);
   if ("create_revision" in condition) return condition.create_revision === row?.created;
@@ -68,7 +91,7 @@ function holds(condition: Condition, row: Row | undefined): boolean {
 
 /** @param during the times between which the transaction takes effect. */
 export function execute(before: Rows, txn: Transaction, revision: number, during: Expiry): Effect {
-  const succeeded = txn.if.every((each) => holds(each, before.get(each.key)));
+  const succeeded = txn.if.every((each) => holds(each, before));
   const operations = succeeded ? txn.then : txn.else;
   if (operations === undefined) return { rows: before, changed: [], branch: "failed", results: [] };
   const rows = new Map(before);
@@ -125,6 +148,7 @@ export function execute(before: Rows, txn: Transaction, revision: number, during
 
 /** True if the conditions or the first branch of a transaction name a key. */
 export const dependsOn = ({ if: conditions, then }: Transaction, key: string): boolean =>
-  [...conditions, ...then].some((each) =>
-    "key" in each ? each.key === key : "prefix" in each && key.startsWith(each.prefix),
-  );
+  [...conditions, ...then].some((each) => {
+    if ("listed" in each) return isInRange(each, key);
+    return "key" in each ? each.key === key : "prefix" in each && key.startsWith(each.prefix);
+  });

@@ -28,6 +28,8 @@ export interface Plan {
   readonly hasTokens: boolean;
   /** The weight of revocations among the actions. Reads have the weight 80. */
   readonly revocationWeight: number;
+  /** The weight of transactions that depend on a list. */
+  readonly rangeWeight: number;
   /** The regions of the first members. */
   readonly regions: readonly Region[];
   /** True if the namespace is created with chosen regions, so that no entry replica is a member. */
@@ -101,6 +103,10 @@ export function drawRegions(seed: number, count: number): readonly Region[] {
   return (isEuropean ? europeanHomes : homes).slice(0, count);
 }
 
+/** Three of four walks have transactions that depend on a list. The draw shifts no other one. */
+const drawRangeWeight = (seed: number): number =>
+  seed > lastNamedSeed ? 12 * Math.floor(4 * drawsFor(`ranges ${seed}`)()) : 0;
+
 export function drawPlan(dice: Dice, seed: number, batchers: BatcherMode): Plan {
   const isSparse = dice.chance(40);
   const regions = drawRegions(seed, dice.chance(18) ? 5 : 3);
@@ -112,6 +118,7 @@ export function drawPlan(dice: Dice, seed: number, batchers: BatcherMode): Plan 
     isSparse,
     hasTokens: dice.chance(isSparse ? 15 : 45),
     revocationWeight: 6,
+    rangeWeight: drawRangeWeight(seed),
     regions,
     isPlaced: seed % 4 === 3,
     coldStartMs: hasVaryingColdStarts

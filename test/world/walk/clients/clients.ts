@@ -5,6 +5,7 @@ import { Http } from "./http.ts";
 import { Leases } from "./leases.ts";
 import { Library } from "./library.ts";
 import { Operator } from "./operator.ts";
+import { Ranges } from "./ranges.ts";
 import { Reads } from "./reads.ts";
 import { Restores } from "./restores.ts";
 import { Tokens } from "./tokens.ts";
@@ -34,6 +35,7 @@ export class Clients {
     const writer = new Writer(scene, http, values);
     const reads = new Reads(scene, http, values);
     const writes = new Writes(scene, writer, values, reads);
+    const ranges = new Ranges(scene, reads, writes, values);
     const watches = new Watches(scene, http);
     const leases = new Leases(scene, http, writer, values);
     const library = new Library(scene, http, writer, values);
@@ -55,6 +57,7 @@ export class Clients {
       [plan.isSparse ? 80 : 40, (at) => writes.put(at)],
       [some(10), (at) => writes.delete(at)],
       [some(20), (at) => writes.transact(at)],
+      [plan.rangeWeight, (at) => ranges.transact(at)],
       [some(10), (at) => writes.touchOrIncrement(at)],
       [some(3), (at) => writes.deleteRange(at)],
       [plan.isSparse ? 0 : dice.pick([0, 0, 0, 1]), (at) => writes.putMany(at)],

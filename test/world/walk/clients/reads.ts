@@ -98,7 +98,7 @@ export class Reads {
   }
 
   /** Sends a read and records it. `describe` gets a response that shows a state. */
-  async #sendRead(
+  async send(
     at: Place,
     { level, past, boundMs = this.#scene.dice.pick([100, 500, 2000, 2000, 20_000, hour]) }: How,
     request: ApiRequest,
@@ -166,12 +166,12 @@ export class Reads {
       return { covers, result: { revision: null, rows: new Map([[key, shown]]) } };
     };
     const request = { method, path: `${replica}/keys/${key}`, slowMs: dice.chance(3) ? 3000 : 0 };
-    return this.#sendRead(at, how, request, describe, replica !== "");
+    return this.send(at, how, request, describe, replica !== "");
   }
 
   #getMany(at: Place, how: How, fault?: PlannedFault | null): Promise<Call> {
     const keys = this.#scene.dice.pick([valueKeys.slice(0, 3), ["k/a", "n/b", "l/a"], allKeys]);
-    return this.#sendRead(
+    return this.send(
       at,
       how,
       { method: "POST", path: "/get", body: show({ keys }), fault },
@@ -206,7 +206,7 @@ export class Reads {
         path: "/keys",
         query: { ...query, ...(previous && { cursor: previous.json.cursor }) },
       };
-      const call = await this.#sendRead(at, how, request, ({ json }) => {
+      const call = await this.send(at, how, request, ({ json }) => {
         const names = (json.keys as Json[]).map(({ name }) => name as string);
         if (names.some((name, i) => i > 0 && !isBefore(names[i - 1]!, name)))
           this.#scene.history.find("read", `a list has the order ${names.join()}`);
@@ -231,7 +231,7 @@ export class Reads {
 
   #count(at: Place, how: How): Promise<Call> {
     const prefix = this.#scene.dice.pick(["", "k/", "a/"]);
-    return this.#sendRead(
+    return this.send(
       at,
       how,
       { method: "GET", path: "/keys", query: { prefix, count: 1 } },
@@ -268,7 +268,7 @@ export class Reads {
       this.#scene.hold(show([...rows.values()]), 0);
       return { covers: () => true, result: { revision: JSON.parse(lines.at(-1)!).revision, rows } };
     };
-    return this.#sendRead(
+    return this.send(
       at,
       how,
       { method: "GET", slowMs: this.#scene.dice.pick([0, 0, 1500]), ...request },

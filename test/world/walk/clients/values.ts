@@ -25,6 +25,8 @@ export const lifetimeFields = (lifetime: Lifetime): Record<string, string | numb
     : { expires: lifetime.expiresMs / 1000 };
 };
 
+export const toJsonCondition = (each: Condition): Json => ({ ...each, shown: undefined });
+
 export function toJsonOperation(each: Operation): Json {
   if (each.op === "put") {
     const { op, key, value, metadata, lifetime } = each;

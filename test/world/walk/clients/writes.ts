@@ -1,7 +1,7 @@
 import type { PlannedFault } from "../../worker-request.ts";
 import { type Answer, type Call, isOk } from "../history.ts";
 import { expand } from "../markers.ts";
-import type { Condition, Operation, Transaction } from "../model.ts";
+import { type Condition, type Operation, rangesOf, type Transaction } from "../model.ts";
 import type { Place, Scene } from "../scene.ts";
 import { type Json, show, shownInJson } from "../shown.ts";
 import { revisionOf } from "./http.ts";
@@ -10,6 +10,7 @@ import {
   allKeys,
   counterKeys,
   lifetimeFields,
+  toJsonCondition,
   toJsonOperation,
   valueKeys,
   type Values,
@@ -135,7 +136,7 @@ export class Writes {
       [{ key, version: { lt: 3 } }],
       lock === undefined ? [] : [{ key: lock.key, create_revision: lock.token }],
     ]);
-    return this.#sendTransaction(at, {
+    return this.sendTransaction(at, {
       if: conditions,
       then: branch(),
       ...(dice.chance(40) && { else: branch() }),
@@ -149,7 +150,7 @@ export class Writes {
       { op: "increment", key: "n/a", by: 1 },
       { op: "increment", key: "n/b", by: 1, ttlMs: this.#scene.plan.ttls[1]! },
     ]);
-    return this.#sendTransaction(at, { if: [], then: [operation] });
+    return this.sendTransaction(at, { if: [], then: [operation] });
   }
 
   /** Puts more expiring keys than one revision can remove. */
@@ -166,7 +167,7 @@ export class Writes {
       }));
     };
     return Promise.all(
-      [100, 200, 300].map((first) => this.#sendTransaction(at, { if: [], then: putsFrom(first) })),
+      [100, 200, 300].map((first) => this.sendTransaction(at, { if: [], then: putsFrom(first) })),
     );
   }
 
@@ -190,9 +191,9 @@ export class Writes {
     });
   }
 
-  #sendTransaction(at: Place, txn: Transaction): Promise<unknown> {
+  sendTransaction(at: Place, txn: Transaction): Promise<unknown> {
     const body = show({
-      if: txn.if,
+      if: txn.if.map(toJsonCondition),
       then: txn.then.map(toJsonOperation),
       else: txn.else?.map(toJsonOperation),
     });
@@ -202,6 +203,7 @@ export class Writes {
       body,
       txn,
       toAnswer: answerOfTransaction,
+      ...(rangesOf(txn).length > 0 && { onAttempt: (call) => this.#scene.noteListed(call) }),
     });
   }
 }

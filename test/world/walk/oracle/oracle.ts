@@ -10,6 +10,7 @@ import { checkErasure } from "./erasure.ts";
 import { checkErrors } from "./errors.ts";
 import { checkRenewals } from "./expiry.ts";
 import { WriteOrder } from "./order.ts";
+import { checkRanges, withoutFailedRanges } from "./ranges.ts";
 import { checkRead } from "./reads.ts";
 import { checkRetries, toWrites } from "./retries.ts";
 import { Timeline } from "./timeline.ts";
@@ -30,7 +31,8 @@ export function checkHistory(history: History, { coldStartMs }: Plan): void {
     "revisions with unknown keys",
     timeline.steps.filter(({ rows }) => rows === null).length,
   );
-  for (const write of writes) checkUnchanged(timeline, write);
+  for (const write of writes) checkUnchanged(timeline, withoutFailedRanges(write));
+  for (const write of writes) checkRanges(timeline, write);
   checkRetries(timeline);
   for (const read of history.reads) checkRead(timeline, read);
   for (const watch of history.watches) checkWatch(timeline, watch);
