@@ -31,6 +31,10 @@ export const limits: readonly (readonly [name: string, value: string])[] = [
     "transaction",
     `${operations} conditions, ${operations} operations in each list, ${miB(api.maxTransactionBytes)} of JSON`,
   ],
+  [
+    "listed ranges",
+    `${api.maxListedRanges} in one transaction, with ${number(api.maxListKeys)} keys in all`,
+  ],
   ["deleted keys", `${number(maxDeleteRangeKeys)} in one transaction or range DELETE`],
   ["expiry", `${api.minTtlMs / 1000} s to ${number(api.maxTtlMs / 86_400_000)} days`],
   ["leases", `${number(maxLeases)} in a namespace`],

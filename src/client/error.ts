@@ -115,6 +115,13 @@ export const afterUnknownAttempt = (message: string): string =>
 export const withWaitOption = (message: string): string =>
   message.replace(/wait=(\w+)/, '{ wait: "$1" }');
 
+/** Adds the remedy to the message with which a store of release 0.11 or earlier rejects the condition `listed`. */
+export const withUpgradeAdvice = (message: string): string =>
+  message.replace(
+    /^if\.\d+: unknown field listed\b.*/,
+    "lists and counts in a transaction need release 0.12: upgrade the store",
+  );
+
 /** True if a store of release 0.7 or earlier has rejected the parameter `time_floor`. */
 export const isTimeFloorUnknown = (error: QuorumKVError): boolean =>
   hasCode(error, "bad_parameter") &&

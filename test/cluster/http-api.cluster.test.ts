@@ -686,6 +686,13 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     expect(await api.holds({ key: "t3", value_b64: "eA==" })).toBe(true);
     expect(await api.holds({ key: "t3", value: "y" })).toBe(false);
   },
+  "transaction conditions: listed": async () => {
+    const revision = Number((await api.put("t4/a", "x")).headers.get("KV-Revision"));
+    const condition = { key: "t4/", listed: { end: "t40", count: 1, revision } };
+    expect(await api.holds(condition)).toBe(true);
+    await api.put("t4/b", "x");
+    expect(await api.holds(condition)).toBe(false);
+  },
   "consistency: linearizable": async () => {
     const { headers } = await api.send("GET", "/keys/q0?consistency=linearizable");
     expect(headers.get("KV-Consistency")).toBe("linearizable");
@@ -832,6 +839,17 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     expect((await inJurisdiction.put("a", "1")).status).toBe(201);
     expect((await inJurisdiction.get("a")).text).toBe("1");
     expect((await new HttpApi(cluster.url, "orders").get("a")).status).toBe(404);
+  },
+  "limits: listed ranges": async () => {
+    const statusOf = async (length: number, count: number): Promise<number> => {
+      const all = Array.from({ length }, () => ({
+        key: "t5/",
+        listed: { end: "t50", count, revision: 1 },
+      }));
+      return (await api.send("POST", "/txn", JSON.stringify({ if: all, then: [] }))).status;
+    };
+    expect([await statusOf(16, 0), await statusOf(17, 0)]).toEqual([200, 400]);
+    expect([await statusOf(1, 1000), await statusOf(1, 1001)]).toEqual([412, 400]);
   },
   "limits: deleted keys": async () => {
     for (let from = 0; from < 1001; from += 91) {

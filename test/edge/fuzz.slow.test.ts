@@ -226,6 +226,10 @@ class RequestGenerator {
     const revision = this.mostly([0, 1, 2, 3, 4], [-1, 1.5, 2 ** 53, 2 ** 53 - 1]);
     return this.pick([
       () => this.fields({ key, revision }),
+      () => {
+        const count = this.mostly([0, 0, 1, 2], [-1, 1.5, 1000, 1001]);
+        return this.fields({ key, listed: this.fields({ end: this.key(), count, revision }) });
+      },
       () => this.fields({ key, exists: this.chance(50) }),
       () => this.fields({ key, value: this.text() }),
       () => this.fields({ key, value_b64: this.mostly(["", "eA=="], ["*", "A"]) }),

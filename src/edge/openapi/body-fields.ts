@@ -11,6 +11,8 @@ export const bodyFields: Readonly<Record<string, Readonly<Record<string, string>
     create_revision: "revision that created the key: the fencing token of a lock",
     version: "number of writes since the key was created",
     exists: "whether the key has a value",
+    listed:
+      "the keys from key to before end are unchanged since a list, which returned count keys at revision. A concurrent write can fail this condition without changing them, so else can only read",
     value: "the exact value, or limits of a whole number",
     value_b64: "the value in base64, instead of value",
     "put.value": "the value as text; a put needs value or value_b64",

@@ -236,10 +236,17 @@ export class RandomRequests {
       const value = op === "put" ? { value: "own" } : {};
       return { op, key, ...value, ...(hasLease ? { lease: known.lease } : {}) };
     };
+    const listed = (): object => {
+      const key = this.chance(50) ? this.#key() : this.#prefix();
+      const end = (this.chance(60) ? prefixEnds[key] : null) ?? this.pick(bounds);
+      needs.push(["read", [key, end]]);
+      return { key, listed: { end, count: this.between(0, 2), revision: known.revision } };
+    };
+    const hasList = this.chance(20);
     const body = {
-      if: this.many(0, 1, condition),
+      if: hasList ? [listed()] : this.many(0, 1, condition),
       then: this.many(0, 2, operation),
-      ...(this.chance(50) ? { else: this.many(0, 2, operation) } : {}),
+      ...(!hasList && this.chance(50) ? { else: this.many(0, 2, operation) } : {}),
     };
     const isRecorded = this.chance(20);
     // Its result is stored.

@@ -302,4 +302,31 @@ export const mutants: readonly Mutant[] = [
     replace:
       "const { expiresMs = null } = row ?? {};\n    const kept = expiry.lease === null && expiry.expiresMs === null ? { expiresMs } : {};\n    this.#set(key, { ...this.#nextVersion(row), value, large, contentType, metadata, ...expiry, ...kept })",
   },
+  {
+    name: "listed-across-epochs",
+    what: "a range matches the old keys that a rebuild brings back",
+    in: "areRowsAsListed",
+    find: "epochOf(revision) !== epochOf(listed)",
+    replace: "false",
+    caughtBy: "test/replica/writes/listed-ranges.test.ts",
+    named: "another epoch",
+  },
+  {
+    name: "listed-in-earlier-state",
+    what: "a range matches in a state before its list",
+    in: "areRowsAsListed",
+    find: "revision < listed",
+    replace: "false",
+    caughtBy: "test/replica/writes/listed-ranges.test.ts",
+    named: "another epoch",
+  },
+  {
+    name: "listed-only-counts",
+    what: "a range matches as many other keys",
+    in: "areRowsAsListed",
+    find: "row.modRevision <= listed",
+    replace: "true",
+    caughtBy: "test/replica/writes/listed-ranges.test.ts",
+    named: "compare a range",
+  },
 ];

@@ -268,4 +268,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/failover/failover-time.slow.test.ts",
     named: "has overtaken the round",
   },
+  {
+    name: "listed-read-ignores-expiry",
+    what: "a read does not wait for the expiry of a listed key",
+    in: "expiryScopeOf",
+    find: "request.if.some(isListed)",
+    replace: "false",
+    caughtBy: "test/service/writes/listed.test.ts",
+    named: "expired key",
+  },
 ];
