@@ -79,6 +79,6 @@ export const usage = `
     await users(kv).list({ index: "scroe" });
     // @ts-expect-error: there is no such field.
     collection("users", User, { unique: { email: (user) => user.mail } });
-    // @ts-expect-error: a transaction has no lists.
+    // @ts-expect-error: a list in a transaction needs strict.
     await transact(kv, (tx) => users(tx).list());
   }`;

@@ -12,11 +12,12 @@ import { type Interceptor, Store } from "./store.ts";
 
 const seeds = Math.ceil(Number(process.env["SEARCHES"] ?? 20) / 10);
 const lists = collection("lists", z.array(z.number()));
+const listable = collection("lists", z.array(z.number()), { strict: true });
 const keys = ["a", "b", "c", "d", "e"];
 const ids = ["1", "2", "3"];
 const refusal = new Error("refused by the application");
 
-async function runCalls(store: Store, random: Random): Promise<Call[]> {
+async function runCalls(store: Store, random: Random, usesRanges: boolean): Promise<Call[]> {
   const { world } = store;
   const pick = <T>(all: readonly T[]): T => all[random.between(0, all.length - 1)]!;
   const chance = (percent: number): boolean => random.between(1, 100) <= percent;
@@ -52,11 +53,19 @@ async function runCalls(store: Store, random: Random): Promise<Call[]> {
       runs: [],
     };
     const id = calls.push(call) - 1;
+    const listedKey = usesRanges && chance(70) && pick(reads);
     const run = async (tx: Tx) => {
       const seen: Lists = {};
       call.runs.push(seen);
       if (renewed) await lists(tx).touch(renewed, { ttl: "1h" });
-      for (const key of reads) seen[key] = (await lists(tx).get(key))!;
+      for (const key of reads) {
+        if (key === listedKey) {
+          const { items } = await listable(tx).list({ reverse: id % 2 === 0 });
+          for (const each of [...keys, key])
+            seen[each] ??= items.find((item) => item.id === each)?.value ?? [];
+        }
+        seen[key] ??= (await lists(tx).get(key)) ?? [];
+      }
       for (const key of appends) await lists(tx).put(key, [...seen[key]!, id], { ttl });
       if (throws) throw refusal;
     };
@@ -86,22 +95,27 @@ async function runCalls(store: Store, random: Random): Promise<Call[]> {
   return calls;
 }
 
-test.each(Array.from({ length: seeds }, (_, i) => i + 1))(
-  "Transactions have a serial order with seed %d",
-  async (seed) => {
-    const worker = seed % 5 === 2 ? await importRelease("0.10") : undefined;
-    const world = new GeographySimulation({ seed, regions: replicas, worker });
-    await world.run(async () => {
-      const store = new Store(world);
-      const all = [...keys, "constant"];
-      await transact(store.kv, (tx) => Promise.all(all.map((key) => lists(tx).put(key, []))));
-      const calls = await runCalls(store, new Random(seed));
-      const final = Object.fromEntries(await lists(store.kv).getMany(all)) as Lists;
-      expect(findViolations(calls, final)).toEqual([]);
-      expect(Object.values(final).flat().length).toBeGreaterThan(3);
-    });
-  },
-);
+test.each(
+  ["Transactions", "Transactions that list"].flatMap((kind) =>
+    Array.from({ length: seeds }, (_, i) => [kind, i + 1] as const),
+  ),
+)("%s have a serial order with seed %d", async (kind, seed) => {
+  const usesRanges = kind.endsWith("list");
+  const worker = !usesRanges && seed % 5 === 2 ? await importRelease("0.10") : undefined;
+  const world = new GeographySimulation({ seed, regions: replicas, worker });
+  await world.run(async () => {
+    const store = new Store(world);
+    const all = [...keys, "constant"];
+    // A missing record counts as empty, so its first append is a phantom for a list.
+    const initial = usesRanges ? ["constant"] : all;
+    await transact(store.kv, (tx) => Promise.all(initial.map((key) => lists(tx).put(key, []))));
+    const calls = await runCalls(store, new Random(seed), usesRanges);
+    const final = Object.fromEntries(await lists(store.kv).getMany(all)) as Lists;
+    if (usesRanges) for (const key of keys) final[key] ??= [];
+    expect(findViolations(calls, final)).toEqual([]);
+    expect(Object.values(final).flat().length).toBeGreaterThan(3);
+  });
+});
 
 const applied = (startMs: number, appends: string[], ...runs: Lists[]): Call => ({
   startMs,

@@ -1,0 +1,206 @@
+/** What lists and counts in a transaction return, and their limits and errors. */
+import { expect, test } from "vitest";
+import { z } from "zod";
+import type { QuorumKV, QuorumKVError } from "../../src/client/index.ts";
+import { Random } from "../../src/raft/random.ts";
+import { collection, transact, type Tx } from "../../src/structures/collection.ts";
+import { loadRecordedCode } from "../fixtures/recorded-code.ts";
+import * as released from "../fixtures/release-0.10/structures.js";
+import { codeOf, withStore } from "./store.ts";
+import { add, attemptsOf, ids, members, notes, players, red } from "./teams.ts";
+
+const previous = await loadRecordedCode("0.11");
+
+test("The pages after a transaction's own writes equal those after its commit", () =>
+  withStore(async ({ kv }) => {
+    const random = new Random(1);
+    const teams = ["red", "\uFFFD", "😀"];
+    await collection("members/m3/notes", z.string())(kv).put("nested", "");
+    for (let round = 0; round < 150; round++) {
+      const range = [{}, red, { index: "team" }, { ...red, from: 2, to: 7 }][
+        random.between(0, 3)
+      ] as typeof red;
+      const query = { ...range, limit: random.between(2, 6), reverse: random.between(0, 1) === 1 };
+      // This leaves an orphaned entry.
+      if (round % 25 === 24) await kv.delete(`members/m${random.between(0, 11)}`);
+      const seen = await transact(kv, async (tx) => {
+        for (let n = random.between(0, 5); n > 0; n--) {
+          const [id, team] = [`m${random.between(0, 11)}`, teams[random.between(0, 3)]];
+          await (team ? add(tx, id, random.between(0, 9), team) : members(tx).delete(id));
+        }
+        const items: unknown[] = [];
+        for (
+          let page = await members(tx).list(query);
+          ;
+          page = await members(tx).list({ ...query, cursor: page.cursor })
+        ) {
+          items.push(...page.items);
+          if (page.cursor === null) return [items, await members(tx).count(range)];
+          expect(page.items).toHaveLength(query.limit);
+        }
+      });
+      const { items } = await members(kv).list({ ...query, limit: 100 });
+      expect(seen).toEqual([items, items.length]);
+    }
+  }));
+
+test("A count by id does not download the records", () =>
+  withStore(async (store) => {
+    for (let i = 0; i < 40; i++) await notes(store.kv).put(`n${i}`, "x".repeat(500_000));
+    expect(await transact(store.kv, (tx) => notes(tx).count())).toBe(40);
+  }));
+
+test("A repeated count is one list", () =>
+  withStore(async ({ kv }) => {
+    const join = async (tx: Tx, id: string) => {
+      const count = await players(tx).count({ index: "team", where: "guest" });
+      if (count < 18) await players(tx).put(id, "guest");
+    };
+    await transact(kv, async (tx) => {
+      for (let i = 0; i < 20; i++) await join(tx, `m${i}`);
+    });
+    expect(await players(kv).count()).toBe(18);
+  }));
+
+test("An older store is named as the cause", () =>
+  withStore(
+    async ({ kv }) => {
+      await expect(transact(kv, (tx) => notes(tx).count())).rejects.toThrow(/upgrade the store/);
+    },
+    { worker: { fetch: previous.default.fetch as never, objectClass: previous.Replica as never } },
+  ));
+
+test("The client of an older release refuses to commit after a list", () =>
+  withStore(async (store) => {
+    const old = store.open({}, released.QuorumKV);
+    const call = transact(old, async (tx) => tx.put("count", await members(tx).count()));
+    expect(await codeOf(call)).toMatch(/^bad_/);
+  }));
+
+test.each([false, true])(
+  "No cursor leads only to the transaction's own deletions; reverse: %s",
+  (reverse) =>
+    withStore(async ({ kv }) => {
+      for (const id of "abc") await add(kv, id);
+      const page = await transact(kv, async (tx) => {
+        for (const id of reverse ? "ab" : "bc") await members(tx).delete(id);
+        return members(tx).list({ ...red, reverse, limit: 1 });
+      });
+      expect(page).toMatchObject({ items: [{ id: reverse ? "c" : "a" }], cursor: null });
+    }),
+);
+
+test("Beyond a limit, the error names the limit and the remedies", () =>
+  withStore(async (store) => {
+    const { kv } = store;
+    for (const part of ids(20))
+      await transact(kv, (tx) => Promise.all(ids(50).map((id) => add(tx, part + id))));
+    expect(await transact(kv, (tx) => members(tx).count(red))).toBe(1000);
+    expect((await transact(kv, (tx) => members(tx).list({ limit: 1000 }))).items).toHaveLength(
+      1000,
+    );
+    const list = (limit: number) => transact(kv, (tx) => members(tx).list({ ...red, limit }));
+    expect(await store.count(() => list(125))).toBe(2);
+    await add(kv, "more");
+    const naming = (limit: string) => ({
+      code: "transaction_too_large",
+      message: expect.stringMatching(`${limit}.*limit: 1.*counter.*guard key`),
+    });
+    await expect(transact(kv, (tx) => members(tx).count(red))).rejects.toMatchObject(
+      naming("1000 keys"),
+    );
+    await expect(list(126)).rejects.toMatchObject(naming("128 reads"));
+    expect((await list(1)).items).toHaveLength(1);
+    const countTeams = (n: number) =>
+      transact(kv, (tx) =>
+        Promise.all(ids(n).map((where) => members(tx).count({ ...red, where }))),
+      );
+    await countTeams(16);
+    await expect(countTeams(17)).rejects.toMatchObject(naming("16 ranges"));
+  }));
+
+test("A function that catches a failed list commits nothing", () =>
+  withStore(async ({ kv }) => {
+    const call = transact(kv, async (tx) => {
+      for (const where of ids(17)) await codeOf(members(tx).count({ ...red, where }));
+      tx.put("done", "");
+    });
+    expect([await codeOf(call), await kv.get("done")]).toEqual(["transaction_too_large", null]);
+  }));
+
+test("Inverted bounds, a consistency level and a missing await are treated as in other reads", () =>
+  withStore(async ({ kv }) => {
+    const code = (run: (tx: Tx) => unknown) => codeOf(transact(kv, run));
+    await add(kv, "a", 3);
+    const inverted = { ...red, from: 5, to: 2 };
+    expect(await code((tx) => members(tx).list(inverted))).toBe(
+      await codeOf(members(kv).list(inverted)),
+    );
+    expect(await code((tx) => members(tx).count({ consistency: "any" }))).toBe("bad_parameter");
+    expect(await code((tx) => void codeOf(members(tx).count()))).toBe("bad_parameter");
+  }));
+
+test("The timeout and signal of transact apply instead of a list's own", () =>
+  withStore(async ({ kv }) => {
+    for (const options of [{ timeout: "1ms" }, { signal: AbortSignal.abort() }]) {
+      await transact(kv, (tx) => members(tx).list({ ...red, ...options }));
+      expect(await codeOf(transact(kv, (tx) => members(tx).list(red), options))).not.toBe(
+        "no error",
+      );
+    }
+  }));
+
+test.each([{}, red])("A list can continue behind an invalid record: %j", (range) =>
+  withStore(async ({ kv }) => {
+    for (const id of "abc") await add(kv, id);
+    await kv.put("members/b", "{}");
+    await transact(kv, async (tx) => {
+      const error = (await members(tx)
+        .list(range)
+        .catch((thrown: unknown) => thrown)) as QuorumKVError;
+      expect(error.code).toBe("invalid_record");
+      const { cursor } = error.details as { cursor: string };
+      expect((await members(tx).list({ ...range, cursor })).items).toMatchObject([{ id: "c" }]);
+      const { items } = await members(tx).list({
+        ...range,
+        onInvalid: ({ id }) => members(tx).delete(id),
+      });
+      expect(items).toMatchObject([{ id: "a" }, { id: "c" }]);
+    });
+    expect(await kv.get("members/b")).toBe(null);
+  }),
+);
+
+test.each(["list", "count"] as const)(
+  "A %s refuses an incomplete index despite allowIncomplete",
+  (method) =>
+    withStore(async ({ kv }) => {
+      const tolerant = collection("notes", z.string(), {
+        strict: true,
+        allowIncomplete: true,
+        index: { team: (team) => team },
+      });
+      const read = () => codeOf(transact<unknown>(kv, (tx) => tolerant(tx)[method](red)));
+      await kv.put("notes/imported", '"red"');
+      expect(await read()).toBe("index_incomplete");
+      await notes(kv).put("a", "red");
+      expect(await read()).toBe("index_incomplete");
+      await tolerant(kv).rewrite();
+      expect(await read()).toBe("no error");
+    }),
+);
+
+test("Without strict, a count is unprotected, and warns", () =>
+  withStore(async (store) => {
+    const warnings: string[] = [];
+    const kv = store.open({ warn: (message) => warnings.push(message) });
+    const loose = collection("notes", z.string());
+    expect(
+      await attemptsOf(
+        kv,
+        (tx) => loose(tx as unknown as QuorumKV).count(),
+        () => loose(kv).put("a", ""),
+      ),
+    ).toBe(1);
+    expect(warnings).toEqual([expect.stringMatching(/count is unprotected.*strict: true/)]);
+  }));
