@@ -36,8 +36,8 @@ test("Every test file belongs to exactly one project", () => {
 });
 
 test("A merge runs every test that is not marked as long, apart from the mutants", () => {
-  const projects = [...projectsOf(".ci/run"), "mutants"];
-  const others = listed.filter(({ project }) => !projects.includes(project));
+  const projects = new Set([...projectsOf(".ci/run"), "mutants"]);
+  const others = listed.filter(({ project }) => !projects.has(project));
   expect(others.filter(({ path }) => !read(path).startsWith("// @module-tag long"))).toEqual([]);
 });
 
