@@ -206,5 +206,16 @@ function merge(next: unknown, stored: unknown, known: unknown, keepsNext: () => 
   ]);
 }
 
+/** Returns the paths of the fields that only the stored JSON has, like `phone` and `lines[].discount`. */
+export function removedFields(stored: unknown, next: unknown, path = ""): string[] {
+  if (Array.isArray(stored) && Array.isArray(next))
+    return stored.flatMap((element, i) => removedFields(element, next[i], `${path}[]`));
+  if (!isObject(stored) || !isObject(next)) return [];
+  return Object.entries(stored).flatMap(([name, part]) => {
+    const inner = path === "" ? name : `${path}.${name}`;
+    return Object.hasOwn(next, name) ? removedFields(part, next[name], inner) : inner;
+  });
+}
+
 const isObject = (json: unknown): json is Record<string, unknown> =>
   typeof json === "object" && json !== null && !Array.isArray(json);

@@ -7,7 +7,7 @@ import { commandAfter, RestoreUnderTest } from "./restore-under-test.ts";
 
 const User = z.object({ email: z.string() });
 const users = collection("shop/users", User, { unique: { email: (user) => user.email } });
-const warning = /warning: .* the collection shop\/users .*rewrite\(\).*#repair-the-indexes\n/g;
+const warning = /warning: .* the collection shop\/users .*buildIndexes\(\).*#repair-the-indexes\n/g;
 const warnings = ({ stderr }: { stderr: string }): number => stderr.match(warning)?.length ?? 0;
 const fileOf = (keys: string[]) => ({
   stdin: [JSON.stringify(keys.map((key) => ({ key, value: "{}" })))],

@@ -158,7 +158,7 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
       await route.continue();
     });
     await button("Restore missing keys …").click();
-    await page.getByRole("dialog").getByText("rewrite()").waitFor();
+    await page.getByRole("dialog").getByText("buildIndexes()").waitFor();
     await button("Restore").click();
     await page.getByText("Restored 100 keys").waitFor();
     await page.unrouteAll();

@@ -23,7 +23,7 @@ export async function findIndexed(
 
 export const warnOfIndexes = (context: Context, command: string, name: string): Promise<void> =>
   context.tell(
-    `warning: ${command} does not keep the indexes of the collection ${name} in step with its records, so queries can miss records, and unique values can be duplicated. To repair the indexes, call the collection's rewrite() in your application: see ${repairManual}`,
+    `warning: ${command} does not keep the indexes of the collection ${name} in step with its records, so queries can miss records, and unique values can be duplicated. To repair the indexes, call the collection's buildIndexes() in your application: see ${repairManual}`,
   );
 
 /** @param keys keys or prefixes. A prefix that covers a whole collection with its indexes causes no warning. */

@@ -3,7 +3,7 @@
  * has that key as a condition.
  *
  * Invariant: the key names an index only while every write maintains that index. Code that lacks an index removes it from
- * the key, in the transaction of its write. So an index is complete once a `rewrite` has passed all records while the
+ * the key, in the transaction of its write. So an index is complete once a pass (pass.ts) has handled all records while the
  * key stayed unchanged, whichever versions of the application run together.
  */
 import { type QuorumKV, QuorumKVError } from "../../client/index.ts";
@@ -18,10 +18,10 @@ export type States = Readonly<Record<string, "complete" | "building">>;
 export const parseStates = (text: string | null | undefined): States =>
   Object(parseJson(text ?? "")) as States;
 
-export const incomplete = (name: string, index: string): QuorumKVError =>
+export const incomplete = (name: string, index: string, retryable = false): QuorumKVError =>
   new QuorumKVError(
-    `${index} of ${name} may lack records, because it is new, or code without it has written one: run rewrite when no such code runs any more`,
-    { code: "index_incomplete" },
+    `${index} of ${name} may lack records, because it is new, or code without it has written one: call buildIndexes when no such code runs any more`,
+    { code: "index_incomplete", retryable },
     { index: index.split("/")[1] },
   );
 
@@ -29,13 +29,18 @@ export const incomplete = (name: string, index: string): QuorumKVError =>
 export const allComplete = <Value>({ indexes }: Layout<Value>): States =>
   Object.fromEntries([...indexes.keys()].map((index) => [index, "complete"]));
 
+export const firstIncomplete = <Value>(
+  { indexes }: Layout<Value>,
+  states: States,
+): string | undefined => [...indexes.keys()].find((index) => states[index] !== "complete");
+
 /** Returns a warning for each index that a write by this code makes incomplete. */
 const warningsFor = <Value>({ name, indexes }: Layout<Value>, states: States): string[] =>
   Object.keys(states)
     .filter((index) => !indexes.has(index))
     .map(
       (index) =>
-        `a write has made ${index} of ${name} incomplete, because its definition lacks that index: if the index is still in use, run rewrite with the full definition`,
+        `a write has made ${index} of ${name} incomplete, because its definition lacks that index: if the index is still in use, call buildIndexes with the full definition`,
     );
 
 /** Returns the states after a write by this code, and adds their change to the transaction. */
@@ -75,8 +80,9 @@ export async function checkReadable<Value>(
   if (stored === undefined) {
     // The first write creates the key. That may have happened since the read.
     if (await isEmpty(kv, layout, limits)) return;
-    const created = await kv.get(layout.statesKey, { consistency: "linearizable", ...limits() });
-    if (parseStates(created)[index] === "complete") return;
+    const created = await kv.entry(layout.statesKey, { consistency: "linearizable", ...limits() });
+    // A build writes the key twice, and has added entries that the read lacks.
+    if (created?.version === 1 && parseStates(created.value)[index] === "complete") return;
   }
   throw incomplete(layout.name, index);
 }
@@ -101,17 +107,50 @@ export async function requireComplete<Value>(
   throw incomplete(layout.name, index);
 }
 
-export async function isEmpty<Value>(
+export const isEmpty = async <Value>(
   kv: QuorumKV,
   layout: Layout<Value>,
   limits: Limits,
-): Promise<boolean> {
+): Promise<boolean> => (await firstRecordKey(kv, layout, limits)) === undefined;
+
+async function firstRecordKey<Value>(
+  kv: QuorumKV,
+  layout: Layout<Value>,
+  limits: Limits,
+): Promise<string | undefined> {
   const keys = layout.recordKeys(kv, () => ({ consistency: "linearizable", ...limits() }));
-  return (await keys.next()).done === true;
+  return (await keys.next()).value ?? undefined;
 }
 
-/** Names the indexes of this code in the key. Returns the revision that the key must keep during the `rewrite`. */
-export async function beginBuilding<Value>(
+/**
+ * Adds the indexes of this code to the key, and keeps the others. Returns the revision that the key must keep during the
+ * build, or null if there is no collection.
+ */
+export async function beginBuild<Value>(
+  kv: QuorumKV,
+  layout: Layout<Value>,
+  limits: Limits,
+): Promise<number | null> {
+  const [key, indexes] = [layout.statesKey, [...layout.indexes.keys()]];
+  const building = Object.fromEntries(indexes.map((index) => [index, "building"]));
+  for (;;) {
+    const stored = await kv.entry(key, { consistency: "linearizable", ...limits() });
+    const states = parseStates(stored?.value);
+    if (stored && indexes.every((index) => index in states)) return stored.revision;
+    // This condition keeps the put from creating a namespace again that has been deleted since the read.
+    const existing = stored ? key : await firstRecordKey(kv, layout, limits);
+    if (existing === undefined) return null;
+    const txn = kv
+      .txn(limits())
+      .check({ key, revision: stored?.revision ?? 0 })
+      .check({ key: existing, exists: true });
+    const { succeeded, revision } = await txn.put(key, { ...building, ...states }).commit();
+    if (succeeded) return revision;
+  }
+}
+
+/** Names only the indexes of this code in the key. Returns the revision that the key must keep during the `rewrite`. */
+export async function beginRewrite<Value>(
   kv: QuorumKV,
   layout: Layout<Value>,
   limits: Limits,
@@ -133,7 +172,7 @@ export async function beginBuilding<Value>(
 }
 
 /**
- * Checks that no code without an index has written since `beginBuilding`.
+ * Checks that no code without an index has written since `beginBuild` or `beginRewrite`. Returns the states after the call.
  *
  * @param isDone true if all records have been written since, which completes the indexes.
  * @throws QuorumKVError `index_incomplete`
@@ -144,18 +183,20 @@ export async function continueBuilding<Value>(
   revision: number,
   isDone: boolean,
   limits: Limits,
-): Promise<void> {
+): Promise<States> {
   const key = layout.statesKey;
   for (;;) {
     const stored = await kv.entry(key, { consistency: "linearizable", ...limits() });
     const states = parseStates(stored?.value);
-    const missing = [...layout.indexes.keys()].find((index) => states[index] !== "complete");
-    if (missing === undefined) return;
+    const missing = firstIncomplete(layout, states);
+    if (missing === undefined) return states;
     // Older code may have begun the rewrite, without some of these indexes.
     const isBuilding = [...layout.indexes.keys()].every((index) => index in states);
     if (stored?.revision !== revision || !isBuilding) throw incomplete(layout.name, missing);
-    if (!isDone) return;
-    const all = allComplete(layout);
-    if ((await kv.txn(limits()).check({ key, revision }).put(key, all).commit()).succeeded) return;
+    if (!isDone) return states;
+    // The indexes of other code keep their states. The condition of `insert` expects the order of the definition.
+    const all = { ...allComplete(layout), ...states, ...allComplete(layout) };
+    if ((await kv.txn(limits()).check({ key, revision }).put(key, all).commit()).succeeded)
+      return all;
   }
 }

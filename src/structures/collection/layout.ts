@@ -239,9 +239,15 @@ export class Layout<Value> {
   /**
    * Returns the entries for a value that is about to be written.
    *
+   * @param foreign further entries that share the metadata of the record.
    * @throws QuorumKVError `too_many_index_entries`
    */
-  async entries(kv: QuorumKV, id: string, value: Value): Promise<string[]> {
+  async entries(
+    kv: QuorumKV,
+    id: string,
+    value: Value,
+    foreign: readonly string[] = [],
+  ): Promise<string[]> {
     const entries: string[] = [];
     for (const index of this.indexes.keys()) {
       const due = await this.#apply(index, id, value, "invalid_value");
@@ -249,7 +255,7 @@ export class Layout<Value> {
       this.mistakes.checkParts(kv, index, due.parts, value);
       entries.push(due.entry);
     }
-    const bytes = metadataBytes(entries);
+    const bytes = metadataBytes([...entries, ...foreign]);
     if (bytes <= maxMetadataBytes) return entries;
     const message = `the index entries of "${this.keyOf(id)}" take ${bytes} bytes, and may take ${maxMetadataBytes}: index shorter values, or use fewer indexes`;
     throw new QuorumKVError(message, { code: "too_many_index_entries" }, { id });

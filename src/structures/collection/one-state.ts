@@ -43,7 +43,7 @@ export async function readAtRevision(
   throw new QuorumKVError(message, { code: "compacted", retryable: true });
 }
 
-/** Repeats a read of index entries and their records if a write has come between them. */
+/** Repeats a read of index entries and their records if a write, or a change of the index states, has come between them. */
 export async function untilOneState<Result>(
   limits: Limits,
   read: (limits: Limits) => Promise<Result>,
@@ -54,11 +54,15 @@ export async function untilOneState<Result>(
     if (level.consistency !== "bounded") return level;
     return { ...level, consistency: "session", maxStaleness: undefined };
   };
-  for (let attempt = 1; ; attempt++) {
+  // Only a query without a level gets a retryable `index_incomplete`. Its client can still have a level, as a cached client does.
+  const current = (): LevelOptions => ({ ...limits(), consistency: "linearizable" });
+  for (let attempt = 1, next = limits; ; attempt++) {
     try {
-      return await read(attempt === 1 ? limits : uncached);
+      return await read(next);
     } catch (error) {
-      if (!hasCode(error, "compacted") || !error.retryable || attempt === maxAttempts) throw error;
+      if (!hasCode(error, "compacted", "index_incomplete")) throw error;
+      if (!error.retryable || attempt === maxAttempts) throw error;
+      next = error.code === "compacted" ? uncached : current;
     }
   }
 }

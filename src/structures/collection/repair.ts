@@ -1,5 +1,5 @@
-/** The two steps of `rewrite`, each for the keys of one transaction: it repairs records, and removes orphaned entries. */
-import { hasCode, type ListEntry, QuorumKVError } from "../../client/index.ts";
+/** The two steps of a pass (pass.ts), each for the keys of one transaction: it repairs records, and removes orphaned entries. */
+import { hasCode, type ListEntry, type ListKey, QuorumKVError } from "../../client/index.ts";
 import type { Attempt, Seen } from "../attempt.ts";
 import { describe } from "../describe.ts";
 import { findDifference } from "../json.ts";
@@ -10,14 +10,17 @@ import { checkFree, isUnique, type RecordWrite, writeRecord } from "./write.ts";
 
 export interface Findings {
   readonly failed: Failure[];
-  readonly outdated: RecordWrite[];
+  readonly outdated: Planned[];
   /** The keys of index entries. */
   readonly orphans: string[];
 }
 
+export const noFindings = (): Findings => ({ failed: [], outdated: [], orphans: [] });
+
 export interface Repair<Value> {
   readonly layout: Layout<Value>;
-  readonly change: (old: unknown) => unknown;
+  /** Null for a build, which keeps the stored text. */
+  readonly change: ((old: unknown) => unknown) | null;
   readonly dryRun: boolean;
 }
 
@@ -31,27 +34,49 @@ const recordCodes = [
   "bad_value",
 ] as const;
 
-interface Planned extends RecordWrite {
+export interface Planned extends RecordWrite {
   readonly old: Seen;
 }
 
-/** Takes at most three requests, however many records there are. */
+/** Names both records. The `not_unique` of an ordinary write names neither, since applications can show it to their users. */
+export function duplicate(name: string, id: string, { details }: QuorumKVError): QuorumKVError {
+  const { id: other, index } = details as Readonly<Record<"id" | "index", string>>;
+  const message = `the records "${id}" and "${other}" of ${name} have the same ${index}: compare them, since either can be the original`;
+  return new QuorumKVError(message, { code: "not_unique" }, details);
+}
+
+/** Takes at most three requests, however many records there are. A listed value saves one: the first read includes its entries. */
 export async function repairRecords<Value>(
   tx: Attempt,
   repair: Repair<Value>,
-  keys: readonly string[],
+  listed: readonly (ListKey & { readonly value?: string })[],
 ): Promise<Findings> {
-  const { layout, dryRun } = repair;
-  const findings: Findings = { failed: [], outdated: [], orphans: [] };
+  const { layout, change, dryRun } = repair;
+  const [findings, keys] = [noFindings(), listed.map(({ name }) => name)];
   const fail = (key: string, error: unknown): void => {
     if (!hasCode(error, ...recordCodes)) throw error;
-    findings.failed.push(layout.failure(key, error));
+    const isDuplicate = error.code === "not_unique";
+    findings.failed.push(
+      layout.failure(key, isDuplicate ? duplicate(layout.name, layout.idOf(key), error) : error),
+    );
   };
+  for (const { name, value } of listed) {
+    const id = layout.idIn(name);
+    if (id === null || value === undefined) continue;
+    for (const entry of await layout.dueEntries(id, { value, metadata: null }))
+      tx.prefetch(layout.entryKey(entry, id));
+  }
   const [, ...records] = await tx.read([layout.statesKey, ...keys]);
   const writes: Planned[] = [];
   for (const [i, old] of records.entries()) {
     try {
-      if (old) writes.push(await plan(tx, repair, keys[i]!, old));
+      if (!old) continue;
+      const key = keys[i]!;
+      writes.push(
+        await (change
+          ? planRewrite(tx, layout, key, old, change)
+          : planBuild(tx, layout, key, old)),
+      );
     } catch (error) {
       fail(keys[i]!, error);
     }
@@ -70,11 +95,26 @@ export async function repairRecords<Value>(
   return findings;
 }
 
-async function plan<Value>(
-  { kv }: Attempt,
-  { layout, change }: Repair<Value>,
+async function planBuild<Value>(
+  tx: Attempt,
+  layout: Layout<Value>,
   key: string,
   old: Seen,
+): Promise<Planned> {
+  const [id, states] = [layout.idOf(key), parseStates(tx.fetchedValue(layout.statesKey))];
+  const isForeign = (index: string): boolean => index in states && !layout.indexes.has(index);
+  const foreign = entriesOf(old).filter((entry) => isForeign(indexOf(entry)));
+  const value = await decode(layout.schema, key, old.value);
+  const entries = await layout.entries(tx.kv, id, value, foreign);
+  return { id, text: old.value, entries, foreign, expiry: old.expiry, isRepair: true, old };
+}
+
+async function planRewrite<Value>(
+  { kv }: Attempt,
+  layout: Layout<Value>,
+  key: string,
+  old: Seen,
+  change: (old: unknown) => unknown,
 ): Promise<Planned> {
   const id = layout.idOf(key);
   let json = await decode(anyJson, key, old.value);
@@ -86,7 +126,7 @@ async function plan<Value>(
   }
   const { value, text } = await layout.encode(kv, key, json);
   const entries = await layout.entries(kv, id, value);
-  return { id, text, entries, expiry: old.expiry, isRewrite: true, old };
+  return { id, text, entries, expiry: old.expiry, isRepair: true, old };
 }
 
 /** Reads the entries of all records in one request, and the records that these name in another. */
@@ -106,13 +146,16 @@ async function readEntries<Value>(
 async function isCurrent<Value>(
   tx: Attempt,
   layout: Layout<Value>,
-  { id, text, entries, expiry, old }: Planned,
+  { id, text, entries, foreign = [], expiry, old }: Planned,
 ): Promise<boolean> {
   const stored = await tx.read(entries.map((entry) => layout.entryKey(entry, id)));
   const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b);
   return (
     findDifference(text, old.value) === null &&
-    isSame(entries, entriesOf(old)) &&
+    isSame(
+      entries,
+      entriesOf(old).filter((entry) => !foreign.includes(entry)),
+    ) &&
     stored.every((entry) => entry?.value === id && isSame(entry.expiry, expiry))
   );
 }
@@ -137,5 +180,5 @@ export async function removeOrphans<Value>(
     orphans.push(name);
     if (!dryRun) tx.delete(name);
   }
-  return { failed: [], outdated: [], orphans };
+  return { ...noFindings(), orphans };
 }

@@ -1,11 +1,6 @@
-/**
- * Passes over a collection, one page for each call: first over its records, and then over its index entries.
- * A page handles its keys in batches (repair.ts), and ends early when it has used up its requests.
- */
-import { type CallOptions, hasCode, type ListKey, type QuorumKV } from "../../client/index.ts";
-import type { Attempt } from "../attempt.ts";
-import { batchBytes, toBatches } from "../batches.ts";
-import { endOf } from "../keys.ts";
+/** Converts the records of a collection, one page for each call. */
+import type { CallOptions, ListEntry, ListResult, QuorumKV } from "../../client/index.ts";
+import { parseJson } from "../json.ts";
 import {
   badParameter,
   checkCount,
@@ -14,12 +9,12 @@ import {
   type Limits,
   limitsOf,
 } from "../options.ts";
-import { runAttempts } from "../transact.ts";
-import { foreignCursor, formatCursor, parseCursor } from "./cursor.ts";
-import { beginBuilding, continueBuilding } from "./index-states.ts";
-import { type Failure, isEntry, type Layout } from "./layout.ts";
+import { removedFields } from "../schema.ts";
+import { beginRewrite, continueBuilding, firstIncomplete, incomplete } from "./index-states.ts";
+import { entriesOf, type Failure, type Layout } from "./layout.ts";
+import { Pass } from "./pass.ts";
 import { maxLimit } from "./query.ts";
-import { type Findings, removeOrphans, type Repair, repairRecords } from "./repair.ts";
+import { duplicate, type Findings, noFindings, type Planned } from "./repair.ts";
 import { isUnique, notUnique } from "./write.ts";
 
 export interface RewriteOptions<Input> extends CallOptions {
@@ -43,9 +38,6 @@ export interface RewriteResult {
   readonly orphans?: string[];
 }
 
-/** A page of up to 100 records begins no batch after this many requests. The Free plan allows a Worker 50. */
-const requestBudget = 36;
-
 export async function rewritePage<Input, Value>(
   kv: QuorumKV,
   layout: Layout<Value>,
@@ -60,15 +52,68 @@ export async function rewritePage<Input, Value>(
   const [, begun, verdict, position] = /^(\d+):(ok|failed|dry):(.+)$/.exec(given ?? "") ?? [];
   if (given !== null && (begun === undefined || (verdict === "dry") !== dryRun))
     throw badParameter(`the cursor is not one of rewrite ${dryRun ? "with" : "without"} dryRun`);
-  const page = new RewritePage(kv, { layout, change, dryRun }, limits, limit, position);
-  const revision = Number(begun ?? (dryRun ? 0 : await beginBuilding(kv, layout, limits)));
-  await page.run();
-  const { cursor, findings } = page;
+  const pass = new Pass(kv, { layout, change, dryRun }, limits, limit, position);
+  const revision = Number(begun ?? (dryRun ? 0 : await beginRewrite(kv, layout, limits)));
+  const findings = noFindings();
+  await pass
+    .runPage(findings)
+    .finally(() => layout.mistakes.reportRemoved(kv, findings.outdated.flatMap(removedBy), dryRun));
+  const { cursor } = pass;
   if (dryRun) return { ...toReport(layout.name, findings), cursor: cursor && `0:dry:${cursor}` };
   const { failed } = findings;
   const isOk = verdict !== "failed" && failed.length === 0;
-  await continueBuilding(kv, layout, revision, isOk && page.hasPassedRecords, limits);
-  return { failed, cursor: cursor && `${revision}:${isOk ? "ok" : "failed"}:${cursor}` };
+  const next = await endPage(kv, layout, pass, revision, isOk, limits);
+  return { failed, cursor: cursor && `${next}:${isOk ? "ok" : "failed"}:${cursor}` };
+}
+
+const removedBy = ({ old, text }: Planned): string[] =>
+  removedFields(parseJson(old.value), parseJson(text));
+
+/** Completes the indexes after the last record. Returns the revision of the index states for the next page. */
+async function endPage<Value>(
+  kv: QuorumKV,
+  layout: Layout<Value>,
+  pass: Pass<Value>,
+  revision: number,
+  isOk: boolean,
+  limits: Limits,
+): Promise<number> {
+  const isDone = isOk && pass.hasPassedRecords;
+  const states = await continueBuilding(kv, layout, revision, isDone && pass.isChecked, limits);
+  const missing = firstIncomplete(layout, states);
+  if (isDone && missing !== undefined) {
+    if (!(await hasAllEntries(kv, layout, limits))) throw incomplete(layout.name, missing);
+    await continueBuilding(kv, layout, revision, true, limits);
+  }
+  // Other code must not complete an index that this page has skipped. No key has the revision 0.
+  const isSkipped = (index: string): boolean =>
+    states[index] === "building" && !layout.indexes.has(index);
+  return Object.keys(states).some(isSkipped) ? 0 : revision;
+}
+
+/** Returns true if each record is valid, and names its entries in its metadata. Takes one request for 1,000 small records. */
+async function hasAllEntries<Value>(
+  kv: QuorumKV,
+  layout: Layout<Value>,
+  limits: Limits,
+): Promise<boolean> {
+  const range = {
+    prefix: layout.prefix,
+    delimiter: "/",
+    values: true,
+    consistency: "linearizable",
+  } as const;
+  for (let cursor: string | null = null; ;) {
+    const page: ListResult<unknown, ListEntry> = await kv.list({ ...range, cursor, ...limits() });
+    for (const { name, value, metadata } of page.keys) {
+      if (!layout.isRecordKey(name)) continue;
+      const [record, named] = [await layout.parse(name, value), entriesOf({ metadata })];
+      const due = await layout.dueEntries(record.id, { value, metadata });
+      if ("error" in record || due.some((entry) => !named.includes(entry))) return false;
+    }
+    if (page.list_complete) return true;
+    ({ cursor } = page);
+  }
 }
 
 /** Adds the duplicates among the outdated records, whose entries a dry run has not written. */
@@ -79,133 +124,11 @@ function toReport(name: string, findings: Findings): Omit<RewriteResult, "cursor
   for (const { id, entries } of findings.outdated) {
     const taken = entries.find((entry) => owners.has(entry));
     if (taken !== undefined) {
-      failed.push({ id, error: notUnique(name, taken, owners.get(taken)!) });
+      failed.push({ id, error: duplicate(name, id, notUnique(name, taken, owners.get(taken)!)) });
       continue;
     }
     outdated.push(id);
     for (const entry of entries.filter(isUnique)) owners.set(entry, id);
   }
   return { failed, outdated, orphans };
-}
-
-class RewritePage<Value> {
-  readonly findings: Findings = { failed: [], outdated: [], orphans: [] };
-  readonly #kv: QuorumKV;
-  readonly #repair: Repair<Value>;
-  readonly #limits: Limits;
-  readonly #limit: number;
-  readonly #entryPrefix: string;
-  /** The first key that is left; null at the end. */
-  #from: string | null;
-  /** The size of the largest record so far, since a list of entries does not show the sizes of their records. */
-  #maxBytes: number;
-  #requestsLeft: number;
-  #hasProgress = false;
-
-  constructor(kv: QuorumKV, repair: Repair<Value>, limits: Limits, limit: number, cursor?: string) {
-    const { name, prefix } = repair.layout;
-    this.#entryPrefix = `${name}:`;
-    const start = cursor === undefined ? null : parseCursor(cursor);
-    if (start && ![prefix, this.#entryPrefix].map(endOf).includes(start.to)) throw foreignCursor();
-    this.#from = start?.from ?? prefix;
-    this.#maxBytes = Number(start?.note) || 1;
-    this.#kv = kv;
-    this.#repair = repair;
-    this.#limit = limit;
-    this.#requestsLeft = requestBudget * Math.ceil(limit / 100);
-    this.#limits = () => {
-      this.#requestsLeft--;
-      return limits();
-    };
-  }
-
-  get hasPassedRecords(): boolean {
-    return this.#from?.startsWith(this.#entryPrefix) ?? true;
-  }
-
-  get #prefix(): string {
-    return this.hasPassedRecords ? this.#entryPrefix : this.#repair.layout.prefix;
-  }
-
-  get cursor(): string | null {
-    const from = this.#from;
-    return from && formatCursor({ from, to: endOf(this.#prefix), note: this.#maxBytes });
-  }
-
-  get #isExhausted(): boolean {
-    return this.#requestsLeft <= 0 && this.#hasProgress;
-  }
-
-  async run(): Promise<void> {
-    if (!this.hasPassedRecords) await this.#passRecords();
-    if (this.hasPassedRecords && !this.#isExhausted) await this.#passEntries();
-  }
-
-  get #range(): CallOptions & {
-    prefix: string;
-    cursor: string | null;
-    consistency: "linearizable";
-  } {
-    return {
-      prefix: this.#prefix,
-      cursor: this.cursor,
-      consistency: "linearizable",
-      ...this.#limits(),
-    };
-  }
-
-  async #passRecords(): Promise<void> {
-    const { layout } = this.#repair;
-    const page = await this.#kv.list({ ...this.#range, delimiter: "/", limit: this.#limit });
-    const keys = page.keys.filter(({ name }) => layout.isRecordKey(name));
-    this.#maxBytes = Math.max(this.#maxBytes, ...keys.map(({ size }) => size));
-    // A record can replace its entry in each index.
-    const batches = toBatches(keys, 1 + 2 * layout.indexes.size, ({ size }) => size);
-    const left = await this.#runBatches(batches, (tx, batch) =>
-      repairRecords(
-        tx,
-        this.#repair,
-        batch.map(({ name }) => name),
-      ),
-    );
-    this.#from = left ?? (page.list_complete ? this.#entryPrefix : parseCursor(page.cursor).from);
-  }
-
-  async #passEntries(): Promise<void> {
-    const page = await this.#kv.list({ ...this.#range, limit: maxLimit, values: true });
-    const keys = page.keys.filter(({ name }) => isEntry(name.slice(this.#entryPrefix.length)));
-    // With this weight, even a batch of the largest records needs only a few more requests for their values.
-    const batches = toBatches(keys, 2, () => Math.min(this.#maxBytes / 2, batchBytes / 6));
-    const left = await this.#runBatches(batches, (tx, batch) =>
-      removeOrphans(tx, this.#repair, batch),
-    );
-    this.#from = left ?? (page.list_complete ? null : parseCursor(page.cursor).from);
-  }
-
-  /** Returns the first key that is left, if any. A batch that has a conflict or is too large is split. */
-  async #runBatches<Key extends ListKey>(
-    batches: Key[][],
-    step: (tx: Attempt, batch: Key[]) => Promise<Findings>,
-  ): Promise<string | undefined> {
-    while (batches.length > 0 && !this.#isExhausted) {
-      const batch = batches.shift()!;
-      const found = await runAttempts(this.#kv, this.#limits, (tx) =>
-        tx.isRetry && (batch.length > 1 || this.#isExhausted) ? null : step(tx, batch),
-      ).catch((error: unknown): Findings | null => {
-        if (!hasCode(error, "transaction_too_large", "key_too_long", "bad_key")) throw error;
-        const failed = [this.#repair.layout.failure(batch[0]!.name, error)];
-        return batch.length > 1 ? null : { failed, outdated: [], orphans: [] };
-      });
-      if (found === null) {
-        const halves = [batch.splice(0, Math.ceil(batch.length / 2)), batch];
-        batches.unshift(...halves.filter((half) => half.length > 0));
-        continue;
-      }
-      this.#hasProgress = true;
-      this.findings.failed.push(...found.failed);
-      this.findings.outdated.push(...found.outdated);
-      this.findings.orphans.push(...found.orphans);
-    }
-    return batches[0]?.[0]!.name;
-  }
 }

@@ -16,7 +16,9 @@ export interface RecordWrite {
   readonly entries: readonly string[];
   readonly expiry: TransactionPutOptions;
   /** Writes all entries, also to incomplete indexes. */
-  readonly isRewrite?: boolean;
+  readonly isRepair?: boolean;
+  /** Only for an unchanged text: the entries of indexes that this code lacks. They stay, and so do the states of all indexes. */
+  readonly foreign?: readonly string[];
 }
 
 export const isUnique = (entry: string): boolean => entry.startsWith("unique/");
@@ -25,29 +27,32 @@ export const isUnique = (entry: string): boolean => entry.startsWith("unique/");
 export async function writeRecord<Value>(
   tx: Attempt,
   layout: Layout<Value>,
-  { id, text, entries, expiry, isRewrite = false }: RecordWrite,
+  { id, text, entries, expiry, isRepair = false, foreign }: RecordWrite,
 ): Promise<void> {
   const key = layout.keyOf(id);
   const [old = null] = await tx.peek([key, layout.statesKey]);
   const [named, due] = [entriesOf(old), await layout.dueEntries(id, old)];
   const kept = entries.filter((entry) => named.includes(entry) && due.includes(entry));
   // A record that has lost one entry, as by a restore, has probably lost all.
-  const isIntact = !isRewrite && kept.every((entry) => tx.mayHave(layout.entryKey(entry, id), id));
+  const isIntact = !isRepair && kept.every((entry) => tx.mayHave(layout.entryKey(entry, id), id));
   const added = entries.filter((entry) => !isIntact || !kept.includes(entry));
   const claimed = added.filter(isUnique);
   await checkFree(tx, layout, id, claimed);
-  const states = await statesForWrite(tx, layout);
-  for (const entry of isRewrite || layout.allowIncomplete ? [] : claimed) {
+  const states = foreign ? {} : await statesForWrite(tx, layout);
+  for (const entry of isRepair || layout.allowIncomplete ? [] : claimed) {
     const index = indexOf(entry);
     // A record that keeps its value adds no duplicate.
     if (states[index] !== "complete" && !due.includes(entry)) throw incomplete(layout.name, index);
   }
-  const outdated = [...named, ...due].filter((entry) => !entries.includes(entry));
+  const outdated = [...named, ...due].filter(
+    (entry) => !entries.includes(entry) && !foreign?.includes(entry),
+  );
   await removeEntries(tx, layout, id, outdated);
   for (const entry of hasEnd(expiry) || hasEnd(old?.expiry) ? entries : added)
     tx.put(layout.entryKey(entry, id), id, expiry);
-  const metadata = entries.length > 0 ? { entries } : null;
-  // Newer code can add entries before the commit. Their indexes are incomplete after this write, and the `rewrite` that
+  const all = [...entries, ...(foreign ?? [])];
+  const metadata = all.length > 0 ? { entries: all } : null;
+  // Newer code can add entries before the commit. Their indexes are incomplete after this write, and the build that
   // completes them removes orphaned entries.
   if (layout.indexes.size === 0 && named.length === 0) tx.relax(key);
   tx.put(key, text, { ...expiry, metadata, contentType: "application/json" });

@@ -55,7 +55,7 @@ export function IncompleteIndexes(props: NoticeProps): VNode | null {
 
 export const Repair = (): VNode => (
   <p class="hint">
-    To repair the indexes, call the collection’s <code>rewrite()</code> in your application: see{" "}
-    {repairManual}.
+    To repair the indexes, call the collection’s <code>buildIndexes()</code> in your application:
+    see {repairManual}.
   </p>
 );

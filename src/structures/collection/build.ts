@@ -1,0 +1,109 @@
+/**
+ * Completes and repairs the indexes of a collection.
+ *
+ * Invariant: a build keeps the text and the expiry of each record, and the indexes that other code maintains. So any
+ * release of an application can run it.
+ */
+import { type CallOptions, hasCode, type QuorumKV, QuorumKVError } from "../../client/index.ts";
+import { badParameter, checkCount, type Limits, limitsOf } from "../options.ts";
+import { beginBuild, continueBuilding } from "./index-states.ts";
+import type { Failure, Layout } from "./layout.ts";
+import { Pass } from "./pass.ts";
+import { maxLimit } from "./query.ts";
+import { noFindings } from "./repair.ts";
+import type { RecordWrite } from "./write.ts";
+
+export interface BuildOptions extends CallOptions {
+  /** The most records for this call. Without it, the call handles all records. */
+  readonly limit?: number | undefined;
+  /** An outdated cursor restarts the build. */
+  readonly cursor?: string | null | undefined;
+}
+
+export interface BuildResult {
+  /** The invalid records and duplicates that this call has found. They keep new indexes incomplete. */
+  readonly failed: Failure[];
+  /** Null after the last page, and so always without `limit`. */
+  readonly cursor: string | null;
+}
+
+/** The content of a cursor. */
+interface Progress {
+  /** The revision of the index states at the start of the build. */
+  readonly revision: number;
+  readonly hasFailed: boolean;
+  readonly position: string;
+}
+
+export async function buildIndexes<Value>(
+  kv: QuorumKV,
+  layout: Layout<Value>,
+  options: BuildOptions,
+): Promise<BuildResult> {
+  const limits = limitsOf(kv, "buildIndexes", options, "limit", "cursor");
+  const limit = checkCount("limit", options.limit ?? maxLimit, maxLimit);
+  const failed: Failure[] = [];
+  const resumed = await resume(kv, layout, options.cursor ?? null, limits);
+  const revision = resumed?.revision ?? (await beginBuild(kv, layout, limits));
+  if (revision === null) return { failed, cursor: null };
+  const pass = new Pass(
+    kv,
+    { layout, change: null, dryRun: false },
+    limits,
+    limit,
+    resumed?.position,
+  );
+  for (;;) {
+    const findings = noFindings();
+    await pass.runPage(findings);
+    failed.push(...findings.failed, ...(await findUnstable(layout, findings.outdated)));
+    const hasFailed = resumed?.hasFailed || failed.length > 0;
+    await continueBuilding(kv, layout, revision, !hasFailed && pass.hasPassedRecords, limits);
+    const position = pass.cursor;
+    if (position === null) return { failed, cursor: null };
+    if (options.limit)
+      return { failed, cursor: [scopeOf(layout), revision, hasFailed, position].join(":") };
+  }
+}
+
+const scopeOf = <Value>({ name, indexes }: Layout<Value>): string =>
+  [name, ...[...indexes.keys()].toSorted()].join();
+
+/** Returns null if the build must begin at the first record. */
+async function resume<Value>(
+  kv: QuorumKV,
+  layout: Layout<Value>,
+  cursor: string | null,
+  limits: Limits,
+): Promise<Progress | null> {
+  if (cursor === null) return null;
+  const [, scope, revision, hasFailed, position] =
+    /^(.+):(\d+):(true|false):(.+)$/.exec(cursor) ?? [];
+  if (position === undefined) throw badParameter("the cursor is not one of buildIndexes");
+  // Another release has built other indexes for the earlier pages.
+  if (scope !== scopeOf(layout)) return null;
+  try {
+    await continueBuilding(kv, layout, Number(revision), false, limits);
+    return { revision: Number(revision), hasFailed: hasFailed === "true", position };
+  } catch (error) {
+    if (hasCode(error, "index_incomplete")) return null;
+    throw error;
+  }
+}
+
+/** No query finds the entry of a generated default. This check runs after the commits, when the clock has advanced. */
+async function findUnstable<Value>(
+  layout: Layout<Value>,
+  writes: readonly RecordWrite[],
+): Promise<Failure[]> {
+  const failed: Failure[] = [];
+  for (const { id, text, entries } of writes) {
+    const again = await layout.dueEntries(id, { value: text, metadata: null });
+    if (again.join() === entries.join()) continue;
+    const key = layout.keyOf(id);
+    const message = `an indexed value of "${key}" differs at each read: store a generated default with update or rewrite`;
+    const error = new QuorumKVError(message, { code: "invalid_record" }, { key, issues: [] });
+    failed.push({ id, error });
+  }
+  return failed;
+}
