@@ -217,13 +217,6 @@ describe("docs/guides/handle-outages.md", () => {
     expect(await once.call("ann", {})).toBe("maybe saved");
   });
 
-  test("credit is applied once if the response to the first request is lost", async () => {
-    const { call, kv, faults } = await load("credit", { retryMs: 60_000 });
-    faults.push("loseResponse");
-    expect(await call("ann", 500, "p-1")).toBe(500);
-    expect(await kv.get("balances/ann")).toBe("500");
-  });
-
   test("withLock returns the result if the release fails", async () => {
     const { call, kv, faults } = await load("withLock");
     expect(await call("report", async () => faults.push("loseRequest") && "done")).toBe("done");

@@ -13,6 +13,7 @@ const examples = examplesIn(page);
 
 interface Functions {
   saveProduct(id: string, product: { slug: string; category: string }): Promise<string>;
+  ordersOf(user: string): Promise<{ orders: unknown[] }>;
   shardOf(user: string): Promise<QuorumKV>;
 }
 
@@ -27,7 +28,7 @@ async function runExamples() {
   };
   const kv = new QuorumKV({ fetch });
   const check = (value: unknown, shown: unknown) => expect(value).toEqual(shown);
-  const program = await toProgram([...examples, "return { saveProduct, shardOf };"]);
+  const program = await toProgram([...examples, "return { ordersOf, saveProduct, shardOf };"]);
   const functions = (await run(program, { kv, check, hasCode, collection, z })) as Functions;
   return { kv, functions, namespaces };
 }
@@ -38,6 +39,13 @@ const namesIn = async (kv: QuorumKV, prefix: string) =>
 test("The examples have the results that the page shows", async () => {
   expect.assertions(examples.join("\n").match(checkedCall)!.length);
   await runExamples();
+});
+
+test("Orders under an encoded id are listed for their user, and for no other", async () => {
+  const { kv, functions } = await runExamples();
+  await kv.put(`orders/${encodeURIComponent("a@b")}/1`, { total: 1 });
+  expect((await functions.ordersOf("a@b")).orders).toEqual([{ total: 1 }]);
+  expect((await functions.ordersOf("a%40b")).orders).toEqual([]);
 });
 
 test("Only one of two simultaneous products gets a slug", async () => {

@@ -43,6 +43,9 @@ export function compile(section: string): Promise<string> {
   return toProgram([code, `return { ${names.join()} };`]);
 }
 
+/** The names for a further start of an example, whose results then differ from those that it shows. */
+export const unchecked = { check: () => {} };
+
 /** One process, or one isolate of a Worker. */
 export type Process<Functions> = Functions & {
   readonly kv: client.QuorumKV;
@@ -50,9 +53,14 @@ export type Process<Functions> = Functions & {
   readonly loseResponse: (meanwhile?: () => Promise<unknown>) => void;
   /** Lets the store apply the next transaction with a put, and loses its response. Resolves after the loss. */
   readonly loseCommitResponse: () => Promise<void>;
+  /** Makes a call whose write is applied, but which times out because the response is lost. */
+  readonly timeOutAfterWrite: (call: () => Promise<unknown>) => Promise<void>;
   /** While true, the requests of this process get no response. */
   readonly disconnect: (isDisconnected?: boolean) => void;
 };
+
+const isWrite = (method: string, body: string): boolean =>
+  method === "PUT" || method === "DELETE" || /"(?:put|delete|increment|touch)"/.test(body);
 
 export class RecipeUnderTest<Functions> {
   readonly store: Store;
@@ -77,14 +85,19 @@ export class RecipeUnderTest<Functions> {
     let loss: (() => Promise<unknown>) | null = null;
     let commitLoss: (() => Promise<unknown>) | null = null;
     let isDisconnected = false;
+    let disconnectsAfterWrite = false;
     const kv = this.store.open({
       timeout: "2s",
-      async intercept({ body }, send) {
+      async intercept({ method, body }, send) {
         if (isDisconnected) return new Promise(() => {});
         if (commitLoss && body.includes('"put"')) [loss, commitLoss] = [commitLoss, null];
         const meanwhile = loss;
         loss = null;
         const response = await send();
+        if (disconnectsAfterWrite && isWrite(method, body)) {
+          isDisconnected = true;
+          return new Promise(() => {});
+        }
         if (meanwhile === null) return response;
         await meanwhile();
         throw new TypeError("fetch failed");
@@ -98,6 +111,11 @@ export class RecipeUnderTest<Functions> {
       kv,
       loseResponse: (meanwhile = async () => {}) => void (loss = meanwhile),
       loseCommitResponse: () => new Promise((resolve) => void (commitLoss = async () => resolve())),
+      async timeOutAfterWrite(call) {
+        disconnectsAfterWrite = true;
+        await expect(call()).rejects.toMatchObject({ outcome: "unknown" });
+        disconnectsAfterWrite = isDisconnected = false;
+      },
       disconnect: (is = true) => void (isDisconnected = is),
     };
   }

@@ -1,6 +1,8 @@
 /** The recipes of the manual, from the text of their pages: with `timeout: "2s"`, an outage and a failing step. */
 import { describe, expect, test } from "vitest";
-import { transact } from "../../src/structures/collection.ts";
+import { z } from "zod";
+import { collection, transact } from "../../src/structures/collection.ts";
+import { queue } from "../../src/structures/queue.ts";
 import { codeOf } from "../structures/store.ts";
 import { run, withoutImports } from "../support/manual/run-examples.ts";
 import type { FailureMode } from "../world/object.ts";
@@ -42,25 +44,6 @@ test("Each recipe has a test with an outage", () => {
   expect([...withOutageTest].toSorted()).toEqual([...sections.keys()].toSorted());
 });
 
-describeRecipe<object>("Counter", ({ it, inOutage }) => {
-  // The recipe has no function, so each start counts a visit.
-  const unchecked = { check: () => {} };
-
-  it("counts each simultaneous visit, and a visit whose response is lost once", async (recipe) => {
-    await times(10, () => recipe.start({}, unchecked));
-    const { kv, loseResponse } = await recipe.start({}, unchecked);
-    loseResponse();
-    await recipe.start({}, { ...unchecked, kv });
-    expect(await kv.get("visits")).toBe("12");
-  });
-
-  inOutage("throws, and keeps the count", async (recipe, mode) => {
-    const { kv } = await recipe.start();
-    await recipe.expectFailureInOutage(mode, () => recipe.start({}, { kv }));
-    expect(await kv.get("visits")).toMatch(/^[12]$/);
-  });
-});
-
 describeRecipe<Record<"heartbeat" | "isOnline", (device: string) => Promise<unknown>>>(
   "Who is online",
   ({ it, inOutage }) => {
@@ -73,6 +56,13 @@ describeRecipe<Record<"heartbeat" | "isOnline", (device: string) => Promise<unkn
       expect(await isOnline("a/b")).toBe(false);
     });
 
+    it("counts a device once if it has two callers, and a response is lost", async (recipe) => {
+      const [one, other] = [await recipe.start(), await recipe.start()];
+      one.loseResponse();
+      await Promise.all([one.heartbeat("a"), other.heartbeat("a")]);
+      expect(await one.kv.count({ prefix: "online/a" })).toBe(1);
+    });
+
     inOutage("does not report an outage as offline", async (recipe, mode) => {
       const { heartbeat, isOnline } = await recipe.start();
       await heartbeat("a");
@@ -82,87 +72,13 @@ describeRecipe<Record<"heartbeat" | "isOnline", (device: string) => Promise<unkn
   },
 );
 
-describeRecipe<{ takeOne: (item: string) => Promise<string> }>("Stock", ({ it, inOutage }) => {
-  it("never sells more than it has, also if a response is lost", async (recipe) => {
-    const { kv, takeOne, loseResponse } = await recipe.start();
-    await kv.put("stock/a", 3);
-    loseResponse();
-    const results = await times(8, () => takeOne("a"));
-    expect(results.filter((result) => result === "taken")).toHaveLength(3);
-    expect(await kv.get("stock/a")).toBe("0");
-  });
-
-  it("does not report a damaged count as sold out", async (recipe) => {
-    const { kv, takeOne } = await recipe.start();
-    await kv.put("stock/a", "many");
-    expect(await codeOf(takeOne("a"))).toBe("not_a_number");
-  });
-
-  inOutage("does not report an outage as sold out", async (recipe, mode) => {
-    const { kv, takeOne } = await recipe.start();
-    await kv.put("stock/a", 2);
-    await recipe.expectFailureInOutage(mode, () => takeOne("a"));
-    expect(await takeOne("a")).toBe("taken");
-  });
-});
-
-describeRecipe<{ buy: (item: string, orderId: string, user: string) => Promise<string> }>(
-  "Take one from stock and write the order",
-  ({ it, inOutage }) => {
-    it("writes one order for each item in stock", async (recipe) => {
-      const { kv, buy } = await recipe.start();
-      await kv.put("stock/a", 3);
-      const results = await times(8, (i) => buy("a", `a${i}`, "bob"));
-      expect(results.filter((result) => result === "ordered")).toHaveLength(3);
-      expect([await kv.get("stock/a"), await kv.count({ prefix: "orders/a" })]).toEqual(["0", 3]);
-    });
-
-    it("takes nothing more after a call that was applied, but has timed out", async (recipe) => {
-      const { kv, buy, loseResponse } = await recipe.start();
-      await kv.put("stock/a", 3);
-      loseResponse(() => recipe.pause(3));
-      await expect(buy("a", "a1", "bob")).rejects.toMatchObject({ outcome: "unknown" });
-      expect([await buy("a", "a1", "bob"), await kv.get("stock/a")]).toEqual(["ordered", "2"]);
-    });
-
-    inOutage("can be called again", async (recipe, mode) => {
-      const { kv, buy } = await recipe.start();
-      await kv.put("stock/a", 3);
-      await recipe.expectFailureInOutage(mode, () => buy("a", "a1", "bob"));
-      expect([await buy("a", "a1", "bob"), await kv.get("stock/a")]).toEqual(["ordered", "2"]);
-    });
-  },
-);
-
-describeRecipe<{ isAllowed: (user: string) => Promise<boolean> }>(
-  "Rate limit",
-  ({ it, inOutage }) => {
-    it("allows 100 requests in each minute, also if a response is lost", async (recipe) => {
-      const { isAllowed, loseResponse } = await recipe.start();
-      loseResponse();
-      expect((await times(105, () => isAllowed("bob"))).filter(Boolean)).toHaveLength(100);
-      await recipe.pause(55);
-      expect([await isAllowed("bob"), await isAllowed("cy")]).toEqual([false, true]);
-      await recipe.pause(6);
-      expect(await isAllowed("bob")).toBe(true);
-    });
-
-    inOutage("throws", async (recipe, mode) => {
-      const { isAllowed } = await recipe.start();
-      await recipe.expectFailureInOutage(mode, () => isAllowed("bob"));
-      expect(await isAllowed("bob")).toBe(true);
-    });
-  },
-);
-
 interface Verdict {
   readonly allowed: boolean;
-  readonly duplicate?: true;
   readonly headers: Record<string, string>;
 }
 
 describeRecipe<{
-  charge: (user: string, perMinute: number, perDay: number, key?: string) => Promise<Verdict>;
+  charge: (user: string, perMinute: number, perDay: number) => Promise<Verdict>;
 }>("Quota with `Retry-After`", ({ it, inOutage }) => {
   const allowed = (remaining: number): Verdict => ({
     allowed: true,
@@ -172,7 +88,6 @@ describeRecipe<{
     allowed: false,
     headers: { "X-RateLimit-Remaining": "0", "Retry-After": String(seconds) },
   });
-  const repeated: Verdict = { allowed: false, duplicate: true, headers: {} };
   /** Waits for this second of a minute, and returns the seconds that are then left of the day. */
   async function waitForSecond(recipe: RecipeUnderTest<unknown>, second: number) {
     await recipe.pause(((60 + second - ((Date.now() / 1000) % 60)) % 60) + 0.001);
@@ -214,23 +129,11 @@ describeRecipe<{
     expect(keys.map(({ expiration }) => expiration! > 0)).toEqual([true, true]);
   });
 
-  it("counts a request with an idempotency key once, also in the next minute and at the limit", async (recipe) => {
-    const { charge } = await recipe.start();
-    await waitForSecond(recipe, 20);
-    expect(await times(2, () => charge("bob", 1, 9, "a"))).toEqual([allowed(0), repeated]);
-    await waitForSecond(recipe, 30);
-    expect(await charge("bob", 1, 9, "b")).toEqual(rejected(30));
+  it("allows the retry of a request whose check has timed out, and counts both", async (recipe) => {
+    const { charge, timeOutAfterWrite } = await recipe.start();
     await waitForSecond(recipe, 0);
-    expect(await charge("bob", 1, 9, "a")).toEqual(repeated);
-    expect(await charge("bob", 1, 9, "b")).toEqual(allowed(0));
-    expect(await charge("bob", 99, 9)).toEqual(allowed(6));
-  });
-
-  it("allows one of the requests with the same idempotency key, also after a lost response", async (recipe) => {
-    const { charge, loseResponse } = await recipe.start();
-    loseResponse();
-    const verdicts = await times(4, () => charge("bob", 2, 2, "a"));
-    expect(verdicts.filter((each) => each.allowed)).toHaveLength(1);
+    await timeOutAfterWrite(() => charge("bob", 5, 9));
+    expect(await charge("bob", 5, 9)).toEqual(allowed(3));
   });
 
   inOutage("throws, and counts against both limits or neither", async (recipe, mode) => {
@@ -276,107 +179,6 @@ describeRecipe<{
     const id = await logIn("bob");
     await recipe.expectFailureInOutage(mode, () => userOf(id));
     expect(await userOf(id)).toBe("bob");
-  });
-});
-
-interface MailWorker {
-  readonly worker: {
-    fetch(request: Request, env: object): Promise<Response>;
-    scheduled(controller: object, env: object): Promise<void>;
-  };
-}
-
-describeRecipe<MailWorker>("Job queue", ({ it, inOutage }) => {
-  /** @param respond the mail service. */
-  async function deploy(
-    recipe: RecipeUnderTest<MailWorker>,
-    respond: (to: string, signal: AbortSignal) => number | Promise<number> = () => 200,
-  ) {
-    const sent: string[] = [];
-    const ids = new Set<string | null>();
-    const fetch = async (_: string, { body, headers, signal }: RequestInit) => {
-      const { to } = JSON.parse(body as string) as { to: string };
-      sent.push(to.split("@")[0]!);
-      ids.add(new Headers(headers).get("Idempotency-Key"));
-      return new Response(null, { status: await respond(sent.at(-1)!, signal!) });
-    };
-    const { worker, kv } = await recipe.start({}, { fetch });
-    const post = async (body: string) => {
-      const request = new Request("https://app.example", { method: "POST", body });
-      return (await worker.fetch(request, recipe.env)).status;
-    };
-    const enqueue = async (...users: string[]) => {
-      for (const user of users) expect(await post(`${user}@example.com`)).toBe(202);
-    };
-    const runCron = () => worker.scheduled({}, recipe.env);
-    const count = (part: string) => kv.count({ prefix: `mails:${part}/` });
-    return { sent, ids, post, enqueue, runCron, count };
-  }
-
-  it("rejects an invalid address", async (recipe) => {
-    const { post, count } = await deploy(recipe);
-    expect([await post("ann"), await count("due")]).toEqual([400, 0]);
-  });
-
-  it("sends the mails behind one that fails, which becomes a dead letter", async (recipe) => {
-    const { sent, ids, enqueue, runCron, count } = await deploy(recipe, (to) =>
-      to === "bad" ? 500 : 200,
-    );
-    await enqueue("bad", "bob", "cy");
-    await runCron();
-    await runCron();
-    expect(sent).toEqual(["bad", "bob", "cy"]);
-    for (const minutes of [2, 13, 76, 76]) {
-      await recipe.pause(minutes * 60);
-      await runCron();
-    }
-    expect(sent.slice(3)).toEqual(["bad", "bad", "bad"]);
-    expect([ids.size, await count("due"), await count("dead")]).toEqual([3, 0, 1]);
-  });
-
-  it("cancels a request to the mail service that hangs", async (recipe) => {
-    const signals: AbortSignal[] = [];
-    const { sent, enqueue, runCron } = await deploy(recipe, (to, signal) =>
-      to === "slow"
-        ? new Promise((_, reject) => {
-            signals.push(signal);
-            signal.addEventListener("abort", () => reject(signal.reason));
-          })
-        : 200,
-    );
-    await enqueue("slow", "bob");
-    await runCron();
-    expect([sent, signals[0]!.aborted]).toEqual([["slow", "bob"], true]);
-  });
-
-  it("ends a long run, and sends each mail once if runs overlap", async (recipe) => {
-    const { sent, enqueue, runCron } = await deploy(recipe, () => recipe.pause(20).then(() => 200));
-    const users = ["a", "b", "c", "d", "e", "f", "g"];
-    await enqueue(...users);
-    await runCron();
-    expect(sent).toEqual(["a", "b", "c"]);
-    await times(2, runCron);
-    expect(sent.toSorted()).toEqual(users);
-  });
-
-  inOutage("does not accept a mail, and ends a run", async (recipe, mode) => {
-    const { post, runCron } = await deploy(recipe);
-    await recipe.expectFailureInOutage(mode, () => post("ann@example.com"));
-    await recipe.expectFailureInOutage(mode, runCron);
-  });
-
-  inOutage("repeats a mail with its id if it was not acknowledged", async (recipe, mode) => {
-    const { sent, ids, enqueue, runCron, count } = await deploy(recipe, () => {
-      if (sent.length === 1) recipe.beginOutage(mode);
-      return 200;
-    });
-    await enqueue("ann", "bob");
-    await expect(runCron()).rejects.toMatchObject({ retryable: true });
-    await recipe.endOutage();
-    await recipe.pause(120);
-    await runCron();
-    expect([new Set(sent), ids.size]).toEqual([new Set(["ann", "bob"]), 2]);
-    expect([await count("due"), await count("dead")]).toEqual([0, 0]);
   });
 });
 
@@ -448,6 +250,14 @@ describeRecipe<Election>("Leader election", ({ it, inOutage }) => {
     expect(events.slice(3).toSorted()).toEqual(["a leads", "b returns", "b stops"]);
   });
 
+  it("leads once if the response to the acquisition is lost", async (recipe) => {
+    const { kv, campaign, loseResponse } = await recipe.start();
+    const holders: unknown[] = [];
+    loseResponse();
+    await campaign("a", async () => void holders.push(await kv.get("leader")));
+    expect([holders, await kv.get("leader")]).toEqual([["a"], null]);
+  });
+
   it("does not retry an error that needs a fix", async (recipe) => {
     const { kv, campaign } = await recipe.start();
     await kv.put("leader", "no lock");
@@ -481,6 +291,37 @@ describeRecipe<{
     await recipe.pause(60);
     expect(await runAlone("sync", () => expect.unreachable())).toBe("skipped");
     expect([await first, await runAlone("sync", async () => {})]).toEqual(["done", "done"]);
+  });
+
+  it("runs the task once if the response to the acquisition is lost", async (recipe) => {
+    const { kv, runAlone, loseResponse } = await recipe.start();
+    loseResponse();
+    expect(await runAlone("sync", () => kv.increment("runs"))).toBe("done");
+    expect([await kv.get("runs"), await kv.has("cron/sync")]).toEqual(["1", false]);
+  });
+
+  it("is done if only the release fails", async (recipe) => {
+    const { runAlone, disconnect } = await recipe.start();
+    expect(await runAlone("sync", async () => disconnect())).toBe("done");
+    expect(await recipe.store.kv.has("cron/sync")).toBe(true);
+  });
+
+  it("leaves no job of a skipped run behind, and runs one job at a time", async (recipe) => {
+    const events: string[] = [];
+    async function work({ data }: { data: number }) {
+      events.push(`${data} begins`);
+      await recipe.pause(90);
+      events.push(`${data} ends`);
+    }
+    async function cron(minute: number) {
+      await recipe.pause(minute * 60);
+      const { kv, runAlone } = await recipe.start();
+      const jobs = queue("runs", z.number(), { timeout: "5m" })(kv);
+      await jobs.enqueue(minute);
+      return runAlone("runs", (signal) => jobs.drain(work, { signal }));
+    }
+    expect(await times(2, cron)).toEqual(["done", "skipped"]);
+    expect(events).toEqual(["0 begins", "0 ends", "1 begins", "1 ends"]);
   });
 
   it("passes on the error of a task, and frees the lock", async (recipe) => {
@@ -586,6 +427,24 @@ describeRecipe<Record<"reserve" | "sell", (seatId: string, orderId: string) => P
       expect(await sell("b", "slow")).toBe("expired");
     });
 
+    it("reserves and sells in a retry after a lost response", async (recipe) => {
+      const { reserve, sell, timeOutAfterWrite } = await recipe.start();
+      await timeOutAfterWrite(() => reserve("b", "o"));
+      expect([await reserve("b", "other"), await reserve("b", "o")]).toEqual(["taken", "yours"]);
+      await timeOutAfterWrite(() => sell("b", "o"));
+      await recipe.pause(601);
+      expect([await reserve("b", "other"), await sell("b", "o")]).toEqual(["taken", "sold"]);
+    });
+
+    it("keeps a field that a newer release has added to the seat", async (recipe) => {
+      const { kv, sell } = await recipe.start();
+      const seats = collection("seats", z.unknown())(kv);
+      await seats.put("b", { orderId: "o", state: "held", row: 3 }, { ttl: "10m" });
+      await sell("b", "o");
+      await recipe.pause(601);
+      expect(await seats.get("b")).toEqual({ orderId: "o", state: "sold", row: 3 });
+    });
+
     inOutage("throws, and sells the seat at the retry", async (recipe, mode) => {
       const { reserve, sell } = await recipe.start();
       await reserve("b", "o");
@@ -612,7 +471,7 @@ describeRecipe<Orders>(correction, ({ it, inOutage }) => {
   const canceled = { email: "ann@example.com", state: "canceled" };
 
   async function start(recipe: RecipeUnderTest<Orders>) {
-    const { kv, orders } = await recipe.start();
+    const { kv, orders, timeOutAfterWrite } = await recipe.start();
     await orders(kv).put("order-17", { ...canceled, state: "paid" });
     async function outputOf(script: string): Promise<unknown> {
       let output: unknown;
@@ -620,7 +479,7 @@ describeRecipe<Orders>(correction, ({ it, inOutage }) => {
       return output;
     }
     const count = (where: string) => orders(kv).count({ index: "state", where });
-    return { kv, outputOf, count };
+    return { kv, outputOf, count, timeOutAfterWrite };
   }
 
   it("changes the record and its index, but not with a mistyped id or state", async (recipe) => {
@@ -628,6 +487,21 @@ describeRecipe<Orders>(correction, ({ it, inOutage }) => {
     expect(await outputOf(update!.replace("17", "71"))).toBeNull();
     expect(await codeOf(outputOf(update!.replace("canceled", "refunded")))).toBe("invalid_value");
     expect(await count("paid")).toBe(1);
+    expect(await outputOf(update!)).toEqual(canceled);
+    expect([await count("paid"), await count("canceled")]).toEqual([0, 1]);
+  });
+
+  it("keeps the change of another caller", async (recipe) => {
+    const { outputOf } = await start(recipe);
+    const other = update!.replace('state: "canceled"', 'email: "new@example.com"');
+    await Promise.all([outputOf(update!), outputOf(other)]);
+    const stored = await recipe.store.kv.get("orders/order-17", "json");
+    expect(stored).toEqual({ email: "new@example.com", state: "canceled" });
+  });
+
+  it("can run again after a lost response", async (recipe) => {
+    const { outputOf, count, timeOutAfterWrite } = await start(recipe);
+    await timeOutAfterWrite(() => outputOf(update!));
     expect(await outputOf(update!)).toEqual(canceled);
     expect([await count("paid"), await count("canceled")]).toEqual([0, 1]);
   });
@@ -671,6 +545,12 @@ describeRecipe<Devices>("Guard key for a list", ({ it, inOutage }) => {
     const [, result] = await Promise.all([loseCommitResponse(), addDevice("bob", "b")]);
     expect([result, await addDevice("bob", "b")]).toEqual(["added", "added"]);
     expect(await addDevice("bob", "c")).toBe("too many");
+  });
+
+  it("does not count the devices of a user whose id begins with this one", async (recipe) => {
+    const { addDevice } = await recipe.start();
+    for (const device of ["a", "b"]) await addDevice("bob/work", device);
+    expect(await addDevice("bob", "a")).toBe("added");
   });
 
   inOutage("throws, and a retry adds the device", async (recipe, mode) => {

@@ -37,3 +37,10 @@ test("A caller keeps a booking after a lost response, and in a retry", () =>
     expect([result, await book("x", "a", 9, 11)]).toEqual(["booked", "booked"]);
     expect(await book("y", "a", 9, 11)).toBe("taken");
   }));
+
+test("The id of a booking does not confirm other hours", () =>
+  withRecipe<Rooms>(rooms, async (recipe) => {
+    const { book } = await recipe.start();
+    await book("x", "a", 9, 11);
+    expect([await book("x", "a", 9, 15), await book("x", "a", 7, 11)]).toEqual(["taken", "taken"]);
+  }));

@@ -1,6 +1,7 @@
 /** Runs the ticket shop of docs/guides/choose-a-write.md from the text of its page, in simulated time. */
 import { expect, test } from "vitest";
 import { z } from "zod";
+import { collection } from "../../src/structures/collection.ts";
 import { queue } from "../../src/structures/queue.ts";
 import { sectionsOf, withRecipe } from "./recipe-under-test.ts";
 
@@ -65,3 +66,36 @@ test.each(["dead", "silent"] as const)("Retries after an outage act once (%s rep
     expect([await pay("o", "p"), await kv.get("stock/a")]).toEqual(["paid", "2"]);
   }),
 );
+
+test("Retries after a lost response act once", () =>
+  withRecipe<Shop>(shop, async (recipe) => {
+    const { kv, hold, pay, timeOutAfterWrite } = await recipe.start();
+    await kv.put("stock/a", 3);
+    await timeOutAfterWrite(() => hold("a", "o"));
+    expect(await hold("a", "o")).toBe("held");
+    await timeOutAfterWrite(() => pay("o", "p"));
+    expect([await pay("o", "p"), await hold("a", "o")]).toEqual(["duplicate", "paid"]);
+    expect([await kv.get("stock/a"), (await refunds(kv).stats()).due]).toEqual(["2", 0]);
+  }));
+
+test("The id of a paid order is no ticket for another show", () =>
+  withRecipe<Shop>(shop, async (recipe) => {
+    const { hold } = await recipe.start();
+    expect(await hold("gala", "order-1")).toBe("id taken");
+  }));
+
+test("A payment and an expiration keep the fields that a newer release has added", () =>
+  withRecipe<Shop>(shop, async (recipe) => {
+    const { kv, hold, pay, expireHolds } = await recipe.start();
+    const orders = collection("ticket-orders", z.looseObject({}))(kv);
+    await kv.put("stock/a", 2);
+    for (const id of ["paid", "expired"]) {
+      await hold("a", id);
+      await orders.update(id, (order) => ({ ...order, customer: "ann" }));
+    }
+    await pay("paid", "p");
+    await recipe.pause(610);
+    await expireHolds();
+    for (const state of ["paid", "expired"])
+      expect(await orders.get(state)).toEqual({ show: "a", state, customer: "ann" });
+  }));

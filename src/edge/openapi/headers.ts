@@ -5,7 +5,7 @@ export const requestHeaders = {
   "If-None-Match":
     "on a write only *: write if the key has no value; on a read: return 304 if the key has the value with this ETag",
   "Idempotency-Key":
-    "unique id of this write: a retry with the same id only returns the first response",
+    "unique id of this write: a retry with the same id and the same permissions only returns the first response",
   "KV-Request-Id": "unique id of this write, by which a retry with retry_floor is recognized",
   "KV-Sequence":
     "KV-Sequence of a response of the last 5 s; stops an attempt that arrives long after its retry",
