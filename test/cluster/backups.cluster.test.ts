@@ -29,11 +29,14 @@ afterAll(async () => {
 
 type Environment = Readonly<Record<string, string>>;
 
-/** Runs a line of a shell: a command, or a loop over the output of another. */
+/** Runs a line of a shell: a command, two with `&&`, or a loop over the output of another. */
 async function runLine(
   line: string,
   env: Environment = { QUORUMKV_URL: cluster.url },
 ): Promise<string> {
+  const [, first, second] = /^(.+?) && (.+)$/.exec(line) ?? [];
+  if (first !== undefined && second !== undefined)
+    return (await runLine(first, env)) + (await runLine(second, env));
   const [, list, body] = /^for ns in \$\((.+)\); do (.+); done$/.exec(line) ?? [];
   if (list !== undefined && body !== undefined) {
     const names = (await runLine(list, env)).trim().split("\n");
@@ -85,6 +88,8 @@ test("A backup of the cron trigger is restored as in the manual, also after loss
 
   expect(await follow("backups.md", "Restore")).toMatch(/Z-2 +2 +0\.\d KB/);
   expect(await valuesOf("shop-copy")).toEqual(["a=1", "b=1"]);
+  expect(await valuesOf("shop")).toEqual(["a=2"]);
+  await follow("backups.md", "Replace the keys of a namespace");
   expect(await valuesOf("shop")).toEqual(["a=1", "b=1"]);
   await follow("backups.md", "Verify a backup");
   expect((await runLine("quorumkv ns list")).split("\n")).toEqual([
