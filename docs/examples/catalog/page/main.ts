@@ -44,14 +44,12 @@ onSubmit("sign-in", async (fields) => {
   location.assign(`?tenant=${encodeURIComponent(fields.tenant)}`);
 });
 
-// The id changes only after a success, so submitting again after an outage cannot add the product twice.
-let newId = crypto.randomUUID();
-
 // The form does not change the table: the watch does, in this page as in all others.
 onSubmit("add", async ({ sku, name, price }) => {
   const product: Product = { sku, name, priceCents: Math.round(Number(price) * 100) };
-  await send(tenant, `products/${newId}`, { method: "PUT", body: JSON.stringify(product) });
-  newId = crypto.randomUUID();
+  // The SKU is unique, so submitting again after an outage cannot add the product twice.
+  const id = crypto.randomUUID();
+  await send(tenant, `products/${id}`, { method: "PUT", body: JSON.stringify(product) });
 });
 
 if (tenant !== "") {

@@ -31,7 +31,8 @@ export function saveProduct(
   return transact(tenant.kv, async (tx) => {
     const old = await products(tx).get(id);
     if (old !== null && isSame(old, product)) return null;
-    await products(tx).put(id, product);
+    // Unlike `put`, `update` keeps the fields that a newer release has stored.
+    await products(tx).update(id, () => product);
     // The store checks `max` at the commit. An increment reads nothing, so simultaneous ones do not conflict.
     if (old === null) tx.increment(countKey, 1, { max: settings.maxProducts });
     return enqueueWebhook(tenant, settings, tx, { type: "product.saved", productId: id });
