@@ -114,7 +114,7 @@ test.each([
 
 test.each([
   [0, 0],
-  [3000, 20],
+  [3000, 10],
 ])("With retryMs %i, a store that refuses everything gets %i retries", async (retryMs, retries) => {
   const { connect, tenant } = createIsolate();
   tenant.limit = 0;
@@ -183,4 +183,46 @@ test.each([
   const { errors, ms } = await finish(pause(3500).then(() => puts(count, kv, value)));
   expect(errors).toEqual([]);
   expect(ms).toBeLessThan(maxMs);
+});
+
+test("A waiting burst leaves the retry budget to another tenant", async () => {
+  const { connect, tenant, other } = createIsolate();
+  other.latencyMs = 4500;
+  void puts(600, connect(other));
+  const kv = connect(tenant);
+  tenant.latencyMs = 10;
+  const steady = burst(100, async (i) => {
+    await pause(1600 + 20 * i);
+    tenant.limit = [60, 80, 99].includes(i) ? 0 : 256;
+    setTimeout(() => (tenant.limit = 256), 5);
+    await kv.put("a", "1");
+  });
+  expect([await finish(steady), tenant.requests]).toEqual([[], 103]);
+});
+
+test("A refused call keeps its ordinary retry after a cancelled burst", async () => {
+  const { connect, tenant } = createIsolate();
+  const kv = connect(tenant, { timeout: "2s" });
+  tenant.travelMs = (request) => (request < 250 ? Infinity : 0);
+  void burst(250, () => kv.put("a", "1", { timeout: "7s" }));
+  tenant.limit = 0;
+  setTimeout(() => (tenant.limit = 10), 3500);
+  expect((await finish(pause(3000).then(() => puts(1, kv)))).errors).toEqual([]);
+});
+
+test("14 MB of large writes reach a store with a cold start within 2 s", async () => {
+  const { connect, tenant } = createIsolate();
+  tenant.latencyMs = 1100;
+  const kv = connect(tenant, { timeout: "2s" });
+  expect((await finish(puts(200, kv, new Uint8Array(70_000)))).errors).toEqual([]);
+});
+
+test("A request that is refused again after its wait names the remedy", async () => {
+  const { tenant } = createIsolate();
+  const options = { fetch: () => tenant.respond(), timeout: "5s", warn: () => {} } as const;
+  setTimeout(() => (tenant.limit = 0), 100);
+  const { errors } = await finish(puts(300, new QuorumKV("http://refusing.test", options)));
+  const refusals = errors.filter(({ code }) => code === "overloaded");
+  expect(refusals.length).toBeGreaterThan(20);
+  for (const { message } of refusals) expect(message).toMatch(/start fewer at once/);
 });

@@ -19,10 +19,10 @@ import type { SharedState } from "./shared-state.ts";
 const weights = { bytes: 32 * 1024, large: 3, max: 50 };
 
 /**
- * Returns the weight of open large writes below which another one leaves: 13 to 16 MB, which the store takes at once. The limit rises
- * with the wait, so that new writes cannot keep an earlier one waiting.
+ * Returns the weight of open large writes below which another one leaves: at first 9 to 13 MB, depending on their sizes. The limit rises
+ * to twice that during the wait, so that neither new writes nor a cold start keep a write waiting.
  */
-const largeLimit = (waitedMs: number): number => 400 + Math.min(100, waitedMs / 20);
+const largeLimit = (waitedMs: number): number => 400 + Math.min(400, waitedMs / 2);
 
 /** A waiting large write leaves if no other has left for this long, in ms: the open ones may have been cancelled. */
 const probeMs = 250;
@@ -66,9 +66,11 @@ export class BurstPlace {
     return this.#exceeded.length > 0;
   }
 
-  /** False if only the shared window has overflowed, perhaps with the requests of another tenant. */
+  /** False if the overflow may be due to the requests of another tenant, or to cancelled ones, which the store never serves. */
   get isOwnExcess(): boolean {
-    return this.#exceeded[0]?.[0] === this.#windows[0];
+    return this.#exceeded.some(
+      ([window, served]) => window === this.#windows[0] && window.served > served,
+    );
   }
 
   /** Requests can overtake each other, so an overflow after the attempt has left counts too. */
@@ -107,10 +109,12 @@ export class BurstPlace {
    * @returns false if the call has too little time left.
    */
   waitToRetry(retryAtMs: number, retryEndMs: number): Promise<boolean> {
+    // All bindings share the budget, so the burst of one leaves half of it to the other tenants.
+    const share = this.#exceeded[0]?.[0] === this.#windows[0] ? 0.5 : 1;
     const mayRetry = (): boolean => {
       const [free] =
         this.#exceeded.find(([each, served]) => each.served > served && !each.isFull) ?? [];
-      if (!free) return Date.now() >= retryAtMs && this.#shared.retryBudget.trySpend();
+      if (!free) return Date.now() >= retryAtMs && this.#shared.retryBudget.trySpend(share);
       this.#unused = this.#unused.filter((window) => window !== free);
       return true;
     };

@@ -12,11 +12,15 @@ export class RetryBudget {
   /** The Unix time at which the budget is full again, in ms. Any time in the past means that it is full. */
   #fullAtMs = 0;
 
-  /** Spends one retry. Returns false, and spends nothing, if less than one is left. */
-  trySpend(): boolean {
+  /**
+   * Spends one retry. Returns false, and spends nothing, if less than one is left.
+   *
+   * @param share the part of a full budget that the caller may use.
+   */
+  trySpend(share = 1): boolean {
     const nowMs = Date.now();
     const fullAtMs = Math.max(this.#fullAtMs, nowMs) + retryCostMs;
-    if (fullAtMs - nowMs > capacityMs) return false;
+    if (fullAtMs - nowMs > share * capacityMs) return false;
     this.#fullAtMs = fullAtMs;
     return true;
   }
