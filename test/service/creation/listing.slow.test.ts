@@ -106,8 +106,9 @@ test.each([
     await world.pause(10_000);
     strike(world, down, null);
     await world.pause(10_000);
-    await world.succeed("enam", "GET", "");
-    expect(await isListed(world)).toBe(true);
+    // Without its time of creation, the new owner could read the old owner's backups.
+    const { created } = JSON.parse((await world.succeed("enam", "GET", "")).text);
+    expect([await isListed(world), typeof created]).toEqual([true, "number"]);
   }),
 );
 
@@ -129,4 +130,19 @@ test("The late listing of a failed creation does not outlast a deletion", () =>
     expect(await remove(world)).toBe(204);
     await world.pause(90_000);
     expect(await isListed(world)).toBe(false);
+  }));
+
+test("The late listing changes an existing entry, so that a delayed deletion cannot remove it", () =>
+  inStore(async (world) => {
+    const revision = async () =>
+      (await world.describe(world.replica("1", systemNamespace))).revision;
+    await remove(world);
+    await world.pause(2000);
+    const before = await revision();
+    void callWith(world, "createNamespace").then(() => strike(world, systemNamespace, "dead"));
+    expect((await world.ask("enam", "PUT", "/keys/a")).status).toBe(503);
+    strike(world, systemNamespace, null);
+    await world.pause(10_000);
+    // The first registration, and the late one.
+    expect(await revision()).toBe(before + 2);
   }));
