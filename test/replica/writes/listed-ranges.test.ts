@@ -124,6 +124,16 @@ test("[P12] A range fails if the leader has not decoded all unapplied entries", 
   expect(leader.passes(leader.list("r/"), [], [], 1)).toBe(false);
 });
 
+test("[P12] The leader limits its comparisons for one entry", () => {
+  const leader = start();
+  const name = (i: number) => `${"p".repeat(300)}/${i}/`;
+  const pending = Array.from({ length: 1000 }, (_, i) => remove(name(i)));
+  const lists = (length: number) =>
+    Array.from({ length }, (_, i) => txn({ if: [leader.list(name(1000 + i))] }));
+  expect(leader.passes(leader.list("r/"), pending, lists(10))).toBe(true);
+  expect(leader.passes(leader.list("r/"), pending, lists(1000))).toBe(false);
+});
+
 test("[P12] The loser of a conflict does not fail the next transaction", () => {
   const leader = start();
   const loser = txn({ if: [leader.list("r/")], then: [put("r/c")] });
