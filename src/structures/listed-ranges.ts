@@ -1,26 +1,13 @@
 /** The ranges of keys that one attempt of a transaction has listed, and the conditions that protect them. */
 import { type Condition, QuorumKVError } from "../client/index.ts";
 import { isBetween, sortable } from "./keys.ts";
-import type { Reads } from "./reads.ts";
+import type { RangeQuery, Reads, Row, Span } from "./reads.ts";
 
 /** The store's limit for the ranges of a transaction. */
 const maxRanges = 16;
 
 /** The store's limit for the keys in all ranges of a transaction. */
 export const maxListedKeys = 1000;
-
-/** The keys from `from` to before `to`. */
-export type Span = Readonly<Record<"from" | "to", string>>;
-
-export interface RangeQuery {
-  readonly span: Span;
-  readonly reverse: boolean;
-  readonly limit: number;
-  /** If false, the rows of stored keys have empty values. */
-  readonly values: boolean;
-}
-
-export type Row = Readonly<Record<"key" | "value", string>>;
 
 export interface RangePage {
   readonly rows: readonly Row[];

@@ -7,7 +7,7 @@ import { collection, transact, type Tx } from "../../src/structures/collection.t
 import { loadRecordedCode } from "../fixtures/recorded-code.ts";
 import * as released from "../fixtures/release-0.10/structures.js";
 import { codeOf, withStore } from "./store.ts";
-import { add, attemptsOf, ids, members, notes, players, red } from "./teams.ts";
+import { add, attemptsOf, ids, Member, members, notes, players, red } from "./teams.ts";
 
 const previous = await loadRecordedCode("0.11");
 
@@ -48,6 +48,58 @@ test("A count by id does not download the records", () =>
   withStore(async (store) => {
     for (let i = 0; i < 40; i++) await notes(store.kv).put(`n${i}`, "x".repeat(500_000));
     expect(await transact(store.kv, (tx) => notes(tx).count())).toBe(40);
+  }));
+
+test("Values beyond the first megabyte are fetched together, and once", () =>
+  withStore(async (store) => {
+    const { kv } = store;
+    const docs = collection("docs", z.string(), { strict: true, index: { team: () => "red" } });
+    for (const part of [0, 1, 2])
+      await transact(kv, (tx) =>
+        Promise.all(ids(20).map((id) => docs(tx).put(part + id, "x".repeat(45_000)))),
+      );
+    const measure = async (list: () => Promise<{ items: readonly unknown[] }>) => {
+      const startMs = Date.now();
+      const requests = await store.count(async () => expect((await list()).items).toHaveLength(60));
+      return { requests, ms: Date.now() - startMs };
+    };
+    const outside = await measure(() => docs(kv).list(red));
+    const inside = await measure(() => transact(kv, (tx) => docs(tx).list(red)));
+    expect(inside.requests).toBeLessThanOrEqual(outside.requests + 1);
+    expect(inside.ms).toBeLessThan(2 * outside.ms);
+  }));
+
+test("A page can end at a key of the maximum length", () =>
+  withStore(async ({ kv }) => {
+    for (const id of ["a".repeat(2042), "b"]) await notes(kv).put(id, "");
+    const next = await transact(kv, async (tx) => {
+      const { cursor } = await notes(tx).list({ limit: 1 });
+      return notes(tx).list({ cursor });
+    });
+    expect(next.items.map(({ id }) => id)).toEqual(["b"]);
+  }));
+
+test("A list throws at its first invalid record, however many follow", () =>
+  withStore(async ({ kv }) => {
+    for (const part of [0, 1, 2])
+      await transact(kv, (tx) => Promise.all(ids(50).map((id) => add(tx, part + id))));
+    const changed = collection("members", Member.extend({ role: z.string() }), {
+      strict: true,
+      index: { team: (member) => [member.team, member.rank] },
+    });
+    const listing = transact(kv, (tx) => changed(tx).list({ ...red, limit: 1 }));
+    expect(await codeOf(listing)).toBe("invalid_record");
+  }));
+
+test("A busy range is named as a range, with its own remedy", () =>
+  withStore(async ({ kv }) => {
+    let joined = 0;
+    const counting = transact(kv, async (tx) => {
+      await members(tx).count(red);
+      await add(kv, `m${joined++}`);
+      tx.put("done", "");
+    });
+    await expect(counting).rejects.toThrow(/the range from "members:index.*guard key/);
   }));
 
 test("A repeated count is one list", () =>

@@ -100,7 +100,8 @@ export function checkKey(key: string): string {
 
 /** Returns the text if it is a valid prefix or bound of keys. */
 export function checkKeyFragment(text: string, name = "prefix"): string {
-  if (!isTooLong(text)) return checkByteOrderMark(text, name);
+  // A key with U+0000 appended is the bound right after that key.
+  if (!isTooLong(text.replace(/\0$/, ""))) return checkByteOrderMark(text, name);
   throw new Problem(
     "key_too_long",
     `${name} must have at most ${maxKeyBytes} bytes of UTF-8; ${quoteValue(text)} has ${bytesOf(text)}`,
