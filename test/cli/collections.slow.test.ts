@@ -1,8 +1,10 @@
 /** The warnings of commands that bypass the indexes of a collection. */
+import { execFileSync } from "node:child_process";
 import { beforeEach, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { QuorumKV } from "../../src/client/index.ts";
 import { collection } from "../../src/structures/collection.ts";
+import { sectionOf } from "../structures/schema-guide.ts";
 import { commandAfter, RestoreUnderTest } from "./restore-under-test.ts";
 
 const User = z.object({ email: z.string() });
@@ -131,3 +133,28 @@ test.each(["", "shop/users", "shop/users/"])(
     expect([warnings(restored), restored.stderr.includes("notes")]).toEqual([1, false]);
   },
 );
+
+test("The manual's commands rename a collection, with its index and expiry", async () => {
+  const define = (name: string) =>
+    collection(name, User, { unique: { email: (user) => user.email } })(kv);
+  await define("users").put("ann", { email: "users" }, { ttl: "1h" });
+  await kv.put("users2/other", "");
+  const { expires } = (await kv.entry("users/ann"))!;
+  const text = sectionOf("Rename a collection").replaceAll(" -n shop", "");
+  for (const [, from, script, to] of text.matchAll(
+    /quorumkv (export .*) \| sed '(.*)' \| quorumkv (\w+)/g,
+  )) {
+    const input = await cli.output(from!.split(" "));
+    const stdin = [execFileSync("sed", [script!], { input, encoding: "utf8" })];
+    const result = await cli.run([to!], { stdin });
+    expect([result.code, warnings(result)], result.stderr).toEqual([0, 0]);
+  }
+  for (const [, line] of text.matchAll(/`quorumkv (del .*?)`/g)) await cli.output(line!.split(" "));
+  const people = define("people");
+  expect([(await people.find("email", "users"))?.id, await people.find("email", "none")]).toEqual([
+    "ann",
+    null,
+  ]);
+  expect((await kv.entry("people/ann"))?.expires).toBe(expires);
+  expect((await kv.list({ prefix: "users" })).keys).toMatchObject([{ name: "users2/other" }]);
+});

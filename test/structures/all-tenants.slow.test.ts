@@ -1,4 +1,4 @@
-/** The recipe of docs/guides/queues-for-tenants.md that visits all tenants. */
+/** The recipe of docs/guides/queues-for-tenants.md that visits all tenants, and its uses in change-a-schema.md. */
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { type Binding, QuorumKV } from "../../src/client/index.ts";
@@ -8,23 +8,30 @@ import { queue } from "../../src/structures/queue.ts";
 import { compile, RecipeUnderTest, sectionsOf } from "../client/recipe-under-test.ts";
 import { createToken, rootToken } from "../world/access-control.ts";
 import { GeographySimulation } from "../world/world.ts";
-import { Store } from "./store.ts";
+import { sectionOf } from "./schema-guide.ts";
+import { codeOf, Store } from "./store.ts";
+import { propsOf } from "./tenant-bindings.ts";
 
 const section = sectionsOf("queues-for-tenants").get("Visit all tenants")!;
 const rollup = await compile(section);
 const smallPages = await compile(section.replace("limit: 50", "limit: 2"));
+const codeIn = (heading: string): string => /^```js\n(.*?)^```$/ms.exec(sectionOf(heading))![1]!;
+const visit = /^async function visit\(.*?^}\n/ms;
+const buildText = section.replace(visit, () => codeIn("Build the indexes of all tenants"));
+const build = await compile(buildText);
+const conversion = sectionOf("Convert the records of all tenants");
 const migration = await compile(
-  section
-    .replace(/^async function visit\(.*?^}\n/ms, /^```js\n(.*?)^```$/ms.exec(section)![1]!)
+  buildText
+    .replace(visit, () => codeIn("Convert the records of all tenants"))
+    .replace("Step, {", `Step, { ${/`(onceFor: .*?)`/.exec(conversion)![1]},`)
     .replace(/const run = .*/, 'const run = "rename-percent";'),
 );
 
 const Flag = z.object({ rollout: z.number() });
 const OldFlag = z.object({ percent: z.number() });
-const flags = collection(
-  "flags",
-  z.union([Flag, OldFlag.transform(({ percent }) => ({ rollout: percent }))]),
-);
+const AnyFlag = z.union([Flag, OldFlag.transform(({ percent }) => ({ rollout: percent }))]);
+const unindexed = collection("flags", AnyFlag);
+const flags = collection("flags", AnyFlag, { unique: { rollout: (flag) => flag.rollout } });
 const steps = queue("rollup", z.object({ tenant: z.string().optional() }));
 
 const hour = "2027-01-15T09";
@@ -44,6 +51,8 @@ class Fleet {
   readonly namespaces = new Namespaces(this.#binding(rootToken));
   /** The most that one cron event has used. */
   readonly most = { requests: 0, calls: 0, open: 0, seconds: 0 };
+  /** The hours by which the cron events are later than the first. */
+  hoursLater = 0;
   #functions!: Functions;
   readonly #tokens: string[] = [];
 
@@ -60,13 +69,10 @@ class Fleet {
       performance.now = () => world.agenda.nowMs;
       const fleet = new Fleet(world);
       await fleet.namespaces.create("shared");
-      for (const scope of [
-        { namespaces: ["shared", "tenant-*"], can: ["read", "write"] },
-        { namespaces: ["tenant-*"], can: ["admin"] },
-      ])
-        fleet.#tokens.push((await createToken(world, { ...scope, ttl: "1d" })).token);
+      for (const scope of [propsOf("KV"), propsOf("KV_ADMIN")])
+        fleet.#tokens.push((await createToken(world, { ...scope, ttl: "7d" })).token);
       const recipe = new RecipeUnderTest<Functions>(new Store(world), program);
-      fleet.#functions = await recipe.start({}, { flags });
+      fleet.#functions = await recipe.start({}, { users: flags });
       await work(fleet).finally(() => Reflect.deleteProperty(performance, "now"));
     });
   }
@@ -92,6 +98,11 @@ class Fleet {
     return new QuorumKV(this.#binding(rootToken), { namespace });
   }
 
+  /** Returns a client with the permissions of the binding `KV`. */
+  workerKv(namespace: string): QuorumKV {
+    return new QuorumKV(this.#binding(this.#tokens[0]!), { namespace });
+  }
+
   /** Each tenant has had as many requests as its number, plus one. */
   async create(numbers: readonly number[]): Promise<void> {
     for (let at = 0; at < numbers.length; at += 20) {
@@ -115,7 +126,7 @@ class Fleet {
       most.open = Math.max(most.open, ++open);
     };
     const [KV, KV_ADMIN] = this.#tokens.map((token) => this.#binding(token, count));
-    const scheduledTime = Date.parse(`${hour}:30Z`) + 3_600_000;
+    const scheduledTime = Date.parse(`${hour}:30Z`) + (1 + this.hoursLater) * 3_600_000;
     await this.#functions.worker.scheduled({ scheduledTime }, { KV, KV_ADMIN });
     most.seconds = Math.max(most.seconds, (Date.now() - startMs) / 1000);
   }
@@ -130,6 +141,18 @@ class Fleet {
 
   async total(): Promise<number> {
     return Number(await this.kv("shared").get(`total/${hour}`));
+  }
+
+  async failures(): Promise<string[]> {
+    const { keys } = await this.kv("shared").list({ prefix: "failed/" });
+    return keys.map(({ name }) => name.slice(name.lastIndexOf("/") + 1));
+  }
+
+  /** Stores records as code without the index does. Each has its id as its value. */
+  async fill(tenant: number, count: number): Promise<void> {
+    const txn = this.kv(nameOf(tenant)).txn().put("flags:indexes", {});
+    for (const n of range(count)) txn.put(`flags/${n}`, { percent: n });
+    await txn.commit();
   }
 
   /** Runs an event that crashes when `isOver` returns true. Returns whether it has. */
@@ -203,6 +226,11 @@ test("A rollup survives a crash at any point", { tags: "long" }, () =>
   }),
 );
 
+test("A write for a mistyped tenant creates no namespace", () =>
+  Fleet.run(rollup, async (fleet) => {
+    expect(await codeOf(fleet.workerKv("tenant-typo").put("a", ""))).toBe("namespace_not_found");
+  }));
+
 test("A migration rewrites all pages of a tenant, and reports an invalid record", () =>
   Fleet.run(migration, async (fleet) => {
     await fleet.create(range(2));
@@ -213,8 +241,68 @@ test("A migration rewrites all pages of a tenant, and reports an invalid record"
     await fleet.finish();
     const stored = await large.list({ prefix: "flags/", values: true });
     expect(stored.keys.filter(({ value }) => value.includes("rollout"))).toHaveLength(120);
-    const letters = await fleet.kv("shared").list({ prefix: "rollup:dead/", values: true });
-    expect(letters.keys).toMatchObject([{ value: expect.stringContaining("bad in tenant-0001") }]);
+    expect(await fleet.failures()).toEqual(["tenant-0001:bad"]);
+  }));
+
+test("One run of a build reports the duplicates of all pages, and the next run completes the index", () =>
+  Fleet.run(build, async (fleet) => {
+    const kv = fleet.kv(nameOf(0));
+    await fleet.fill(0, 110);
+    for (const id of ["00", "x", "y"]) await kv.put(`flags/${id}`, { percent: 0 });
+    await fleet.finish();
+    expect(await fleet.failures()).toEqual(["00", "x", "y"].map((id) => `tenant-0000:${id}`));
+    for (const id of ["00", "x", "y"]) await flags(kv).delete(id);
+    fleet.hoursLater++;
+    await fleet.finish();
+    expect(await flags(kv).find("rollout", -1)).toBeNull();
+  }));
+
+test.each([
+  ["build", "between two pages", "shared", build],
+  ["build", "during a page", nameOf(0), build],
+  ["migration", "between two pages", "shared", migration],
+])("A %s recovers from a write of old code %s", (_, __, namespace, program) =>
+  Fleet.run(program, async (fleet) => {
+    const kv = fleet.kv(nameOf(0));
+    await fleet.fill(0, 110);
+    let hasBegun = false;
+    let late: Promise<unknown> | undefined;
+    await fleet.finish(({ path, body }, isSent) => {
+      hasBegun ||= isSent && body.includes("entries");
+      if (!hasBegun || !isSent || !path.includes(namespace) || !body.includes('"put"'))
+        return undefined;
+      return (late ??= unindexed(kv).put("0", { rollout: 500 }));
+    });
+    expect([
+      (await flags(kv).find("rollout", 500))?.id,
+      await flags(kv).find("rollout", 0),
+    ]).toEqual(["0", null]);
+    expect((await steps(fleet.kv("shared")).stats()).dead).toBe(0);
+  }),
+);
+
+test("The next run of a build repairs a tenant that old code has written after its visit", () =>
+  Fleet.run(build, async (fleet) => {
+    const kv = fleet.kv(nameOf(0));
+    await fleet.fill(0, 2);
+    await fleet.finish();
+    await unindexed(kv).put("late", { rollout: 500 });
+    expect(await codeOf(flags(kv).find("rollout", 500))).toBe("index_incomplete");
+    fleet.hoursLater++;
+    await fleet.finish();
+    expect((await flags(kv).find("rollout", 500))?.id).toBe("late");
+  }));
+
+test("A rollback to the Worker of a finished migration keeps the fields of newer code", () =>
+  Fleet.run(migration, async (fleet) => {
+    const kv = fleet.kv(nameOf(0));
+    await fleet.fill(0, 1);
+    await fleet.finish();
+    await kv.put("flags/0", { rollout: 0, owner: "ann" });
+    fleet.hoursLater = 72;
+    await fleet.world.pause(72 * 3_600_000);
+    await fleet.finish();
+    expect(await kv.get("flags/0", "json")).toEqual({ rollout: 0, owner: "ann" });
   }));
 
 test("A tenant that is deleted at any point of a migration stays deleted", () =>
@@ -238,6 +326,7 @@ test("A tenant that is deleted at any point of a migration stays deleted", () =>
 
 test.each([
   ["rollup", rollup],
+  ["build", build],
   ["migration", migration],
 ])(
   "A %s skips a tenant that was deleted since the list, even if writes create namespaces",

@@ -78,6 +78,7 @@ test("An argument in the place of the options is refused", () =>
       (given) => notes(kv).count(given),
       (given) => notes(kv).watch(given),
       (given) => notes(kv).rewrite(given),
+      (given) => notes(kv).buildIndexes(given),
       (given) => notes(kv).put("a", {}, given),
       (given) => jobs(kv).enqueue({}, given),
       (given) => jobs(kv).drain(handler, given),
@@ -160,6 +161,7 @@ test("null counts as no options", () =>
     await records.getMany(["a"], none);
     await records.list(none);
     await records.rewrite(none);
+    await records.buildIndexes(none);
     await records.watch(none).return();
     expect(await records.get("a", none)).toEqual({ text: "1" });
     expect(await codeOf(records.touch("a", none))).toBe("bad_parameter");

@@ -313,19 +313,15 @@ test("A page of large records, or of records whose entries are all wrong, takes 
     expect(await kv.count({ prefix: "users:" })).toBe(3 * 108 + 1);
   }));
 
-test(
-  "A build of 2,000 records takes at most 100 requests, and so does the next",
-  () =>
-    withStore(async (store) => {
-      await fill(store.kv, 2000);
-      const build = async () => expect(await first(store.kv).buildIndexes()).toEqual(done);
-      const startMs = Date.now();
-      const requests = await store.count(build);
-      const seconds = (Date.now() - startMs) / 1000;
-      const again = await store.count(build);
-      console.info({ requests, seconds, again });
-      expect(Math.max(requests, again)).toBeLessThanOrEqual(100);
-      expect(await store.kv.count({ prefix: "users:unique/" })).toBe(2000);
-    }),
-  60_000,
-);
+test("A build of 2,000 records takes at most 100 requests, and so does the next", () =>
+  withStore(async (store) => {
+    await fill(store.kv, 2000);
+    const build = async () => expect(await first(store.kv).buildIndexes()).toEqual(done);
+    const startMs = Date.now();
+    const requests = await store.count(build);
+    const seconds = (Date.now() - startMs) / 1000;
+    const again = await store.count(build);
+    console.info({ requests, seconds, again });
+    expect(Math.max(requests, again)).toBeLessThanOrEqual(100);
+    expect(await store.kv.count({ prefix: "users:unique/" })).toBe(2000);
+  }));

@@ -1,28 +1,63 @@
-/** Runs the manual's example of a schema change. */
-import { readFileSync } from "node:fs";
-import { stripTypeScriptTypes } from "node:module";
-import { compileFunction } from "node:vm";
+/** Single cases of the manual's schema changes. seeded-schema-changes.slow.test.ts follows the whole procedures. */
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { collection } from "../../src/structures/collection.ts";
-import { withStore } from "./store.ts";
+import { build, compileSteps, convert } from "./schema-guide.ts";
+import { codeOf, withStore } from "./store.ts";
 
-const page = readFileSync(new URL("../../docs/reference/collections.md", import.meta.url), "utf8");
-const example = /^### Replace a field$.*?^```ts\n(.*?)^```$/ms.exec(page)![1]!;
+const replaceField = await compileSteps("Replace a field");
+const renameField = await compileSteps("Rename a field");
+const changeIndex = await compileSteps("Change an index");
+
+const check = (value: unknown, shown: unknown): void => expect(value).toEqual(shown);
 
 test("The conversion in the manual keeps the role of a record that is updated before its rewrite", () =>
   withStore(async ({ kv }) => {
-    // A comment after a call shows its result.
-    const checked = example.replaceAll(/^(.*); \/\/ (["{].*)$/gm, "expect($1).toEqual($2);");
-    const body = stripTypeScriptTypes(`async function run() {\n${checked}}`);
-    const run = compileFunction(`${body}; return run();`, ["kv", "z", "collection", "expect"]);
-    await (run as (...values: unknown[]) => Promise<void>)(kv, z, collection, expect);
+    const { step2, step4 } = await replaceField({ kv, check });
+    await kv.put("members/bob", { name: "Bob", admin: false });
+    await convert(step2!, kv);
     const { keys } = await kv.list({ prefix: "members/", values: true, type: "json" });
     expect(keys.map(({ value }) => value)).toEqual([
       { name: "Anna", role: "admin" },
       { name: "Bob", role: "member" },
     ]);
+    expect(await step4!(kv).get("bob")).toEqual({ name: "Bob", role: "member" });
     expect.assertions(3);
+  }));
+
+test("A role that one release of the manual revokes stays revoked for the other", () =>
+  withStore(async ({ kv }) => {
+    const { step1, step2 } = await replaceField({ kv, check });
+    await step2!(kv).update("ann", (member) => ({ ...member, role: "member" }));
+    expect(await step1!(kv).get("ann")).toEqual({ name: "Anna", admin: false });
+    await step2!(kv).update("ann", (member) => ({ ...member, role: "admin" }));
+    await step1!(kv).update("ann", (member) => ({ ...member, admin: false as never }));
+    expect(await step2!(kv).get("ann")).toEqual({ name: "Anna", role: "member" });
+  }));
+
+test("The conversion of an optional field keeps its value", () =>
+  withStore(async ({ kv }) => {
+    const { users, step2 } = await renameField();
+    await users!(kv).put("a", { email: "a", name: "Ann", note: "allergy" });
+    expect(await convert(step2!, kv)).toEqual([]);
+    expect(await kv.get("users/a", "json")).toEqual({
+      email: "a",
+      name: "Ann",
+      comment: "allergy",
+    });
+  }));
+
+test("While an index is changed, the owner keeps the address, and old code keeps working", () =>
+  withStore(async ({ kv }) => {
+    const { users, step1, step3 } = await changeIndex();
+    await users!(kv).put("owner", { email: "a", name: "" });
+    expect([
+      (await step1!(kv).find("email", "a"))?.id,
+      await codeOf(step1!(kv).put("second", { email: "a", name: "" })),
+      await codeOf(users!(kv).put("b", { email: "b", name: "" })),
+      await build(step1!, kv),
+      (await step3!(kv).find("email2", "a"))?.id,
+    ]).toEqual(["owner", "not_unique", "no error", [], "owner"]);
   }));
 
 test("An update of a renamed field keeps the unknown fields, at each depth", () =>
