@@ -1,6 +1,6 @@
 /** The combiner of docs/examples/ledger, with the faults and orders of events that its tests on workerd cannot arrange. */
 import { expect, test } from "vitest";
-import type { State } from "../../../docs/examples/ledger/src/auction.ts";
+import type { Command, State } from "../../../docs/examples/ledger/src/auction.ts";
 import type { Receipt } from "../../../docs/examples/ledger/src/combiner.ts";
 import { replicas } from "../../world/in-world.ts";
 import { type Interceptor, ledgerWorker, sendFrom } from "../../world/ledger.ts";
@@ -74,6 +74,51 @@ test("A call that throws, is too large or has a bad id leaves no change, and fai
     await expect(bid("x".repeat(3000))).rejects.toThrow(RangeError);
     expect(await stored()).toMatchObject({ leader: "ann", bids: 4 });
   }));
+
+test.each([".", ".."])("The id %s is refused, and fails no other call", (id) =>
+  inLedger(async () => {
+    const refused = () => bid(id).catch((error: unknown) => ({ error: (error as Error).name }));
+    const [refusal, ...others] = await inOneBatch(() => [refused(), bid(1), bid(2)]);
+    expect(refusal).toEqual({ error: "RangeError" });
+    expect(positionsOf(others)).toEqual([3, 4]);
+  }),
+);
+
+test("An id can begin with the user id of a login service", () =>
+  inLedger(async () => {
+    const ids = ["auth0|17:1", "ann+bids@example.com:1"];
+    expect(positionsOf(await Promise.all([...ids, ...ids].map((id) => bid(id))))).toEqual([
+      1, 1, 2, 2,
+    ]);
+  }));
+
+test("A bug in the logic is logged, and its message does not reach the caller", () =>
+  inLedger(async () => {
+    const [bug, ...others] = await inOneBatch(() => [
+      sendFrom(world, "enam", "bug", null as unknown as Command),
+      bid("low", 0),
+      bid(1),
+    ]);
+    expect(bug).toEqual({ error: "internal error" });
+    expect(positionsOf(others)).toEqual([0, 3]);
+    expect(world.errors).toEqual([expect.stringContaining("TypeError")]);
+  }));
+
+test.each([1, 3])("The calls that wait during a deployment are served (seed %i)", (seed) => {
+  const worker = ledgerWorker(timeoutMs);
+  world = new GeographySimulation({ seed, regions: replicas, hasLightBodies: true, worker });
+  return world.run(async () => {
+    await world.succeed("enam", "PUT", "/v1/ns/default/keys/a", { body: "1" });
+    const receipts: Promise<Receipt>[] = [];
+    // New calls must keep the first object busy for longer than the timeout.
+    for (const n of upTo(350)) {
+      receipts.push(bid(n).catch((error: unknown) => ({ error: String(error) })));
+      if (n === 100) world.deploy();
+      await world.pause(20);
+    }
+    expect(positionsOf(await Promise.all(receipts))).toEqual(upTo(350));
+  });
+});
 
 test("A refused call stays refused after the record has changed in its favour", () =>
   inLedger(async () => {
@@ -155,7 +200,8 @@ test("An object refuses calls while four batches wait", () =>
     async () => {
       await Promise.allSettled(upTo(4 * 127 + 1).map((n) => bid(n)));
       const refusal = `${first} throws Error: too many calls wait`;
-      expect(world.errors.filter((line) => line.startsWith(refusal))).toHaveLength(1);
+      // `send` asks the first object twice.
+      expect(world.errors.filter((line) => line.startsWith(refusal))).toHaveLength(2);
     },
     () => new Promise(() => {}),
   ));

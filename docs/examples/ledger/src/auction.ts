@@ -15,7 +15,10 @@ export type Result = Pick<State, "leader" | "price" | "bids">;
 
 export const initialState: State = { leader: null, limit: 0, price: 0, bids: 0, isClosed: false };
 
-/** Changes the state, or throws to refuse the command. It can run several times, so it must have no other effects. */
+/** The caller gets the message of a refusal. The combiner treats any other error as a bug, and logs it. */
+export class Refusal extends Error {}
+
+/** Changes the state, or throws a `Refusal`. It must be synchronous. It can run several times, so it must have no other effects. */
 export function apply(state: State, command: Command): Result {
   if (command.type === "close") state.isClosed = true;
   else bid(state, command.bidder, command.limit);
@@ -25,9 +28,9 @@ export function apply(state: State, command: Command): Result {
 function bid(state: State, bidder: string, limit: number): void {
   // An error below discards this change too.
   state.bids++;
-  if (state.isClosed) throw new Error("the auction is closed");
+  if (state.isClosed) throw new Refusal("the auction is closed");
   if (!Number.isSafeInteger(limit) || limit <= state.price)
-    throw new Error(`bid a whole number above ${state.price}`);
+    throw new Refusal(`bid a whole number above ${state.price}`);
   if (bidder !== state.leader)
     state.price = limit === state.limit ? limit : Math.min(limit, state.limit) + 1;
   if (limit > state.limit) Object.assign(state, { leader: bidder, limit });

@@ -2,7 +2,7 @@
 import { DurableObject } from "cloudflare:workers";
 import { QuorumKV } from "quorumkv";
 import { transact, type Tx } from "quorumkv/collection";
-import { apply, type Command, initialState, type Result } from "./auction.ts";
+import { apply, type Command, initialState, Refusal, type Result } from "./auction";
 
 export interface CombinerEnv {
   readonly COMBINER: DurableObjectNamespace<Combiner>;
@@ -23,14 +23,18 @@ const maxBatch = 127;
 const maxWaiting = 4 * maxBatch;
 /** In characters of JSON. With these limits, no call can push its batch over the 1 MiB of a commit. */
 const maxLength = { record: 100_000, result: 1000, error: 200 };
+/** The store refuses a key with the segment "." or "..", which would fail the whole batch. */
+const validName = /^(?!\.\.?$)[\w.:@|+-]{1,128}$/;
 
 /**
  * Runs a command once, and returns the same receipt for each call with this id within 24 hours.
  * After a timeout or a failure of both objects it throws, and the outcome is unknown: retry with the same id.
  */
 export async function send(env: CombinerEnv, record: string, id: string, command: Command) {
-  if (![record, id].every((text) => typeof text === "string" && /^[\w.:@-]{1,128}$/.test(text)))
-    throw new RangeError("a record's name and an id have 1 to 128 letters, digits or _ . : @ -");
+  if (![record, id].every((text) => typeof text === "string" && validName.test(text)))
+    throw new RangeError(
+      "a record's name and an id have 1 to 128 letters, digits or _ . : @ | + -, and are not . or ..",
+    );
   const ask = async (locationHint: DurableObjectLocationHint): Promise<Receipt> =>
     env.COMBINER.getByName(`${locationHint}/${record}`, { locationHint }).run(record, id, command);
   const timers: ReturnType<typeof setTimeout>[] = [];
@@ -39,8 +43,9 @@ export async function send(env: CombinerEnv, record: string, id: string, command
       timers.push(setTimeout(() => reject(new Error("timeout")), ms)),
     );
   try {
+    // After a deployment, the first object is busy again at once, and the second would lose every conflict with it.
+    const first = ask(regions[0]).catch(() => ask(regions[0]));
     // A late first call stays open, since it can still be the faster one.
-    const first = ask(regions[0]);
     const second = Promise.race([first, failAfter(takeoverMs)]).catch(() => ask(regions[1]));
     return await Promise.race([Promise.any([first, second]), failAfter(env.TIMEOUT_MS)]);
   } finally {
@@ -103,13 +108,16 @@ async function runBatch(tx: Tx, recordKey: string, batch: readonly Call[]): Prom
 function runCommand(json: string, command: Command): [record: string, receipt: string] {
   try {
     const state = JSON.parse(json);
-    const receipt = JSON.stringify({ result: apply(state, structuredClone(command)) });
+    // With this type, an async `apply` does not compile. Its refusals would count as successes.
+    const result: Result = apply(state, structuredClone(command));
+    const receipt = JSON.stringify({ result });
     const record = JSON.stringify(state);
     if (record.length > maxLength.record || receipt.length > maxLength.result)
-      throw new Error("the record or the result is too large");
+      throw new Refusal("the record or the result is too large");
     return [record, receipt];
   } catch (error) {
-    const message = error instanceof Error ? error.message : String(error);
+    if (!(error instanceof Refusal)) console.error("a command has failed:", error);
+    const message = error instanceof Refusal ? error.message : "internal error";
     return [json, JSON.stringify({ error: message.slice(0, maxLength.error) })];
   }
 }

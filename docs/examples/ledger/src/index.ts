@@ -1,8 +1,8 @@
 import { QuorumKV } from "quorumkv";
-import { refundAbandoned } from "./credits.ts";
+import { refundAbandoned } from "./credits";
 
 export { Replica, Store } from "quorumkv/worker";
-export { Combiner } from "./combiner.ts";
+export { Combiner } from "./combiner";
 
 /** Longer than any task that reserves credits. */
 const maxHoldMs = 5 * 60_000;

@@ -37,6 +37,23 @@ test("each step takes effect once, even if its retry arrives after the next step
   expect(await totals()).toEqual({ balance: 88, held: 0 });
 });
 
+test("each step takes effect once if its first response is lost", async () => {
+  const { account, hold, totals } = await createAccount(100);
+  const store = exports.Store({ props: { namespace: "default" } });
+  let requests = 0;
+  const fetch = async (url: string, init?: RequestInit) => {
+    const response = await store.fetch(url, init);
+    if (++requests % 2 === 0) return response;
+    await response.text();
+    throw new Error("Network connection lost.");
+  };
+  const lossy = new QuorumKV({ fetch }, { timeout: "50s" });
+  await topUp(lossy, account, "second", 50);
+  expect(await reserve(lossy, hold)).toBe("reserved");
+  expect(await settle(lossy, hold, 12)).toBe(12);
+  expect(await totals()).toEqual({ balance: 138, held: 0 });
+});
+
 test("if a settlement and a refund race, both report the one that has won", async () => {
   const { kv, hold, totals } = await createAccount(100);
   await reserve(kv, hold);
