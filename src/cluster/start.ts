@@ -12,6 +12,11 @@ import { checkRuntimeVersion, compatibilityDate } from "./runtime-version.ts";
 import { openStateFolder, type StateFolder } from "./state.ts";
 import { authorize, localVars, type RegionHint, rootTokenOf } from "./vars.ts";
 
+export type { ClusterReplica, ClusterWarning, RoundTrip } from "../protocol/cluster-status.ts";
+export type { ReplicaLoad } from "../protocol/load.ts";
+export type { UsageCounts } from "../protocol/management.ts";
+export type { ClusterCounts } from "./worker/counts.ts";
+
 export interface ClusterOptions {
   /**
    * Replicas of each namespace: 1, 3, 5 or 7. By default one in each region, or 3 without regions.

@@ -13,7 +13,7 @@ export type { Tx } from "./attempt.ts";
 export type { QueuePeek, QueueStats } from "./queue/admin.ts";
 export type { ConsumerOptions, DrainOptions, DrainResult, RunOptions } from "./queue/consumer.ts";
 export type { EnqueueOptions, Queue } from "./queue/jobs.ts";
-export type { DeadLetter } from "./queue/layout.ts";
+export type { DeadLetter, FailedAttempt } from "./queue/layout.ts";
 export type { Handler } from "./queue/running-job.ts";
 export type {
   SchedulerDrainOptions,
