@@ -322,3 +322,12 @@ test("with quorumkv/dev-worker, a new namespace survives one killed replica, but
 test("The bindings of all requests have the same fetch method, by which clients find their retry budget", async () => {
   expect([await textOf("method/"), await textOf("method/")]).toEqual(["1", "1"]);
 });
+
+// Comes last, because it deletes the namespace of the other tests.
+test("the deletion of its namespace can revoke the access token for a browser", async () => {
+  const namespace = "localhost/kv/v1/ns/default";
+  const watch = `${namespace}/watch?prefix=stock/&wait=0&token=${await textOf("token/")}`;
+  expect(await statusOf(watch)).toBe(200);
+  await statusOf(`${namespace}?confirm=default&revoke_tokens=true`, { method: "DELETE", headers });
+  await expect.poll(() => statusOf(watch)).toBe(401);
+});

@@ -1,3 +1,4 @@
+import { readFileSync } from "node:fs";
 import { SignJWT } from "jose";
 import { describe, expect, test } from "vitest";
 import { toBytes } from "../../../src/protocol/codec.ts";
@@ -176,6 +177,18 @@ describe("a deletion with revoke_tokens", () => {
         "its tokens were revoked",
       );
       expect((await world.ask("enam", "GET", "/keys/a", tenant)).status).toBe(401);
+    }));
+
+  test("revokes a token with the claims of the manual's example", () =>
+    inStore(async (world) => {
+      const page = readFileSync("docs/reference/administration.md", "utf8");
+      const claims = JSON.parse(/^\{"jti".*/m.exec(page)![0]);
+      // The example's token was created an hour before it expires.
+      const created_ms = Date.now() + 3_600_000 + claims.created_ms - claims.exp * 1000;
+      const token = await signed({ ...claims, created_ms });
+      expect(await statusOf(world, token, "/keys/cart/1")).toBe(404);
+      await changeOwner(world, revoking);
+      expect(await statusOf(world, token, "/keys/cart/1")).toBe(401);
     }));
 
   test("spares wildcards and tokens without created_ms", () =>
