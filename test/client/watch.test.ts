@@ -140,6 +140,20 @@ describe("A watch", () => {
     expect(await events.next()).toEqual({ done: true, value: undefined });
   });
 
+  test("ends with its signal while it is idle, but not with return()", async () => {
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+    const controller = new AbortController();
+    const events = new Streams([""]).watch({ signal: controller.signal });
+    const next = events.next();
+    const returned = vi.fn();
+    const returning = events.return().then(returned);
+    await vi.advanceTimersByTimeAsync(10_000);
+    expect(returned).not.toHaveBeenCalled();
+    controller.abort(new Error("enough"));
+    await expect(next).rejects.toThrow("enough");
+    await returning;
+  });
+
   test("reports changes that are no longer available", async () => {
     const event = 'event: compacted\ndata: {"type":"compacted","compact_revision":9}\n\n';
     const streams = new Streams([put("a", 1) + event]);

@@ -1,4 +1,5 @@
 /** An operator gets the intact data back from replicas that are all damaged. */
+import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { isInRange, joinRanges, type KeyRange } from "../../../src/kv/key-range.ts";
@@ -560,6 +561,7 @@ describe("The steps of the manual", () => {
     const run = async (line: string) => {
       const words = line
         .replace(file.name, "-")
+        .replace(" &&", "")
         .match(/"[^"]*"|\S+/g)!
         .slice(1);
       const args = words.map((word) => word.replaceAll('"', ""));
@@ -575,6 +577,11 @@ describe("The steps of the manual", () => {
     };
     return { file, run, follow };
   }
+
+  test("rebuild nothing after a failed export", () => {
+    const script = ['quorumkv() { echo "$1"; false; }', ...usual!].join("\n");
+    expect(spawnSync("sh", ["-c", script], { encoding: "utf8" }).stdout).toBe("export\n");
+  });
 
   const forOne = (line: string): string => line.replace("--lost 2,3", '--lost ""');
 
