@@ -84,3 +84,15 @@ test("A list of a complete index takes two requests, also right after its build"
     await users(store.kv).buildIndexes();
     expect(await store.count(() => queries.list(store.kv))).toBe(2);
   }));
+
+test("A cached list finds the record while one isolate still has the entries from before the build", () =>
+  withStore(async (store) => {
+    await plain(store.kv).put("ann", { team: "red" });
+    const kv = store.open({
+      intercept: ({ method, path, body }, send) =>
+        method === "POST" ? store.world.fetch("enam", method, path, { body, isolate: 1 }) : send(),
+    });
+    await kv.cached("1m").list({ prefix: "users:index/team/sred ", limit: 100, values: true });
+    await users(store.open({ from: "weur" })).buildIndexes();
+    expect(await queries.list(kv.cached("1m"))).toBe(1);
+  }));

@@ -1,7 +1,7 @@
 /** What `rewrite` tells its caller about removed fields and duplicates. */
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { collection } from "../../src/structures/collection.ts";
+import { collection, type RewriteResult } from "../../src/structures/collection.ts";
 import { withStore } from "./store.ts";
 
 const Order = z.object({
@@ -21,11 +21,11 @@ test("A rewrite and its dry run each name a removed field once, and return what 
     for (const dryRun of [true, false]) {
       let cursor: string | null = null;
       do {
-        const page = await orders.rewrite({ cursor, dryRun, limit: 1 });
+        const page: RewriteResult = await orders.rewrite({ cursor, dryRun, limit: 1 });
         expect(Object.keys(page).toSorted().join()).toBe(
           dryRun ? "cursor,failed,orphans,outdated" : "cursor,failed",
         );
-        cursor = page.cursor as string | null;
+        cursor = page.cursor;
       } while (cursor !== null);
     }
     expect(

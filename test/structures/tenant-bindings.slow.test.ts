@@ -29,7 +29,7 @@ test("The binding runs the jobs of a tenant, but neither deletes a tenant nor cr
       app.fetch(new Request(url, init), store.env, {
         ...lifetime,
         props,
-      } as unknown as ExecutionContext),
+      }),
   });
   const [env, admin] = [{ KV: bind(propsOf("KV")) }, new Namespaces(bind(propsOf("KV_ADMIN")))];
   const sent: string[] = [];

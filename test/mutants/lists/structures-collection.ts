@@ -306,7 +306,7 @@ export const mutants: readonly Mutant[] = [
     find: "? uncached : current",
     replace: "? uncached : uncached",
     caughtBy: "test/structures/index-gaps.slow.test.ts",
-    named: "a cached list",
+    named: "one isolate",
   },
   {
     name: "find-trusts-later-build",
