@@ -17,7 +17,7 @@ export interface RangePage {
 }
 
 /** The writes of an attempt: null for a deletion, and undefined for an increment. */
-type Writes = ReadonlyMap<string, { readonly value: string } | null | undefined>;
+type OwnWrites = ReadonlyMap<string, { readonly value: string } | null | undefined>;
 
 export const listsTooLarge = (limit: string): QuorumKVError =>
   new QuorumKVError(
@@ -45,10 +45,10 @@ export class ListedRanges {
   /** Separate from the conditions of single keys, which `Attempt.relax` replaces: a range can begin at such a key. */
   readonly conditions: Condition[] = [];
   readonly #reads: Reads;
-  readonly #writes: Writes;
+  readonly #writes: OwnWrites;
   readonly #valueOf: (writtenKey: string) => string | undefined;
 
-  constructor(reads: Reads, writes: Writes, valueOf: (writtenKey: string) => string | undefined) {
+  constructor(reads: Reads, writes: OwnWrites, valueOf: (writtenKey: string) => string | undefined) {
     this.#reads = reads;
     this.#writes = writes;
     this.#valueOf = valueOf;

@@ -146,15 +146,6 @@ export const mutants: readonly Mutant[] = [
     named: "At 20 writes a second (BATCHERS=off)",
   },
   {
-    name: "lost-appends-hold-connections",
-    what: "lost appends occupy all connections of a leader of five voters",
-    in: "startRuntime",
-    find: "voters.length >= 5",
-    replace: "voters.length > 5",
-    caughtBy: "test/service/failover/layouts.slow.test.ts",
-    named: "lossy region",
-  },
-  {
     name: "short-append-of-three",
     what: "a leader of three voters gives up on an append early",
     in: "FetchTransport.#sparesConnection",

@@ -517,4 +517,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/replica/position.test.ts",
     named: "shows no position",
   },
+  {
+    name: "lost-appends-hold-connections",
+    what: "lost appends occupy all connections of a leader of five voters",
+    in: "startRuntime",
+    find: "voters.length >= 5",
+    replace: "voters.length > 5",
+    caughtBy: "test/service/failover/layouts.slow.test.ts",
+    named: "lossy region",
+  },
 ];
