@@ -771,7 +771,7 @@ export const mutants: readonly Mutant[] = [
     name: "far-hedge-cancelled",
     what: "the hedge through the far relay is cancelled before its response can arrive",
     in: "hedgeLimits",
-    find: "[1, 1.5, 1.5]",
+    find: "[1, isWrite ? 1.5 : 1, 1.5]",
     replace: "[1, 2]",
     caughtBy: "test/service/failover/layouts.slow.test.ts",
     named: "passes a cut link",

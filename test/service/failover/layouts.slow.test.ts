@@ -27,6 +27,18 @@ describe.each([
   });
 });
 
+test("[W2] A first get in Europe passes a cut link while the nearest replica is behind", () => {
+  const world = new GeographySimulation({ regions: ["eeur", "wnam", "weur"] });
+  return world.run(async () => {
+    await world.succeed("eeur", "PUT", "/keys/a", { body: "1" });
+    await world.pause(2000);
+    world.degrade({ from: "weur", to: "eeur", kind: "loss", degree: 1, isTwoWay: true });
+    await world.succeed("eeur", "PUT", "/keys/a", { body: "2" });
+    await world.pause(500);
+    expect((await world.ask("weur", "GET", "/keys/a?timeout=1950")).text).toBe("2");
+  });
+});
+
 test.each([1, 2])(
   "A leader of five replicas serves all calls while two followers share a lossy region, seed %i",
   async (seed) => {
