@@ -415,6 +415,19 @@ describe("DELETE /v1/ns/{ns}", () => {
     expect(await jsonOf(await objects.send("GET", ""))).toMatchObject({ namespaces: [] });
   });
 
+  test("removes an entry that changes during both of its steps", async () => {
+    const objects = new NamespacesUnderTest();
+    const name = await create(objects);
+    const registry = new ReplicaGroupClient(objects.env, "_quorumkv");
+    const change = () => register(registry, name, new Deadline(60_000));
+    objects.before.set(`${name} /client`, () => {
+      objects.before.set(`${name} /client`, change);
+      return change();
+    });
+    expect(await gist(await objects.send("DELETE", `/${name}?confirm=${name}`))).toBe("204");
+    expect(await jsonOf(await objects.send("GET", ""))).toMatchObject({ namespaces: [] });
+  });
+
   test("leaves no name behind if a PUT registers the existing namespace at the same time", async () => {
     const objects = new NamespacesUnderTest();
     const name = newName();
@@ -445,7 +458,7 @@ describe("DELETE /v1/ns/{ns}", () => {
     const objects = new NamespacesUnderTest();
     const name = newName();
     objects.before.set(`${name} /bootstrap`, () => void objects.unreachable.add(name));
-    expect(await gist(await objects.send("PUT", `/${name}?timeout=100`))).toContain("unknown");
+    expect(await gist(await objects.send("PUT", `/${name}?timeout=2000`))).toContain("unknown");
     objects.unreachable.clear();
     const remove = () => objects.send("DELETE", `/${name}?confirm=${name}`);
     const list = async () => ((await jsonOf(await objects.send("GET", ""))) as Page).namespaces;
@@ -464,7 +477,7 @@ describe("DELETE /v1/ns/{ns}", () => {
   test("reports a deleted namespace that is still listed, and removes it when repeated", async () => {
     const objects = new NamespacesUnderTest();
     const name = await create(objects);
-    const remove = () => objects.send("DELETE", `/${name}?confirm=${name}&timeout=200`);
+    const remove = () => objects.send("DELETE", `/${name}?confirm=${name}&timeout=2000`);
     objects.before.set(`${name} /client`, () => void objects.unreachable.add("_quorumkv"));
     expect(await gist(await remove())).toBe("503 unavailable applied");
     objects.unreachable.clear();
