@@ -66,8 +66,11 @@ class Application {
   static run(work: (app: Application) => Promise<void>, source = section): Promise<void> {
     return withRecipe<Functions>(source, async (recipe) => {
       const app = new Application(recipe);
-      const fetch = async (url: string) => {
+      const fetch = async (url: string, { redirect }: RequestInit) => {
         const path = new URL(url).pathname.slice(1);
+        // The runtime would follow this redirect with a GET, which delivers nothing.
+        if (path === "moved")
+          return new Response(null, { status: redirect === "manual" ? 302 : 200 });
         if (app.refuses(path)) return new Response(null, { status: 500 });
         app.received.add(path);
         await app.onReceive(path);
@@ -331,6 +334,13 @@ test("A pointer outlasts a long outage of its tenant, and a retried dead letter 
     expect(await webhooks(app.kv("tenant-a")).retryAll()).toBe(1);
     await app.cronAfter(3601);
     expect([...app.received]).toEqual(["a"]);
+  }));
+
+test("A webhook that is redirected counts as failed", () =>
+  Application.run(async (app) => {
+    await app.enqueue("tenant-a", "moved");
+    await app.cronAfter(0, 80, 760, 4510);
+    expect(await webhooks(app.kv("tenant-a")).retryAll()).toBe(1);
   }));
 
 test("A lost pointer does not strand the later jobs of its tenant", () =>
