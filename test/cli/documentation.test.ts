@@ -21,7 +21,7 @@ const lines = [
 /** The arguments of each command. Those that use no store would start programs. */
 const commands = lines
   .filter((line) => !line.includes("…"))
-  .map((line) => /^quorumkv (?!(?:dev|demo|init|deploy)\b)([^|#]+)/.exec(line)?.[1]?.trim())
+  .map((line) => /^quorumkv (?!(?:dev|demo|init|deploy)\b)([^|#&]+)/.exec(line)?.[1]?.trim())
   .filter((args) => args !== undefined);
 
 /** Refuses all requests, so that a valid command has no effect. */

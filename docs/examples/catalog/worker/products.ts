@@ -66,7 +66,7 @@ export async function listProducts({ kv }: Tenant): Promise<ProductList> {
   return list;
 }
 
-/** Stores all products in the current version of the schema, and repairs the index. Returns the failures. */
+/** Stores all products in the current version of the schema. Returns the failures. */
 export async function rewriteProducts({ kv }: Tenant): Promise<string[]> {
   const failures: string[] = [];
   let cursor: string | null = null;
