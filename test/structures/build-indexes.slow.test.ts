@@ -281,6 +281,51 @@ test("A failure on an earlier page leaves the index incomplete", () =>
     expect(await codeOf(first(kv).find("email", "none"))).toBe("index_incomplete");
   }));
 
+test.each([
+  ["Latin-1", [0xe9]],
+  // These bytes are as long as the U+FFFD that replaces them.
+  ["a truncated emoji", [0xf0, 0x9f, 0x98]],
+])("A record that is not UTF-8 is reported, and keeps its bytes: %s", (_, wrong) =>
+  withStore(async ({ kv }) => {
+    const bytes = new Uint8Array([...Buffer.from('{"email":"a'), ...wrong, ...Buffer.from('"}')]);
+    await kv.put("users/a", bytes);
+    await kv.put("users/b", { email: "b\uFFFD" });
+    const { failed } = await first(kv).buildIndexes();
+    expect(failed).toMatchObject([{ id: "a", error: { code: "invalid_record" } }]);
+    expect(new Uint8Array((await kv.get("users/a", "arrayBuffer"))!)).toEqual(bytes);
+    const users = collection("users", User, { unique: { email }, allowIncomplete: true })(kv);
+    await users.put("a", { email: "a" });
+    expect(await users.buildIndexes()).toEqual(done);
+  }),
+);
+
+test("A page of records with a genuine U+FFFD is indexed with at most 50 requests", () =>
+  withStore(async (store) => {
+    const txn = store.kv.txn();
+    for (let i = 0; i < 100; i++) txn.put(`users/${i}`, { email: `${i}\uFFFD` });
+    await txn.commit();
+    const requests = await store.count(async () =>
+      expect(await first(store.kv).buildIndexes({ limit: 100 })).toEqual(done),
+    );
+    expect(requests).toBeLessThanOrEqual(50);
+    expect((await first(store.kv).find("email", "7\uFFFD"))?.id).toBe("7");
+  }));
+
+test("A build gives a plain key the metadata and the content type that an update gives it", () =>
+  withStore(async ({ kv }) => {
+    const attributes = { metadata: { owner: "ann" }, contentType: "application/vnd.user+json" };
+    for (const id of ["a", "b"]) await kv.put(`users/${id}`, { email: id }, attributes);
+    await listed(kv).update("a", () => ({ email: "new" }));
+    expect(await listed(kv).buildIndexes()).toEqual(done);
+    for (const id of ["a", "b"]) {
+      const { metadata, contentType } = (await kv.entry(`users/${id}`))!;
+      expect([metadata, contentType]).toEqual([
+        { entries: [expect.any(String)] },
+        "application/json",
+      ]);
+    }
+  }));
+
 test("A cursor that another definition has returned restarts the build", () =>
   withStore(async ({ kv }) => {
     await fill(kv, 3);

@@ -1,13 +1,14 @@
 /**
  * Completes and repairs the indexes of a collection.
  *
- * Invariant: a build keeps the text and the expiry of each record, and the indexes that other code maintains. So any
- * release of an application can run it.
+ * Invariant: a build keeps the text and the expiry of each record, and the indexes of other code that the index states
+ * name. It cannot tell an entry that newer code derives differently from a wrong one, nor an index before its first
+ * build from a removed one. So after a build by an older release, the newer release must build again.
  */
-import { type CallOptions, hasCode, type QuorumKV, QuorumKVError } from "../../client/index.ts";
+import { type CallOptions, hasCode, type QuorumKV } from "../../client/index.ts";
 import { badParameter, checkCount, type Limits, limitsOf } from "../options.ts";
 import { beginBuild, continueBuilding } from "./index-states.ts";
-import type { Failure, Layout } from "./layout.ts";
+import { type Failure, invalidRecord, type Layout } from "./layout.ts";
 import { Pass } from "./pass.ts";
 import { maxLimit } from "./query.ts";
 import { noFindings } from "./repair.ts";
@@ -102,8 +103,7 @@ async function findUnstable<Value>(
     if (again.join() === entries.join()) continue;
     const key = layout.keyOf(id);
     const message = `an indexed value of "${key}" differs at each read: store a generated default with update or rewrite`;
-    const error = new QuorumKVError(message, { code: "invalid_record" }, { key, issues: [] });
-    failed.push({ id, error });
+    failed.push({ id, error: invalidRecord(key, message) });
   }
   return failed;
 }

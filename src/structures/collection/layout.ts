@@ -66,6 +66,9 @@ export function entriesOf(record: { readonly metadata: unknown } | null | undefi
 /** Returns the index of an entry, such as `unique/email`. */
 export const indexOf = (entry: string): string => entry.split("/", 2).join("/");
 
+export const invalidRecord = (key: string, message: string): QuorumKVError =>
+  new QuorumKVError(message, { code: "invalid_record" }, { key, issues: [] });
+
 export class Layout<Value> {
   readonly name: string;
   readonly schema: Schema<unknown, Value>;
@@ -136,7 +139,7 @@ export class Layout<Value> {
     const id = this.idIn(key);
     if (id !== null) return id;
     const message = `${JSON.stringify(key)} cannot be a record of ${this.name}: its id must be percent-encoded`;
-    throw new QuorumKVError(message, { code: "invalid_record" }, { key, issues: [] });
+    throw invalidRecord(key, message);
   }
 
   /** Many records share the entry of an ordinary index, so its key ends with the id. */

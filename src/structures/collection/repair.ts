@@ -5,7 +5,7 @@ import { describe } from "../describe.ts";
 import { findDifference } from "../json.ts";
 import { anyJson, decode } from "../schema.ts";
 import { parseStates } from "./index-states.ts";
-import { entriesOf, type Failure, indexOf, type Layout } from "./layout.ts";
+import { entriesOf, type Failure, indexOf, invalidRecord, type Layout } from "./layout.ts";
 import { checkFree, isUnique, type RecordWrite, writeRecord } from "./write.ts";
 
 export interface Findings {
@@ -67,11 +67,14 @@ export async function repairRecords<Value>(
       tx.prefetch(layout.entryKey(entry, id));
   }
   const [, ...records] = await tx.read([layout.statesKey, ...keys]);
+  const suspects = keys.filter((_, i) => !change && records[i]?.value.includes("\uFFFD"));
+  const binary = await findBinary(tx, suspects);
   const writes: Planned[] = [];
   for (const [i, old] of records.entries()) {
     try {
       if (!old) continue;
       const key = keys[i]!;
+      if (binary.includes(key)) throw invalidRecord(key, `"${key}" is not UTF-8`);
       writes.push(
         await (change
           ? planRewrite(tx, layout, key, old, change)
@@ -93,6 +96,14 @@ export async function repairRecords<Value>(
     }
   }
   return findings;
+}
+
+/** Returns the keys whose values are not UTF-8. Their text has U+FFFD instead of the stored bytes. Takes one more request. */
+async function findBinary({ kv, limits }: Attempt, keys: readonly string[]): Promise<string[]> {
+  if (keys.length === 0) return [];
+  const { results } = await keys.reduce((txn, key) => txn.get(key), kv.txn(limits())).commit();
+  const entries = results.map((result) => result.op === "get" && result.entry);
+  return keys.filter((_, i) => entries[i] && typeof entries[i].value !== "string");
 }
 
 async function planBuild<Value>(
