@@ -17,15 +17,21 @@ const rollup = await compile(section);
 const smallPages = await compile(section.replace("limit: 50", "limit: 2"));
 const codeIn = (heading: string): string => /^```js\n(.*?)^```$/ms.exec(sectionOf(heading))![1]!;
 const visit = /^async function visit\(.*?^}\n/ms;
-const buildText = section.replace(visit, () => codeIn("Build the indexes of all tenants"));
+const buildText = section
+  .replace(visit, () => codeIn("Build the indexes of all tenants"))
+  .replace("return async (tx) => {\n", (line) => line + codeIn("All tenants"));
 const build = await compile(buildText);
 const conversion = sectionOf("Convert the records of all tenants");
-const migration = await compile(
-  buildText
-    .replace(visit, () => codeIn("Convert the records of all tenants"))
-    .replace("Step, {", `Step, { ${/`(onceFor: .*?)`/.exec(conversion)![1]},`)
-    .replace(/const run = .*/, 'const run = "rename-percent";'),
-);
+const migrationOf = (run: string, pageSize = 50): Promise<string> =>
+  compile(
+    buildText
+      .replace(visit, () => codeIn("Convert the records of all tenants"))
+      .replace("Step, {", `Step, { ${/`(onceFor: .*?)`/.exec(conversion)![1]},`)
+      .replace(/const run = .*/, `const run = "${run}";`)
+      .replace("limit: 50", `limit: ${pageSize}`),
+  );
+const migration = await migrationOf("rename-percent");
+const [firstRun, secondRun] = [await migrationOf("first", 1), await migrationOf("second", 1)];
 
 const Flag = z.object({ rollout: z.number() });
 const OldFlag = z.object({ percent: z.number() });
@@ -71,10 +77,14 @@ class Fleet {
       await fleet.namespaces.create("shared");
       for (const scope of [propsOf("KV"), propsOf("KV_ADMIN")])
         fleet.#tokens.push((await createToken(world, { ...scope, ttl: "7d" })).token);
-      const recipe = new RecipeUnderTest<Functions>(new Store(world), program);
-      fleet.#functions = await recipe.start({}, { users: flags });
+      await fleet.deploy(program);
       await work(fleet).finally(() => Reflect.deleteProperty(performance, "now"));
     });
+  }
+
+  async deploy(program: string): Promise<void> {
+    const recipe = new RecipeUnderTest<Functions>(new Store(this.world), program);
+    this.#functions = await recipe.start({}, { users: flags });
   }
 
   #binding(token: string, hook?: Hook): Binding {
@@ -146,6 +156,17 @@ class Fleet {
   async failures(): Promise<string[]> {
     const { keys } = await this.kv("shared").list({ prefix: "failed/" });
     return keys.map(({ name }) => name.slice(name.lastIndexOf("/") + 1));
+  }
+
+  /** Follows the steps of "All tenants". Returns the failures of a run, or null while the user must wait. */
+  async outcome(run: string): Promise<string[] | null> {
+    const kv = this.kv("shared");
+    const keyIn = (command: RegExp): string =>
+      command.exec(sectionOf("All tenants"))![1]!.replace("RUN", run);
+    if ((await kv.get(keyIn(/`quorumkv get -n shared (\S+)`/))) === null) return null;
+    if ((await steps(kv).peek()).dueInSeconds !== null) return null;
+    const prefix = keyIn(/`quorumkv ls -n shared --values (\S+)`/);
+    return (await kv.list({ prefix })).keys.map(({ name }) => name.slice(prefix.length));
   }
 
   /** Stores records as code without the index does. Each has its id as its value. */
@@ -244,6 +265,28 @@ test("A migration rewrites all pages of a tenant, and reports an invalid record"
     expect(await fleet.failures()).toEqual(["tenant-0001:bad"]);
   }));
 
+test("A run has an outcome only after its last tenant, and a new run converts a restored tenant again", () =>
+  Fleet.run(firstRun, async (fleet) => {
+    const kv = fleet.kv(nameOf(1));
+    for (const tenant of range(2)) await fleet.fill(tenant, 1);
+    await kv.put("flags/bad", { percent: "all" });
+    expect(await fleet.outcome("first")).toBeNull();
+    const listed: unknown[] = [];
+    await fleet.finish(async ({ path }, isSent) => {
+      if (!isSent && path.startsWith("/v1/ns?"))
+        listed.push(await fleet.kv("shared").get("listed/first"));
+    });
+    expect(new Set(listed)).toEqual(new Set([null]));
+    expect(await fleet.outcome("first")).toEqual(["tenant-0001:bad"]);
+    await kv.deletePrefix("flags");
+    await fleet.fill(1, 1);
+    await fleet.deploy(secondRun);
+    expect(await fleet.outcome("second")).toBeNull();
+    await fleet.finish();
+    expect(await fleet.outcome("second")).toEqual([]);
+    expect(await kv.get("flags/0", "json")).toEqual({ rollout: 0 });
+  }));
+
 test("One run of a build reports the duplicates of all pages, and the next run completes the index", () =>
   Fleet.run(build, async (fleet) => {
     const kv = fleet.kv(nameOf(0));
@@ -253,7 +296,9 @@ test("One run of a build reports the duplicates of all pages, and the next run c
     expect(await fleet.failures()).toEqual(["00", "x", "y"].map((id) => `tenant-0000:${id}`));
     for (const id of ["00", "x", "y"]) await flags(kv).delete(id);
     fleet.hoursLater++;
+    expect(await fleet.outcome("2027-01-15T10")).toBeNull();
     await fleet.finish();
+    expect(await fleet.outcome("2027-01-15T10")).toEqual([]);
     expect(await flags(kv).find("rollout", -1)).toBeNull();
   }));
 

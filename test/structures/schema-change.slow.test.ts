@@ -1,13 +1,16 @@
 /** Single cases of the manual's schema changes. seeded-schema-changes.slow.test.ts follows the whole procedures. */
 import { expect, test } from "vitest";
 import { z } from "zod";
+import type { QuorumKV } from "../../src/client/index.ts";
 import { collection } from "../../src/structures/collection.ts";
-import { build, compileSteps, convert } from "./schema-guide.ts";
+import { build, compileSteps, convert, type Definitions, sectionOf } from "./schema-guide.ts";
 import { codeOf, withStore } from "./store.ts";
 
 const replaceField = await compileSteps("Replace a field");
 const renameField = await compileSteps("Rename a field");
 const changeIndex = await compileSteps("Change an index");
+
+const addIndex = await compileSteps("Add an index");
 
 const check = (value: unknown, shown: unknown): void => expect(value).toEqual(shown);
 
@@ -58,6 +61,40 @@ test("While an index is changed, the owner keeps the address, and old code keeps
       await build(step1!, kv),
       (await step3!(kv).find("email2", "a"))?.id,
     ]).toEqual(["owner", "not_unique", "no error", [], "owner"]);
+  }));
+
+/** The last step of "After a rollback", for a deployment whose procedure has no build of its own. */
+async function goForward(users: (kv: QuorumKV) => unknown, kv: QuorumKV): Promise<string[]> {
+  const rule = "If you have run a build with the older definition, build again with the newer one";
+  return sectionOf("After a rollback").includes(rule)
+    ? build(users as Definitions[string], kv)
+    : [];
+}
+
+test("Going forward after a rollback restores an entry that the build of an older schema has moved", () =>
+  withStore(async ({ kv }) => {
+    const ordersWith = (...more: string[]) =>
+      collection("orders", z.object({ status: z.enum(["open", ...more]).catch("open") }), {
+        index: { status: (order) => order.status },
+      });
+    const [older, newer] = [ordersWith(), ordersWith("refunded")];
+    const count = (where: string) => newer(kv).count({ index: "status", where });
+    await newer(kv).put("a", { status: "refunded" });
+    await older(kv).buildIndexes();
+    expect(await goForward(newer, kv)).toEqual([]);
+    expect([await count("refunded"), await count("open")]).toEqual([1, 0]);
+  }));
+
+test("Going forward after a rollback reports a duplicate that an index has admitted before its first build", () =>
+  withStore(async ({ kv }) => {
+    const { users, step1 } = await addIndex();
+    await users!(kv).put("old", { email: "old", name: "Old" });
+    await step1!(kv).put("a", { email: "a", name: "Ann" });
+    await build(users!, kv);
+    await step1!(kv).put("b", { email: "b", name: "Ann" });
+    expect(await goForward(step1!, kv)).toEqual([
+      expect.stringMatching(/"[ab]" and "[ab]" of users have the same name/),
+    ]);
   }));
 
 test("An update of a renamed field keeps the unknown fields, at each depth", () =>

@@ -12,6 +12,7 @@ import {
   convert,
   type Definitions,
   type Fields,
+  sectionOf,
   type Users,
 } from "./schema-guide.ts";
 import { codeOf, type Store, withStore } from "./store.ts";
@@ -292,7 +293,10 @@ describe.each(Object.entries(procedures))("%s", async (heading, steps) => {
       // "After a restore".
       await restore();
       if (last.collection !== first.collection) await app.move(first.collection, last.collection);
-      if (last.note !== first.note) await app.convert(releases.at(-2)!);
+      // The backup is older than every step. The release that has run a conversion reads both forms.
+      const rule = "If the backup is older than a conversion, repeat that conversion";
+      if (sectionOf("After a restore").includes(rule) && steps.includes("convert"))
+        await app.convert(steps.slice(0, steps.indexOf("convert")).findLast(isRelease)!);
       await app.build(last);
       await app.write(last);
     }),
