@@ -48,7 +48,11 @@ export class ListedRanges {
   readonly #writes: OwnWrites;
   readonly #valueOf: (writtenKey: string) => string | undefined;
 
-  constructor(reads: Reads, writes: OwnWrites, valueOf: (writtenKey: string) => string | undefined) {
+  constructor(
+    reads: Reads,
+    writes: OwnWrites,
+    valueOf: (writtenKey: string) => string | undefined,
+  ) {
     this.#reads = reads;
     this.#writes = writes;
     this.#valueOf = valueOf;
