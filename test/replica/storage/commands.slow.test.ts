@@ -374,7 +374,7 @@ const textOf = (data: Uint8Array | null): string | null =>
 afterAll(resetStorageLimits);
 
 /** .ci/soak runs more of them. */
-const seeds = Math.ceil(Number(process.env["SEARCHES"] ?? 40) / 10);
+const seeds = Math.ceil(Number(process.env["SEARCHES"] ?? 60) / 10);
 
 describe("Replicas agree on the results and effects of all commands", () => {
   const total: Record<string, number> = {};
