@@ -16,6 +16,12 @@ import type { Run, Scenario } from "./scenario.ts";
 import { simulate } from "./simulate.ts";
 import { registryRows, tokenPriceRows } from "./token-rows.ts";
 
+if (process.argv.includes("--help")) {
+  console.log("Usage: npm run bench -- load [options]");
+  console.log("docs/internals/load-simulation.md describes the options.");
+  process.exit();
+}
+
 const { values } = parseArgs({
   options: {
     isolates: { type: "string" },
