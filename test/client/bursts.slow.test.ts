@@ -114,10 +114,12 @@ test.each([
 
 test.each([
   [0, 0],
-  [3000, 10],
+  [3000, 20],
 ])("With retryMs %i, a store that refuses everything gets %i retries", async (retryMs, retries) => {
   const { connect, tenant } = createIsolate();
   tenant.limit = 0;
+  // The waiting requests take half of the budget before a retry is refused. Their second retries take the rest.
+  tenant.travelMs = (request) => (request < 300 ? 0 : 150);
   const { errors, ms } = await finish(puts(300, connect(tenant, { timeout: Infinity, retryMs })));
   expect([errors.length, tenant.requests, ms]).toEqual([300, 300 + retries, retryMs]);
 });
