@@ -24,11 +24,21 @@ const intendedDifferences = [];
 /** The titles of intended differences that would hang until their timeout, as patterns. They do not run. */
 const skipped = [];
 
-/** The helpers in these folders whose present version the tests need. */
-const presentHelpers = [];
+/** The files in these folders whose present version is needed. */
+const presentHelpers = [
+  // These run the present manual, which has deleted recipes and joins commands with `&&`. The changelog says what to copy again.
+  "test/cli/documentation.test.ts",
+  "test/client/documentation.test.ts",
+  "test/client/recipe-under-test.ts",
+  "test/client/recipes.slow.test.ts",
+];
 
 /** The paths and names that these tests may import, and that have moved since. */
-const moves = { "@module-tag soak": "@module-tag long" };
+const moves = {
+  "@module-tag soak": "@module-tag long",
+  // The CLI's warning names another method for the repair of indexes.
+  "rewrite\\(\\).*#repair": "buildIndexes\\(\\).*#repair",
+};
 
 const [target, ...filters] = process.argv.slice(2);
 mkdirSync(target);
