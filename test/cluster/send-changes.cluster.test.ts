@@ -19,7 +19,7 @@ interface Message {
   readonly tooLarge?: true;
 }
 
-/** What the binding of a run does. */
+/** The behaviour of the binding during a run. */
 interface Plan {
   /** The run fails after this many calls of the store and the webhook together. */
   readonly subrequests?: number;

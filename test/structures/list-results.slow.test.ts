@@ -1,4 +1,4 @@
-/** What lists and counts in a transaction return, and their limits and errors. */
+/** The results, limits and errors of lists and counts in a transaction. */
 import { expect, test } from "vitest";
 import { z } from "zod";
 import type { QuorumKV, QuorumKVError } from "../../src/client/index.ts";
