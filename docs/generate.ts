@@ -15,16 +15,8 @@ const parts: Readonly<Record<string, () => string>> = {
   "response headers": () => formatHeaders(responseHeaders),
   errors: () => formatList(Object.entries(problemKinds).map(describeError)),
   limits: () => formatList(limits),
-  metrics: () =>
-    formatTable(
-      ["Metric", "Meaning"],
-      metrics.map(({ name, help }) => [`\`${name}\``, escapeText(help)]),
-    ),
-  "store metrics": () =>
-    formatTable(
-      ["Metric", "Meaning"],
-      storeMetrics.map(({ name, help }) => [`\`${name}\``, escapeText(help)]),
-    ),
+  metrics: () => formatNames(metrics),
+  "store metrics": () => formatNames(storeMetrics),
 };
 
 /** Replaces the generated parts of the page. A marker names each: `<!-- generated: errors -->`. */
@@ -52,10 +44,9 @@ const formatHeaders = (headers: Readonly<Record<string, string>>): string =>
 const formatList = (items: readonly Item[]): string =>
   items.map(([name, description]) => `- ${name}: ${description}\n`).join("");
 
-function formatTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
-  const lines = [head, ...rows].map((cells) => `| ${cells.join(" | ")} |\n`);
-  return lines.toSpliced(1, 0, `|${"---|".repeat(head.length)}\n`).join("");
-}
+/** The HELP lines of a scrape have the meanings. */
+const formatNames = (named: readonly { readonly name: string }[]): string =>
+  `${named.map(({ name }) => `\`${name}\``).join(",\n")}\n`;
 
 const escapeText = (text: string): string => text.replaceAll(/[*|<]/g, String.raw`\$&`);
 

@@ -111,7 +111,7 @@ test("Requests are counted by kind, and their durations by route", () => {
   ]);
 });
 
-test("docs/guides/monitoring.md has the table that `npm run docs` writes", () => {
+test("docs/guides/monitoring.md has the lists of metrics that `npm run docs` writes", () => {
   expect(updateParts(monitoring)).toBe(monitoring);
 });
 
