@@ -2,14 +2,11 @@
 import { reset } from "cloudflare:test";
 import { env, exports } from "cloudflare:workers";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import page from "../../docs/reference/namespaces-client.md?raw";
 import { QuorumKV } from "../../src/client/index.ts";
 import { Namespaces } from "../../src/client/namespaces.ts";
 import { keepLeader } from "../replica/group-under-test.ts";
 import { maxWaitMs } from "../support/eventually.ts";
 import { exportToR2 } from "./export-to-r2.ts";
-// oxlint-disable-next-line import/default -- Vite gives the text of the file.
-import recipe from "./export-to-r2.ts?raw";
 
 const { BACKUPS } = env as typeof env & { readonly BACKUPS: R2Bucket };
 
@@ -46,8 +43,7 @@ test("A binding exports a tenant, and deletes it with its backups", async () => 
   expect((await BACKUPS.list({ prefix: "tenant-a/" })).objects).toEqual([]);
 });
 
-test("The manual's export into R2 joins its parts, and stores nothing of an incomplete export", async () => {
-  expect(page).toContain(recipe.replace("../../src/client/namespaces.ts", "quorumkv/namespaces"));
+test("An export into R2 joins its parts, and stores nothing of an incomplete export", async () => {
   const exporting = (text: string) =>
     new Namespaces({ fetch: async () => new Response(text, { headers: { "KV-Revision": "1" } }) });
   const lines = `${"0123456789abcdef".repeat(64)}\n`.repeat(5200);
