@@ -11,7 +11,7 @@ const pages = [
   ...manualFiles()
     .filter((name) => name.endsWith(".md"))
     // Tests in test/package compile these pages, with the packages and files that they need.
-    .filter((name) => !/^guides\/(?:integrations|test-routes-and-workers|tutorial)\.md$/.test(name))
+    .filter((name) => !/^guides\/(?:integrations|tutorial)\.md$/.test(name))
     .map((name) => `docs/${name}`),
 ];
 
@@ -56,9 +56,12 @@ function callsOfSignatures(): string {
 test("The TypeScript examples of README.md and docs, and the signatures of the client, compile", async () => {
   // test/package/vite.test.ts compiles the configuration of Vite, with its packages.
   const vite = /^```ts\nimport .* from "@cloudflare\/vite-plugin";\n[^]*?^```$/gm;
-  const texts = pages.map(
-    (page) => [page, readFileSync(join(root, page), "utf8").replaceAll(vite, "")] as const,
-  );
+  // test/package/recipes.test.ts compiles these sections, with the files that they import.
+  const withOtherFiles = /^## (?:Routes of a framework|A second Worker)\n[^]*?(?=^## )/gm;
+  const texts = pages.map((page) => {
+    const text = readFileSync(join(root, page), "utf8");
+    return [page, text.replaceAll(vite, "").replaceAll(withOtherFiles, "")] as const;
+  });
   const mistake = "```ts\nawait kv.put('a', '1', { tll: 1 });\n```\n";
   const all = new Map([...texts, ["signatures.md", callsOfSignatures()], ["mistake.md", mistake]]);
   const cache = join(root, "node_modules/.cache");

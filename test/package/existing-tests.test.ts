@@ -57,7 +57,7 @@ test("They pass with the store as a second Worker", () =>
   }));
 
 test("They pass with the store in the same Worker, if they fake only the date", () => {
-  const page = readFileSync(join(root, "docs/guides/add-to-a-worker.md"), "utf8");
+  const page = readFileSync(join(root, "docs/guides/test-routes-and-workers.md"), "utf8");
   return expectToPass({
     "vitest.config.ts": workerExamples.get("vitest.config.ts"),
     "wrangler.toml": workerExamples.get("wrangler.toml"),

@@ -1,6 +1,6 @@
 // @module-tag long
 /** The oldest wrangler and test runner that docs/guides/add-to-a-worker.md names, each in a project with its own workerd. */
-import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, inject, onTestFinished, test } from "vitest";
 import { codeBelow, completeSettings, workerExamples } from "../support/manual/worker-examples.ts";
@@ -14,6 +14,13 @@ const settings = completeSettings.replace(
   /^compatibility_date.*\n/m,
   codeBelow("add-to-a-worker.md", "Older versions of wrangler"),
 );
+
+const simultaneousCalls = `
+  test("simultaneous increments lose no count", async () => {
+    const kv = new QuorumKV(exports.Store({ props: { namespace: "default" } }));
+    await Promise.all(Array.from({ length: 10 }, () => kv.increment("count")));
+    expect(await kv.get("count")).toBe("10");
+  });`;
 
 async function projectWith(...packages: readonly string[]): Promise<string> {
   const project = await createProject(inject("tarball"), ...packages);
@@ -56,5 +63,6 @@ test("the guide's tests pass with the last @cloudflare/vitest-pool-workers", asy
   writeFileSync(join(project, "wrangler.toml"), settings);
   for (const name of ["index.ts", "index.test.ts", "faults.test.ts"])
     writeFileSync(join(project, name), workerExamples.get(name)!);
+  appendFileSync(join(project, "index.test.ts"), simultaneousCalls);
   expect(await run(project, "npx", "vitest", "run")).toMatch(/Tests +3 passed/);
 });

@@ -19,6 +19,46 @@ const packages = [
   ...tools.filter((name) => /^(?:wrangler|vitest)@/.test(name)),
 ];
 
+/** A route and a second Worker that follow the guide, and the test of the route. */
+const application = {
+  "vitest.config.ts": `import { reactRouter } from "@react-router/dev/vite";
+    ${workerExamples.get("vitest.config.ts")!.replace(/^ {2}\],$/m, "reactRouter()],")}`,
+  "app/routes/likes.tsx": `
+    import { exports } from "cloudflare:workers";
+    import { QuorumKV } from "quorumkv";
+    import { Form } from "react-router";
+    import type { Route } from "./+types/likes";
+
+    const open = (request: Request) => new QuorumKV(exports.Store({ props: { namespace: "default" } }), { cf: request.cf });
+
+    export const loader = ({ request }: Route.LoaderArgs) => open(request).get("likes");
+    export const action = ({ request }: Route.ActionArgs) => open(request).increment("likes");
+
+    export default function Likes({ loaderData }: Route.ComponentProps) {
+      return <Form method="post"><button>{\`\${loaderData ?? 0} likes\`}</button></Form>;
+    }`,
+  "routes.test.ts": `
+    import { exports } from "cloudflare:workers";
+    import { QuorumKV } from "quorumkv";
+    import { expect, test } from "vitest";
+
+    test("the form adds a like", async () => {
+      const kv = new QuorumKV(exports.Store({ props: { namespace: "default" } }), { timeout: "50s" });
+      await kv.put("likes", 41);
+      const response = await exports.default.fetch("http://localhost/likes", { method: "POST" });
+      expect(await response.text()).toContain("<button>42 likes</button>");
+      expect(await kv.get("likes")).toBe("42");
+    });`,
+  "cron/index.ts": `
+    import { QuorumKV } from "quorumkv";
+
+    export default {
+      async scheduled(controller, env) {
+        await new QuorumKV(env.KV).deletePrefix("drafts/");
+      },
+    } satisfies ExportedHandler<{ KV: Fetcher }>;`,
+};
+
 /** The files that a project of React Router has already. */
 const scaffold = {
   "wrangler.toml": workerExamples.get("wrangler.toml")!.replace("index.ts", "workers/app.ts"),
@@ -50,8 +90,11 @@ let project: string;
 
 beforeAll(async () => {
   project = await createProject(inject("tarball"), vitestPlugin, ...packages);
-  const files = filesIn("test-routes-and-workers.md", "recipes.md");
-  for (const [path, text] of [...Object.entries(scaffold), ...files]) {
+  // The guide's other tests belong to the Worker of add-to-a-worker.md.
+  const files = [...filesIn("test-routes-and-workers.md", "recipes.md")].filter(
+    ([name]) => !workerExamples.has(name),
+  );
+  for (const [path, text] of [...Object.entries({ ...scaffold, ...application }), ...files]) {
     mkdirSync(dirname(join(project, path)), { recursive: true });
     writeFileSync(join(project, path), text);
   }

@@ -15,8 +15,19 @@ export function filesIn(...pages: readonly string[]): ReadonlyMap<string, string
 export const codeBelow = (page: string, heading: string): string =>
   /^```\w+\n([^]*?)^```/m.exec(read(page).split(`\n## ${heading}\n`)[1]!)![1]!;
 
+/** The files of "Test and develop" that belong to the Worker of add-to-a-worker.md. The others need another Worker. */
+const testFiles = new Set([
+  "vitest.config.ts",
+  "index.test.ts",
+  "faults.test.ts",
+  "failover.test.ts",
+]);
+
 /** The whole files in the guides about Workers. */
-export const workerExamples = filesIn("add-to-a-worker.md", "live-page.md", "model-data.md");
+export const workerExamples: ReadonlyMap<string, string> = new Map([
+  ...filesIn("add-to-a-worker.md", "live-page.md", "model-data.md"),
+  ...[...filesIn("test-routes-and-workers.md")].filter(([name]) => testFiles.has(name)),
+]);
 
 /** The guide's wrangler.toml after all of its steps. */
 export const completeSettings = [
