@@ -7,9 +7,10 @@ import { hasCode, QuorumKV } from "../../src/client/index.ts";
 import { collection } from "../../src/structures/collection.ts";
 import { checkedCall, examplesIn, run, toProgram } from "../support/manual/run-examples.ts";
 import { ClientUnderTest } from "./client-under-test.ts";
+import { productsExample } from "./guide-programs.ts";
 
 const page = readFileSync(join(import.meta.dirname, "../../docs/guides/model-data.md"), "utf8");
-const examples = examplesIn(page);
+const examples = [...examplesIn(page), ...examplesIn(productsExample)];
 
 interface Functions {
   saveProduct(id: string, product: { slug: string; category: string }): Promise<string>;

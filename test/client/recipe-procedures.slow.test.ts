@@ -15,6 +15,7 @@ import { MemoryBucket } from "../support/edge/memory-bucket.ts";
 import { rootToken } from "../world/access-control.ts";
 import { findInRows } from "../world/stored-text.ts";
 import { GeographySimulation, type OtherWorker } from "../world/world.ts";
+import { apiKeysExample } from "./guide-programs.ts";
 import { compile, RecipeUnderTest, sectionsOf, unchecked } from "./recipe-under-test.ts";
 
 const [httpApp, bindingApp] = [createApp(), createApp({ isForBindings: true })];
@@ -175,7 +176,7 @@ describe("After a restore", () => {
       "issueKey" | "revokeKey" | "authenticate",
       (text: string) => Promise<string>
     >;
-    const program = await compile(sectionsOf("cache-reads").get("API keys with revocation")!);
+    const program = await compile(apiKeysExample);
     await deployed(async (store) => {
       const { issueKey, revokeKey, authenticate } = await store.start<Keys>(
         program,

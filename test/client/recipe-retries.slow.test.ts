@@ -10,6 +10,7 @@ import { collection, transact } from "../../src/structures/collection.ts";
 import { queue } from "../../src/structures/queue.ts";
 import { codeOf, withStore } from "../structures/store.ts";
 import { run, toProgram } from "../support/manual/run-examples.ts";
+import { apiKeysExample } from "./guide-programs.ts";
 import {
   readGuide,
   RecipeUnderTest,
@@ -214,27 +215,26 @@ describe("docs/guides/handle-outages.md", () => {
       },
     ));
 
-  test("withLock lets two callers take turns, also if a response is lost", () =>
-    withRecipe<{ withLock: (name: string, work: () => Promise<void>) => Promise<void> }>(
-      exampleOf("Locks, leases and watches"),
-      async (recipe) => {
-        const callers = [await recipe.start(), await recipe.start()] as const;
-        const events: string[] = [];
-        async function work() {
-          events.push("begins");
-          await recipe.pause(1);
-          events.push("ends");
-        }
-        callers[0].loseResponse();
-        await Promise.all(callers.map(({ withLock }) => withLock("report", work)));
-        expect(events).toEqual(["begins", "ends", "begins", "ends"]);
-      },
-    ));
+  test("two callers of a lock take turns, also if a response is lost", () =>
+    withRecipe(asExample(), async (recipe) => {
+      const callers = [await recipe.start(), await recipe.start()] as const;
+      const events: string[] = [];
+      async function work({ kv }: (typeof callers)[number]) {
+        const lock = await kv.lock("report", { wait: "10s" });
+        events.push("begins");
+        await recipe.pause(1);
+        events.push("ends");
+        await lock.release();
+      }
+      callers[0].loseResponse();
+      await Promise.all(callers.map(work));
+      expect(events).toEqual(["begins", "ends", "begins", "ends"]);
+    }));
 });
 
 test("An API key is revoked after a lost response, and that of another caller stays valid", () =>
   withRecipe<Record<"issueKey" | "revokeKey" | "authenticate", (text: string) => Promise<string>>>(
-    sectionsOf("cache-reads").get("API keys with revocation")!,
+    apiKeysExample,
     async (recipe) => {
       const [one, other] = [await recipe.start(), await recipe.start()];
       one.loseResponse();

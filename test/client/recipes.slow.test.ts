@@ -6,11 +6,12 @@ import { queue } from "../../src/structures/queue.ts";
 import { codeOf } from "../structures/store.ts";
 import { run, withoutImports } from "../support/manual/run-examples.ts";
 import type { FailureMode } from "../world/object.ts";
+import { productsExample } from "./guide-programs.ts";
 import { readGuide, type RecipeUnderTest, sectionsOf, withRecipe } from "./recipe-under-test.ts";
 
 const sections = sectionsOf("recipes");
 const indexes = "Secondary indexes";
-sections.set(indexes, sectionsOf("model-data").get(indexes)!);
+sections.set(indexes, productsExample);
 
 const withOutageTest = new Set<string>();
 

@@ -1,12 +1,11 @@
 /** Runs the recipe for API keys in docs/guides/cache-reads.md on several edges, in virtual time. */
 import { createHash } from "node:crypto";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { transformSync } from "esbuild";
 import { describe, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
 import type { Region } from "../../src/edge/group/regions.ts";
 import { GeographySimulation } from "../world/world.ts";
+import { apiKeysExample } from "./guide-programs.ts";
 
 type Verdict = { readonly user: string } | { readonly status: number };
 
@@ -16,11 +15,10 @@ interface Recipe {
   authenticate(apiKey: string): Promise<Verdict>;
 }
 
-const page = readFileSync(join(import.meta.dirname, "../../docs/guides/cache-reads.md"), "utf8");
 /** The functions of the recipe, without the lines that use them. */
-const [, functions] = /^## API keys with revocation$.*?^```ts\n(.*?)^const apiKey/ms.exec(page)!;
+const [, functions] = /^```ts\n(.*?)^const apiKey/ms.exec(apiKeysExample)!;
 const { code } = transformSync(functions!, { loader: "ts" });
-// oxlint-disable-next-line no-implied-eval -- The code is an example of the manual.
+// oxlint-disable-next-line no-implied-eval -- The code has the form of an example of the manual.
 const loadRecipe = new Function(
   "kv",
   "crypto",
