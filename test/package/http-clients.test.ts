@@ -113,8 +113,6 @@ test("SSE clients get a change although their connection breaks inside its event
     join(import.meta.dirname, "programs/cut-events.mjs"),
     join(project, "cut-events.mjs"),
   );
-  const example = exampleWith("http-api.md", "fetchEventSource");
-  write("manual.mjs", `export default async (fetchEventSource, url, handle) => {${example}};`);
   const url = `${cluster.url}/v1/ns/watched/watch?from=0`;
   const once = { inData: "a,b", afterData: "a,b", inId: "a,b", afterId: "a,b" };
   expect(JSON.parse(await run(project, process.execPath, "cut-events.mjs", url))).toEqual({

@@ -1,4 +1,4 @@
-/** The test that docs/reference/queues.md shows, in the runtime in which users run it. */
+/** Skips the pauses between retries as docs/reference/queues.md says, in the runtime in which users do that. */
 import { reset } from "cloudflare:test";
 import { exports } from "cloudflare:workers";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";

@@ -5,7 +5,6 @@ import { fetchEventSource } from "@microsoft/fetch-event-source";
 import { EventSource as EventSource5 } from "eventsource";
 import EventSource2 from "eventsource2";
 import { EventSource } from "undici";
-import watchAsInManual from "./manual.mjs";
 
 // fetch-event-source expects a browser.
 Object.assign(globalThis, { window: globalThis, document: new EventTarget() });
@@ -22,8 +21,20 @@ const clients = {
         throw new Error("reconnect");
       },
     }),
-  "fetch-event-source as in the manual": (url, handle) =>
-    watchAsInManual(fetchEventSource, url, handle),
+  "fetch-event-source as in the manual": (url, handle) => {
+    let lastId = "";
+    return fetchEventSource(url, {
+      fetch: (input, init) =>
+        fetch(input, { ...init, headers: { ...init.headers, "last-event-id": lastId } }),
+      onmessage(event) {
+        if (event.data !== "") handle(event);
+        lastId = event.id || lastId;
+      },
+      onclose() {
+        throw new Error("reconnect"); // The package reconnects only after an error.
+      },
+    });
+  },
 };
 
 /** Each matches the text that arrives before the connection ends. */
