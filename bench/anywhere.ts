@@ -1,6 +1,6 @@
 /**
  * Measures how many first requests miss their timeout in random situations, in virtual time: `npm run bench -- anywhere`.
- * Without arguments, it updates docs/reference/guarantees.md. `--help` lists the arguments.
+ * Without arguments, it updates docs/internals/benchmarks.md. `--help` lists the arguments.
  */
 import { writeFileSync } from "node:fs";
 import type { Outcome, RunOptions } from "../test/world/anywhere/first-request.ts";
@@ -59,4 +59,4 @@ if (isChecked && isDefaultSample) faults.push(...exceededBackstops(all));
 for (const fault of faults) console.error(fault);
 if (faults.length > 0) process.exitCode = 1;
 else if (args.length === 0)
-  writeMeasured("reference/guarantees.md", tableForUsers(all), "anywhere");
+  writeMeasured("internals/benchmarks.md", tableForUsers(all), "anywhere");

@@ -16,7 +16,7 @@ interface Reader extends Pick<Load, "headers"> {
   readonly subject: Subject;
 }
 
-/** Returns the conditions and the table for docs/reference/performance.md. */
+/** Returns the conditions and the table. */
 export async function measureCachedReads(conditions: Conditions): Promise<string> {
   const { rounds, seconds } = conditions;
   const load: Load = { connections: 32, seconds, gets: 1, valueBytes: 100, keys: 1000 };

@@ -1,7 +1,7 @@
 /**
  * Lets many clients change one key, in virtual time: `npm run bench -- contention [PART…] [--seeds 2] [--calls 100]`.
- * The parts are `rates`, `combiner`, `operations` and `bookings`. They write the tables of docs/guides/choose-a-write.md and
- * docs/internals/benchmarks.md, unless an option changes their size.
+ * The parts are `rates`, `combiner`, `operations` and `bookings`. Unless an option changes their size, `rates` writes its first table
+ * to docs/guides/choose-a-write.md, and `combiner` and `bookings` write theirs to docs/internals/benchmarks.md.
  */
 import { parseArgs } from "node:util";
 import type { GeographySimulation } from "../test/world/world.ts";
@@ -113,7 +113,7 @@ async function measureRates(): Promise<void> {
     "Reported as an outage at 10",
     "Dollars at 1 / 10 / 100",
   ];
-  report("regions", ["", ...head], details);
+  console.log(table(["", ...head], details));
 }
 
 const faults: Record<string, (world: GeographySimulation) => unknown> = {
@@ -171,7 +171,7 @@ async function measureOperations(): Promise<void> {
       percent(samples.flat(), ({ ms }) => ms === Infinity),
     ];
   });
-  report("operations", ["Operation", "Store requests", "Median ms", "Failed"], rows);
+  console.log(table(["Operation", "Store requests", "Median ms", "Failed"], rows));
 }
 
 async function measureBookings(): Promise<void> {

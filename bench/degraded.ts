@@ -1,22 +1,17 @@
 /**
- * Measures the share of calls that fail beside faults and noise, in virtual time: `npm run bench -- degraded`. Without names
- * and options, it runs everything, and updates docs/internals/geography-simulation.md and its chart. `--help` lists the arguments.
+ * Measures the share of calls that fail beside faults and noise, in virtual time: `npm run bench -- degraded`. `--help` lists the arguments.
  */
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { degradationKinds } from "../test/world/degradation.ts";
-import { drawBars } from "./bars.ts";
 import { cases } from "./degraded/cases.ts";
-import { chartOfCases, compare, detailsOf, tableOfCases } from "./degraded/comparison.ts";
+import { compare, detailsOf, tableOfCases } from "./degraded/comparison.ts";
 import { measureKind, tableOfKinds } from "./degraded/degrees.ts";
 import type { Job } from "./degraded/job.ts";
-import { docs, writeMeasured } from "./markdown.ts";
 import { Threads } from "./threads.ts";
 
 const usage = `Usage: npm run bench -- degraded [NAME…] [options]
 
-Without names, runs everything. Only a run without names and options, other than --jobs, updates the manual.
+Without names, runs everything.
 
   --seed N        the first seed (default: 1)
   --seeds N       the number of seeds for each case (default: 1 with names; otherwise 3, and 1 for slow cases)
@@ -117,7 +112,3 @@ await threads.close();
 
 if (kinds.length > 0) console.log(`\n${tableOfKinds(kinds)}`);
 if (comparisons.length > 0) console.log(`\nStore / plain object:\n${tableOfCases(comparisons)}`);
-if (isAll && Object.keys(values).every((name) => name === "jobs") && process.exitCode !== 1) {
-  writeMeasured("internals/geography-simulation.md", tableOfCases(comparisons), "cases");
-  writeFileSync(join(docs, "internals/cases.svg"), drawBars(chartOfCases(comparisons)));
-}

@@ -6,7 +6,7 @@ import { readArguments } from "./first/arguments.ts";
 import { type Case, plainCases } from "./first/cases.ts";
 import { compareWith } from "./first/compare.ts";
 import { measure, type Medians } from "./first/measure.ts";
-import { detailsOf, tablesOf } from "./first/report.ts";
+import { detailsOf, tablesForManual, tablesOf } from "./first/report.ts";
 import { writeMeasured } from "./markdown.ts";
 
 const args = process.argv.slice(2);
@@ -25,6 +25,6 @@ for (const each of [...plainCases, ...selected]) {
   console.log(detailsOf(each, medians, isTraced));
 }
 
-const measured = tablesOf(results, plan);
-console.log(`\n${measured}`);
-if (args.length === 0) writeMeasured("internals/benchmarks.md", measured, "first");
+console.log(`\n${tablesOf(results, plan)}`);
+if (args.length === 0)
+  writeMeasured("internals/benchmarks.md", tablesForManual(results, plan), "first");

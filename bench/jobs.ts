@@ -1,4 +1,4 @@
-/** Bills a million jobs of a queue, in virtual time: `npm run bench -- jobs`. It writes the table of docs/reference/queues.md. */
+/** Bills a million jobs of a queue, in virtual time: `npm run bench -- jobs`. It writes its table to docs/internals/benchmarks.md. */
 import {
   type DrainFigures,
   drainRate,
@@ -29,4 +29,4 @@ const prices = table(
   ],
 );
 console.log(prices);
-writeMeasured("reference/queues.md", prices, "prices");
+writeMeasured("internals/benchmarks.md", prices, "jobs");

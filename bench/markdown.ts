@@ -5,9 +5,10 @@ import { join } from "node:path";
 export const docs = process.env["BENCH_DOCS"] ?? join(import.meta.dirname, "../docs");
 
 /** Replaces the text between the markers of this name in a page of docs. */
-export function writeMeasured(page: string, measured: string, name = "measured"): void {
+export function writeMeasured(page: string, measured: string, name: string): void {
   const path = join(docs, page);
   const [before, , after] = readFileSync(path, "utf8").split(new RegExp(`<!-- /?${name} -->\\n`));
+  if (after === undefined) throw new Error(`${path} has no markers "${name}"`);
   const text = `${before}<!-- ${name} -->\n${measured}<!-- /${name} -->\n${after}`;
   writeFileSync(path, text);
 }

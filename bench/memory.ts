@@ -1,6 +1,6 @@
 /**
  * Measures the memory of one replica for the worst request of each kind: `npm run bench -- memory VALUES FILTER`
- * (default 256 values of 1 MiB, and all requests). Without a filter, it writes the table in docs/internals/benchmarks.md.
+ * (default 256 values of 1 MiB, and all requests).
  *
  * The driver and the storage run in Node, on SQLite in a file. The result is the most heap and array buffer memory that
  * is reachable at any SQL statement or response, so it excludes garbage and the memory of SQLite. Each measurement
@@ -30,7 +30,7 @@ import { executeBatch } from "../test/support/replica/active-member.ts";
 import { RetainedMemory } from "../test/support/measuring/retained-memory.ts";
 import { MemoryDatabase } from "../test/support/storage/sqlite.ts";
 import { startDriver } from "../test/support/replica/start-driver.ts";
-import { table, writeMeasured } from "./markdown.ts";
+import { table } from "./markdown.ts";
 
 const values = Number(process.argv[2] ?? 256);
 const filter = process.argv[3];
@@ -353,7 +353,7 @@ function measureAll(): void {
   if (filter !== undefined) return;
   const conditions = `Node ${process.versions.node}, ${cpus()[0]!.model}.`;
   const measured = table(["request", "leader, MB", "follower or restart, MB"], rows);
-  writeMeasured("internals/benchmarks.md", `${conditions}\n\n${measured}`, "memory");
+  console.log(`\n${conditions}\n\n${measured}`);
 }
 
 const [ownPhase, ownFolder] = process.argv.slice(4);

@@ -1,17 +1,15 @@
 /**
  * Compares quorumkv with the alternatives on this machine: `npm run bench`. Each round starts all
- * stores again and applies the same loads in turn. Prints the medians of all rounds, and writes
- * those of the gets from the edge cache to docs/reference/performance.md.
+ * stores again and applies the same loads in turn. Prints the medians of all rounds.
  *
- * `--rounds N` (3), `--seconds S` per load (3), `--only TEXT` only loads whose name contains it;
- * this updates nothing. `--part stores` or `--part cache` measures only the comparison of
+ * `--rounds N` (3), `--seconds S` per load (3), `--only TEXT` only loads whose name contains it.
+ * `--part stores` or `--part cache` measures only the comparison of
  * the stores, or only the gets from the edge cache.
  */
 import { parseArgs } from "node:util";
 import { measureCachedReads } from "./cached-reads.ts";
 import { type Figures, measure } from "./load/measure.ts";
 import { type NamedLoad, allLoads, filling } from "./loads.ts";
-import { writeMeasured } from "./markdown.ts";
 import { hasEtcd } from "./peers/etcd.ts";
 import { reportOf } from "./report.ts";
 import { type SubjectName, startSubject, subjectNames } from "./stores.ts";
@@ -73,8 +71,4 @@ async function compareStores(): Promise<void> {
 }
 
 if (part !== "cache") await compareStores();
-if (part !== "stores") {
-  const report = await measureCachedReads(conditions);
-  console.log(`\n${report}`);
-  if (values.only === "") writeMeasured("reference/performance.md", report, "cached");
-}
+if (part !== "stores") console.log(`\n${await measureCachedReads(conditions)}`);

@@ -65,8 +65,9 @@ test("docs/reference/settings.md has a row for each environment variable and sec
 test("docs/reference/cost.md prices the first request of an isolate by the measured cold start", () => {
   const performance = readFileSync(join(root, "docs/reference/performance.md"), "utf8");
   const cost = readFileSync(join(root, "docs/reference/cost.md"), "utf8");
+  const benchmarks = readFileSync(join(root, "docs/internals/benchmarks.md"), "utf8");
   const [, loadMs, withGetMs] = /configures it \| ([\d.]+) \| ([\d.]+) \|/.exec(performance)!;
-  const [, price] = /milliseconds of CPU time ([\d.]+)/.exec(cost)!;
+  const [, price] = /milliseconds of CPU time ([\d.]+)/.exec(benchmarks)!;
   const [, stated] = /first requests cost about \$([\d.]+)/.exec(cost)!;
   const dollars = (Number(withGetMs) - Number(loadMs)) * Number(price);
   expect(Math.abs(dollars / Number(stated) - 1)).toBeLessThan(0.2);

@@ -1,7 +1,6 @@
 /** Runs a named case with the store and with plain objects, and shows both side by side. */
 import { kindOf, type ScenarioCall, summarize } from "../../test/world/scenario-results.ts";
 import type { ScenarioResult } from "../../test/world/scenario-run.ts";
-import type { BarChart } from "../bars.ts";
 import { table } from "../markdown.ts";
 import { cases } from "./cases.ts";
 import type { Threads } from "../threads.ts";
@@ -71,21 +70,6 @@ export const tableOfCases = (comparisons: readonly Comparison[]): string =>
     ],
     comparisons.map(rowOf),
   );
-
-/** Shows every case in which a call fails, with the store's worst cases first. */
-export function chartOfCases(comparisons: readonly Comparison[]): BarChart {
-  const rows = comparisons.map(({ name, store, plain }) => ({
-    label: cases[name]!.about.replaceAll("`", ""),
-    percents: [plain, store].map((each) => 100 * summarize(callsOf(each), "late").failedShare),
-  }));
-  return {
-    title: "Failed calls (simulated). The plain object and the first leader are in enam.",
-    names: ["one Durable Object", "quorumkv"],
-    rows: rows
-      .filter(({ percents }) => percents.some((each) => each > 0))
-      .toSorted((a, b) => b.percents[1]! - a.percents[1]! || b.percents[0]! - a.percents[0]!),
-  };
-}
 
 /** Describes what the table leaves out: the result of each seed, and the kinds of the store's failures. */
 export function detailsOf({ name, store, plain }: Comparison): string {

@@ -1,7 +1,7 @@
 /**
  * Measures the processor time of objects and edges, each in a process of its own: `npm run
- * bench -- deployed`. The leader's CPU time limits the throughput of a namespace. Updates
- * docs/internals/benchmarks.md with the medians of all rounds.
+ * bench -- deployed`. The leader's CPU time limits the throughput of a namespace. Prints
+ * the medians of all rounds.
  *
  * `--rounds N` (3), `--seconds S` per load (2).
  */
@@ -9,7 +9,7 @@ import { cpus } from "node:os";
 import { parseArgs } from "node:util";
 import { type Load, measure } from "../load/measure.ts";
 import { nameOf } from "../loads.ts";
-import { table, writeMeasured } from "../markdown.ts";
+import { table } from "../markdown.ts";
 import { median } from "../median.ts";
 import { startSeparately } from "./start.ts";
 import { type Times, timesOf } from "./times.ts";
@@ -110,4 +110,4 @@ const head = [
 ];
 const { model } = cpus()[0]!;
 const conditions = `${cpus().length} cores (${model.trim()}); ${rounds === 1 ? "one round" : `medians of ${rounds} rounds`}, ${seconds} s per load`;
-writeMeasured("internals/benchmarks.md", `${conditions}.\n\n${table(head, rows)}`, "deployed");
+console.log(`\n${conditions}.\n\n${table(head, rows)}`);

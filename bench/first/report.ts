@@ -1,5 +1,5 @@
 import { table } from "../markdown.ts";
-import { type Case, plainCases, titleOf } from "./cases.ts";
+import { type Case, cases, plainCases, titleOf } from "./cases.ts";
 import type { Medians, Plan } from "./measure.ts";
 
 /** Describes one case for the terminal, with its prices. */
@@ -14,6 +14,43 @@ export function detailsOf(given: Case, medians: Medians, hasCalls: boolean): str
     for (const call of calls) lines.push(`  ${call.startMs}..${call.endMs} ms ${call.about}`);
   }
   return lines.join("\n");
+}
+
+const published = new Set([
+  ...plainCases,
+  ...[
+    "auto-get",
+    "auto-put",
+    "update",
+    "scoped-get",
+    "scoped-put",
+    "chosen-get",
+    "chosen-put",
+    "batchers",
+    "new-put",
+    "new-insert",
+    "later-get",
+    "later-put",
+  ].map((name) => cases[name]!),
+]);
+
+/** Returns the manual's tables, which have only the times and calls of the main cases. */
+export function tablesForManual(results: ReadonlyMap<Case, Medians>, plan: Plan): string {
+  const head = plan.clients.flatMap((from) => [`From \`${from}\`, ms`, "Calls"]);
+  const rowsOf = (isLater?: true): string[][] =>
+    [...published]
+      .filter((each) => each.isLater === isLater)
+      .map((each) =>
+        [each.about].concat(
+          [...results.get(each)!.values()].flatMap(({ ms, sequentialCalls }) => [
+            String(ms),
+            String(sequentialCalls),
+          ]),
+        ),
+      );
+  const first = table(["First request", ...head], rowsOf());
+  const later = table(["Later request", ...head], rowsOf(true));
+  return `Each time is the median of ${plan.samples}.\n\n${first}\n${later}`;
 }
 
 /** @param results must include `plainCases`. */

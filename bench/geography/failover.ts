@@ -11,38 +11,28 @@ const mishaps = {
 } as const;
 type Mishap = keyof typeof mishaps;
 
-/** HEARTBEAT_MS, ELECTION_MIN_MS and ELECTION_MAX_MS: as deployed, and shorter. */
-const timers = [
-  [500, 2000, 4000],
-  [250, 1000, 2000],
-] as const;
+type Timers = readonly [heartbeatMs: number, electionMinMs: number, electionMaxMs: number];
 
 const isAsleep = (mishap: Mishap): boolean => mishap === "stops responding while asleep";
 
 const worlds = 40;
 
-/** Measures how long writes fail after a failure of the leader. */
-export async function measureFailovers(): Promise<string> {
-  const all = Object.keys(mishaps) as Mishap[];
-  const rows: string[][] = [];
-  for (const each of timers) {
-    const row = [each.join(", ")];
-    for (const mishap of all) {
-      const { p50Ms, maxMs } = await measureFailover(mishap, each);
-      row.push(`${p50Ms}/${maxMs}`);
-    }
-    rows.push(row);
-  }
-  const head = ["`HEARTBEAT_MS`, `ELECTION_MIN_MS`, `…MAX_MS`"];
-  return `**Time without writes** after a failure of the leader, for a client near another replica; median/maximum of ${worlds} runs.
+/** Measures how long writes wait after a failure of the leader, with the timers of a deployment. */
+export const measureFailovers = (): Promise<string> => tableOfFailovers([500, 2000, 4000]);
 
-${table([...head, ...all.map((mishap) => `it ${mishap}`)], rows)}`;
+export const measureShortTimers = async (): Promise<string> =>
+  `**With all timers halved.**\n\n${await tableOfFailovers([250, 1000, 2000])}`;
+
+async function tableOfFailovers(timers: Timers): Promise<string> {
+  const rows: string[][] = [];
+  for (const mishap of Object.keys(mishaps) as Mishap[]) {
+    const { p50Ms, maxMs } = await measureFailover(mishap, timers);
+    rows.push([mishap, ...[p50Ms, maxMs].map((ms) => `${(ms / 1000).toFixed(1)} s`)]);
+  }
+  return table(["The leader", "Median time without writes", `Longest of ${worlds} runs`], rows);
 }
 
-async function measureFailover(
-  mishap: Mishap,
-  [heartbeat, least, most]: (typeof timers)[number],
-): Promise<Spread> {
+async function measureFailover(mishap: Mishap, [heartbeat, least, most]: Timers): Promise<Spread> {
   const vars = {
     HEARTBEAT_MS: String(heartbeat),
     ELECTION_MIN_MS: String(least),

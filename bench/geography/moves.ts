@@ -11,8 +11,6 @@ interface Move {
   readonly from: Region;
   /** With replicas in the default regions. */
   readonly before: Taken;
-  /** In a namespace that these clients have created with `REGIONS="auto"`. */
-  readonly created: Taken;
   /** After all steps that the store proposes. */
   readonly after: Taken;
   /** The regions of the replicas then, that of the leader first. */
@@ -20,17 +18,26 @@ interface Move {
 }
 
 const seconds = 100;
+const byDistance = regions.toSorted((a, b) => roundTripMs(a, "enam") - roundTripMs(b, "enam"));
+
+/** Measures a namespace that the clients have created with `REGIONS="auto"`. The benchmark `first` has the clients in enam. */
+export async function measureLatencies(): Promise<string> {
+  const rows: string[][] = [];
+  for (const from of byDistance.filter((region) => region !== "enam")) {
+    rows.push([`\`${from}\``, ...mediansOf(await measureCreated(from))]);
+  }
+  return table(["Clients in", "Put", "Linearizable read", "`any` read"], rows);
+}
 
 /** Measures the latency by region of the clients, before and after the replicas have moved to them. */
 export async function measureMoves(): Promise<string> {
   const moves: Move[] = [];
-  for (const from of regions.toSorted((a, b) => roundTripMs(a, "enam") - roundTripMs(b, "enam"))) {
-    moves.push({ from, created: await measureCreated(from), ...(await measureMove(from)) });
+  for (const from of byDistance) {
+    moves.push({ from, ...(await measureMove(from)) });
   }
-  const rows = moves.map(({ from, before, created, after, placement }) => [
+  const rows = moves.map(({ from, before, after, placement }) => [
     from,
     describe(before),
-    describe(created),
     describe(after),
     placement.join(", "),
   ]);
@@ -38,7 +45,6 @@ export async function measureMoves(): Promise<string> {
   const head = [
     "clients in",
     `replicas in ${usual}`,
-    'new, with `REGIONS="auto"`',
     "after the last step",
     "replicas then, leader first",
   ];
@@ -65,5 +71,7 @@ function measureMove(from: Region): Promise<Pick<Move, "before" | "after" | "pla
 const measureAlone = async (world: GeographySimulation, from: Region): Promise<Taken> =>
   (await measureFor(world, [from], seconds)).get(from)!;
 
-const describe = ({ put, linearizable, any }: Taken): string =>
-  [put, linearizable, any].map(({ p50Ms }) => p50Ms).join("/");
+const mediansOf = ({ put, linearizable, any }: Taken): string[] =>
+  [put, linearizable, any].map(({ p50Ms }) => String(p50Ms));
+
+const describe = (taken: Taken): string => mediansOf(taken).join("/");

@@ -1,16 +1,20 @@
 /**
  * Measures latency and faults on workerd with delayed links between regions, beside etcd: `npm run bench -- regions`.
- * Updates docs/reference/performance.md, and docs/internals/benchmarks.md, which describes the method. Fails if an increment is lost or doubled.
+ * docs/internals/benchmarks.md describes the method. Fails if an increment is lost or doubled.
  *
- * With scenarios as arguments (busy, rare, first, new, sleeping, kill, freeze, slow, cut, distant), or with `--seconds S`
- * for each scenario, it only prints.
+ * `--seconds S` sets the length of each scenario. Arguments name the scenarios to run:
+ *
+ * - busy, rare, first: latencies of a busy namespace, of sleeping ones, and of sleeping ones from new isolates.
+ * - new, sleeping: the first call to a new or a sleeping namespace, while the process in enam is stopped.
+ * - kill, freeze: the leader's process gets SIGKILL or SIGSTOP.
+ * - slow, cut: the links of enam take 0.7 s longer, or the link between enam and wnam loses all messages.
+ * - distant: no fault, but the clients are in oc and have a timeout of 500 ms.
  */
 import { fork } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { cpus, loadavg, tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { writeMeasured } from "../markdown.ts";
 import { etcdVersion } from "../peers/etcd.ts";
 import { type Result, describeFailures, describeFaults, describeLatencies } from "./report.ts";
 import { type Scenario, scenarios } from "./scenarios.ts";
@@ -88,7 +92,3 @@ const latencies = describeLatencies(results);
 const faults = describeFaults(results);
 console.log(`\n${conditions}${latencies}\n${faults}`);
 if (!isComplete || results.some(({ violations }) => violations.length > 0)) process.exitCode = 1;
-else if (process.argv.length === 2) {
-  writeMeasured("internals/benchmarks.md", conditions + latencies, "regions");
-  writeMeasured("reference/performance.md", conditions + faults, "regions");
-}

@@ -94,8 +94,10 @@ const others: readonly Offered[] = [
   { load: "large-values", title: "gets and puts of 100 KiB", perSecond: 60, gets: 50 },
 ];
 
+export const steadyRows: readonly Row[] = [shop, lists, locks, ...others].map(steady);
+
 export const applicationRows: readonly Row[] = [
-  ...[shop, lists, locks, ...others].map(steady),
+  ...steadyRows,
   ...[shop, lists, locks].map(tripled),
   event(
     "deployment",

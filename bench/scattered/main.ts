@@ -1,24 +1,21 @@
-/** `npm run bench -- load`: scattered traffic on the simulated platform. docs/internals/load-simulation.md describes the options. */
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
+/** `npm run bench -- load`: scattered traffic on the simulated platform. docs/internals/benchmarks.md describes the model, and `--help` the options. */
 import { parseArgs } from "node:util";
 import { applications, type TrafficLoad } from "../../test/world/applications.ts";
 import { trafficEvents } from "../../test/world/traffic.ts";
-import { docs, writeMeasured } from "../markdown.ts";
-import { applicationRows } from "./application-rows.ts";
-import { drawLoadCharts } from "./charts.ts";
+import { writeMeasured } from "../markdown.ts";
+import { applicationRows, steadyRows } from "./application-rows.ts";
 import { Pool } from "./pool.ts";
 import { measurePrices } from "./prices.ts";
 import { printPhases, printSeries } from "./print.ts";
 import { defaultIsolates, measureRows } from "./report.ts";
-import { failureSeeds, type Row, rows } from "./rows.ts";
+import { rateRows, rows } from "./rows.ts";
 import type { Run, Scenario } from "./scenario.ts";
 import { simulate } from "./simulate.ts";
 import { registryRows, tokenPriceRows } from "./token-rows.ts";
+import { usage } from "./usage.ts";
 
 if (process.argv.includes("--help")) {
-  console.log("Usage: npm run bench -- load [options]");
-  console.log("docs/internals/load-simulation.md describes the options.");
+  console.log(usage);
   process.exit();
 }
 
@@ -26,7 +23,8 @@ const { values } = parseArgs({
   options: {
     isolates: { type: "string" },
     slowdown: { type: "string" },
-    // The table of goals.
+    table: { type: "string", multiple: true },
+    // The rows of goals.
     only: { type: "string", multiple: true },
     seeds: { type: "string" },
     seconds: { type: "string" },
@@ -121,23 +119,37 @@ async function runScenario(scenario: Scenario): Promise<void> {
   if (result.violations.length > 0) process.exitCode = 1;
 }
 
-function describeSeeds(seeds: number | null): string {
-  if (seeds === null)
-    return `The rows about overload, jumps, failures and deployments show the worst of ${failureSeeds} seeds for each figure. The other rows and the chart use one seed.`;
-  if (seeds === 1) return "The rows and the chart use one seed.";
-  return `The rows show the worst of ${seeds} seeds for each figure. The chart uses one seed.`;
+const publishedOptions = { slowdown: null, isolates: null, seconds: undefined, seeds: null };
+
+/** The tables of the manual, by the names of their markers. */
+const tables = {
+  rates: (run: Run) => measureRows(rateRows, run, publishedOptions),
+  applications: (run: Run) => measureRows(steadyRows, run, { ...publishedOptions, seeds: 3 }),
+  scattered: measurePrices,
+};
+
+async function writeTables(run: Run): Promise<void> {
+  const all = Object.keys(tables) as (keyof typeof tables)[];
+  for (const name of values.table?.map((given) => oneOf("table", given, all)) ?? all) {
+    const measured = await tables[name](run);
+    console.log(`\n${measured}`);
+    writeMeasured("internals/benchmarks.md", measured, name);
+  }
 }
 
 async function runRows(): Promise<void> {
   const { only } = values;
   const all = [...rows, ...applicationRows, ...registryRows, ...tokenPriceRows];
   const chosen = all.filter(
-    ({ id }) => only?.some((name) => `${id}-`.startsWith(`${name}-`)) ?? true,
+    ({ id }) => only?.some((name) => name === "all" || `${id}-`.startsWith(`${name}-`)) ?? true,
   );
   if (chosen.length === 0)
     throw new Error(`--only must name one of ${all.map(({ id }) => id).join(", ")}`);
   const seeds = values.seeds === undefined ? null : positive("seeds", values.seeds, 1);
   const seconds = values.seconds === undefined ? undefined : positive("seconds", values.seconds, 1);
+  const onlyPrints = (only ?? slowdown ?? givenIsolates ?? seconds ?? seeds) !== null;
+  if (onlyPrints && values.table !== undefined)
+    throw new Error("--table takes no other option than --jobs");
   const pool = new Pool(positive("jobs", values.jobs, 1));
   const run: Run = async (scenario) => {
     const result = await pool.run(scenario);
@@ -145,29 +157,9 @@ async function runRows(): Promise<void> {
     throw new Error(`${result.violations[0]}, in ${JSON.stringify(scenario)}`);
   };
   try {
-    const measure = (some: readonly Row[]): Promise<string> =>
-      measureRows(some, run, { slowdown, isolates: givenIsolates, seconds, seeds });
-    if ((only ?? slowdown ?? givenIsolates ?? seconds) !== undefined) {
-      await measure(chosen);
-      return;
-    }
-    const measured = await measure(rows);
-    writeFileSync(
-      join(docs, "reference/load.svg"),
-      await drawLoadCharts(run, { isolates, seed: 1 }),
-    );
-    const image = "![Goodput and latency by offered load, and goodput around a failure](load.svg)";
-    const conditions = `Simulated with ${isolates.toLocaleString("en-US")} isolates. ${describeSeeds(seeds)}`;
-    writeMeasured("reference/load.md", `${image}\n\n${conditions}\n\n${measured}`);
-    const options = { slowdown: null, isolates: null, seconds, seeds: 3 };
-    writeMeasured(
-      "reference/load.md",
-      await measureRows(applicationRows, run, options),
-      "applications",
-    );
-    writeMeasured("internals/load-simulation.md", await measure(registryRows), "registry");
-    writeMeasured("reference/cost.md", await measurePrices(run), "scattered");
-    writeMeasured("internals/benchmarks.md", await measure(tokenPriceRows), "tokens");
+    if (onlyPrints)
+      await measureRows(chosen, run, { slowdown, isolates: givenIsolates, seconds, seeds });
+    else await writeTables(run);
   } finally {
     await pool.close();
   }

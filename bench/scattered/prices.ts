@@ -18,7 +18,7 @@ export async function measurePrices(run: Run): Promise<string> {
   const measure = async (load: TrafficLoad, perSecond: number): Promise<string> => {
     const phases = [{ perSecond, seconds: requests / perSecond }];
     const [phase] = (await run({ load, phases, isolates })).phases;
-    return `${phase!.dollars.toFixed(2)} (${phase!.p50Ms} ms)`;
+    return phase!.dollars.toFixed(2);
   };
   const rows = (Object.keys(titles) as (keyof typeof titles)[]).map(async (load) => {
     const cells = await Promise.all(rates.map((perSecond) => measure(load, perSecond)));

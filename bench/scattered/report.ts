@@ -60,27 +60,16 @@ async function measureRow(row: Row, run: Run, options: ReportOptions): Promise<M
       .join("; "),
     figures.every(isMet) ? "goal met" : "GOAL MISSED",
   ];
-  console.log(`${row.id}: ${cells.join(" | ")}`);
+  console.log(`${row.id} (${row.title}): ${cells.join(" | ")}`);
   return { row, slowdown, figures };
 }
 
-/** Returns the manual's cells for a single row, or for all rows of one event. The manual has no goals. */
-function cellsOf(group: readonly MeasuredRow[]): string[] {
-  const slowdowns = new Set(group.map(({ slowdown }) => slowdown));
-  return [
-    titleOf(group.map(({ row }) => row)),
-    `${[...slowdowns].join(" or ")} ms`,
-    showFigures(worstOfEach(group.map(({ figures }) => figures))),
-  ];
-}
-
-function titleOf(group: readonly Row[]): string {
-  const { title, event } = group[0]!;
-  if (event === undefined) return title;
-  const rates = group.map((row) => row.event!.perSecond);
-  const range = `${show(Math.min(...rates), "")} to ${show(Math.max(...rates), "")}`;
-  return `${event.title}: the worst of ${rates.length} rates from ${range} requests a second`;
-}
+/** The manual has no goals. */
+const cellsOf = ({ row, slowdown, figures }: MeasuredRow): string[] => [
+  row.title,
+  `${slowdown} ms`,
+  showFigures(figures),
+];
 
 /** Returns a table in Markdown, and prints each row as soon as it is measured. */
 export async function measureRows(
@@ -89,6 +78,5 @@ export async function measureRows(
   options: ReportOptions,
 ): Promise<string> {
   const measured = await Promise.all(rows.map((row) => measureRow(row, run, options)));
-  const groups = Map.groupBy(measured, ({ row }) => row.event?.title ?? row);
-  return table(["Load", "CPU time of a call", "Result"], [...groups.values()].map(cellsOf));
+  return table(["Load", "CPU time of a call", "Result"], measured.map(cellsOf));
 }

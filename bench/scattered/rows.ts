@@ -1,4 +1,4 @@
-/** The goals of docs/reference/load.md, each with the scenarios that measure it. */
+/** The goals for load from many isolates, each with the scenarios that measure it. */
 import type { TrafficLoad } from "../../test/world/applications.ts";
 import { sum } from "../../test/world/traffic-results.ts";
 import type { PhaseResult, TrafficEvent } from "../../test/world/traffic.ts";
@@ -20,8 +20,6 @@ export interface Row {
   /** The name for `--only`. */
   readonly id: string;
   readonly title: string;
-  /** The rows of one event share a line in the manual, which has the worst result of each figure. */
-  readonly event?: { readonly title: string; readonly perSecond: number };
   /** The slowdown unless `--slowdown` sets one. */
   readonly slowdown: number;
   /** The isolates unless `--isolates` sets a number. The default is 1,000. */
@@ -44,7 +42,7 @@ export const figure = (
 ): Figure => ({ name, value, unit, goal: goal.length === 0 ? null : goal });
 
 /** The results of failures and overload vary so much that one seed cannot tell a regression from chance. */
-export const failureSeeds = 3;
+const failureSeeds = 3;
 
 const count = (value: number): string => value.toLocaleString("en-US");
 
@@ -73,7 +71,7 @@ const overload: Row = {
   slowdown: heavySlowdown,
   seeds: failureSeeds,
   measure: async (run, conditions) => {
-    const steps = (await run(staircase("puts", conditions))).phases;
+    const steps = (await run(staircase(conditions))).phases;
     const peak = Math.max(1, ...steps.map(({ goodput }) => goodput));
     // The scenario divides its rates by the slowdown, which the peak includes already.
     const phase = (share: number, seconds: number) => ({
@@ -145,7 +143,6 @@ const failureTitles = {
 const survival = (event: keyof typeof failureTitles, perSecond: number, slowdown: number): Row => ({
   id: `${event}-${perSecond}${slowdown > 1 ? "-slow" : ""}`,
   title: `${failureTitles[event]} at ${count(perSecond / slowdown)} requests a second`,
-  event: { title: failureTitles[event], perSecond: perSecond / slowdown },
   slowdown,
   seeds: failureSeeds,
   measure: async (run, conditions) => {
@@ -199,12 +196,16 @@ const quiet: Row = {
   },
 };
 
-export const rows: readonly Row[] = [
+export const rateRows: readonly Row[] = [
   rate("mixed", "requests a second, a tenth of them puts", 10_000, 1),
   rate("mixed", "requests a second, a tenth of them puts", 10_000, heavySlowdown),
   rate("puts", "puts a second", 3000, 1),
   rate("limits", "rate limits a second", 3000, 1),
   rate("cached", "cached reads a second", 20_000, 1),
+];
+
+export const rows: readonly Row[] = [
+  ...rateRows,
   overload,
   jump(1),
   jump(heavySlowdown),

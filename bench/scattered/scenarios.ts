@@ -1,5 +1,5 @@
 /**
- * The scenarios that the table and the charts share. Their rates hold for objects that need 1 ms for a call. A slowdown
+ * The scenarios of the rows. Their rates hold for objects that need 1 ms for a call. A slowdown
  * divides the rates, so that the objects are equally full and the run needs fewer requests.
  */
 import type { TrafficLoad } from "../../test/world/applications.ts";
@@ -24,19 +24,16 @@ export const scaled = (
 });
 
 /** The rates of `staircase`. Batchers are in use from the first one on, also with the heavy slowdown. */
-export const stairs = [800, 1600, 3000, 4500, 6000, 8000, 10_000];
+const stairs = [800, 1600, 3000, 4500, 6000];
 
 /** The default slowdown of the scenarios with many requests. */
 export const heavySlowdown = 4;
 
-/** Raises the rate every two seconds. The CPU time of puts allows fewer than the last two rates, so they leave them out. */
-export const staircase = (load: TrafficLoad, conditions: Conditions): Scenario =>
+/** Raises the rate of puts every two seconds. */
+export const staircase = (conditions: Conditions): Scenario =>
   scaled(
-    load,
-    (load === "puts" ? stairs.slice(0, -2) : stairs).map((perSecond) => ({
-      perSecond,
-      seconds: 2,
-    })),
+    "puts",
+    stairs.map((perSecond) => ({ perSecond, seconds: 2 })),
     conditions,
   );
 

@@ -169,8 +169,8 @@ test.each<[string, number, Fault]>([
 
 test("It prints the assumptions of the simulation beside its measurements", async () => {
   const { stdout } = await verify(on("PUT", ({ forward }) => pause(700).then(forward)));
-  const results = readFileSync("docs/internals/geography-simulation.md", "utf8");
-  const cells = [...results.matchAll(/^\| [\w-]+ \| [\d/]+ \| (\d+)\/(\d+)\/\d+ \|/gm)];
+  const results = readFileSync("docs/reference/performance.md", "utf8");
+  const cells = [...results.matchAll(/^\| `[\w-]+` \| (\d+) \| (\d+) \| \d+ \|/gm)];
   const rangeOf = (column: number): string => {
     const times = cells.map((cell) => Number(cell[column]));
     return `${Math.min(...times)} to ${Math.max(...times)} ms`;

@@ -1,7 +1,7 @@
 /** The prices of other stores, of logs and of the free plan, besides those of src/protocol/prices.ts. */
 import { eventTimeDollars, objectPrices, workerDollars } from "../../src/protocol/prices.ts";
 
-/** Dollars per million. docs/reference/cost.md has the sources and their dates. */
+/** Dollars per million. docs/internals/benchmarks.md#prices has the sources and their dates. */
 const d1 = { rowWritten: 1, rowRead: 0.001 };
 
 /** Dollars per million operations. A list or a delete costs as much as a write. */

@@ -1,5 +1,5 @@
 /**
- * The limited speed of an object: one thread, and a queue of calls. docs/internals/load-simulation.md has the basis of the costs.
+ * The limited speed of an object: one thread, and a queue of calls. docs/internals/benchmarks.md#the-model has the basis of the costs.
  *
  * Only calls wait in the queue. Timers, alarms and the responses to an object's own calls run at once, and cost nothing.
  */

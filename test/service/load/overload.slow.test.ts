@@ -161,7 +161,7 @@ test(
     expect(overload!.codes["overloaded"]).toBeGreaterThan(0);
     expect(overload!.goodput).toBeGreaterThan(700);
     expect(sum(phases.map(({ replicas, newTerms }) => replicas["1"]!.refused + newTerms))).toBe(0);
-    // The lanes are still congested. In docs/reference/load.md, four puts in five succeed from 3 s after a burst.
+    // The lanes are still congested. `npm run bench -- load --only overload` prints how many puts succeed from 3 s after a burst.
     expect(soon!.failedShare).toBeLessThan(1 / 5);
     expect(after!.failedShare).toBe(0);
   },
