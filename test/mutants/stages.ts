@@ -43,7 +43,10 @@ export async function testStage(
     { bails: false, hasProbes: true },
   );
   const failed = control.tests.filter(({ error }) => error !== null);
-  for (const text of [...control.errors, ...failed.map(titleOf)])
+  for (const text of [
+    ...control.errors,
+    ...failed.map((test) => `${titleOf(test)}: ${test.error}`),
+  ])
     warn(`Fails without a mutant: ${text}`);
   const passed = control.tests.filter(({ error }) => error === null);
   if (passed.length === 0 && related.length > 0)
