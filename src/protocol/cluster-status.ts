@@ -1,6 +1,6 @@
 /**
  * The response of `GET /v1/ns/{ns}/cluster`, which the Worker, the CLI, the dashboard and the local cluster share.
- * docs/reference/administration.md describes its fields. Stores of earlier releases leave out the optional ones.
+ * docs/reference/administration.md describes its main fields. Stores of earlier releases leave out the optional ones.
  */
 import type { ReplicaLoad } from "./load.ts";
 import type { MemberStatus, UsageCounts } from "./management.ts";

@@ -1,8 +1,8 @@
 import type { UsageCounts } from "./management.ts";
 
 /**
- * Dollars per million beyond the included usage of the paid plan. docs/reference/cost.md has the sources and
- * their dates.
+ * Dollars per million beyond the included usage of the paid plan. docs/internals/benchmarks.md#prices has the
+ * sources and their dates.
  */
 const worker = { request: 0.3, cpuMs: 0.02 };
 export const objectPrices = { request: 0.15, gigabyteSecond: 12.5, rowWritten: 1, rowRead: 0.001 };

@@ -137,7 +137,7 @@ enabled = false
 head_sampling_rate = 0.01
 
 # \`npx wrangler preview\` gives a branch its own store, which inherits no binding, variable or secret: see
-# ${guides}/previews.md.
+# ${guides}/test-routes-and-workers.md#a-store-for-each-branch.
 [[previews.durable_objects.bindings]]
 name = "REPLICA"
 class_name = "Replica"

@@ -40,8 +40,9 @@ Tests inject the same faults with \`faultsOf\`, as in \`test/index.test.ts\`.
 The manual is installed with the package:
 
 - [Tutorial](node_modules/quorumkv/docs/guides/tutorial.md): Hono, a collection, a cached read and a job
-- [Add the store to a Worker](node_modules/quorumkv/docs/guides/add-to-a-worker.md): permissions, Vite and tests
-- [Model your data](node_modules/quorumkv/docs/guides/model-data.md): keys, indexes and namespaces
+- [Add the store to a Worker](node_modules/quorumkv/docs/guides/add-to-a-worker.md): bindings, permissions and Vite
+- [Test and develop](node_modules/quorumkv/docs/guides/test-routes-and-workers.md): failures, sample data and previews
+- [Model your data](node_modules/quorumkv/docs/guides/model-data.md): keys and namespaces
 - [Go to production](node_modules/quorumkv/docs/guides/go-to-production.md)
 - [Client reference](node_modules/quorumkv/docs/reference/client.md)
 - [All pages](node_modules/quorumkv/docs/README.md)

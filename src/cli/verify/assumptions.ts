@@ -1,6 +1,6 @@
 /**
  * The figures of the simulation behind the manual, with their names in JSON. See
- * docs/internals/geography-simulation.md. A median is a range, since it depends on the region of the client.
+ * docs/internals/benchmarks.md#assumptions. A median is a range, since it depends on the region of the client.
  */
 export const assumed = {
   max_creation_ms: 1500,

@@ -57,7 +57,7 @@ const minGain = { share: 0.1, ms: 5 };
 /** Each replacement copies all data, so a further one must make requests faster by this factor. */
 const replacementFactor = 1.03;
 
-/** The mean time until a write is durable: see docs/internals/geography-simulation.md. */
+/** The mean time until a write is durable: see docs/internals/benchmarks.md#assumptions. */
 const diskMs = 9;
 
 /** The regions of the voters, that of the leader first. */

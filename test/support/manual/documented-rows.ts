@@ -3,10 +3,10 @@ import { join } from "node:path";
 import { requestHeaders } from "../../../src/edge/openapi/headers.ts";
 
 /** Pages about the HTTP API. Each of their tables has a name, so that it cannot be left out by mistake. */
-const apiPages = ["http-api.md", "administration.md", "api-reference.md", "client-libraries.md"];
+const apiPages = ["http-api.md", "administration.md", "api-reference.md"];
 
 /** Pages in which only the tables and lists with a name have tests. */
-const otherPages = ["cli.md", "guarantees.md", "limits.md"];
+const otherPages = ["cli.md", "guarantees.md", "limits.md", "../internals/client.md"];
 
 /** Parameters that most operations accept. Each has one row, instead of one for each path. */
 const commonParameters = ["consistency", "max_staleness", "timeout"];
