@@ -292,6 +292,28 @@ test.each([
   expect(await cli.output(["ns", "list"], { env })).toBe("");
 });
 
+test.each([
+  ["read,write,admin", "skipped"],
+  ["read,write,watch,admin", "passed"],
+])("A token with %s passes, and the watch has %s", async (rights, result) => {
+  const cli = new VerifyCli({ KV_ROOT_TOKEN: rootToken });
+  const create = ["token", "create", "--can", rights, "--namespaces", "*"];
+  const token = (await cli.output(create, { env: { QUORUMKV_TOKEN: rootToken } })).trim();
+  const { code, stdout } = await cli.run([
+    "verify",
+    "--requests",
+    "20",
+    "--json",
+    "--token",
+    token,
+  ]);
+  expect(code).toBe(0);
+  expect(JSON.parse(stdout)).toMatchObject({
+    watch: { result },
+    lock: { result: "passed" },
+  });
+});
+
 test("The Worker names its isolate only in a temporary namespace", async () => {
   const cli = new VerifyCli();
   const timingOf = async (namespace: string) => {

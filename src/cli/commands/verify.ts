@@ -38,7 +38,7 @@ export function addVerifyCommand(program: Command, context: Context): void {
     .command("verify")
     .summary("check a deployment")
     .description(
-      `Waits up to ${maxWaitSeconds} s for a new deployment, and sends requests to a temporary namespace, which it deletes. Checks that their results are linearizable, that at most ${maxErrorPercent} % fail, that the replicas are equal, and that a watch, a lock and a leadership transfer work. Warns if two replicas seem to share a place. Prints the latency of each consistency level from here, the round trips between the replicas, what the simulation assumes, and the price. The report of --json has no address, token or data of yours. With access control, it needs a token for all namespaces with the permissions read, write and admin.`,
+      `Waits up to ${maxWaitSeconds} s for a new deployment, and sends requests to a temporary namespace, which it deletes. Checks that their results are linearizable, that at most ${maxErrorPercent} % fail, that the replicas are equal, and that a watch, a lock and a leadership transfer work. Warns if two replicas seem to share a place. Prints the latency of each consistency level from here, the round trips between the replicas, what the simulation assumes, and the price. The report of --json has no address, token or data of yours. With access control, it needs a token for all namespaces with the permissions read, write and admin, and skips the watch without the permission watch.`,
     )
     .option("--requests <n>", "number of requests", parseRequests, 400)
     .addOption(

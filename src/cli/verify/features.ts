@@ -25,6 +25,7 @@ export async function settleCheck(check: Promise<Check>): Promise<Check> {
     return await check;
   } catch (error) {
     if (!(error instanceof QuorumKVError)) throw error;
+    if (error.code === "forbidden") return skipped("the token lacks the permission for it");
     // A write that is still open could create the namespace again after its deletion.
     if (error.outcome === "unknown") await pause(maxTimeoutMs);
     return { result: isTransient(error) ? "undecided" : "failed", reason: publicReasonOf(error) };
