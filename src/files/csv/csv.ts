@@ -120,7 +120,9 @@ function readColumns(cells: readonly string[]): readonly Column[] {
   if (meanings.includes("value") || meanings.includes("value_b64")) {
     return names.map((name, i) => ({ name, meaning: meanings[i]! }));
   }
-  throw new InvalidFile("the column value is missing: a file has key, and value or value_b64");
+  throw new InvalidFile(
+    "the column value is missing: a file needs the columns key and value, or value_b64. For the rows of a collection, see docs/guides/recipes.md#import-records-into-a-collection",
+  );
 }
 
 /** Excel writes numbers of more than 11 digits like this. */

@@ -20,7 +20,7 @@ export const parseStates = (text: string | null | undefined): States =>
 
 export const incomplete = (name: string, index: string, retryable = false): QuorumKVError =>
   new QuorumKVError(
-    `${index} of ${name} may lack records, because it is new, or code without it has written one: call buildIndexes when no such code runs any more`,
+    `${index} of ${name} may lack records, because it is new, or code without it has written one: call buildIndexes when no such code runs any more, and set allowIncomplete to correct the duplicates that it reports`,
     { code: "index_incomplete", retryable },
     { index: index.split("/")[1] },
   );
