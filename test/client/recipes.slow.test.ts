@@ -455,6 +455,42 @@ describeRecipe<Record<"reserve" | "sell", (seatId: string, orderId: string) => P
   },
 );
 
+describeRecipe<{ importUsers: (rows: object[]) => Promise<void> }>(
+  "Import records into a collection",
+  ({ it, inOutage }) => {
+    const rowsOf = (team: string) =>
+      Array.from({ length: 60 }, (_, i) => ({ id: `${i}`, email: `${team}${i}@a.com`, team }));
+    const keysIn = async (recipe: RecipeUnderTest<unknown>, prefix: string) =>
+      (await recipe.store.names(prefix)).length;
+
+    it("can replace all values of both indexes", async (recipe) => {
+      const { importUsers } = await recipe.start();
+      await importUsers(rowsOf("blue"));
+      await importUsers(rowsOf("green"));
+      // The example has imported one more record.
+      const prefixes = ["users/", "users:unique/", "users:index/"];
+      expect(await Promise.all(prefixes.map((each) => keysIn(recipe, each)))).toEqual([61, 61, 61]);
+    });
+
+    it("stops at the batch with a duplicate, and can run again", async (recipe) => {
+      const { importUsers } = await recipe.start();
+      const rows = rowsOf("blue");
+      const duplicate = { ...rows[30], email: "ann@example.com" };
+      expect(await codeOf(importUsers(rows.with(30, duplicate)))).toBe("not_unique");
+      expect(await keysIn(recipe, "users/")).toBe(26);
+      await importUsers(rows);
+      expect(await keysIn(recipe, "users/")).toBe(61);
+    });
+
+    inOutage("throws, and can run again", async (recipe, mode) => {
+      const { importUsers } = await recipe.start();
+      await recipe.expectFailureInOutage(mode, () => importUsers(rowsOf("blue")));
+      await importUsers(rowsOf("blue"));
+      expect(await keysIn(recipe, "users/")).toBe(61);
+    });
+  },
+);
+
 interface Orders {
   orders: (kv: unknown) => {
     put: (id: string, order: object) => Promise<unknown>;
