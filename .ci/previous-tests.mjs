@@ -26,11 +26,16 @@ const skipped = [];
 
 /** The files in these folders whose present version is needed. */
 const presentHelpers = [
-  // These run the present manual, which has deleted recipes and joins commands with `&&`. The changelog says what to copy again.
+  // These run the present manual, which has moved pages and examples, has deleted recipes, and joins commands with `&&`. The changelog says what to copy again.
   "test/cli/documentation.test.ts",
+  "test/cli/verify-deployment.slow.test.ts",
   "test/client/documentation.test.ts",
+  "test/client/guide-programs.ts",
+  "test/client/model-data.test.ts",
+  "test/client/namespaces.workerd.test.ts",
   "test/client/recipe-under-test.ts",
   "test/client/recipes.slow.test.ts",
+  "test/client/revocation.slow.test.ts",
 ];
 
 /** The paths and names that these tests may import, and that have moved since. */
