@@ -118,8 +118,31 @@ test.each([
       },
     });
     await expect(players(broken).count(red)).rejects.toMatchObject({ retryable: true });
+    const lost = store.open({
+      retryMs: 0,
+      async intercept(_request, send) {
+        const response = await send();
+        if (!response.headers.get("Content-Type")!.includes("ndjson")) return response;
+        await response.body!.cancel();
+        throw new TypeError("fetch failed");
+      },
+    });
+    await expect(players(lost).count(red)).rejects.toMatchObject({ outcome: "not_applied" });
   }, options),
 );
+
+test("A list by an index includes a record whose indexed text has a slash", () =>
+  withStore(async ({ kv }) => {
+    await players(kv).put("a", { team: "red/blue", score: 1 });
+    expect(shown(await players(kv).list({ index: "team" }))).toBe("a=1");
+  }));
+
+test("A count without an index continues after its first page", () =>
+  withStore(async (store) => {
+    const keys = Array.from({ length: 1001 }, (_, i) => `players/p${i}`);
+    await store.putAll(keys, { team: "red", score: 0 });
+    expect(await players(store.kv).count({ timeout: "5s" })).toBe(1001);
+  }));
 
 test("With history, all pages show one revision, in two requests each", () =>
   withStore(async (store) => {

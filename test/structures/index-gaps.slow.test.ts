@@ -40,6 +40,21 @@ test.each([
     }),
 );
 
+test("A rewrite finds a gap that release 0.11 has left behind the first 1,000 records", () =>
+  withStore(async (store) => {
+    const Guest = User.partial();
+    const next = collection("users", Guest, { index: { team: (user) => user.team } })(store.kv);
+    const old = released.collection("users", Guest)(store.open({}, released.QuorumKV));
+    await store.putAll(
+      Array.from({ length: 1000 }, (_, i) => `users/guest${i}`),
+      {},
+    );
+    for (const id of ["skipped", "unread"]) await old.put(id, { team: "red" });
+    const first = await next.rewrite({ limit: 1000 });
+    const { cursor } = await old.rewrite({ cursor: first.cursor, limit: 1 });
+    expect(await codeOf(next.rewrite({ cursor, timeout: "10s" }))).toBe("index_incomplete");
+  }));
+
 /** Returns a client whose first response arrives after other work. */
 function overtakenBy(store: Store, work: () => Promise<unknown>): QuorumKV {
   let running: Promise<unknown> | undefined;

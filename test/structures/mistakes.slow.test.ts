@@ -158,6 +158,21 @@ test("A value that JSON would change is refused with its path", () =>
     expect(await records.put("a", { a: undefined, b: {}, c: [] })).toEqual({ b: {}, c: [] });
   }));
 
+test.each([
+  ["Date", "string", new Date(0)],
+  ["bigint", "null", 1n],
+  ["NaN", "null", NaN],
+])(
+  "The error for a value that JSON would change names both types: %s and %s",
+  (written, read, part) =>
+    withStore(async ({ kv }) => {
+      const records = collection("any", z.unknown(), { strict: true })(kv);
+      await expect(records.put("a", { part })).rejects.toThrow(
+        `(${written}) would be read back as another value (${read})`,
+      );
+    }),
+);
+
 test.each([0, 70_000])(
   "`watch` shows only whole transactions, with values of %d more bytes",
   (bytes) =>

@@ -3,9 +3,10 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import type { QuorumKV } from "../../src/client/index.ts";
 import { type Handler, NonRetryableError, queue, transact } from "../../src/structures/queue.ts";
+import { QueueAdmin } from "../../src/structures/queue/admin.ts";
 import { releasedStructures } from "../fixtures/released-structures.ts";
 import { deployed } from "./scale-loads.ts";
-import { codeOf, type Store, withStore } from "./store.ts";
+import { codeOf, type Interceptor, type Store, withStore } from "./store.ts";
 
 const jobs = queue("jobs", z.number(), { timeout: "10s", retries: ["1h"] });
 const quiet = { onError() {} };
@@ -185,6 +186,56 @@ test("A burst keeps its order, and its dead letters return with their ids", () =
     expect((await queued()).toSorted()).toEqual(ids);
   }, deployed));
 
+test("`retryAll` reaches a dead letter behind a full page of malformed ones", () =>
+  withStore(async (store) => {
+    await store.putAll(
+      range(252).map((n) => `jobs:dead/${n}`),
+      "{broken",
+    );
+    await store.kv.put("jobs:dead/last", { data: 1 });
+    expect(await jobs(store.kv).retryAll({ timeout: "10s" })).toBe(1);
+  }));
+
+test("`retryAll` fills each of its transactions with large dead letters", () =>
+  withStore(async (store) => {
+    for (const n of range(8)) await store.kv.put(`jobs:dead/${n}`, { data: "x".repeat(90_000) });
+    expect(await jobs(store.kv).retryAll()).toBe(8);
+    expect(store.requests.filter(({ body }) => body.includes("jobs:due/"))).toHaveLength(2);
+  }));
+
+test("A consumer without rivals lists only the first 64 jobs, even with a high concurrency", () =>
+  withStore(async (store) => {
+    await fill(store.kv, 2);
+    await jobs(store.kv).drain(() => {}, { concurrency: 40 });
+    const limits = store.requests.flatMap(({ path }) => /limit=(\d+)/.exec(path)?.[1] ?? []);
+    expect(new Set(limits)).toEqual(new Set(["64"]));
+  }));
+
+test("A job whose stored failure lacks a field counts, but is not the last failure", () =>
+  withStore(async (store) => {
+    await fill(store.kv, 2);
+    const [first, second] = await store.names("jobs:due/");
+    await store.kv.put(first!, { error: "no" });
+    await store.kv.put(second!, { failedAt: new Date(0).toISOString() });
+    expect(await jobs(store.kv).stats()).toMatchObject({ due: 2, lastFailure: null });
+  }));
+
+test("A drain begins no further job after the store has refused a result", () =>
+  withStore(async (store) => {
+    await fill(store.kv, 3);
+    const problem = { code: "forbidden", outcome: "not_applied", detail: "no permission" };
+    const intercept: Interceptor = async ({ body }, send) => {
+      const isResult = body.includes("jobs:due/") && !body.includes("/new/");
+      return isResult ? Response.json(problem, { status: 403 }) : send();
+    };
+    const ran: number[] = [];
+    const draining = jobs(store.open({ intercept })).drain(
+      ({ data }) => void ran.push(data),
+      quiet,
+    );
+    expect([await codeOf(draining), ran]).toEqual(["forbidden", [0]]);
+  }));
+
 test("A late retry does not run a job that has ended since", () =>
   withStore(async (store) => {
     const [all, [id]] = [jobs(store.kv), await fill(store.kv, 1)];
@@ -248,6 +299,23 @@ test.each(["drain", "claim"])(
       expect((await all.stats()).due).toBe(0);
     }, deployed),
 );
+
+test("Deleting all dead letters passes each id once, even if its job fails again", () =>
+  withStore(async (store) => {
+    await store.putAll(
+      range(130).map((n) => `jobs:dead/${n}`),
+      { data: 1 },
+    );
+    const kv = store.open({
+      async intercept({ body }, send) {
+        const response = await send();
+        if (body.includes("jobs:dead/1")) await store.kv.put("jobs:dead/0", { data: 2 });
+        return response;
+      },
+    });
+    expect(await new QueueAdmin(kv, "jobs").deleteAllDead()).toBe(130);
+    expect(await store.names("jobs")).toEqual(["jobs:dead/0"]);
+  }));
 
 test("A cancelled job does not disturb the order of the others", () =>
   withStore(async (store) => {

@@ -332,6 +332,32 @@ describe("A job that crashes its consumer", () => {
       await listening;
     }));
 
+  test("runs next once a consumer has waited for it, even after lost claims", () =>
+    withStore(async (store) => {
+      const all = queue("jobs", z.string(), { timeout: "10s" });
+      await all(store.kv).enqueue("suspect");
+      await all(store.kv).claim({ timeout: "5s" });
+      for (const data of ["long", "short"]) await all(store.kv).enqueue(data);
+      const lost = [await all(store.kv).enqueue("lost"), await all(store.kv).enqueue("lost")];
+      await store.world.pause(16_000);
+      // After two lost claims, a consumer chooses its jobs at random.
+      const kv = store.open({
+        async intercept({ body }, send) {
+          for (const id of lost) if (body.includes(id!)) await all(store.kv).cancel(id!);
+          return send();
+        },
+      });
+      const begun: string[] = [];
+      const handler: Handler<string> = async ({ data }) => {
+        begun.push(data);
+        if (data !== "long") return;
+        await store.world.pause(7000);
+        await transact(store.kv, (tx) => Promise.all(range(50).map(() => all(tx).enqueue("new"))));
+      };
+      await all(kv).drain(handler, { concurrency: 2, maxJobs: 3 });
+      expect(begun).toEqual(["long", "short", "suspect"]);
+    }));
+
   test.each([
     ["listen", 1],
     ["drain", 1],

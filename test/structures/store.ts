@@ -58,6 +58,15 @@ export class Store {
     return this.requests.length - before;
   }
 
+  /** Stores one value under many keys, in few requests. */
+  async putAll(keys: readonly string[], value: string | object): Promise<void> {
+    for (let start = 0; start < keys.length; start += 128) {
+      const txn = this.kv.txn();
+      for (const key of keys.slice(start, start + 128)) txn.put(key, value);
+      await txn.commit();
+    }
+  }
+
   async names(prefix: string): Promise<string[]> {
     return (await Array.fromAsync(this.kv.keys({ prefix }))).map(({ name }) => name);
   }
