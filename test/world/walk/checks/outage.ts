@@ -45,6 +45,8 @@ export async function beginOutage(
   await world.pause(400);
   faults.heal();
   if (!isOk(await writes.probe(scene.rootPlace()))) return;
+  // A flush that began before the healing still fails, and resets its replica.
+  while (world.replicas().some(({ disk }) => disk.durableMs === Infinity)) await world.pause(100);
   const { leader } = await leadershipOf(world);
   const id = (dice.chance(60) ? leader : null) ?? dice.pick(group.configuration.voters).id;
   const { region } = world.replica(id);
