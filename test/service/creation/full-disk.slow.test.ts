@@ -1,6 +1,7 @@
-/** A statement fails while the replicas of a new namespace create their tables. */
+/** A statement fails while a replica creates its tables, joins its group or leaves it. */
 import { afterEach, expect, test, vi } from "vitest";
 import { Disk } from "../../world/disk.ts";
+import { findInRows } from "../../world/stored-text.ts";
 import { expectIntactReplicas } from "../deployments/intact.ts";
 import { Deployment } from "../deployments/releases.ts";
 
@@ -34,5 +35,64 @@ test.each([
 
       expect(await store.ask("PUT", "/v1/ns/new/keys/a", "1")).toMatchObject({ status: 201 });
       await expectIntactReplicas(store, "/v1/ns/new");
+    }),
+);
+
+/** Lets the first statement that matches fail at one replica. Returns a function that tells whether it has. */
+function failOnce({ world }: Deployment, id: string, statement: RegExp, restarts = true) {
+  let hasFailed = false;
+  const { value: exec } = Object.getOwnPropertyDescriptor(Disk.prototype, "exec")!;
+  vi.spyOn(Disk.prototype, "exec").mockImplementation(function (this: Disk, query, ...values) {
+    const object = world.objects.get(`shop/${id}`);
+    if (hasFailed || object?.disk !== this || !statement.test(query))
+      return exec.call(this, query, ...values);
+    hasFailed = true;
+    // By then the earlier statements are durable, and no caller has tried again.
+    if (restarts) world.agenda.after(this.flushMs[1] + 1, () => object.restart());
+    throw new Error("database or disk is full: SQLITE_FULL");
+  });
+  return () => hasFailed;
+}
+
+const replacement = '{"replaces":"3"}';
+
+test.each([
+  ["present", /^INSERT INTO membership/, true],
+  ["present", /^SELECT term, vote FROM raft/, false],
+  ["0.11", /^INSERT INTO membership/, true],
+] as const)(
+  "[V4] A replica joins although the build %s has failed at %s",
+  (build, statement, restarts) =>
+    new Deployment(build).run(async (store) => {
+      const { world } = store;
+      const hasFailed = failOnce(store, "4", statement, restarts);
+      await store.ask("POST", "/cluster/members", replacement);
+      if (build !== "present") store.deploy("present");
+      await world.succeed("enam", "PUT", "/keys/a", { body: "secret" });
+      await world.pause(10_000);
+
+      expect(hasFailed()).toBe(true);
+      expect(findInRows(world.replica("4"), /secret/)).toEqual(new Set(["secret"]));
+      await expectIntactReplicas(store);
+    }),
+);
+
+test.each([/^DELETE FROM log$/, /^DELETE FROM blocks$/])(
+  "A removed replica deletes its data although it has failed at %s",
+  (statement) =>
+    new Deployment("present").run(async (store) => {
+      const { world } = store;
+      await world.succeed("enam", "PUT", "/keys/a", { body: "secret" });
+      await world.pause(60_000);
+      world.strike("3", "dead");
+      await world.succeed("enam", "POST", "/cluster/members", { body: replacement });
+      await world.pause(60_000);
+      expect(findInRows(world.replica("3"), /secret/)).toEqual(new Set(["secret"]));
+      const hasFailed = failOnce(store, "3", statement);
+      world.heal();
+      await world.pause(900_000);
+
+      expect(hasFailed()).toBe(true);
+      expect(findInRows(world.replica("3"), /secret/)).toEqual(new Set());
     }),
 );
