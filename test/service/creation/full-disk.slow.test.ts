@@ -1,6 +1,7 @@
 /** A statement fails while a replica creates its tables, joins its group or leaves it. */
 import { afterEach, expect, test, vi } from "vitest";
 import { Disk } from "../../world/disk.ts";
+import type { SimulatedObject } from "../../world/object.ts";
 import { findInRows } from "../../world/stored-text.ts";
 import { expectIntactReplicas } from "../deployments/intact.ts";
 import { Deployment } from "../deployments/releases.ts";
@@ -74,6 +75,52 @@ test.each([
       expect(hasFailed()).toBe(true);
       expect(findInRows(world.replica("4"), /secret/)).toEqual(new Set(["secret"]));
       await expectIntactReplicas(store);
+    }),
+);
+
+// The first replica that stores these rows bootstraps the group, and the second one joins it at a contact.
+test.each([
+  ["present", "storages", 1],
+  ["present", "storages", 2],
+  ["0.11", "membership", 1],
+] as const)(
+  "[B3] A lost disk loses no write after the build %s has failed to store %s at replica number %i",
+  (build, row, number) =>
+    new Deployment(build).run(async (store) => {
+      const { world } = store;
+      const { value: exec } = Object.getOwnPropertyDescriptor(Disk.prototype, "exec")!;
+      const writers = new Set<SimulatedObject>();
+      const failing = () => [...writers][number - 1];
+      vi.spyOn(Disk.prototype, "exec").mockImplementation(function (this: Disk, query, ...values) {
+        const object = [...world.objects.values()].find(
+          ({ disk, name }) => disk === this && name.startsWith("new/"),
+        );
+        const isRow = query.startsWith(`INSERT INTO ${row} `) || values[0] === row;
+        const storesRow = object !== undefined && query.startsWith("INSERT") && isRow;
+        if (storesRow) writers.add(object);
+        if (!storesRow || object !== failing()) return exec.call(this, query, ...values);
+        world.agenda.after(this.flushMs[1] + 1, () => object.strike("dead"));
+        throw new Error("database or disk is full: SQLITE_FULL");
+      });
+      const path = "/v1/ns/new/keys/a";
+      await store.ask("PUT", path, "1");
+      await world.pause(30_000);
+      await world.succeed("enam", "PUT", path, { body: "2" });
+      vi.restoreAllMocks();
+      await world.pause(5000);
+
+      const [down, lost] = world.replicas("new").filter((object) => object !== failing());
+      down!.strike("dead");
+      lost!.wipe();
+      store.deploy("present");
+      failing()!.strike(null);
+      for (let reads = 0; reads < 2; reads++) {
+        expect(await store.ask("GET", path)).toMatchObject({ status: 503 });
+        await world.pause(5000);
+      }
+      down!.strike(null);
+      await world.pause(120_000);
+      expect(await store.ask("GET", path)).toMatchObject({ status: 200, text: "2" });
     }),
 );
 
