@@ -187,6 +187,16 @@ test.each([
   expect(ms).toBeLessThan(maxMs);
 });
 
+test("A large write passes requests that never end and fill the highest limit", async () => {
+  const { connect, tenant } = createIsolate();
+  const kv = connect(tenant, { timeout: "7s" });
+  tenant.travelMs = (request) => (request < 200 ? Infinity : 0);
+  void puts(200, kv, large);
+  const { errors, ms } = await finish(pause(3500).then(() => puts(1, kv, large)));
+  expect(errors).toEqual([]);
+  expect(ms).toBeLessThan(500);
+});
+
 test("A waiting burst leaves the retry budget to another tenant", async () => {
   const { connect, tenant, other } = createIsolate();
   other.latencyMs = 4500;
