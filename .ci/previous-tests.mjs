@@ -14,8 +14,8 @@ import {
 } from "node:fs";
 import { join, relative, resolve } from "node:path";
 
-/** Release 0.11. */
-const commit = "ceb5c4e5";
+/** Release 0.12. */
+const commit = "6c652be6";
 const folders = ["test/client/", "test/cli/"];
 
 /** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
@@ -25,25 +25,10 @@ const intendedDifferences = [];
 const skipped = [];
 
 /** The files in these folders whose present version is needed. */
-const presentHelpers = [
-  // These run the present manual, which has moved pages and examples, has deleted recipes, and joins commands with `&&`. The changelog says what to copy again.
-  "test/cli/documentation.test.ts",
-  "test/cli/verify-deployment.slow.test.ts",
-  "test/client/documentation.test.ts",
-  "test/client/guide-programs.ts",
-  "test/client/model-data.test.ts",
-  "test/client/namespaces.workerd.test.ts",
-  "test/client/recipe-under-test.ts",
-  "test/client/recipes.slow.test.ts",
-  "test/client/revocation.slow.test.ts",
-];
+const presentHelpers = [];
 
 /** The paths and names that these tests may import, and that have moved since. */
-const moves = {
-  "@module-tag soak": "@module-tag long",
-  // The CLI's warning names another method for the repair of indexes.
-  "rewrite\\(\\).*#repair": "buildIndexes\\(\\).*#repair",
-};
+const moves = {};
 
 const [target, ...filters] = process.argv.slice(2);
 mkdirSync(target);

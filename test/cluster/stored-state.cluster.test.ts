@@ -268,6 +268,7 @@ function defineTests(release: (typeof releases)[number]): void {
       "0.9": "4102444800.403",
       "0.10": "4102444801.897",
       "0.11": "4102444801.056",
+      "0.12": "4102444800.321",
     }[release];
     expect(await names()).toContain(`{"name":"${namespace}","created":${created}`);
     const tag = (await client.get("a")).headers.get("ETag")!;

@@ -17,6 +17,7 @@ import * as of08 from "../fixtures/release-0.8/structures.js";
 import * as of09 from "../fixtures/release-0.9/structures.js";
 import * as of010 from "../fixtures/release-0.10/structures.js";
 import * as of011 from "../fixtures/release-0.11/structures.js";
+import * as of012 from "../fixtures/release-0.12/structures.js";
 import { withClockLead } from "./store.ts";
 
 const section = sectionsOf("queues-for-tenants").get("Visit only the tenants that have work")!;
@@ -644,6 +645,7 @@ test.each([
   ["0.9", of09],
   ["0.10", of010],
   ["0.11", of011],
+  ["0.12", of012],
 ])("The waiting jobs of release %s run, and its consumer runs the present ones", (_, previous) =>
   Application.run(async (app) => {
     const open = (namespace: string) => new previous.QuorumKV(app.env().KV, { namespace });

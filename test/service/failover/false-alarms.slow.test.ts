@@ -133,5 +133,5 @@ test.each(seeds)("[V4] Limits of the platform cause no false alarm, seed %i", (s
 );
 
 test.each(seeds)("[V3] [V4] Limits and rollbacks cause no false alarm, seed %i", (seed) =>
-  run(-seed, ["present", "present", "0.11", "0.10", "0.9", "0.8", "0.7", "0.6"]),
+  run(-seed, ["present", "present", "0.12", "0.11", "0.10", "0.9", "0.8", "0.7", "0.6"]),
 );

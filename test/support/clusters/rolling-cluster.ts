@@ -28,6 +28,7 @@ export const releases = [
   "0.9",
   "0.10",
   "0.11",
+  "0.12",
 ] as const;
 
 export type Release = (typeof releases)[number];
