@@ -82,7 +82,6 @@ function excuseOfRequest(history: History, call: Call, sufficientMs: number): st
   const { deletions, rebuilds, clusterChanges } = history;
   const { name } = call;
   if (timeoutOf(call) < sufficientMs) return "short timeout";
-  if (history.refusable.has(name) && isOutage(call)) return "0.11 does not know listed";
   if (name.includes("/replicas/")) return "named replica";
   if (racesWith(call, deletions) || (name.includes("/cluster/") && racesWith(call, clusterChanges)))
     return "race";

@@ -39,20 +39,14 @@ const isFloorTooOld = ({ name, beganMs }: Call): boolean =>
 const mayRefuseFloor = ({ deletions, rebuilds }: History, call: Call): boolean =>
   isFloorTooOld(call) || [...deletions, ...rebuilds].some(({ began }) => began < call.ended);
 
-/** A Worker of 0.11 refuses the condition `listed`. */
-const isUnknownCondition = ({ refusable }: History, { name, json }: Call): boolean =>
-  refusable.has(name) && json?.code === "bad_body" && json.detail.includes("unknown field listed");
-
 export function checkErrors(history: History): void {
   for (const call of history.calls) {
     const { name, status, json } = call;
-    if (isUnknownCondition(history, call)) history.count("listed: refused by a Worker of 0.11");
     const isExplained =
       status < 400 ||
       isOutage(call) ||
       // tokens.ts checks these.
       (call.token !== null && [401, 403].includes(status)) ||
-      isUnknownCondition(history, call) ||
       usualErrors.has(json?.code) ||
       (json?.code === "namespace_not_found" && mayMissNamespace(history, call)) ||
       (json?.code === "bad_time_floor" && mayRefuseFloor(history, call)) ||
