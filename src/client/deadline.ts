@@ -3,7 +3,7 @@
  * signal to all its requests, which find the deadline by it, so they share one timeout without a further parameter.
  */
 import { afterUnknownAttempt, invalidCall, type Outcome, QuorumKVError } from "./error.ts";
-import { abortWith, ignore, stop, type Timer, toMs, until } from "./time.ts";
+import { abortWith, ignore, onAbort, stop, type Timer, toMs, until } from "./time.ts";
 import { maxTimerMs } from "./timeouts.ts";
 
 /** The options that every method accepts. */
@@ -24,7 +24,7 @@ export interface Deadline {
   /** The outcome that the call would report if it failed now. connection/retry.ts updates it. */
   outcome: Outcome;
   /** The error of the last attempt. */
-  cause?: QuorumKVError;
+  cause?: QuorumKVError | undefined;
   /** Ends the call with the error `timeout`. `retryAfterMs` is a pause that `cause` asks for, and the call has not made. */
   expire(retryAfterMs?: number): void;
   /** Waits for the next part of the caller's stream, and then starts the timeout again: the store is not to blame for that time. */
@@ -103,6 +103,33 @@ export async function withDeadline<Result>(
     stop(timer);
     detach();
   }
+}
+
+/**
+ * Runs a request on behalf of several calls. It has the latest of their deadlines, and aborts once all of them have aborted.
+ *
+ * @param calls the signals of the calls, whose deadlines have the same `outcome`.
+ * @param isFinal true for an error that must end the request without a retry.
+ */
+export function withSharedDeadline<Result>(
+  calls: readonly AbortSignal[],
+  isFinal: (error: QuorumKVError) => boolean,
+  run: (signal: AbortSignal) => Promise<Result>,
+): Promise<Result> {
+  const controller = new AbortController();
+  const all = calls.map((call) => deadlineOf(call)!);
+  let left = calls.length;
+  const detach = calls.map((call) => onAbort(call, () => --left || controller.abort(call.reason)));
+  deadlines.set(controller.signal, {
+    ...all[0]!,
+    endMs: Math.max(...all.map(({ endMs }) => endMs)),
+    expire: (retryAfterMs) => all.forEach((each) => each.expire(retryAfterMs)),
+    set cause(error: QuorumKVError) {
+      if (isFinal(error)) controller.abort(error);
+      else if (error.retryable) for (const each of all) each.cause = error;
+    },
+  });
+  return run(controller.signal).finally(() => detach.forEach((each) => each()));
 }
 
 const senderIsSilent = (ms: number): QuorumKVError =>

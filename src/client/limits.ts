@@ -3,6 +3,9 @@
 /** Limits the memory for the warnings about options, if those are made from data. */
 export const maxReported = 1000;
 
+/** The most keys that a request can read. */
+export const maxKeysPerGet = 128;
+
 /** The body of a large write has more bytes than this. */
 export const largeWriteBytes = 2 ** 20;
 

@@ -9,6 +9,8 @@ import type { Connection } from "./connection.ts";
 import type { CallOptions } from "./deadline.ts";
 import { hasCode, invalidCall, QuorumKVError } from "./error.ts";
 import { keyPath } from "./key-path.ts";
+import { maxKeysPerGet } from "./limits.ts";
+import type { JsonGet } from "./merged-gets.ts";
 import type { Query, StoreRequest } from "./request.ts";
 import { toMs } from "./time.ts";
 import {
@@ -138,9 +140,6 @@ export type AnyReadOptions = ReadOptions<ValueType | undefined>;
 
 type ReadRequest = Omit<StoreRequest, "isWrite" | "headers" | "signal">;
 
-/** The most keys that a request can read. */
-const maxKeysPerGet = 128;
-
 /** Sends the reads of one method call of a client. */
 export class Reader {
   readonly #connection: Connection;
@@ -178,6 +177,27 @@ export class Reader {
     return [{ consistency, maxStaleness, revision, at, signal, timeout }, others];
   }
 
+  /** Like `read`, but can share its request with parallel gets. `options.signal` is the signal of the call. */
+  async get(key: string, options: AnyReadOptions): Promise<Entry<unknown> | null> {
+    const { gets } = this.#connection;
+    const type = checkType(options.type, [...listedTypes, "stream"]);
+    const [level] = this.#split(options);
+    // The edge cache keeps the result of each single get, and reports a hit for a whole response.
+    const isCached = (this.#default.maxStaleness ?? level.maxStaleness) !== undefined;
+    if (!gets.isOn || type === "stream" || isCached || isOfPast(level))
+      return this.read(key, options);
+    // An invalid key fails here, without affecting the others.
+    keyPath("keys", key);
+    return gets.add({
+      key,
+      signal: level.signal!,
+      kind: `${level.consistency} ${level.timeout}`,
+      readAlone: () => this.read(key, options),
+      readMany: (keys, signal) => this.#readMany(keys, { ...level, signal }),
+      parse: (bytes, json) => fromJsonEntry(parseValue(bytes, type), json),
+    });
+  }
+
   async read(key: string, options: AnyReadOptions): Promise<Entry<unknown> | null> {
     const type = checkType(options.type, [...listedTypes, "stream"]);
     const request = {
@@ -206,11 +226,8 @@ export class Reader {
     const found = new Map<string, Entry<unknown>>();
     const snapshot = new Snapshot(this.#split(options)[0]);
     for (let i = 0; i < names.length; i += maxKeysPerGet) {
-      const body = JSON.stringify({ keys: names.slice(i, i + maxKeysPerGet) });
-      const request = { method: "POST", path: "/get", body } as const;
-      const part = await snapshot.read((level) =>
-        this.#readJson<JsonResults>(request, level, "keys"),
-      );
+      const some = names.slice(i, i + maxKeysPerGet);
+      const part = await snapshot.read((level) => this.#readMany(some, level));
       snapshot.pin(part.revision);
       const values = part.keys.map(async (each) => {
         const bytes = bytesIn(each);
@@ -289,6 +306,11 @@ export class Reader {
       const listed = describeKey(key.name, value.byteLength, entry);
       yield { ...listed, value: parseValue(value, type, key.name) };
     }
+  }
+
+  #readMany(keys: readonly string[], level: LevelOptions): Promise<JsonResults> {
+    const request = { method: "POST", path: "/get", body: JSON.stringify({ keys }) } as const;
+    return this.#readJson<JsonResults>(request, level, "keys");
   }
 
   #readJson<Content>(
@@ -381,7 +403,7 @@ interface JsonList {
 }
 
 interface JsonResults {
-  readonly keys: readonly (JsonEntry & { readonly name: string; readonly found: boolean })[];
+  readonly keys: readonly JsonGet[];
   readonly revision: number;
 }
 

@@ -11,7 +11,7 @@ export function stop(timer: Timer): void {
 const waiting = new WeakMap<AbortSignal, { callbacks: Set<() => void>; listener: () => void }>();
 
 /** Calls a function when a signal aborts, or at once if it has aborted. Returns a function that detaches it. */
-function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
+export function onAbort(signal: AbortSignal | undefined, callback: () => void): () => void {
   if (signal?.aborted) callback();
   if (!signal || signal.aborted) return ignore;
   const { callbacks, listener } = waiting.get(signal) ?? {

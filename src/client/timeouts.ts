@@ -43,6 +43,9 @@ export const foreignBodyMs = 500;
 /** An outage that lasts longer causes a warning. Most failures end earlier. */
 export const maxSilentRetryMs = 500;
 
+/** The time for which gets leave alone after a proxy or the store has refused to read several keys. */
+export const unmergedMs = 60_000;
+
 /** The longest time for which one request waits for a lock. */
 export const maxLockWaitMs = 60_000;
 

@@ -60,6 +60,11 @@ test.each(releases)("The client works with release %s", async (release) => {
   await changes.return();
   expect([await kv.get("a"), await kv.get("c")]).toEqual(["1", null]);
   expect(await kv.get(["b"])).toEqual(new Map([["b", "2"]]));
+  const keys = ["a", "b", "c", "a", "b"];
+  const entries = (client: QuorumKV) => Promise.all(keys.map((key) => client.entry(key)));
+  const merging = new QuorumKV({ ...options, mergeGets: true });
+  for (const client of [merging, merging.session()])
+    expect(await entries(client)).toEqual(await entries(kv));
   expect((await kv.list()).keys).toHaveLength(2);
   await expect(kv.put("a", "2", { ifRevision: 0 })).rejects.toMatchObject({
     code: "precondition_failed",

@@ -3,7 +3,7 @@ import { build } from "esbuild";
 import { expect, test } from "vitest";
 
 // The limit is an alarm for accidents, such as the import of a large module.
-test("The client has at most 20 kB with gzip, and imports nothing", async () => {
+test("The client has at most 21 kB with gzip, and imports nothing", async () => {
   const { outputFiles, metafile } = await build({
     entryPoints: [new URL("../../src/client/index.ts", import.meta.url).pathname],
     bundle: true,
@@ -14,6 +14,6 @@ test("The client has at most 20 kB with gzip, and imports nothing", async () => 
     // Fails for an import that no browser has.
     platform: "browser",
   });
-  expect(gzipSync(outputFiles[0]!.contents).byteLength).toBeLessThanOrEqual(20_000);
+  expect(gzipSync(outputFiles[0]!.contents).byteLength).toBeLessThanOrEqual(21_000);
   expect(Object.keys(metafile.inputs).every((path) => path.startsWith("src/client/"))).toBe(true);
 });

@@ -1,0 +1,111 @@
+/**
+ * Lets parallel gets share requests for several keys. Each get waits for one microtask, and the gets that were called
+ * meanwhile form a _turn_. A turn ends before the runtime can continue another request of a Worker, so no get depends on
+ * the promises or timers of another request.
+ *
+ * A merged request leaves after all its gets were called, so it is as consistent as their own requests would be.
+ */
+import { deadlineOf, withSharedDeadline } from "./deadline.ts";
+import { hasCode, QuorumKVError } from "./error.ts";
+import { maxKeysPerGet } from "./limits.ts";
+import { until } from "./time.ts";
+import { unmergedMs } from "./timeouts.ts";
+import { bytesIn, type Entry, type JsonEntry } from "./value.ts";
+
+/** Fewer gets leave alone: they fit into the six connections of a Worker, and a large value would cost them a second round trip. */
+const minGets = 5;
+
+export type JsonGet = JsonEntry & { readonly name: string; readonly found: boolean };
+
+interface Get {
+  readonly key: string;
+  /** The signal of the call, from `withDeadline`. */
+  readonly signal: AbortSignal;
+  /** Only gets of the same kind share a request. */
+  readonly kind: string;
+  readAlone(): Promise<Entry<unknown> | null>;
+  readMany(keys: string[], signal: AbortSignal): Promise<{ readonly keys: readonly JsonGet[] }>;
+  parse(bytes: Uint8Array, json: JsonGet): Entry<unknown>;
+  /** The results of the merged request, if there is one. A get whose key is missing there must read alone. */
+  shared?: Promise<ReadonlyMap<string, JsonGet>>;
+}
+
+/** Collects the gets of one connection. */
+export class MergedGets {
+  #turn: Get[] = [];
+  /** The Unix time in ms until which gets leave alone. */
+  #offUntilMs: number;
+
+  constructor(isOn: boolean) {
+    this.#offUntilMs = isOn ? 0 : Infinity;
+  }
+
+  get isOn(): boolean {
+    return Date.now() >= this.#offUntilMs;
+  }
+
+  get isCollecting(): boolean {
+    return this.#turn.length > 0;
+  }
+
+  async add(get: Get): Promise<Entry<unknown> | null> {
+    const turn = this.#turn;
+    turn.push(get);
+    await Promise.resolve();
+    // Any get can end its turn, because the runtime may have terminated the request of the first one.
+    if (turn === this.#turn) this.#endTurn(turn);
+    const json = get.shared && (await until(get.signal, get.shared.catch(throwCopy))).get(get.key);
+    if (json?.found === false) return null;
+    // The store leaves out the values that do not fit into its response.
+    const bytes = json && bytesIn(json);
+    return bytes ? get.parse(bytes, json) : get.readAlone();
+  }
+
+  #endTurn(turn: readonly Get[]): void {
+    this.#turn = [];
+    const groups = new Map<string, Get[]>();
+    for (const get of turn) {
+      // An error has the outcome of its call, which may have written before this get.
+      const name = `${get.kind} ${deadlineOf(get.signal)!.outcome}`;
+      if (!groups.has(name)) groups.set(name, []);
+      if (!get.signal.aborted) groups.get(name)!.push(get);
+    }
+    for (const group of groups.values()) {
+      for (let i = 0; group.length >= minGets && i < group.length; i += maxKeysPerGet) {
+        const gets = group.slice(i, i + maxKeysPerGet);
+        const shared = this.#send(gets);
+        for (const get of gets) get.shared = shared;
+      }
+    }
+  }
+
+  async #send(gets: readonly Get[]): Promise<ReadonlyMap<string, JsonGet>> {
+    const names = [...new Set(gets.map(({ key }) => key))];
+    const calls = gets.map(({ signal }) => signal);
+    try {
+      const read = (signal: AbortSignal) => gets[0]!.readMany(names, signal);
+      const { keys } = await withSharedDeadline(calls, isNotImplemented, read);
+      return new Map(keys.map((each) => [each.name, each]));
+    } catch (error) {
+      if (!mayPassAlone(error)) throw error;
+      if (!hasCode(error, "forbidden", "bad_key", "key_too_long"))
+        this.#offUntilMs = Date.now() + unmergedMs;
+      return new Map();
+    }
+  }
+}
+
+/** Some proxies refuse POST with this status, which is otherwise retried. */
+const isNotImplemented = ({ status }: QuorumKVError): boolean => status === 501;
+
+/** True if the error may be due to one key, or to the form of the request. After any other, single requests would only add load. */
+const mayPassAlone = (error: unknown): boolean =>
+  error instanceof QuorumKVError &&
+  (isNotImplemented(error) || (!error.retryable && error.status > 0 && error.status < 500)) &&
+  !hasCode(error, "unauthorized", "namespace_not_found");
+
+/** Each caller gets its own error, which it may change. */
+function throwCopy(error: unknown): never {
+  if (!(error instanceof QuorumKVError)) throw error;
+  throw new QuorumKVError(error.message, error, { ...error.details }, error);
+}
