@@ -3,6 +3,12 @@
 /** Limits the memory for the warnings about options, if those are made from data. */
 export const maxReported = 1000;
 
+/** Limits the memory for the namespaces of one store. */
+export const maxNamespaces = 10_000;
+
+/** The most characters of a foreign response in an error. */
+export const maxQuotedChars = 200;
+
 /** The most keys that a request can read. */
 export const maxKeysPerGet = 128;
 

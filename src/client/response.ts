@@ -1,6 +1,7 @@
 /** Tells the responses of a store from those of proxies, login pages and other servers. */
 import { type Outcome, QuorumKVError, withoutCredentials, withUpgradeAdvice } from "./error.ts";
 import { parseExactJson } from "./json.ts";
+import { maxQuotedChars } from "./limits.ts";
 
 /**
  * True if a response has headers that all releases of the store send, and show to pages of other origins. A status
@@ -75,21 +76,36 @@ export function toError(
   const origin = redirected ? afterRedirect : address;
   const hint = target
     ? `; it is a redirect to ${withoutCredentials(target)}`
-    : retryable || redirected || !address.includes("/")
+    : retryable || redirected || status === 403 || !address.includes("/")
       ? ""
       : ok && problem
         ? "; does a proxy replace KV-* or Server-Timing?"
         : "; does the URL lack a base path, like /kv?";
-  const message = `the response is not from a quorumkv store: ${status} ${text.slice(0, 200)} (from ${origin})${hint}`;
+  const message = `the response is not from a quorumkv store: ${status} ${summarize(text)} (from ${origin})${hint}`;
   // Terminals and logs would interpret control characters.
   return new QuorumKVError(message.replaceAll(/\p{C}/gu, " "), {
     code: "bad_response",
     outcome,
     status,
     retryable,
-    retryAfterMs,
+    // Cloudflare's own 500, 502, 504 and 52x always ask for 30 to 120 s, which would rule out every retry.
+    retryAfterMs: status === 429 || status === 503 ? retryAfterMs : 0,
   });
 }
+
+/** Shortens a foreign body. A long page begins with boilerplate, so its title says more. */
+function summarize(text: string): string {
+  if (text.length <= maxQuotedChars) return text;
+  // Cloudflare's page for a host name that it does not route yet has a generic title, and this heading.
+  const [, title] = /(There is nothing here yet)/.exec(text) ?? /<title>([^<]+)/i.exec(text) ?? [];
+  return (title?.trim().replaceAll(/\s+/g, " ") || text).slice(0, maxQuotedChars);
+}
+
+/** Returns the namespace that has served or refused a request, which the client of a binding cannot know otherwise. */
+export const namespaceOf = (result: Response | QuorumKVError): string | undefined =>
+  result instanceof QuorumKVError
+    ? /^\/v1\/ns\/([^/]+)/.exec(String(result.details["instance"]))?.[1]
+    : /^(?:\d+\.){3}(.+)/.exec(result.headers.get("KV-Bookmark") ?? "")?.[1];
 
 /** Returns undefined for a text that is not JSON. */
 export function parseJson(text: string): Record<string, unknown> | undefined {

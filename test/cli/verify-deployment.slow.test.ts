@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { afterEach, expect, test, vi } from "vitest";
 import { pause } from "../../src/client/time.ts";
 import { storeHeaders } from "../client/store-response.ts";
+import { errorPage } from "../support/clients/error-page.ts";
 import { inWorld } from "../world/in-world.ts";
 import type { WorldOptions } from "../world/world.ts";
 import { fetchInWorld, runInWorld } from "./cli-in-world.ts";
@@ -52,6 +53,8 @@ const unsent = (code: string) => (): Promise<Response> =>
 test.each([
   ["error 1042", 2, page(404, "error code: 1042")],
   ["error 1104", 2, page(500, "error code: 1104")],
+  ["an unrouted host", 2, () => errorPage(404, "Page not found", "There is nothing here yet")],
+  ["no script", 2, () => errorPage(404, "Script not found | kv.test | Cloudflare")],
   ["no certificate", 2, unsent("ERR_SSL_SSLV3_ALERT_HANDSHAKE_FAILURE")],
   ["failing objects", 85, unavailable],
 ])("It waits for a new deployment with %s for %i s, and says so", async (_, seconds, respond) => {
@@ -85,6 +88,8 @@ test.each([
   ["a wrong token", () => problem("unauthorized", 401)],
   ["a missing secret", () => problem("misconfigured", 500)],
   ["another site", page(404, "Not found")],
+  ["the page of another site", () => errorPage(404, "Page not found")],
+  ["a firewall", () => errorPage(403, "Attention Required! | Cloudflare")],
   ["an unknown host", unsent("ENOTFOUND")],
   ["a closed port", unsent("ECONNREFUSED")],
   ["a port without TLS", unsent("ERR_SSL_WRONG_VERSION_NUMBER")],

@@ -1,6 +1,7 @@
 /** The advice in errors, which must suit users of the client. */
 import { expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
+import { errorPage } from "../support/clients/error-page.ts";
 import { ClientUnderTest } from "./client-under-test.ts";
 
 test("The error for a held lock shows the option of the client", async () => {
@@ -30,6 +31,26 @@ test.each([
     message: `the response is not from a quorumkv store: ${status} ${text} (from http://shop.test)${advice}`,
   });
 });
+
+test.each([
+  [503, "Worker exceeded resource limits | shop.test | Cloudflare"],
+  [500, "Worker threw exception | shop.test | Cloudflare"],
+  [403, "Attention Required! | Cloudflare"],
+  [403, "Just a moment..."],
+  [403, "\n  Access\n  denied\n", "Access denied"],
+  [500, "a\u001b[2J\u202eb $& &lt;", "a [2J b $& &lt;"],
+  [500, "x".repeat(300), "x".repeat(200)],
+])(
+  "The error for a page with status %i names its title (%#)",
+  async (status, title, shown = title) => {
+    const fetch = async () => errorPage(status, title);
+    const kv = new QuorumKV("https://shop.test/kv", { fetch, retryMs: 0 });
+    await expect(kv.get("a")).rejects.toMatchObject({
+      code: "bad_response",
+      message: `the response is not from a quorumkv store: ${status} ${shown} (from https://shop.test/kv)`,
+    });
+  },
+);
 
 test("A failed connection does not show the password of the URL", async () => {
   const fetch = (url: string) => Promise.reject(new TypeError(`cannot fetch ${url}`));

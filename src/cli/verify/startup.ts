@@ -66,9 +66,12 @@ async function probe(context: Context, signal: AbortSignal): Promise<void> {
   }
 }
 
+/** Cloudflare sends an HTML page to Node's `fetch`, and only the error code to some other clients. */
+const routingError = /error code: (?:1042|1104)\b|There is nothing here yet|Script not found/;
+
 /** Returns the error with which Cloudflare responds until it routes a new host name. */
 const routingErrorIn = ({ code, message }: QuorumKVError): string | undefined =>
-  code === "bad_response" ? /error code: (?:1042|1104)\b/.exec(message)?.[0] : undefined;
+  code === "bad_response" ? routingError.exec(message)?.[0] : undefined;
 
 function describe(error: QuorumKVError): string {
   const routing = routingErrorIn(error);

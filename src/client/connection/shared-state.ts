@@ -13,11 +13,9 @@
  * - A binding counts its open requests in two windows: its own, and one that it shares like the budget. The shared window finds a
  *   burst that is spread over many bindings. With its own window, a binding need not wait for the requests of other tenants.
  */
+import { maxNamespaces } from "../limits.ts";
 import { OpenRequests } from "./open-requests.ts";
 import { RetryBudget } from "./retry-budget.ts";
-
-/** Limits the memory for one store. */
-const maxNamespaces = 10_000;
 
 export interface SharedState {
   /** The last `KV-Sequence` of the namespace. A retry sends it as `retry_floor`: see floors.ts. */
