@@ -2,14 +2,15 @@
  * Lets a burst, such as a `Promise.all` over 1,000 keys, wait for its own earlier requests.
  *
  * A small request leaves at once. Suppose that the store refuses it as overloaded, and that the client's _window_ of open
- * requests has overflowed meanwhile. The client has then caused that refusal itself. So the request waits until the store has served a part of
+ * requests has overflowed meanwhile. The client has then caused that refusal itself. So the request waits until its namespace has served a part of
  * the window, and the window has room. That retry adds no overload, and needs no retry budget. Each window allows one such retry.
  *
  * The platform sheds excess large writes with an unknown outcome, so they wait before their first attempt.
  */
 import { deadlineOf } from "../deadline.ts";
-import { QuorumKVError } from "../error.ts";
+import { isRetryable, QuorumKVError } from "../error.ts";
 import { isUpload, type StoreRequest } from "../request.ts";
+import { namespaceOf } from "../response.ts";
 import { pause } from "../time.ts";
 import { minAttemptMs } from "../timeouts.ts";
 import type { OpenRequest, OpenRequests } from "./open-requests.ts";
@@ -44,6 +45,8 @@ export class BurstPlace {
   /** The counts of those windows when the last attempt left. */
   #before: readonly Counts[] = [];
   #attempt: OpenRequest | undefined;
+  /** The namespace that the last response has named. */
+  #namespace: string | undefined;
 
   constructor(shared: SharedState, { body }: StoreRequest, signal: AbortSignal) {
     const { windows, largeWrites } = shared;
@@ -86,8 +89,12 @@ export class BurstPlace {
     for (const window of this.#windows) window.add(this.#attempt);
   }
 
-  release(isServed = false): void {
-    if (this.#attempt) for (const window of this.#windows) window.remove(this.#attempt, isServed);
+  /** @param result that of the attempt, if it has one. */
+  release(result?: Response | QuorumKVError): void {
+    if (!this.#attempt) return;
+    this.#namespace = result && namespaceOf(result);
+    const isServed = result !== undefined && !isRetryable(result);
+    for (const window of this.#windows) window.remove(this.#attempt, isServed, this.#namespace);
     this.#attempt = undefined;
   }
 
@@ -111,9 +118,11 @@ export class BurstPlace {
   waitToRetry(retryAtMs: number, retryEndMs: number): Promise<boolean> {
     // All bindings share the budget, so the burst of one leaves half of it to the other tenants.
     const share = this.#exceeded[0]?.[0] === this.#windows[0] ? 0.5 : 1;
+    // In the shared window, the successes of other namespaces say nothing about this one.
+    const hasProgress = ([window, served]: Counts): boolean =>
+      window.hasServedSince(served, window === this.#windows[0] ? undefined : this.#namespace);
     const mayRetry = (): boolean => {
-      const [free] =
-        this.#exceeded.find(([each, served]) => each.served > served && !each.isFull) ?? [];
+      const [free] = this.#exceeded.find((each) => hasProgress(each) && !each[0].isFull) ?? [];
       if (!free) return Date.now() >= retryAtMs && this.#shared.retryBudget.trySpend(share);
       this.#unused = this.#unused.filter((window) => window !== free);
       return true;

@@ -4,6 +4,7 @@
  * The runtime can cancel the request of a Worker at any time, and tells nobody. So this is plain data whose entries expire,
  * and each waiting request polls it with its own timer.
  */
+import { maxNamespaces } from "../limits.ts";
 import { maxAttemptMs, minAttemptMs } from "../timeouts.ts";
 
 /** An isolate of the store always admits 256 small requests. The difference leaves room for single calls during a burst. */
@@ -24,6 +25,8 @@ export class OpenRequests {
   overflows = 0;
   /** Oldest first. */
   readonly #requests = new Set<OpenRequest>();
+  /** The value of `served` after the last request that each namespace has served. */
+  readonly #servedByNamespace = new Map<string | undefined, number>();
   #weight = 0;
   /** The `sentMs` of the request that was served last. */
   #servedSentMs = 0;
@@ -51,11 +54,18 @@ export class OpenRequests {
     this.#lastSentMs = request.sentMs;
   }
 
-  remove(request: OpenRequest, isServed: boolean): void {
+  remove(request: OpenRequest, isServed: boolean, namespace?: string): void {
     if (this.#requests.delete(request)) this.#weight -= request.weight;
     if (!isServed) return;
     this.served++;
     this.#servedSentMs = request.sentMs;
+    if (this.#servedByNamespace.size > maxNamespaces) this.#servedByNamespace.clear();
+    this.#servedByNamespace.set(namespace, this.served);
+  }
+
+  /** True if a request has been served since `served` had a value: by the given namespace, or without one by any. */
+  hasServedSince(served: number, namespace: string | undefined): boolean {
+    return (namespace ? (this.#servedByNamespace.get(namespace) ?? 0) : this.served) > served;
   }
 
   /** Returns the pause until the next free turn to poll, in ms. */
