@@ -43,7 +43,7 @@ test("Requests that end during their gets do not affect the others of a shared c
   expect(log.filter((line) => line.includes("different request"))).toEqual([]);
 });
 
-test.each([1, 10])("%i gets succeed after the runtime has terminated a turn", async (count) => {
+test.each([1, 10])("%i gets succeed after an object has aborted during its gets", async (count) => {
   await call("abort");
   expect(await call(`shared/${count}`)).toMatchObject({ correct: count });
 });

@@ -24,7 +24,7 @@ async function countCorrect(kv: QuorumKV, count: number): Promise<number> {
   return values.filter((value, i) => value === keys[i]).length;
 }
 
-/** The runtime terminates this object between the calls of its gets and the end of their turn. */
+/** This object aborts between the calls of its gets and the end of their turn. */
 export class Aborting extends DurableObject {
   override fetch(): Response {
     void countCorrect(shared, 10);
