@@ -19,7 +19,10 @@ const commit = "6c652be6";
 const folders = ["test/client/", "test/cli/"];
 
 /** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
-const intendedDifferences = [];
+const intendedDifferences = [
+  // Merged gets add about 1 kB. The limit is an alarm for accidents, and no application depends on it.
+  "test/client/size.test.ts: The client has at most 20 kB with gzip, and imports nothing",
+];
 
 /** The titles of intended differences that would hang until their timeout, as patterns. They do not run. */
 const skipped = [];
