@@ -18,6 +18,7 @@ export interface CallOptions {
 
 /** The state that all requests of a call share. */
 export interface Deadline {
+  readonly timeoutMs: number;
   endMs: number;
   /** The signal of the application. The signal of the call follows it only until the call ends. */
   readonly given: AbortSignal | undefined;
@@ -70,6 +71,7 @@ export async function withDeadline<Result>(
     if (afterMs <= maxTimerMs && !isOver) timer = setTimeout(expire, afterMs);
   };
   const deadline: Deadline = {
+    timeoutMs: ms,
     endMs: Date.now() + ms,
     given,
     outcome: "not_applied",
@@ -108,7 +110,7 @@ export async function withDeadline<Result>(
 /**
  * Runs a request on behalf of several calls. It has the latest of their deadlines, and aborts once all of them have aborted.
  *
- * @param calls the signals of the calls, whose deadlines have the same `outcome`.
+ * @param calls the signals of the calls, whose deadlines have the same `timeoutMs` and `outcome`.
  * @param isFinal true for an error that must end the request without a retry.
  */
 export function withSharedDeadline<Result>(

@@ -21,8 +21,7 @@ interface Get {
   readonly key: string;
   /** The signal of the call, from `withDeadline`. */
   readonly signal: AbortSignal;
-  /** Only gets of the same kind share a request. */
-  readonly kind: string;
+  readonly consistency: string | undefined;
   readAlone(): Promise<Entry<unknown> | null>;
   readMany(keys: string[], signal: AbortSignal): Promise<{ readonly keys: readonly JsonGet[] }>;
   parse(bytes: Uint8Array, json: JsonGet): Entry<unknown>;
@@ -34,14 +33,15 @@ interface Get {
 export class MergedGets {
   #turn: Get[] = [];
   /** The Unix time in ms until which gets leave alone. */
-  #offUntilMs: number;
+  #offUntilMs = 0;
+  readonly #isWanted: () => boolean;
 
-  constructor(isOn: boolean) {
-    this.#offUntilMs = isOn ? 0 : Infinity;
+  constructor(isWanted: () => boolean) {
+    this.#isWanted = isWanted;
   }
 
   get isOn(): boolean {
-    return Date.now() >= this.#offUntilMs;
+    return this.#isWanted() && Date.now() >= this.#offUntilMs;
   }
 
   get isCollecting(): boolean {
@@ -65,8 +65,9 @@ export class MergedGets {
     this.#turn = [];
     const groups = new Map<string, Get[]>();
     for (const get of turn) {
-      // An error has the outcome of its call, which may have written before this get.
-      const name = `${get.kind} ${deadlineOf(get.signal)!.outcome}`;
+      // A get can be part of a call such as `update`, whose timeout limits the retries, and whose outcome an error has.
+      const { timeoutMs, outcome } = deadlineOf(get.signal)!;
+      const name = `${get.consistency} ${timeoutMs} ${outcome}`;
       if (!groups.has(name)) groups.set(name, []);
       if (!get.signal.aborted) groups.get(name)!.push(get);
     }

@@ -191,7 +191,7 @@ export class Reader {
     return gets.add({
       key,
       signal: level.signal!,
-      kind: `${level.consistency} ${level.timeout}`,
+      consistency: level.consistency,
       readAlone: () => this.read(key, options),
       readMany: (keys, signal) => this.#readMany(keys, { ...level, signal }),
       parse: (bytes, json) => fromJsonEntry(parseValue(bytes, type), json),

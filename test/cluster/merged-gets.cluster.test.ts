@@ -34,6 +34,9 @@ test.each(["shared", "exports", "props"])(
   async (binding) => expect(await call(`${binding}/1000`)).toEqual({ correct: 1000, requests: 8 }),
 );
 
+test("A spy on the fetch of a binding sees each get", async () =>
+  expect(await call("spied/10")).toEqual({ correct: 10, requests: 10 }));
+
 test("Requests that end during their gets do not affect the others of a shared client", async () => {
   const paths = ["abandon/10", "shared/10", "abandon/2", "shared/3"];
   const results = await Promise.all(Array.from({ length: 80 }, (_, i) => call(paths[i % 4]!)));

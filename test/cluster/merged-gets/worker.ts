@@ -1,6 +1,6 @@
 /** A Worker whose requests share one client. Its store returns each key as the value, and counts its requests. */
 import { DurableObject, env, WorkerEntrypoint } from "cloudflare:workers";
-import { QuorumKV } from "../../../src/client/index.ts";
+import { type Binding, QuorumKV } from "../../../src/client/index.ts";
 
 let requests = 0;
 
@@ -24,6 +24,10 @@ async function countCorrect(kv: QuorumKV, count: number): Promise<number> {
   return values.filter((value, i) => value === keys[i]).length;
 }
 
+/** Replaces the method of a binding, as `vi.spyOn` does. */
+const spyOn = (binding: Binding): Binding =>
+  Object.defineProperty(binding, "fetch", { value: binding.fetch.bind(binding) });
+
 /** This object aborts between the calls of its gets and the end of their turn. */
 export class Aborting extends DurableObject {
   override fetch(): Response {
@@ -45,6 +49,7 @@ export default {
       shared,
       exports: new QuorumKV(exports.Store),
       props: new QuorumKV(exports.Store({ props: {} })),
+      spied: new QuorumKV(spyOn(exports.Store({ props: {} }))),
     }[action!];
     if (!kv) return Response.json({});
     const before = requests;

@@ -242,12 +242,20 @@ export const mutants: readonly Mutant[] = [
   {
     name: "merged-gets-mix-levels",
     what: "a get is read at the consistency level of another",
-    in: "Reader.get",
-    file: "src/client/reader.ts",
-    find: "${level.consistency} ",
+    in: "MergedGets",
+    find: "${get.consistency} ",
     replace: "",
     caughtBy: "test/service/reads/merged-gets.slow.test.ts",
     named: "same consistency level",
+  },
+  {
+    name: "merged-gets-mix-timeouts",
+    what: "the read of an update gets the retries of a call without a timeout",
+    in: "MergedGets",
+    find: "${timeoutMs} ",
+    replace: "",
+    caughtBy: "test/service/reads/merged-gets.slow.test.ts",
+    named: "its whole timeout",
   },
   {
     name: "write-overtakes-get",

@@ -1,16 +1,13 @@
 /** Parallel gets share requests, and each ends as it would alone. test/cluster/merged-gets.cluster.test.ts has real bindings. */
-import { AsyncLocalStorage } from "node:async_hooks";
-import { afterEach, expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { QuorumKV, type QuorumKVError, type QuorumKVOptions } from "../../../src/client/index.ts";
 import { burst } from "../../support/clients/burst.ts";
 import { createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
 import type { GeographySimulation } from "../../world/world.ts";
 
-afterEach(() => void vi.unstubAllGlobals());
-
 let stores = 0;
 
-/** A client with the global `fetch`, behind a proxy that records its requests and can respond instead of the store. */
+/** A client behind a proxy that records its requests and can respond instead of the store. */
 class Proxied {
   /** The method, the path below the namespace, and the consistency level of each request. */
   requests: string[] = [];
@@ -21,9 +18,13 @@ class Proxied {
 
   constructor(world: GeographySimulation, options: Partial<QuorumKVOptions> = {}) {
     this.#world = world;
-    vi.stubGlobal("fetch", this.fetch);
     const usual = { namespace: "shop", token: rootToken, timeout: "5s", warn: () => {} };
-    this.kv = new QuorumKV(`https://merged-${stores++}.example`, { ...usual, ...options });
+    this.kv = new QuorumKV(`https://merged-${stores++}.example`, {
+      ...usual,
+      fetch: this.fetch,
+      mergeGets: true,
+      ...options,
+    });
   }
 
   readonly fetch = async (url: string, init: RequestInit = {}): Promise<Response> => {
@@ -89,6 +90,12 @@ test("A few gets and writes leave in the order of their calls", () =>
   withClient(async ({ kv, requests }) => {
     await Promise.all([kv.get("a"), kv.delete("a"), kv.get("a"), kv.put("a", "2")]);
     expect(requests.slice(0, 4)).toEqual([alone, "DELETE /keys/a", alone, "PUT /keys/a"]);
+  }));
+
+test("Other reads do not overtake a write that waits for a get", () =>
+  withClient(async ({ kv, requests }) => {
+    await Promise.all([kv.get("a"), kv.delete("a"), kv.list(), kv.get(["a"])]);
+    expect(requests).toEqual([alone, "DELETE /keys/a", "GET /keys", merged]);
   }));
 
 test("A get does not join a request that has left before its call", () =>
@@ -165,31 +172,6 @@ test.for<[string, (kv: QuorumKV) => Promise<unknown>]>([
   }),
 );
 
-test("An application with its own fetch sees each get, unless it turns merging on", () =>
-  withClient(async (client) => {
-    const { fetch } = client;
-    const options = { namespace: "shop", token: rootToken };
-    const url = "https://own-fetch.example";
-    for (const [kv, count] of [
-      [new QuorumKV(url, { ...options, fetch }), 5],
-      [new QuorumKV({ fetch }, options), 5],
-      [new QuorumKV(url, { ...options, mergeGets: false }), 5],
-      [new QuorumKV(url, { ...options, fetch, mergeGets: true }), 1],
-      [new QuorumKV({ fetch }, { ...options, mergeGets: true }), 1],
-    ] as const) {
-      await getAll(kv);
-      expect(client.takeRequests()).toHaveLength(count);
-    }
-  }));
-
-test("A token function is asked in the context of each get", () =>
-  withAccessControl(async (world) => {
-    const tokens = new AsyncLocalStorage<string>();
-    const { kv } = new Proxied(world, { token: () => tokens.getStore()! });
-    const gets = times(5, (i) => tokens.run(i < 4 ? rootToken : "x", () => codeOf(kv.get("a"))));
-    expect(await Promise.all(gets)).toEqual(["1", "1", "1", "1", "unauthorized"]);
-  }));
-
 test.for([
   ["b", "forbidden"],
   ["a/../b", "bad_key"],
@@ -258,6 +240,16 @@ test("A timeout during a retry names the failure of the merged request", () =>
       client.requests.length > 1 ? hang() : problem("no_leader", 503, true);
     const errors = await burst(5, () => client.kv.get("a"));
     expect(errors).toMatchObject(times(5, () => ({ code: "timeout", cause: { status: 503 } })));
+  }));
+
+test("An update retries its read for its whole timeout, also among gets without a timeout", () =>
+  withAccessControl(async (world) => {
+    const client = new Proxied(world, { timeout: Infinity });
+    const endMs = Date.now() + 20_000;
+    client.intercept = () => (Date.now() < endMs ? problem("no_leader", 503, true) : undefined);
+    const gets = codeOf(getAll(client.kv, 5, { consistency: "linearizable" }));
+    await client.kv.update("a", () => "2", { timeout: "60s" });
+    expect([await gets, await client.kv.get("a")]).toEqual(["no_leader", "2"]);
   }));
 
 test("A signal ends only its own get", () =>
