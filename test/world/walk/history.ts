@@ -168,8 +168,6 @@ export class History {
   readonly writes: SentWrite[] = [];
   /** The requests with an `Idempotency-Key`. */
   readonly keyedCalls: Call[] = [];
-  /** The names of the requests with a `listed` condition, if a part of the store runs 0.11 and may refuse them. */
-  readonly refusable = new Set<string>();
   readonly reads: Read[] = [];
   readonly watches: Watch[] = [];
   readonly restores: Restore[] = [];

@@ -7,7 +7,7 @@ import type { ObservedCall } from "../network.ts";
 import { GeographySimulation } from "../world.ts";
 import { Dice } from "./dice.ts";
 import { GroupView } from "./group-view.ts";
-import { type Call, History, type Token } from "./history.ts";
+import { History, type Token } from "./history.ts";
 import { markersIn } from "./markers.ts";
 import { type BatcherMode, drawPlan, edges, farEdges, type Plan } from "./plan.ts";
 import { show } from "./shown.ts";
@@ -157,11 +157,6 @@ export class Scene {
   /** Waits for the end of the traffic. */
   async settle(): Promise<void> {
     await Promise.all(this.traffic);
-  }
-
-  /** Records a request with a `listed` condition. */
-  noteListed({ name }: Call): void {
-    if (this.plan.worker !== undefined) this.history.refusable.add(name);
   }
 
   /** Records that a client has seen a revision. */

@@ -100,8 +100,7 @@ export class Ranges {
     // The oracle of tokens takes each transaction for a write.
     const place = at.token?.canWrite === true ? at : { ...at, token: null };
     const request = { method: "POST", path: "/txn", body };
-    const call = await this.#reads.send(place, this.#drawLevel(), request, describe, true);
-    this.#scene.noteListed(call);
+    await this.#reads.send(place, this.#drawLevel(), request, describe, true);
   }
 }
 

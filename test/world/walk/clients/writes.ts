@@ -1,7 +1,7 @@
 import type { PlannedFault } from "../../worker-request.ts";
 import { type Answer, type Call, isOk } from "../history.ts";
 import { expand } from "../markers.ts";
-import { type Condition, type Operation, rangesOf, type Transaction } from "../model.ts";
+import { type Condition, type Operation, type Transaction } from "../model.ts";
 import type { Place, Scene } from "../scene.ts";
 import { type Json, show, shownInJson } from "../shown.ts";
 import { revisionOf } from "./http.ts";
@@ -203,7 +203,6 @@ export class Writes {
       body,
       txn,
       toAnswer: answerOfTransaction,
-      ...(rangesOf(txn).length > 0 && { onAttempt: (call) => this.#scene.noteListed(call) }),
     });
   }
 }
