@@ -1,7 +1,7 @@
 /** The short-lived isolates of a Worker that is used all over the world. */
 import { QuorumKV } from "../../src/client/index.ts";
 import type { Region } from "../../src/edge/group/regions.ts";
-import type { GeographySimulation } from "./world.ts";
+import type { Binding, GeographySimulation, WorldRequest } from "./world.ts";
 
 /** The share of each region in the isolates, in percent. */
 export const regionShares: readonly (readonly [Region, number])[] = [
@@ -84,7 +84,7 @@ export class Isolates {
     const region = regionOfPercent[Math.floor((100 * isolate) / count)]!;
     world.forget(region, isolate);
     // Only locks use the signal of a request, and Node needs long to pass one on.
-    const fetch = async (url: string, init?: RequestInit): Promise<Response> => {
+    const fetch = async (url: string, init?: WorldRequest): Promise<Response> => {
       const path = url.slice(url.indexOf("/v1/"));
       const request = { ...init, signal: null, isolate };
       const token = nextToken?.() ?? null;
@@ -102,14 +102,16 @@ export class Isolates {
       return new Response(text, response);
     };
     const retryMs = hasRetries ? undefined : 0;
-    const options = { namespace, warn: () => {}, retryMs, timeout: "5s" };
+    const options = { namespace, warn: () => {}, retryMs, timeout: "5s", mergeGets: true };
     const endMs = world.agenda.nowMs - Math.log(draw()) * lifetimeMs;
     return {
       number: isolate,
       region,
       namespace,
       get kv() {
-        return new QuorumKV({ fetch }, options);
+        const connections = world.newConnections();
+        const binding: Binding = { fetch: (url, init) => fetch(url, { ...init, connections }) };
+        return new QuorumKV(binding, options);
       },
       fetch,
       endMs,

@@ -221,11 +221,12 @@ export class ScenarioRun {
     { from, isolate, namespace }: Sender,
     options: { readonly timeout?: string; readonly token: string | undefined },
   ): QuorumKV {
+    const connections = this.world.newConnections();
     const fetch = (url: string, init?: RequestInit): Promise<Response> => {
       const path = url.slice(url.indexOf("/v1/"));
       // Only locks and watches use the signal of a request, and Node needs long to pass one on.
       const signal = /\/(locks|watch)\b/.test(path) ? (init?.signal ?? null) : null;
-      return this.world.fetch(from, "", path, { ...init, signal, isolate });
+      return this.world.fetch(from, "", path, { ...init, signal, isolate, connections });
     };
     return new QuorumKV({ fetch }, { ...options, namespace, warn: () => {} });
   }
