@@ -9,6 +9,7 @@ import { timeResponse } from "../../../src/edge/group/attempts/response-time.ts"
 const hedging = {
   paths: ["1", "3", "2"],
   hasBudget: true,
+  provenPath: null,
   sent: 0,
   pausedUntilMs: 0,
   keptUntilMs: [],
@@ -168,6 +169,14 @@ test("[W2] Hedges take each path in turn, and the route waits for them beyond it
     "1200 hedge 1 0",
   ]);
 });
+
+test.each([true, false])(
+  "[W3] A hedge takes a proven path first, with the budget %s",
+  (hasBudget) =>
+    expect(firstAction({ hedging: { ...hedging, hasBudget, provenPath: "2" } })).toBe(
+      "250 hedge 2 0",
+    ),
+);
 
 test.each([
   [2, [900, 900], "250 hedge 2 0"],

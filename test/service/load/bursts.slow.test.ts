@@ -25,17 +25,18 @@ function withClient(
   const world = new GeographySimulation({
     regions: ["enam", "wnam", "weur"],
     hasLightBodies: true,
+    sharesConnections: via === "a binding",
   });
   async function fetch(url: string, init?: RequestInit) {
     // Requests on separate connections overtake each other.
-    if (via === "HTTP") await world.pause(Math.ceil(20 * Math.random()));
+    await world.pause(Math.ceil(20 * Math.random()));
     return world.fetch(from, "", url.slice(url.indexOf("/v1/")), { ...init, signal: null });
   }
   const options = { namespace: "shop", timeout: "5s", warn: () => {} };
   const kv =
     via === "HTTP"
       ? new QuorumKV(`https://burst-${stores++}.example`, { ...options, fetch })
-      : new QuorumKV({ fetch }, options);
+      : new QuorumKV(world.binding(from, { signal: null }), options);
   return world.run(async () => {
     for (let i = 0; i < 4; i++) await kv.put("lone", "1");
     world.setCapacity({});
@@ -51,7 +52,12 @@ test.for<[number, string, string, (kv: QuorumKV, i: number) => Promise<unknown>]
   [1000, "deletes of Workers KV", "a binding", (kv, i) => asKVNamespace(kv).delete(`k${i}`)],
   [1000, "gets of Redis", "HTTP", (kv, i) => asRedis(kv).get(`k${i}`)],
   [500, "locks", "a binding", (kv, i) => kv.lock(`k${i}`).then((lock) => lock.release())],
-  [300, "puts of 100 KB", "a binding", (kv, i) => kv.put(`k${i}`, "x".repeat(100_000))],
+  [
+    300,
+    "puts of 100 KB",
+    "a binding with its own connections",
+    (kv, i) => kv.put(`k${i}`, "x".repeat(100_000)),
+  ],
 ])("%i %s succeed through %s", ([count, , via, call]) =>
   withClient(via, async (kv) => expect(await burst(count, (i) => call(kv, i))).toEqual([])),
 );

@@ -71,6 +71,7 @@ function isPreemptible(
   const mayBeQuiescent = group.settings.quiesceAfterMs > 0 && !health.isActive;
   if (isEarlyResult === true) return delayedMs >= (mayBeQuiescent ? maxColdStartMs : 0);
   if (delayedMs < 0) return false;
+  if (isOrphaned === true) return true;
   const isSilent = health.isUnreachable(id);
   if (overtakenMs !== null && known.leader.presence === "group") {
     if (onlyAsksForLeader === true) return true;

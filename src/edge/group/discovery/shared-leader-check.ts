@@ -9,12 +9,14 @@
  */
 import { isCallerLimit } from "../../../protocol/platform-errors.ts";
 import type { StatusResult } from "../../../protocol/management.ts";
+import { replicaPaths } from "../../../protocol/replica-call.ts";
 import { isWithoutGroup } from "../../../protocol/signposts.ts";
 import { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { perGroup } from "../known/known-group.ts";
 import { Pulse, PulseMonitor } from "../calls/pulse.ts";
 import { checkLeader } from "../calls/status.ts";
+import { type Call, interpret, send } from "../calls/transport.ts";
 
 /** A search waits this long for the response to a leader check, in ms. */
 const checkWaitMs = 1000;
@@ -42,6 +44,11 @@ interface PendingCheck {
   readonly waiters: Set<(result: CheckResult) => void>;
 }
 
+/** The replica of a check. `via` is the follower that relays it; the default is the known path. */
+type Path = Pick<Call, "id" | "via">;
+
+const nameOf = ({ id, via }: Path): string => `${id} ${via}`;
+
 const checksOf = perGroup(() => new Map<string, PendingCheck>());
 
 /**
@@ -51,50 +58,67 @@ const checksOf = perGroup(() => new Map<string, PendingCheck>());
  */
 export async function checkLeaderShared(
   group: ReplicaGroupClient,
-  id: string,
+  path: Path,
   deadline: Deadline,
 ): Promise<StatusResult | null> {
-  const earlier = group.canBatch ? pendingCheck(group, id) : null;
+  const earlier = group.canBatch ? pendingCheck(group, path) : null;
   if (earlier !== null) {
     const shared = await deadline.during((signal) =>
       waitFor(group, earlier, signal, { isOwn: false }),
     );
     if (shared === null && earlier.isCancelled && !deadline.isOver)
-      return checkLeaderShared(group, id, deadline);
+      return checkLeaderShared(group, path, deadline);
     if (!(shared instanceof Error) && !isWithoutGroup(shared)) return shared;
   }
   const own = !group.canBatch
-    ? await tryCheck(group, id, deadline.within(checkWaitMs))
+    ? await tryCheck(group, path, deadline.within(checkWaitMs))
     : await deadline.during((signal) =>
-        waitFor(group, beginCheck(group, id), signal, { isOwn: true }),
+        waitFor(group, beginCheck(group, path), signal, { isOwn: true }),
       );
   if (own instanceof Error) throw own;
   return own;
 }
 
-const tryCheck = (group: ReplicaGroupClient, id: string, limit: Deadline): Promise<CheckResult> =>
-  checkLeader(group, id, limit).catch((error: unknown) => (isCallerLimit(error) ? error : null));
+function tryCheck(group: ReplicaGroupClient, path: Path, limit: Deadline): Promise<CheckResult> {
+  const checking =
+    path.via === undefined
+      ? checkLeader(group, path.id, limit)
+      : checkThroughRelay(group, path, limit);
+  return checking.catch((error: unknown) => (isCallerLimit(error) ? error : null));
+}
 
-function pendingCheck({ known }: ReplicaGroupClient, id: string): PendingCheck | null {
-  const pending = checksOf(known).get(id);
+/** Unlike a direct check, a failure says nothing about the health of the replica. */
+async function checkThroughRelay(
+  group: ReplicaGroupClient,
+  path: Path,
+  limit: Deadline,
+): Promise<StatusResult> {
+  const call = { ...path, path: replicaPaths.checkLeader, deadline: limit.within(checkWaitMs) };
+  const status = await send<StatusResult>(group, call);
+  interpret(group, path.id, () => group.known.noteStatus(status));
+  return status;
+}
+
+function pendingCheck({ known }: ReplicaGroupClient, path: Path): PendingCheck | null {
+  const pending = checksOf(known).get(nameOf(path));
   return pending?.isCancelled === false && pending.deadline.leftMs > 0 ? pending : null;
 }
 
-function beginCheck(group: ReplicaGroupClient, id: string): PendingCheck {
+function beginCheck(group: ReplicaGroupClient, path: Path): PendingCheck {
   const deadline = new Deadline(Math.max(checkWaitMs, group.settings.electionMinMs));
-  const checks = checksOf(group.known);
-  const checking = tryCheck(group, id, deadline);
+  const [checks, name] = [checksOf(group.known), nameOf(path)];
+  const checking = tryCheck(group, path, deadline);
   const pending: PendingCheck = {
     deadline,
     pulse: new Pulse(checking),
     isCancelled: false,
     waiters: new Set(),
   };
-  checks.set(id, pending);
+  checks.set(name, pending);
   const end = (result: CheckResult): void => {
     if (group.known.load.reusesChecks)
       Object.assign(pending, { result, deadline: new Deadline(batcherReuseMs) });
-    else if (checks.get(id) === pending) checks.delete(id);
+    else if (checks.get(name) === pending) checks.delete(name);
     for (const waiter of pending.waiters) waiter(result);
   };
   group.request.waitUntil(checking.then(end));
