@@ -35,7 +35,8 @@ const tableOfClasses = (outcomes: Outcomes): string =>
     classes.map(({ title, has }) => rowOf(title, select(outcomes, has))),
   );
 
-function kindOf({ situation: { tenant, operation } }: Outcome): string {
+function kindOf({ situation: { tenant, operation, parallel } }: Outcome): string {
+  if (parallel !== "1") return "2 to 10 calls at once";
   if (tenant !== "new") return "existing namespace";
   return operation === "get" || operation === "delete"
     ? "get or delete in a missing namespace"
@@ -54,6 +55,7 @@ export function tableForUsers(outcomes: Outcomes): string {
     "existing namespace",
     "get or delete in a missing namespace",
     "write that creates its namespace",
+    "2 to 10 calls at once",
   ].flatMap((kind) =>
     ["no fault", "leader's region unreachable", "another fault"].map(
       (fault) => `${kind}, ${fault}`,

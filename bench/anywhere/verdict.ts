@@ -26,11 +26,12 @@ const meanOf = (outcomes: Outcomes, field: keyof Outcome): number =>
 export const percentOf = (outcomes: Outcomes, field: keyof Outcome): number =>
   100 * meanOf(outcomes, field);
 
-const hasFault: Selector = ({ fault }) => fault !== "none";
+const isLone: Selector = ({ parallel }) => parallel === "1";
+const hasFault: Selector = (each) => isLone(each) && each.fault !== "none";
 
 /** The backstop is the highest share of misses, in %. It is about two standard errors above the measured share. */
 export const classes: readonly { title: string; has: Selector; backstop: number }[] = [
-  { title: "without a fault", has: (each) => !hasFault(each), backstop: 2.7 },
+  { title: "without a fault", has: (each) => isLone(each) && !hasFault(each), backstop: 2.7 },
   { title: "during a fault", has: hasFault, backstop: 6.6 },
   {
     title: "during a fault, existing tenant",
@@ -42,11 +43,12 @@ export const classes: readonly { title: string; has: Selector; backstop: number 
     has: (each) => hasFault(each) && each.tenant === "new",
     backstop: 30,
   },
+  { title: "with 2 to 10 calls at once", has: (each) => !isLone(each), backstop: 100 },
 ];
 
-/** The price of a request without a fault. */
+/** The price of a lone call without a fault. */
 export function pricesOf(outcomes: Outcomes) {
-  const quiet = select(outcomes, isQuiet);
+  const quiet = select(outcomes, (each) => isLone(each) && isQuiet(each));
   return [
     { title: "billed calls without a fault", value: meanOf(quiet, "calls"), backstop: 12.42 },
     {

@@ -5,6 +5,7 @@ import { situationOf } from "../../world/anywhere/situation.ts";
 
 const usual = {
   operation: "put",
+  parallel: "1",
   client: "enam",
   home: "same",
   token: "binding",
@@ -130,7 +131,9 @@ describe("In a new tenant", () => {
 });
 
 test("A referral that follows a failed call starts its voters during the check of a token", async () => {
-  const { trace } = await runFirstRequest(situationOf(101_029), { isTraced: true });
+  const { trace } = await runFirstRequest(situationOf(101_029, { parallel: "1" }), {
+    isTraced: true,
+  });
   const first = trace.filter((line) => /EDGE > shop\/\d{3}/.test(line)).slice(0, 3);
   expect(first).toEqual(Array(3).fill(expect.stringContaining("findLeader")));
 });

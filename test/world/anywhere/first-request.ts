@@ -1,4 +1,4 @@
-/** Builds a situation in virtual time, and makes one call of the real client from a new isolate. */
+/** Builds a situation in virtual time, and makes one call, or several at once, of the real client from a new isolate. */
 import { z } from "zod";
 import { QuorumKV } from "../../../src/client/index.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
@@ -12,7 +12,15 @@ import { tripMs } from "../durations.ts";
 import type { SimulatedObject } from "../object.ts";
 import { leadershipOf } from "../scenario-run.ts";
 import { GeographySimulation, type OtherWorker } from "../world.ts";
-import { drawBetween, drawFrom, homeOf, isQuiet, type Situation, startMsOf } from "./situation.ts";
+import {
+  callCountOf,
+  drawBetween,
+  drawFrom,
+  homeOf,
+  isQuiet,
+  type Situation,
+  startMsOf,
+} from "./situation.ts";
 import { Trace } from "./trace.ts";
 
 export interface RunOptions {
@@ -28,7 +36,7 @@ export interface Outcome {
   /** True if the fault would keep the client from a plain Durable Object in the place of the leader. */
   readonly isPlainMissed: boolean;
   readonly ms: number;
-  /** "ok", or the code of the error. */
+  /** "ok", or the code of the first error. */
   readonly code: string;
   readonly isMissed: boolean;
   /** The billed calls of all objects, for a quiet situation until 4 s after the response. */
@@ -46,13 +54,20 @@ const choosableRegions: readonly Region[] = [...listedRegions, "apac-se", "oc"];
 const user = z.object({ email: z.string(), visits: z.number() });
 const users = collection("users", user, { unique: { email: ({ email }) => email } });
 
-const operations: Record<Situation["operation"], (kv: QuorumKV) => Promise<unknown>> = {
-  get: (kv) => kv.get("k"),
-  put: (kv) => kv.put("k", "1"),
+/** The suffix gives each further call of a request its own key. */
+type Operation = (kv: QuorumKV, suffix: string) => Promise<unknown>;
+
+const operations: Record<Situation["operation"], Operation> = {
+  get: (kv, suffix) => kv.get(`k${suffix}`),
+  put: (kv, suffix) => kv.put(`k${suffix}`, "1"),
   increment: (kv) => kv.increment("n"),
-  delete: (kv) => kv.delete("k"),
-  insert: (kv) => users(kv).insert("y", { email: "y", visits: 0 }),
-  update: (kv) => users(kv).update("x", (old) => ({ email: "x", visits: (old?.visits ?? 0) + 1 })),
+  delete: (kv, suffix) => kv.delete(`k${suffix}`),
+  insert: (kv, suffix) => users(kv).insert(`y${suffix}`, { email: `y${suffix}`, visits: 0 }),
+  update: (kv, suffix) =>
+    users(kv).update(`x${suffix}`, (old) => ({
+      email: `x${suffix}`,
+      visits: (old?.visits ?? 0) + 1,
+    })),
 };
 
 const isolates = { measured: 1, setup: -1, otherTenant: -2, earlier: -3, check: -4 };
@@ -82,6 +97,7 @@ class FirstRequest {
   readonly #preparedNamespace: string;
   #phase: "setup" | "past" | "request" = "setup";
   #trace: Trace | null = null;
+  #successes = 0;
 
   constructor(situation: Situation, code: typeof presentCode, options: RunOptions) {
     this.#situation = situation;
@@ -131,7 +147,7 @@ class FirstRequest {
         calls: countsOfAll(world).requests - requests,
         trace: this.#describe(faulty),
         isMoved: isQuiet(situation) && (await this.#isLedByOtherThan(leader)),
-        isWrong: situation.operation === "increment" && (await this.#isMiscounted(result.code)),
+        isWrong: situation.operation === "increment" && (await this.#isMiscounted()),
       };
     });
   }
@@ -231,14 +247,17 @@ class FirstRequest {
 
   /** A client without a token uses a service binding with `props`. */
   #connect(from: Region, isolate: number, token: string | undefined, hasUrl = false): QuorumKV {
+    const connections = hasUrl ? undefined : this.#world.newConnections();
     const fetch = (url: string, init: RequestInit = {}): Promise<Response> => {
       const headers = new Headers(init.headers);
       if (this.#trace !== null) headers.set("Traced", "1");
       const path = url.slice(url.indexOf("/v1/"));
       this.#trace?.add(`CLIENT ${init.method} ${path}`);
-      return this.#world.fetch(from, "", path, { ...init, headers, isolate, signal: null });
+      const request = { ...init, headers, isolate, connections, signal: null };
+      return this.#world.fetch(from, "", path, request);
     };
-    const options = { namespace: "shop", token, timeout: `${this.#timeoutMs}ms`, warn() {} };
+    const timeout = `${this.#timeoutMs}ms`;
+    const options = { namespace: "shop", token, timeout, mergeGets: true, warn() {} };
     if (!hasUrl) return new QuorumKV({ fetch }, options);
     return new QuorumKV({ ...options, url: `https://kv-${urls++}.example`, fetch });
   }
@@ -253,10 +272,15 @@ class FirstRequest {
     this.#phase = "request";
     const kv = this.#connect(client, isolates.measured, tokens[token], way === "url");
     const startMs = Date.now();
-    const code = await operations[operation](kv).then(
-      () => "ok",
-      (error: unknown) => (error as { code?: string }).code ?? String(error),
+    const calls = Array.from({ length: callCountOf(this.#situation) }, (_, i) =>
+      operations[operation](kv, i === 0 ? "" : String(i)).then(
+        () => "ok",
+        (error: unknown) => (error as { code?: string }).code ?? String(error),
+      ),
     );
+    const codes = await Promise.all(calls);
+    const code = codes.find((each) => each !== "ok") ?? "ok";
+    this.#successes = codes.filter((each) => each === "ok").length;
     const ms = Date.now() - startMs;
     trace?.add(`RESULT ${code}`);
     return { ms, code, isMissed: code !== "ok" || ms > this.#timeoutMs };
@@ -267,7 +291,7 @@ class FirstRequest {
     return leader !== null && !name.endsWith(`/${leader}`);
   }
 
-  async #isMiscounted(code: string): Promise<boolean> {
+  async #isMiscounted(): Promise<boolean> {
     this.#world.heal();
     const request = { ...bearer(rootToken), isolate: isolates.check };
     const { text, status } = await this.#world.ask(
@@ -276,7 +300,10 @@ class FirstRequest {
       "/keys/n",
       request,
     );
-    return status === 200 ? text !== "1" : status === 404 && code === "ok";
+    if (status !== 200) return status === 404 && this.#successes > 0;
+    return !(
+      Number(text) >= Math.max(1, this.#successes) && Number(text) <= callCountOf(this.#situation)
+    );
   }
 
   /** Returns the trace, behind the region, the cold start and the creation of each called object. */

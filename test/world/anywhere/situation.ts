@@ -4,6 +4,8 @@ import type { Region } from "../../../src/edge/group/regions.ts";
 /** The odds in %, which are estimates. Faults and deployments are far more frequent than in life, so that a thousand seeds show them. */
 export const weights = {
   operation: { get: 35, put: 25, increment: 12, delete: 6, insert: 11, update: 11 },
+  /** The calls that the request makes at once. Each has its own key, except for increments. */
+  parallel: { "1": 90, "2-10": 10 },
   // prettier-ignore
   client: { enam: 30, wnam: 15, weur: 22, eeur: 8, apac: 6, "apac-se": 5, "apac-ne": 5, oc: 4, sam: 3, me: 1, afr: 1 },
   /** The tenant was created from the client's region, or from one drawn anew. */
@@ -72,6 +74,9 @@ export function situationOf(seed: number, fixed: Partial<Choices> = {}): Situati
 /** True if only the request causes calls and elections. */
 export const isQuiet = ({ fault, tenant }: Situation): boolean =>
   fault === "none" && tenant !== "awake";
+
+export const callCountOf = ({ seed, parallel }: Situation): number =>
+  parallel === "1" ? 1 : drawBetween(seed, "calls", 2, 10);
 
 /** The region from which the tenant was created. */
 export const homeOf = ({ seed, home, client }: Situation): Region =>

@@ -30,6 +30,7 @@ const run = (...groups: Group[]): Outcome[] =>
         fault: "none",
         tenant: "evicted",
         regions: "auto",
+        parallel: "1",
         ...choices,
       });
       return Object.assign({ situation }, usual, outcome);

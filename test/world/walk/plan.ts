@@ -65,6 +65,8 @@ export interface Plan {
   readonly damagesDisk: boolean;
   /** The share of actions that come from a new client and a new isolate, in a far region or without a location. */
   readonly newcomerPercent: number;
+  /** The share of actions that are requests of an application with 2 to 10 calls at once, through a binding. */
+  readonly parallelPercent: number;
   /** True if the walk begins with more writes than the dedup window holds, so that the floor 0 has expired. */
   readonly isBeyondWindow: boolean;
   /** True if crashes leave WebSockets open. */
@@ -146,6 +148,7 @@ export function drawPlan(dice: Dice, seed: number, batchers: BatcherMode): Plan 
     mayLoseDisk: dice.chance(45),
     damagesDisk: seed > lastNamedSeed && seed % 7 < 4,
     newcomerPercent: seed > lastNamedSeed ? dice.pick([10, 30, 30, 70]) : 0,
+    parallelPercent: seed > lastNamedSeed ? 4 * Math.floor(3 * drawsFor(`parallel ${seed}`)()) : 0,
     isBeyondWindow: seed > lastNamedSeed && !isSparse && dice.chance(50),
     orphansSockets: seed > lastNamedSeed && drawsFor(`sockets ${seed}`)() < 0.5,
   };

@@ -3,6 +3,7 @@ import { batcherPath } from "../../../src/protocol/replica-call.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { rootToken } from "../access-control.ts";
+import type { Connections } from "../connections.ts";
 import type { ObservedCall } from "../network.ts";
 import { GeographySimulation } from "../world.ts";
 import { Dice } from "./dice.ts";
@@ -24,6 +25,8 @@ export interface Place {
   readonly hasLocation?: boolean;
   /** True if neither the isolate nor its client has sent a request before this action. */
   readonly isNew?: boolean;
+  /** Set if the requests are calls through the binding of one application request. */
+  readonly connections?: Connections | undefined;
 }
 
 /** Prints the steps of a walk. */

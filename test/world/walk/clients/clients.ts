@@ -27,6 +27,8 @@ export class Clients {
   readonly operator: Operator;
   readonly #scene: Scene;
   readonly #actions: readonly (readonly [weight: number, action: Action])[];
+  /** The actions that an application starts several of at once. */
+  readonly #calls: readonly Action[];
 
   constructor(scene: Scene, faults: Faults, disks: DiskScans) {
     const { dice, plan } = scene;
@@ -50,6 +52,14 @@ export class Clients {
     this.leases = leases;
     this.tokens = tokens;
     this.operator = operator;
+    this.#calls = [
+      (at) => writes.put(at),
+      (at) => writes.delete(at),
+      (at) => writes.transact(at),
+      (at) => writes.touchOrIncrement(at),
+      (at) => library.write(at),
+      (at) => reads.read(at),
+    ];
     // Each walk stresses other features, and leaves some out.
     const some = (weight: number): number => weight * dice.pick([0, 1, 1, 3]);
     const unlessSparse = (weight: number): number => (plan.isSparse ? 0 : some(weight));
@@ -85,6 +95,18 @@ export class Clients {
     const scene = this.#scene;
     const at = scene.clientPlace();
     if (scene.dice.chance(scene.plan.isSparse ? 25 : 3)) scene.forget(at.region);
-    scene.start(scene.dice.weighted(this.#actions)(at));
+    const { parallelPercent } = scene.plan;
+    if (parallelPercent > 0 && scene.dice.chance(parallelPercent)) this.#callInParallel(at);
+    else scene.start(scene.dice.weighted(this.#actions)(at));
+  }
+
+  /** Starts calls of one or two kinds, which share the connections of one request. */
+  #callInParallel(at: Place): void {
+    const scene = this.#scene;
+    const { dice, history, world } = scene;
+    const place = { ...at, connections: world.newConnections() };
+    const kinds = [dice.pick(this.#calls), dice.pick(this.#calls)];
+    history.count("requests with parallel calls");
+    for (let left = dice.between(2, 10); left > 0; left--) scene.start(dice.pick(kinds)(place));
   }
 }

@@ -81,6 +81,7 @@ export class Http {
     scene.trace(() => `${name} at ${isolate} ${token?.id ?? ""} ${show(headers)} ${shorten(body)}`);
     const init = {
       isolate: at.isolate,
+      connections: at.connections,
       hasLocation: at.hasLocation ?? true,
       headers: { ...headers, ...this.authorization(token) },
       body: request.body ?? null,
