@@ -138,7 +138,7 @@ interface Page {
 
 export type AnyReadOptions = ReadOptions<ValueType | undefined>;
 
-type ReadRequest = Omit<StoreRequest, "isWrite" | "headers" | "signal">;
+type ReadRequest = Omit<StoreRequest, "isWrite" | "signal">;
 
 /** Sends the reads of one method call of a client. */
 export class Reader {
@@ -193,7 +193,7 @@ export class Reader {
       signal: level.signal!,
       consistency: level.consistency,
       readAlone: () => this.read(key, options),
-      readMany: (keys, signal) => this.#readMany(keys, { ...level, signal }),
+      readMany: (keys, signal) => this.#readMany(keys, { ...level, signal }, "return=minimal"),
       parse: (bytes, json) => fromJsonEntry(parseValue(bytes, type), json),
     });
   }
@@ -308,8 +308,9 @@ export class Reader {
     }
   }
 
-  #readMany(keys: readonly string[], level: LevelOptions): Promise<JsonResults> {
-    const request = { method: "POST", path: "/get", body: JSON.stringify({ keys }) } as const;
+  #readMany(keys: readonly string[], level: LevelOptions, Prefer?: string): Promise<JsonResults> {
+    const body = JSON.stringify({ keys });
+    const request = { method: "POST", path: "/get", body, headers: { Prefer } } as const;
     return this.#readJson<JsonResults>(request, level, "keys");
   }
 
@@ -339,7 +340,7 @@ export class Reader {
       return await send({
         ...read,
         query: { ...query, consistency, max_staleness: maxStaleness },
-        headers: { "KV-Bookmark": bookmark },
+        headers: { ...request.headers, "KV-Bookmark": bookmark },
       });
     } catch (error) {
       if (!hasCode(error, "bad_bookmark") || !bookmark) throw error;

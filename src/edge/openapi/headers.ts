@@ -16,7 +16,8 @@ export const requestHeaders = {
   "KV-Consistency": "consistency level; an alternative to the parameter consistency",
   "Last-Event-ID": "return changes after this revision; takes precedence over lastEventId and from",
   Accept: "application/x-ndjson streams all keys of the range",
-  Prefer: "respond-async returns 202 after the first part of a large backup",
+  Prefer:
+    "respond-async returns 202 after the first part of a large backup; return=minimal omits the largest values of several keys, until 256 KiB remain",
   Upgrade: "websocket sends the events over a WebSocket",
 } as const;
 

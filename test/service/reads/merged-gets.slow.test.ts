@@ -134,14 +134,14 @@ test("Gets of one key share no bytes and no objects", () =>
     expect(new Set(entries.flatMap((entry) => [entry!.value, entry!.metadata])).size).toBe(10);
   }));
 
-test("The values that do not fit into the response are read alone", () =>
+test("Large values are read alone, so that they do not delay the small ones", () =>
   withClient(async (client) => {
-    const sizes = [600_000, 600_000, 1_200_000, 1, 1];
+    const sizes = [200_000, 600_000, 1_200_000, 100_000, 1];
     for (const [i, size] of sizes.entries()) await client.kv.put(`k${i}`, "x".repeat(size));
     client.takeRequests();
     const values = await Promise.all(sizes.map((_, i) => client.kv.get(`k${i}`)));
     expect(values.map((value) => value!.length)).toEqual(sizes);
-    expect(client.requests).toEqual([merged, "GET /keys/k1", "GET /keys/k2"]);
+    expect(client.requests).toEqual([merged, "GET /keys/k0", "GET /keys/k1", "GET /keys/k2"]);
   }));
 
 test("Only gets with the same consistency level and timeout share a request", () =>
