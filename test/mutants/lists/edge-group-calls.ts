@@ -128,4 +128,22 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/creation/late-member.slow.test.ts",
     named: "does not double",
   },
+  {
+    name: "no-call-gives-way-to-other-requests",
+    what: "calls that nobody needs keep the connections of their caller",
+    in: "Connections.#countInIsolate",
+    find: "isCrowded && ",
+    replace: "false && ",
+    caughtBy: "test/service/failover/parallel-calls.slow.test.ts",
+    named: "Gets in sequence",
+  },
+  {
+    name: "shared-call-is-orphaned",
+    what: "a batch gives way although other requests wait for it",
+    in: "Connections.#givesWay",
+    find: "isKept ? ",
+    replace: "false ? ",
+    caughtBy: "test/edge/group/sharing.test.ts",
+    named: "another request of its batch waits",
+  },
 ];

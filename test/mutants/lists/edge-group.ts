@@ -91,4 +91,14 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/tokens/deletions.slow.test.ts",
     named: "shows no earlier owner",
   },
+  {
+    name: "cancelled-sender-not-applied",
+    what: "the writes of a cancelled sender count as not applied",
+    in: "outcomes",
+    file: "src/edge/group/attempt.ts",
+    find: 'senderCancelled: "unknown"',
+    replace: 'senderCancelled: "not_applied"',
+    caughtBy: "test/model/floors.slow.test.ts",
+    named: "Shared calls apply a write at most once",
+  },
 ];
