@@ -151,6 +151,15 @@ test.each(releasedStructures)("The error for a tx of release %s names the second
   }),
 );
 
+test("The collections of release 0.12 recognise a present tx as another copy's", () =>
+  withStore(async ({ kv }) => {
+    const [, old] = releasedStructures.find(([release]) => release === "0.12")!;
+    const oldNotes = old.collection("notes", Note);
+    await expect(transact(kv, (tx) => oldNotes(tx as never).put("a", {}))).rejects.toThrow(
+      "another copy of quorumkv",
+    );
+  }));
+
 test("null counts as no options", () =>
   withStore(async ({ kv }) => {
     const none = null as never;
