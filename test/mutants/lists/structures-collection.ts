@@ -353,4 +353,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/structures/list-results.slow.test.ts",
     named: "despite allowIncomplete",
   },
+  {
+    name: "page-ignores-earlier-reads",
+    what: "the function of a transaction sees a page that is newer than its earlier reads",
+    in: "listInTransaction",
+    find: "await tx.lookUp(owners);",
+    replace: "",
+    caughtBy: "test/structures/serial-lists.slow.test.ts",
+    named: "agree with the committed states",
+  },
 ];
