@@ -23,6 +23,11 @@ export class Dice {
     return this.between(0, 99) < percent;
   }
 
+  /** Like `chance`, but draws no number for 0, so a walk without a feature keeps its other draws. */
+  optionalChance(percent: number): boolean {
+    return percent > 0 && this.chance(percent);
+  }
+
   /** Returns undefined for an empty list. */
   pick<T>(all: readonly T[]): T {
     return all[this.between(0, Math.max(0, all.length - 1))]!;

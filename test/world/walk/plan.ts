@@ -30,6 +30,8 @@ export interface Plan {
   readonly revocationWeight: number;
   /** The weight of transactions that depend on a list. */
   readonly rangeWeight: number;
+  /** The least weight of leases, and of locks. */
+  readonly leaseWeight: number;
   /** The regions of the first members. */
   readonly regions: readonly Region[];
   /** True if the namespace is created with chosen regions, so that no entry replica is a member. */
@@ -49,6 +51,10 @@ export interface Plan {
   readonly isolates: number;
   /** The TTLs of values and leases in ms, from the shortest. */
   readonly ttls: readonly number[];
+  /** The share of acquisitions, renewals and revocations that have an `Idempotency-Key` or a `KV-Request-Id`. */
+  readonly keyedLeasePercent: number;
+  /** The share of puts that name a replica. */
+  readonly namedReplicaPercent: number;
   /** The share of puts with a value above 1 MiB. */
   readonly largePercent: number;
   /** The share of requests that are cancelled, or whose client disconnects. */
@@ -109,11 +115,16 @@ export function drawRegions(seed: number, count: number): readonly Region[] {
 const drawRangeWeight = (seed: number): number =>
   seed > lastNamedSeed ? 12 * Math.floor(4 * drawsFor(`ranges ${seed}`)()) : 0;
 
+/** True for three of four walks. The draw shifts no other one. */
+const hasFeature = (name: string, seed: number): boolean =>
+  seed > lastNamedSeed && drawsFor(`${name} ${seed}`)() < 3 / 4;
+
 export function drawPlan(dice: Dice, seed: number, batchers: BatcherMode): Plan {
   const isSparse = dice.chance(40);
   const regions = drawRegions(seed, dice.chance(18) ? 5 : 3);
   const hasLinksAndNoise = seed > lastNamedSeed && seed % 5 !== 0;
   const hasVaryingColdStarts = hasLinksAndNoise && dice.chance(25);
+  const hasKeyedLeases = hasFeature("keyed leases", seed);
   // With longer cold starts, the first write of a store can time out. Only sparse walks expect that.
   const longestColdStartMs = isSparse ? 1000 : 700;
   return {
@@ -121,6 +132,7 @@ export function drawPlan(dice: Dice, seed: number, batchers: BatcherMode): Plan 
     hasTokens: dice.chance(isSparse ? 15 : 45),
     revocationWeight: 6,
     rangeWeight: drawRangeWeight(seed),
+    leaseWeight: hasKeyedLeases ? 24 : 0,
     regions,
     isPlaced: seed % 4 === 3,
     coldStartMs: hasVaryingColdStarts
@@ -140,6 +152,8 @@ export function drawPlan(dice: Dice, seed: number, batchers: BatcherMode): Plan 
     ttls: dice
       .pick(isSparse ? shortTtls : [...shortTtls, ...longTtls])
       .map((each) => each * second),
+    keyedLeasePercent: hasKeyedLeases ? 70 : 0,
+    namedReplicaPercent: hasFeature("named replicas", seed) ? 10 : 0,
     largePercent: isSparse ? 0 : dice.pick([0, 0, 0, 3]),
     cancelPercent: dice.pick([0, 3, 3, 10]),
     faultPercent: isSparse ? 80 : dice.pick([0, 20, 40, 70]),

@@ -72,8 +72,8 @@ export class Clients {
       [some(3), (at) => writes.deleteRange(at)],
       [plan.isSparse ? 0 : dice.pick([0, 0, 0, 1]), (at) => writes.putMany(at)],
       [some(2), (at) => writes.import(at)],
-      [some(12), (at) => leases.useLease(at)],
-      [some(10), (at) => leases.useLock(at)],
+      [plan.leaseWeight + some(12), (at) => leases.useLease(at)],
+      [plan.leaseWeight + some(10), (at) => leases.useLock(at)],
       [some(14), (at) => library.write(at)],
       [some(5), (at) => library.read(at)],
       [80, (at) => reads.read(at)],
@@ -95,8 +95,7 @@ export class Clients {
     const scene = this.#scene;
     const at = scene.clientPlace();
     if (scene.dice.chance(scene.plan.isSparse ? 25 : 3)) scene.forget(at.region);
-    const { parallelPercent } = scene.plan;
-    if (parallelPercent > 0 && scene.dice.chance(parallelPercent)) this.#callInParallel(at);
+    if (scene.dice.optionalChance(scene.plan.parallelPercent)) this.#callInParallel(at);
     else scene.start(scene.dice.weighted(this.#actions)(at));
   }
 

@@ -14,6 +14,10 @@ export interface WriteRequest extends ApiRequest {
   readonly txn: Transaction;
   /** Gets a successful response. */
   readonly toAnswer: (call: Call) => Answer;
+  /** Gets any other response. The default is `answerOfFailure`. */
+  readonly toFailure?: (call: Call) => Attempt["answer"];
+  /** The chance of a retry after an answer, as if that answer were lost. The default is 12. */
+  readonly lostPercent?: number;
   /** Gets each attempt, also a replay long after `send` has returned. */
   readonly onAttempt?: (call: Call) => void;
   /** The write has one of these. */
@@ -38,6 +42,8 @@ export const answerWith = (call: Call, result: number, hasChanged: boolean): Ans
 
 /** The outcome of a write after an error or a lost response. The outcome `applied` is about other steps than the write. */
 export function answerOfFailure(call: Call): Attempt["answer"] {
+  // A client follows a redirect, even with a write that is not safe to retry.
+  if (call.status === 307) return "not_applied";
   const { code, outcome = "unknown" } = call.json ?? {};
   const branch = branches[code];
   if (branch !== undefined)
@@ -64,6 +70,7 @@ export class Writer {
     const scene = this.#scene;
     const { dice, history, world } = scene;
     const { txn, protections = [null, null, "Idempotency-Key", "KV-Request-Id"] } = write;
+    const { lostPercent = 12 } = write;
     const protection = dice.pick(protections);
     const headers = { ...write.headers, ...(protection && { [protection]: `w${scene.nextId()}` }) };
     const floor = protection === "KV-Request-Id" ? this.#http.sequence : null;
@@ -85,7 +92,7 @@ export class Writer {
     const twin = canRetry && dice.chance(10) ? world.pause(dice.between(1, 200)).then(retry) : null;
     await Promise.all([attempt(at, {}), twin]);
     const isAnswered = (): boolean => attempts.some(({ call }) => isDefinite(call));
-    while (attempts.length < (canRetry ? 5 : 1) && dice.chance(isAnswered() ? 12 : 80)) {
+    while (attempts.length < (canRetry ? 5 : 1) && dice.chance(isAnswered() ? lostPercent : 80)) {
       await world.pause(dice.between(0, dice.pick([100, 3000, 20_000])));
       await retry();
     }
@@ -113,7 +120,8 @@ export class Writer {
     const call = await this.#http.send(at, { ...write, query });
     write.onAttempt?.(call);
     this.noteStored(write, write.txn, call);
-    return { call, answer: isOk(call) ? write.toAnswer(call) : answerOfFailure(call) };
+    const { toAnswer, toFailure = answerOfFailure } = write;
+    return { call, answer: isOk(call) ? toAnswer(call) : toFailure(call) };
   }
 
   /** Records which values the store may keep because of an attempt: staged parts, and its stored response. */

@@ -35,9 +35,11 @@ export class Writes {
     const put = this.#values.newPut(this.#scene.dice.pick(valueKeys), true);
     const [conditions, header] = this.#values.precondition(put.key);
     const headers = { ...header, ...(put.metadata && { "KV-Metadata": show(put.metadata) }) };
+    const { dice, history, plan } = this.#scene;
+    const isNamed = dice.optionalChance(plan.namedReplicaPercent);
     const call = await this.#writer.send(at, {
       method: "PUT",
-      path: `/keys/${put.key}`,
+      path: `${isNamed ? `/replicas/${dice.between(1, 3)}` : ""}/keys/${put.key}`,
       query: lifetimeFields(put.lifetime),
       headers,
       body: expand(put.value),
@@ -45,8 +47,8 @@ export class Writes {
       toAnswer: (each) => answerWith(each, Number(each.status === 201), true),
     });
     if (isOk(call)) this.#values.etags.set(put.key, revisionOf(call)!);
-    if (this.#scene.dice.chance(20))
-      await this.#reads.get(at, { level: "bounded", past: null }, put.key);
+    if (isNamed) history.count("puts at a named replica");
+    if (dice.chance(20)) await this.#reads.get(at, { level: "bounded", past: null }, put.key);
   }
 
   /** A put without a condition, a lifetime or a retry, by which a check measures the store. */
