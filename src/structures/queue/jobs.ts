@@ -138,7 +138,9 @@ export class Queue<Input, Data> {
       if (picked === null) return null;
       for (const claim of picked.claims) {
         try {
-          return await this.#jobs.toJob(claim);
+          const job = await this.#jobs.toJob(claim);
+          this.#jobs.checkHold(claim);
+          return job;
         } catch (error) {
           await this.#jobs.fail(claim.receipt, () => ({ signal }), error);
         }

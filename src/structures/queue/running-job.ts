@@ -96,7 +96,9 @@ export class RunningJob<Data> {
     try {
       const handled = jobs.toJob(this.#claim).then((job) => {
         this.#job = job;
-        return handler(job, signal);
+        // The timer may not have fired yet, for example if other handlers have blocked the thread.
+        jobs.checkHold(this.#hold);
+        return this.#result ? undefined : handler(job, signal);
       });
       this.handlerEnd = handled.catch(ignore).then(() => (this.handlerEnd = null));
       const result = await until(signal, handled);

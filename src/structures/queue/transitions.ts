@@ -69,6 +69,8 @@ export interface Claim extends Hold {
   readonly json: string;
 }
 
+const hasEnded = ({ endMs }: Hold): boolean => performance.now() >= endMs;
+
 /** `cancel` looks this often for a job that keeps moving. */
 const maxSearches = 5;
 
@@ -91,14 +93,30 @@ export class Transitions<Data> {
     return this.clock.refresh(`${this.settings.name}:clock`, limits);
   }
 
-  /** Claims the jobs that no other consumer has taken. The caller has refreshed the clock. */
-  claim(
+  /**
+   * Claims the jobs that no other consumer has taken. The caller has refreshed the clock.
+   *
+   * Claims whose response arrives after their timeout are renewed once, so that their jobs do not lose an attempt.
+   */
+  async claim(
     jobs: readonly ListedJob[],
     timeoutMs: number,
     signal?: AbortSignal,
     patience?: Patience,
   ): Promise<Claim[]> {
-    return this.#hold(jobs, 1, timeoutMs, signal ?? patience?.signal(), patience);
+    const limit = signal ?? patience?.signal();
+    const claims = await this.#hold(jobs, 1, timeoutMs, limit, patience);
+    if (!claims.some(hasEnded)) return claims;
+    await this.refreshClock(() => ({ signal: limit }));
+    const receipts = claims.map(({ receipt }) => receipt);
+    const renewed = await this.#hold(receipts, 0, timeoutMs, limit, patience);
+    const listed = new Map(jobs.map((job) => [job.id, job]));
+    return renewed.map((each) => Object.assign(each, { old: listed.get(each.old.id)! }));
+  }
+
+  /** @throws QuorumKVError `job_timeout` if another consumer may have the job by now. */
+  checkHold(hold: Hold): void {
+    if (hasEnded(hold)) throw jobTimeout(this.settings.name, hold.receipt.id, hold.timeoutMs);
   }
 
   /** Never shortens the timeout. Returns undefined if the receipt is no longer valid. */
