@@ -8,7 +8,7 @@
  */
 import type { Connection } from "./connection.ts";
 import type { CallOptions } from "./deadline.ts";
-import { hasCode, type QuorumKVError } from "./error.ts";
+import { hasCode, QuorumKVError } from "./error.ts";
 import { checkOptions } from "./options.ts";
 import { ignore, stop, type Timer } from "./time.ts";
 import { lossShare, maxTimerMs, renewalsPerTtl } from "./timeouts.ts";
@@ -45,12 +45,14 @@ export interface Renewal {
  *
  * @param requestedMs the time at which the grant was requested, on the clock of `performance`.
  * @param signal the signal of the call that has requested the grant.
+ * @throws QuorumKVError with the code of a refused renewal if the grant has expired, or may have.
  */
 export async function keepAlive(
   grant: Grant,
   requestedMs: number,
   signal: AbortSignal | undefined,
 ): Promise<Renewal> {
+  let isLate = false;
   try {
     const nowMs = performance.now();
     // After a long wait, the time of the request says too little about the start of the TTL.
@@ -58,13 +60,19 @@ export async function keepAlive(
     if (!isRecent) await send(grant, "PUT", { signal });
     // The call may have ended, and nobody would stop the renewals.
     signal?.throwIfAborted();
-    return startRenewals(grant, isRecent ? requestedMs : nowMs);
+    // The response to the renewal can be late too.
+    isLate = performance.now() - nowMs >= grant.ttlMs * lossShare;
+    if (!isLate) return startRenewals(grant, isRecent ? requestedMs : nowMs);
+    const code = grant.name === "lock" ? "precondition_failed" : "lease_not_found";
+    throw new QuorumKVError(notRenewed(grant), { code, outcome: "unknown", retryable: true });
   } catch (error) {
     // Nobody gets the grant, so others should not have to wait for its expiry.
-    if (signal?.aborted) giveUp(grant).catch(ignore);
+    if (isLate || signal?.aborted) giveUp(grant).catch(ignore);
     throw error;
   }
 }
+
+const notRenewed = ({ name }: Grant): string => `the ${name} could not be renewed in time`;
 
 export async function giveUp(address: Address, options?: CallOptions): Promise<void> {
   try {
@@ -127,7 +135,7 @@ function startRenewals(grant: Grant, firstMs: number): Renewal {
     confirmedMs = sentMs;
     lastError = undefined;
     stop(lossTimer);
-    const lose = (): void => end(`the ${name} could not be renewed in time`, lastError);
+    const lose = (): void => end(notRenewed(grant), lastError);
     lossTimer = start(lose, sentMs + ttlMs * lossShare - performance.now());
     renewAfter(ttlMs / renewalsPerTtl);
   };

@@ -94,10 +94,10 @@ function defineTests(release: (typeof releases)[number]): void {
   async function expectSameAnswers(base: string, exchanges: Exchanges): Promise<void> {
     for (const { request, answer } of exchanges) {
       const { method, path } = request;
-      // After a restart, leases last for their full duration again. Pages of keys and namespaces have new fields.
+      // A restart or a replayed lock gives a lease its full duration again. Pages of keys and namespaces have new fields.
       const differing = /"expires":[\d.]+|,"cursors":\{.*?\}|,"placement_off":".*?"/;
       const compare = (each: Answered): Answered =>
-        path === "" || /^\/(?:leases|client)\//.test(path)
+        path === "" || /^\/(?:leases|locks|client)\//.test(path)
           ? { ...each, body: textOf(each.body).replace(differing, "") }
           : each;
       const response = await fetchFinal(`${base}${path}`, initOf(request));

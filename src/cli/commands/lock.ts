@@ -1,5 +1,6 @@
 import { setTimeout } from "node:timers/promises";
 import type { Command } from "commander";
+import { hasCode } from "../../client/error.ts";
 import type { Lock } from "../../client/lock.ts";
 import { toMs } from "../../client/time.ts";
 import { maxTimerMs } from "../../client/timeouts.ts";
@@ -34,7 +35,7 @@ export function addLockCommand(program: Command, context: Context): void {
       if (command.length === 0 || !context.args.includes("--")) {
         throw usageError("write the command after --, as in: quorumkv lock KEY -- COMMAND");
       }
-      const lock = await context.kv.lock(key, options);
+      const lock = await context.kv.lock(key, options).catch(reportEarlyLoss);
       try {
         await noteIfFirstWrite(context);
         context.exitCode = await runWithLock(lock, toMs(options.ttl), command);
@@ -44,11 +45,19 @@ export function addLockCommand(program: Command, context: Context): void {
     });
 }
 
+/** A lock that the client loses before it can return it counts like any later loss. */
+function reportEarlyLoss(error: unknown): never {
+  if (!hasCode(error, "precondition_failed")) throw error;
+  throw new Failure("lock_lost", exitCodes.conflict, `${notStarted}: ${error.message}`);
+}
+
+const notStarted = "the command was not started";
+
 /** @throws Failure if the lock was lost before the command ended. */
 async function runWithLock(lock: Lock, ttlMs: number, command: readonly string[]): Promise<number> {
-  // If the response came too late, the timer for the end of the lock is due now, before this one.
+  // If the lock has run out since its grant, the timer for the end of the lock is due now, before this one.
   await setTimeout(1);
-  if (lock.signal.aborted) throw lockLost(lock, "the command was not started");
+  if (lock.signal.aborted) throw lockLost(lock, notStarted);
   const env = { QUORUMKV_LOCK_TOKEN: String(lock.token) };
   const child = new ChildCommand(command, env, {
     graceMs: lock.graceMs / 2,

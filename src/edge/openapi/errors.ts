@@ -93,7 +93,7 @@ const ownErrors: Readonly<Record<string, Codes>> = {
     "response_discarded",
   ],
   grantLease: ["too_many_leases", "storage_full"],
-  lock: ["lock_held", "not_a_lock", "too_many_leases"],
+  lock: ["lock_held", "not_a_lock", "too_many_leases", "precondition_failed"],
   renewLock: ["precondition_failed"],
   unlock: ["precondition_failed"],
   listNamespaces: noReplica,

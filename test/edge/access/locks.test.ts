@@ -33,6 +33,19 @@ test("A renewal that would keep keys of others is refused with the reason", asyn
   expect((await renew({})).status).toBe(200);
 });
 
+test("A replayed acquisition keeps no keys of others either", async () => {
+  const store = new GuardedStore();
+  const token = await store.tokenFor(["write"], ["job"]);
+  const headers = { "Idempotency-Key": "mine" };
+  const acquire = () => store.send("POST", "/locks/job?ttl=1h", { token, headers });
+  const lock = await leaseIn(await acquire());
+  expect((await acquire()).status).toBe(200);
+  await putWith(store, "other", lock.lease);
+  const { code, detail, current_revision: current } = await problemIn(await acquire());
+  expect([code, current]).toEqual(["precondition_failed", lock.token]);
+  expect(detail).toContain("its lease has other keys");
+});
+
 const statusOf = async (store: GuardedStore, path: string): Promise<number> =>
   (await store.send("GET", path)).status;
 

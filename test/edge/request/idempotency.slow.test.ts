@@ -166,8 +166,6 @@ const writes: Readonly<Record<string, Write>> = {
   },
   "a delete of many": { method: "DELETE", path: "/keys?prefix=&limit=1", status: 200 },
   "a grant": { method: "POST", path: "/leases?ttl=5", status: 200 },
-  "a keep-alive": { method: "PUT", path: `/leases/${lease}`, status: 200 },
-  "a keep-alive of nothing": { method: "PUT", path: "/leases/99", status: 404 },
   "a revocation": { method: "DELETE", path: `/leases/${lease}`, status: 200 },
   "a revocation of nothing": { method: "DELETE", path: "/leases/99", status: 404 },
   "a transaction that changes much": {

@@ -70,8 +70,8 @@ async function answersTo(store: Deployment, requests: readonly Exchange[]) {
   const answers = [];
   for (const request of requests) {
     const { body, ...rest } = answerOf(await send(store, request));
-    // After a restart, a lease lasts for its full duration again, and the newest counts of requests are lost.
-    const text = JSON.stringify(body).replace(/"expires":[\d.]+|"clients":.*"next"/, "");
+    // A restart or a replayed lock gives a lease its full duration again. After a restart, the newest counts of requests are lost.
+    const text = JSON.stringify(body).replace(/"expires\\?":[\d.]+|"clients":.*"next"/, "");
     answers.push({ request: `${request.method} ${request.path}`, ...rest, body: text });
   }
   return answers;

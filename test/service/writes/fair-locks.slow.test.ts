@@ -183,20 +183,23 @@ test("A holder that asks again does not overtake a waiter, even without a wait",
   }));
 
 test.each([
-  ["KV-Lock-Id", 409, "own_token"],
-  ["Idempotency-Key", 200, '"token"'],
-])("A retry with the %s of the holder does not wait behind others", (name, status, text) =>
-  inWorld({}, async (world) => {
-    const headers = { [name]: "mine" };
-    const send = () => world.ask("enam", "POST", pathOf("20s"), { headers });
-    const lock = await send();
-    const { order } = await lineUp(world, ["weur"]);
-    const retry = await send();
-    expect([retry.status, retry.text]).toEqual([status, expect.stringContaining(text)]);
-    expect(retry.ms).toBeLessThan(attemptMs);
-    await release(world, lock);
-    await order;
-  }),
+  ["KV-Lock-Id", 409, "own_token", 1],
+  // The second attempt renews the lock.
+  ["Idempotency-Key", 200, '"token"', 2],
+])(
+  "A retry with the %s of the holder does not wait behind others",
+  (name, status, text, attempts) =>
+    inWorld({}, async (world) => {
+      const headers = { [name]: "mine" };
+      const send = () => world.ask("enam", "POST", pathOf("20s"), { headers });
+      const lock = await send();
+      const { order } = await lineUp(world, ["weur"]);
+      const retry = await send();
+      expect([retry.status, retry.text]).toEqual([status, expect.stringContaining(text)]);
+      expect(retry.ms).toBeLessThan(attempts * attemptMs);
+      await release(world, lock);
+      await order;
+    }),
 );
 
 /** Ends a request, and leaves its sockets open until the mocks are restored. */
