@@ -12,7 +12,7 @@ import { asRedis, asUpstash } from "../../src/adapters/redis.ts";
 import quorumkvDriver from "../../src/adapters/unstorage.ts";
 import { asKVNamespace } from "../../src/adapters/workers-kv.ts";
 import type { QuorumKV } from "../../src/client/index.ts";
-import { collection, transact } from "../../src/structures/collection.ts";
+import { collection, transact, type Tx } from "../../src/structures/collection.ts";
 import { queue, tenantScheduler } from "../../src/structures/queue.ts";
 import { withStore } from "./store.ts";
 
@@ -74,6 +74,16 @@ const objects: [name: string, get: (kv: QuorumKV) => unknown, methods: string][]
   [
     "the tx of transact with an idempotency key",
     (kv) => argumentsOf((run) => transact(kv, run, { idempotencyKey: "once" })),
+    ofTx,
+  ],
+  [
+    "the tx of a handler's writes",
+    (kv) => argumentsOf((writes) => jobs(kv).drain(() => writes)),
+    ofTx,
+  ],
+  [
+    "the tx of ack",
+    (kv) => argumentsOf(async (writes) => jobs(kv).ack((await jobs(kv).claim())!.receipt, writes)),
     ofTx,
   ],
   ["a collection", (kv) => notes(kv), ofCollection],
@@ -181,3 +191,18 @@ test.each(objects)("No internal method is on %s", (_, get, methods) =>
     expect(found.flatMap((each) => methodsOf(each)).join(" ")).toBe(methods);
   }),
 );
+
+test("A job whose writes call tx.commit fails, and writes nothing", () =>
+  withStore(async ({ kv }) => {
+    await jobs(kv).enqueue({});
+    const errors: unknown[] = [];
+    const writes = async (tx: Tx) => {
+      tx.increment("sold");
+      await Reflect.get(tx, "commit").call(tx);
+    };
+    const onError = (error: unknown) => void errors.push(error);
+    const result = await jobs(kv).drain(() => writes, { maxJobs: 1, onError });
+    expect(await kv.get("sold")).toBeNull();
+    expect(result).toMatchObject({ done: 0, failed: 1 });
+    expect(String(errors)).toContain("remove the call of tx.commit");
+  }));

@@ -221,7 +221,7 @@ export class Transitions<Data> {
 
   ack(receipt: Receipt, limits: Limits, effects?: Effects): Promise<boolean> {
     return this.#leave(receipt, limits, async (tx) => {
-      await effects?.(tx);
+      await effects?.(tx.expose());
       tx.delete(this.keys.data(receipt.id));
     });
   }
@@ -309,7 +309,7 @@ export class Transitions<Data> {
   }
 
   /** Deletes the key of a receipt, together with other writes. Returns false if the receipt is no longer valid. */
-  #leave({ text }: Receipt, limits: Limits, writes: Effects): Promise<boolean> {
+  #leave({ text }: Receipt, limits: Limits, writes: (tx: Attempt) => unknown): Promise<boolean> {
     const key = this.keys.due + text;
     const step = async (tx: Attempt): Promise<boolean> => {
       // Only a conflict needs the read, to learn whether the receipt has caused it.
