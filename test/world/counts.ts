@@ -12,6 +12,8 @@ export interface ObjectCounts {
   rowsRead: number;
   /** Cold starts. */
   starts: number;
+  /** Instances that have ended themselves with `ctx.abort`. */
+  aborts: number;
   /** The billed time, in which an event, a call or a timer was pending. */
   busyMs: number;
 }
@@ -24,6 +26,7 @@ export const noCounts = (): ObjectCounts => ({
   rows: 0,
   rowsRead: 0,
   starts: 0,
+  aborts: 0,
   busyMs: 0,
 });
 

@@ -15,7 +15,7 @@ import {
 import { socketOf } from "./socket.ts";
 import { currentRequest } from "./worker-request.ts";
 
-export interface PlatformOptions extends Omit<ObjectEnvironment, "envOf"> {
+export interface PlatformOptions extends Omit<ObjectEnvironment, "envOf" | "beforeStorageCall"> {
   /** The number of the world. */
   readonly world: number;
   readonly orphansSockets: boolean;
@@ -40,6 +40,7 @@ export class Platform {
   readonly downRegions = new Map<Region, FailureMode>();
   /** The regions in which only the batchers have failed. */
   readonly downBatchers = new Map<Region, FailureMode>();
+  beforeStorageCall: ObjectEnvironment["beforeStorageCall"] | null = null;
   readonly #options: PlatformOptions;
   #capacity: Capacity | null = null;
   /** The regions whose capacity differs from `#capacity`. */
@@ -134,6 +135,7 @@ export class Platform {
       random,
       errors,
       envOf: (instance) => this.envOf({ region, instance }),
+      beforeStorageCall: (call) => this.beforeStorageCall?.(call),
     });
     object.disk.disturbanceMs = () => this.#options.network.disturbances.delayFlush(object);
     object.coldStartMs = coldStartMs;

@@ -41,6 +41,8 @@ export const withResolversOfRequest = <T>(): PromiseWithResolvers<T> =>
 export class WorkerRequest {
   /** The number of steps so far. */
   steps = 0;
+  /** The steps in which a call has left. */
+  readonly callSteps = new Set<number>();
   /** The number of promises that other requests have settled after this one had ended. The runtime warns of each. */
   lateSettlements = 0;
   readonly context = {
@@ -117,6 +119,7 @@ export class WorkerRequest {
   /** Makes a call. Its departure and its response are two steps. */
   call<T>(send: () => Promise<T>): Promise<T> {
     const { promise, resolve, reject } = this.withResolvers<T>();
+    this.callSteps.add(this.steps + 1);
     this.step(() => void outsideRequests(send).then(resolve, reject));
     return promise;
   }
