@@ -32,6 +32,8 @@ export interface InstancePorts {
   readonly watches: WatcherSet;
   /** Returns null unless the replica is a member. Only a member boots, and has an alarm. */
   readonly runtime: () => ReplicaRuntime | null;
+  /** See `AlarmRetries.isRetrying`. */
+  readonly areAlarmsRefused: () => boolean;
 }
 
 export class Instance {
@@ -86,7 +88,9 @@ export class Instance {
   handleAlarm(alarmMs: number | null): void {
     const runtime = this.#ports.runtime();
     if (runtime === null) return;
-    if (this.isReadOnly) return this.#postponeAlarm(runtime.identity.namespace, alarmMs);
+    // While alarms are refused, writes probably are too. Each retry of this alarm would then cause another abort.
+    if (this.isReadOnly || this.#ports.areAlarmsRefused())
+      return this.#postponeAlarm(runtime.identity.namespace, alarmMs);
     runtime.peers.heardAlarm();
     if (!this.isPassive) return runtime.alarm.handle(() => this.#runTimersAndTasks(runtime));
     // A passive instance does not use `alarm.handle`, which stores the next alarm only at the end: a boot may fail.
@@ -191,7 +195,7 @@ export class Instance {
   /** Lets the alarm fire again when this instance may write. The new time is marked only if the old one was. */
   #postponeAlarm(namespace: string, alarmMs: number | null): void {
     const { objectStorage, clock } = this.#ports;
-    const earliestMs = clock.toWallMs(this.#writesFromMs) + 1;
+    const earliestMs = clock.toWallMs(Math.max(this.#writesFromMs, clock.nowMs())) + 1;
     const unmarkedMs = isMarked(namespace, earliestMs) ? earliestMs + 1 : earliestMs;
     const wasMarked = alarmMs !== null && isMarked(namespace, alarmMs);
     objectStorage

@@ -203,7 +203,7 @@ test("An alarm that would fire late because the wall clock was set back is set a
   expect(bench.set).toEqual([150, -20_050 + 150]);
 });
 
-test("A failure to set the alarm is logged, and left to the runtime, which resets the object", async () => {
+test("A failure to set the alarm is logged", async () => {
   using warn = vi.spyOn(console, "warn").mockImplementation(() => {});
   const { alarm, at } = new Bench(() => Promise.reject(new Error("no alarm today")));
   alarm.schedule(at(150));

@@ -83,6 +83,8 @@ test.each([
   ["present", "storages", 1],
   ["present", "storages", 2],
   ["0.11", "membership", 1],
+  ["0.11", "storages", 1],
+  ["0.11", "storages", 2],
 ] as const)(
   "[B3] A lost disk loses no write after the build %s has failed to store %s at replica number %i",
   (build, row, number) =>
@@ -141,5 +143,36 @@ test.each([/^DELETE FROM log$/, /^DELETE FROM blocks$/])(
 
       expect(hasFailed()).toBe(true);
       expect(findInRows(world.replica("3"), /secret/)).toEqual(new Set());
+    }),
+);
+
+test.each([/^DELETE FROM log$/, /^DELETE FROM blocks$/])(
+  "[V4] A removed replica deletes the data that 0.11 has left after a failure at %s",
+  (statement) =>
+    new Deployment("0.11").run(async (store) => {
+      const { world } = store;
+      const removed = world.replica("3");
+      await world.succeed("enam", "PUT", "/keys/a", { body: "secret" });
+      // The erasure moves the value from the log to the tables.
+      await world.pause(statement.test("DELETE FROM log") ? 60_000 : 24 * 3_600_000);
+      world.strike("3", "dead");
+      await world.succeed("enam", "POST", "/cluster/members", { body: replacement });
+      await world.pause(60_000);
+      failOnce(store, "3", statement);
+      world.heal();
+      await world.pause(900_000);
+      expect(findInRows(removed, /secret/)).toEqual(new Set(["secret"]));
+      const status = async (): Promise<string> => (await world.describe(removed)).type;
+      const before = await status();
+
+      store.deploy("present");
+      world.interceptStorage(({ isWrite }) => {
+        if (isWrite) throw new Error("Exceeded allowed rows written in Durable Objects free tier.");
+      });
+      expect(await status(), "while it cannot write").toBe(before);
+      world.interceptStorage(null);
+      await world.pause(60_000);
+      expect(await status()).toBe(before);
+      expect(findInRows(removed, /secret/)).toEqual(new Set());
     }),
 );

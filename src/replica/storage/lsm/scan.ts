@@ -62,13 +62,26 @@ function* visibleIn(
   [first, end]: readonly [first: number, end: number],
   { order, last }: ScanOptions,
 ): Generator<Position, void, undefined> {
+  const isAscending = order === "ascending";
+  let neighbour: Name | null = null;
   for (let [from, to] = [first, end]; from < to;) {
-    const key = keyOf(part.nameAt(order === "ascending" ? from : to - 1));
+    const at = isAscending ? from : to - 1;
+    const name: Name = neighbour ?? part.nameAt(at);
+    neighbour = from + 1 === to ? null : part.nameAt(isAscending ? at + 1 : at - 1);
+    // Most keys have one entry, as in a run of tombstones, and need no search.
+    if (neighbour === null || !haveSameKey(name, neighbour)) {
+      if (versionOf(name) <= last) yield { part, index: at };
+      if (isAscending) from++;
+      else to--;
+      continue;
+    }
+    neighbour = null;
+    const key = keyOf(name);
     const start = Math.max(from, part.rankOf(startOf(key)));
     const next = Math.min(to, part.rankOf(endOf(key)));
     const index = Math.min(next, part.rankOf(`${toName(key, last)}\0`)) - 1;
     if (index >= start) yield { part, index };
-    if (order === "ascending") from = next;
+    if (isAscending) from = next;
     else to = start;
   }
 }

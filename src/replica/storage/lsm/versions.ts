@@ -50,8 +50,13 @@ export function toKeyRange(from: Name, to: Name | null): KeyRange {
   return { from: fromKeyName(keyOf(from)), to: end === null || isStart(to!) ? end : nextKey(end) };
 }
 
-export const haveSameKey = (a: Name, b: Name): boolean =>
-  a.length === b.length && a.startsWith(b.slice(0, -versionLength));
+export function haveSameKey(a: Name, b: Name): boolean {
+  if (a.length !== b.length) return false;
+  // Neighbouring keys usually differ near their end.
+  for (let i = a.length - versionLength - 1; i >= 0; i--)
+    if (a.charCodeAt(i) !== b.charCodeAt(i)) return false;
+  return true;
+}
 
 /** True for a name before all versions of its key. */
 export const isStart = (name: Name): boolean =>

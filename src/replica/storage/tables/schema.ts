@@ -133,7 +133,7 @@ export function createBlocks(sql: SqlDatabase): void {
  * Drops tables that can be as large as the state: received parts of a snapshot, and keys that only
  * views had read.
  */
-function dropLeftTables(sql: SqlDatabase): void {
+export function dropLeftTables(sql: SqlDatabase): void {
   const left = sql
     .exec<{ name: string }>(
       `SELECT name FROM sqlite_master
