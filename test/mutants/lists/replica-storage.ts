@@ -283,4 +283,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/status/check.slow.test.ts",
     named: "bounded calls",
   },
+  {
+    name: "member-without-storage-ids",
+    what: "a member stays without the storage ids that 0.11 has failed to store",
+    in: "DurableStorage.hasIncompleteJoin",
+    find: 'readMeta(this.#sql, "storages") === null',
+    replace: "false",
+    caughtBy: "test/service/creation/full-disk.slow.test.ts",
+    named: "0.11 has failed to store storages",
+  },
 ];
