@@ -111,7 +111,11 @@ export class Platform {
             void request?.ended.then(() => socketOf(response)?.close());
             return response;
           };
-          if (request !== null) return request.call(() => connections.use(call, signal));
+          if (request !== null) {
+            // The end of a request frees its connections, which other calls of its caller may need. It gets no result then.
+            const untilEnd = () => Promise.race([call(), request.ended as Promise<never>]);
+            return request.call(() => connections.use(untilEnd, signal));
+          }
           const answer = connections.use(call, signal);
           return instance === null ? answer : instance.hear(answer);
         },
