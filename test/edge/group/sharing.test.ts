@@ -23,7 +23,7 @@ test("[W8] Attempts share a call only if they would have the same target and fla
     [{ kind: "hedge", replica: "1", via: "1" }, write, afterLoss],
     [{ kind: "hedge", replica: "1", via: "2" }, write, afterLoss],
     [{ kind: "takeover", replica: "2", from: "1" }, write, afterLoss],
-    [{ kind: "empty", replica: "1", isMissing: null }, write, afterRefusal],
+    [{ kind: "empty", replica: "1" }, write, afterRefusal],
   ];
   expect(new Set(attempts.map(nameOf)).size).toBe(attempts.length);
   for (const [target, request, attempt] of attempts)
@@ -33,12 +33,8 @@ test("[W8] Attempts share a call only if they would have the same target and fla
 test("[W8] The retry of a read travels with ambiguous writes", () =>
   expect(nameOf([leader, read, afterRefusal])).toBe(nameOf([leader, write, afterLoss])));
 
-test.each([
-  ["a named replica", { kind: "named", replica: "1", isMissing: null }],
-  ["its own confirmation", { kind: "empty", replica: "1", isMissing: Promise.resolve(true) }],
-])("[W8] An attempt with %s has its own call", (_, target) =>
-  expect(termsOf(target, write, afterLoss)).toBeNull(),
-);
+test("[W8] An attempt at a named replica has its own call", () =>
+  expect(termsOf({ kind: "named", replica: "1", isMissing: null }, write, first)).toBeNull());
 
 test("The work of a cancelled request counts only until its deadline", () =>
   inVirtualTime(async () => {
@@ -62,7 +58,7 @@ async function isOrphanEnded(otherCalls: number, isWanted: boolean): Promise<boo
   const own = new Connections(5, ofIsolate);
   const isPreemptible = ({ isOrphaned }) => isOrphaned === true;
   void own.use(end.signal, { rank: "urgent", isPreemptible }, hang);
-  own.keepWhile(() => isWanted);
+  own.carry(new Promise(() => {}), () => isWanted);
   await own.follow(Promise.resolve());
   for (let i = 0; i < otherCalls; i++)
     void new Connections(5, ofIsolate).use(end.signal, { rank: "urgent" }, hang);

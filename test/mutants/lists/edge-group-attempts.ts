@@ -805,15 +805,6 @@ export const mutants: readonly Mutant[] = [
     named: "100 puts succeed with a hanging leader from weur",
   },
   {
-    name: "shared-confirmation-ignored",
-    what: "a shared call to the empty state counts without its confirmation",
-    in: "sendAttempts",
-    find: "if (!isMissing) return attempts;",
-    replace: "if (true) return attempts;",
-    caughtBy: "test/service/failover/parallel-calls.slow.test.ts",
-    named: "the nearest replica has lost its storage",
-  },
-  {
     name: "all-requests-scout",
     what: "the first hedges of a burst use up the budget",
     in: "AttemptSchedule.#hedgeFacts",
@@ -829,6 +820,15 @@ export const mutants: readonly Mutant[] = [
     find: "isProven && ",
     replace: "false && ",
     caughtBy: "test/service/failover/parallel-calls.slow.test.ts",
-    named: "100 updates succeed with a cut link from weur",
+    named: "follow the scouts",
+  },
+  {
+    name: "blocked-sender-sends-again",
+    what: "the sender of a late batch also sends its hedge",
+    in: "sendInBatch",
+    find: "group.request.connections.isCarrying",
+    replace: "false",
+    caughtBy: "test/service/failover/parallel-calls.slow.test.ts",
+    named: "does not fail others with its batch",
   },
 ];

@@ -174,18 +174,71 @@ test("[W9] Gets in sequence do not wait for the calls that earlier ones have lef
   withStore({}, async (connect, world) => {
     world.strike("2", "silent");
     const kv = connect();
-    for (let i = 0; i < 20; i++) expect(await kv.get("a", { timeout: "1s" })).toBe("1");
+    const startMs = Date.now();
+    for (let i = 0; i < 20; i++) expect(await kv.get("a")).toBe("1");
+    // A call that nobody ends keeps its connection for the timeout of its get.
+    expect(Date.now() - startMs).toBeLessThan(5000);
   }));
 
 test("[W10] Parallel gets find a namespace although the nearest replica has lost its storage", () =>
   withStore({ isolate: "new" }, async (connect, world) => {
     world.wipe("1");
     for (const id of ["2", "3"]) world.links.set(`enam shop/${id}`, "error");
-    const reading = Promise.all([1, 2, 3].map(() => connect().get("a")));
+    const reading = Promise.all(Array.from({ length: 6 }, () => connect().get("a")));
     await world.pause(1500);
     world.mend();
-    expect(await reading).toEqual(["1", "1", "1"]);
+    expect(await reading).toEqual(Array(6).fill("1"));
   }));
+
+test("[W3] 100 puts follow the scouts past a cut link within 2 s", () =>
+  withStore({}, async (connect, world) => {
+    world.cut("enam", "1");
+    const kv = connect();
+    expect(await burst(100, (i) => kv.put(`k${i}`, "1", { timeout: "2s" }))).toEqual([]);
+  }));
+
+const deleteAll = (world: GeographySimulation) =>
+  Promise.all(
+    Array.from({ length: 6 }, (_, i) => world.succeed("enam", "DELETE", `/v1/ns/fresh/keys/k${i}`)),
+  );
+
+test("[W10] A confirmation that a namespace is missing does not serve later requests", () =>
+  withStore({}, async (_, world) => {
+    await deleteAll(world);
+    await world.succeed("wnam", "PUT", "/v1/ns/fresh/keys/k0", { body: "1" });
+    await world.pause(60_000);
+    world.replica("1", "fresh").wipe();
+    const [first] = await deleteAll(world);
+    expect(first!.headers.get("KV-Deleted")).toBe("1");
+  }));
+
+test("[W10] Deletes that wait for their confirmation create no namespace", () =>
+  withStore({}, async (_, world) => {
+    for (const region of ["weur", "wnam"] as const)
+      world.degrade({ region, kind: "loss", degree: 1 });
+    await Promise.all([deleteAll(world), world.pause(2000).then(() => world.heal())]);
+    expect((await world.ask("enam", "GET", "/v1/ns/fresh/cluster")).status).toBe(404);
+  }));
+
+test.for([
+  ["creation", "PUT", "/v1/ns/fresh/keys/a", 2500],
+  ["batch", "GET", "/keys/a", 1000],
+] as const)(
+  "A request without a free connection does not fail others with its %s",
+  ([, method, path, maxMs]) =>
+    withStore({}, async (_, world) => {
+      const body = method === "PUT" ? "1" : null;
+      const sendThree = () =>
+        Promise.all([1, 2, 3].map(() => world.succeed("enam", method, path, { body })));
+      // After concurrent gets, the next one collects others for its batch.
+      await (method === "GET" ? sendThree() : world.ask("enam", "GET", path));
+      const connections = world.newConnections()!;
+      for (let i = 0; i < 6; i++) void connections.use(() => world.pause(8000), null);
+      void world.ask("enam", method, path, { body, connections });
+      await world.pause(1);
+      for (const { ms } of await sendThree()) expect(ms).toBeLessThan(maxMs);
+    }),
+);
 
 describe("[W8] [W10] The other writes succeed, each once, if a request is cancelled at any step", () => {
   test.for<[string, Setting, string, (world: GeographySimulation) => unknown]>([

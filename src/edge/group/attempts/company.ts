@@ -10,5 +10,5 @@ const executionsOf = perGroup(() => new Running());
 export const joinCompany = ({ known }: ReplicaGroupClient, deadline: Deadline): (() => void) =>
   executionsOf(known).add(deadline);
 
-export const hasCompany = ({ known, canBatch }: ReplicaGroupClient): boolean =>
-  canBatch && executionsOf(known).exceeds(1);
+export const hasCompany = ({ known, canBatch }: ReplicaGroupClient, others = 1): boolean =>
+  canBatch && executionsOf(known).exceeds(others);

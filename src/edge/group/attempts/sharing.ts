@@ -39,7 +39,7 @@ function pathOf(target: ReplicaTarget): string | null {
   const { kind, replica } = target;
   if (kind === "hedge") return `${replica} via ${target.via}`;
   if (kind === "takeover") return `${replica} from ${target.from}`;
-  if (kind === "empty") return target.isMissing === null ? `${replica} empty` : null;
+  if (kind === "empty") return `${replica} empty`;
   return kind === "named" ? null : replica;
 }
 

@@ -71,7 +71,8 @@ function isPreemptible(
   const mayBeQuiescent = group.settings.quiesceAfterMs > 0 && !health.isActive;
   if (isEarlyResult === true) return delayedMs >= (mayBeQuiescent ? maxColdStartMs : 0);
   if (delayedMs < 0) return false;
-  if (isOrphaned === true) return true;
+  // The edge cannot tell whether another request shares the connections, so a call that may still be needed stays open.
+  if (isOrphaned === true || next.isOfOtherRequest === true) return isOrphaned === true;
   const isSilent = health.isUnreachable(id);
   if (overtakenMs !== null && known.leader.presence === "group") {
     if (onlyAsksForLeader === true) return true;
