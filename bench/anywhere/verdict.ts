@@ -43,7 +43,7 @@ export const classes: readonly { title: string; has: Selector; backstop: number 
     has: (each) => hasFault(each) && each.tenant === "new",
     backstop: 30,
   },
-  { title: "with 2 to 10 calls at once", has: (each) => !isLone(each), backstop: 100 },
+  { title: "with 2 to 10 calls at once", has: (each) => !isLone(each), backstop: 13 },
 ];
 
 /** The price of a lone call without a fault. */
