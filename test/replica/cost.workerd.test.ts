@@ -17,11 +17,11 @@ const table = `
 | | requests | between replicas | rows written | rows read | alarms set | alarms fired | bytes |
 |---|--:|--:|--:|--:|--:|--:|--:|
 | 256 deletes, one after the other | 528 | 272 | 587 | 633 | 0 | 0 | 297063 |
-| 4 deletes of 1,000 keys each, and their compaction | 12 | 8 | 119 | 455 | 9 | 4 | 6688 |
-| the erasure of these deletes, after eviction | 0 | 0 | 48 | 1106 | 3 | 3 | 0 |
-| 256 puts, one after the other | 528 | 272 | 555 | 587 | 0 | 0 | 342221 |
+| 4 deletes of 1,000 keys each, and their compaction | 12 | 8 | 119 | 452 | 9 | 4 | 6688 |
+| the erasure of these deletes, after eviction | 0 | 0 | 48 | 1109 | 3 | 3 | 0 |
+| 256 puts, one after the other | 528 | 272 | 555 | 588 | 0 | 0 | 342221 |
 | the same, with \`ttl\` | 528 | 272 | 555 | 574 | 0 | 0 | 377088 |
-| the same, reported by a follower | 784 | 272 | 556 | 587 | 0 | 0 | 429312 |
+| the same, reported by a follower | 784 | 272 | 556 | 590 | 0 | 0 | 429312 |
 | 64 batches of 64 puts | 132 | 68 | 400 | 616 | 0 | 0 | 2364288 |
 | 1 get | 3 | 0 | 0 | 0 | 0 | 0 | 970 |
 | 8 gets in a batch | 3 | 0 | 0 | 0 | 0 | 0 | 2496 |

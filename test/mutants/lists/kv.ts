@@ -329,4 +329,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/replica/writes/listed-ranges.test.ts",
     named: "compare a range",
   },
+  {
+    name: "scanned-values-not-counted",
+    what: "each deleted range of a command holds another MiB of values",
+    in: "WriteSet.listKeys",
+    find: "this.#heldBytes += value?.byteLength ?? 0;",
+    replace: "",
+    caughtBy: "test/replica/storage/lookups.test.ts",
+    named: "cannot hold",
+  },
 ];

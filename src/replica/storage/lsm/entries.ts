@@ -53,7 +53,7 @@ export class Entries {
 
   nameAt(index: number): Name {
     const start = this.startOf(index) + 2;
-    // An array that grows takes half as long again.
+    // With `push`, this takes 50 % longer.
     const codes: number[] = Array(this.#view.getUint16(start - 2));
     for (let i = 0; i < codes.length; i++) codes[i] = this.data[start + i]!;
     return String.fromCharCode(...codes);
