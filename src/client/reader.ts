@@ -4,15 +4,17 @@
  *
  * A call needs several requests for more than 128 keys, for values that do not fit into a page, and for a long count.
  * A `Snapshot` pins those requests to the revision of the first response, as long as the store can still read it.
+ * The requests for further keys leave in rounds (rounds.ts).
  */
 import type { Connection } from "./connection.ts";
 import type { CallOptions } from "./deadline.ts";
 import { hasCode, invalidCall, QuorumKVError } from "./error.ts";
 import { keyPath } from "./key-path.ts";
-import { maxKeysPerGet } from "./limits.ts";
+import { maxKeysPerGet, maxParallelGets } from "./limits.ts";
 import type { JsonGet } from "./merged-gets.ts";
 import type { Query, StoreRequest } from "./request.ts";
-import { toMs } from "./time.ts";
+import { nextRoundSize } from "./rounds.ts";
+import { ignore, toMs } from "./time.ts";
 import {
   bytesIn,
   checkType,
@@ -92,6 +94,8 @@ export interface ListKey<Metadata = unknown> {
   readonly name: string;
   /** In seconds since 1970. */
   readonly expiration?: number;
+  /** The id of the lease with which the key expires. */
+  readonly lease?: string;
   readonly metadata?: Metadata;
   readonly metadataJson?: string;
   readonly revision: number;
@@ -225,21 +229,33 @@ export class Reader {
     const names = [...new Set(keys)];
     const found = new Map<string, Entry<unknown>>();
     const snapshot = new Snapshot(this.#split(options)[0]);
-    for (let i = 0; i < names.length; i += maxKeysPerGet) {
-      const some = names.slice(i, i + maxKeysPerGet);
-      const part = await snapshot.read((level) => this.#readMany(some, level));
-      snapshot.pin(part.revision);
-      const values = part.keys.map(async (each) => {
-        const bytes = bytesIn(each);
-        if (bytes !== null) {
-          found.set(each.name, fromJsonEntry(parseValue(bytes, type, each.name), each));
-        } else if (each.found) {
-          // The value did not fit into the response.
-          const entry = await snapshot.read((level) => this.read(each.name, { ...level, type }));
-          if (entry !== null) found.set(each.name, entry);
-        }
-      });
-      await Promise.all(values);
+    const readPart = (part: string[]): Promise<JsonResults> =>
+      snapshot.read((level) => this.#readMany(part, level));
+    const add = async (each: JsonGet): Promise<void> => {
+      const bytes = bytesIn(each);
+      if (bytes !== null) {
+        found.set(each.name, fromJsonEntry(parseValue(bytes, type, each.name), each));
+      } else if (each.found) {
+        // The value did not fit into the response.
+        const entry = await snapshot.read((level) => this.read(each.name, { ...level, type }));
+        if (entry !== null) found.set(each.name, entry);
+      }
+    };
+    // The first request goes alone, because the others need its revision.
+    for (let size = 1, i = 0; i < names.length;) {
+      const parts: string[][] = [];
+      while (i < names.length && parts.length < size)
+        parts.push(names.slice(i, (i += maxKeysPerGet)));
+      const startMs = Date.now();
+      // Larger values than before can make a round too much for the link. A request that fails then gets the link to itself.
+      const results =
+        size > 1 ? await Promise.all(parts.map((part) => readPart(part).catch(ignore))) : [];
+      for (const [j, part] of parts.entries()) {
+        const { keys: read, revision } = results[j] ?? (await readPart(part));
+        snapshot.pin(revision);
+        await Promise.all(read.map(add));
+      }
+      size = nextRoundSize(size, startMs, Math.min(maxParallelGets, this.#connection.maxParallel));
     }
     return found;
   }
@@ -414,12 +430,13 @@ const toListKey = (key: JsonList["keys"][number]): ListKey =>
 const describeKey = (
   name: string,
   size: number,
-  { revision, expires, metadata, metadataJson }: Entry<unknown>,
+  { revision, expires, lease, metadata, metadataJson }: Entry<unknown>,
 ): ListKey => ({
   name,
   revision,
   size,
   ...(expires !== null && { expiration: expires }),
+  ...(lease && { lease }),
   ...(metadata !== null && { metadata }),
   ...(metadataJson && { metadataJson }),
 });

@@ -46,6 +46,9 @@ export const maxSilentRetryMs = 500;
 /** The time for which gets leave alone after a proxy or the store has refused to read several keys. */
 export const unmergedMs = 60_000;
 
+/** The time that a round of parallel requests should take at most (rounds.ts). Other clients may have to wait as long. */
+export const roundMs = 1250;
+
 /** The longest time for which one request waits for a lock. */
 export const maxLockWaitMs = 60_000;
 

@@ -146,14 +146,14 @@ describe("More keys than a request can read", () => {
     const fetch = async (url: string, init?: RequestInit): Promise<Response> => {
       sent.push(new URL(url).searchParams.get("revision"));
       const response = await client.fetch(url, init);
-      if (sent.length === 2) await client.kv.put(names[299]!, "new");
+      if (sent.length === 1) await client.kv.put(names[299]!, "new");
       return response;
     };
     const { namespace } = client.store;
     const kv = new ClientUnderTest({ namespace, fetch }).kv;
     expect((await kv.get(names)).get(names[299]!)).toBe("new");
-    // The third part can no longer be read at the revision of the first one.
-    expect(sent).toEqual([null, "3", "3", null]);
+    // The other parts can no longer be read at the revision of the first one.
+    expect(sent).toEqual([null, "3", "3", null, null]);
   });
 
   test("show the requested revision or none", async () => {

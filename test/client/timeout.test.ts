@@ -195,10 +195,11 @@ describe.each(["a URL", "a binding"])("With %s", (source) => {
       ms: 1000,
     });
     const part = () => jsonResult({ keys: [], revision: 1 });
-    const keys = Array.from({ length: 1000 }, (_, i) => `k${i}`);
+    const keys = Array.from({ length: 4000 }, (_, i) => `k${i}`);
     const reading = open(slow(part), { timeout: 1 });
     expect((await failureOf(reading.kv.get(keys))).ms).toBe(1000);
-    expect(reading.requests.length).toBe(4);
+    // Four rounds have begun.
+    expect(reading.requests.length).toBe(source === "a URL" ? 1 + 4 + 8 + 8 : 1 + 2 + 2 + 2);
   });
 
   test("a deletePrefix that is refused after its first step has an unknown outcome", async () => {
