@@ -22,7 +22,7 @@ export interface BuildOptions extends CallOptions {
 }
 
 export interface BuildResult {
-  /** The invalid records and duplicates that this call has found. They keep new indexes incomplete. */
+  /** The invalid records, duplicates and busy records that this call has found. They keep new indexes incomplete. */
   readonly failed: Failure[];
   /** Null after the last page, and so always without `limit`. */
   readonly cursor: string | null;
@@ -55,12 +55,22 @@ export async function buildIndexes<Value>(
     resumed?.position,
   );
   for (;;) {
-    const findings = noFindings();
+    const [findings, hasRecords] = [noFindings(), !pass.hasPassedRecords];
     await pass.runPage(findings);
-    failed.push(...findings.failed, ...(await findUnstable(layout, findings.outdated)));
+    for (const failure of [
+      ...findings.failed,
+      ...(await findUnstable(layout, findings.outdated)),
+    ]) {
+      // Until its stack is replaced, an error keeps the variables of those functions in memory, and so its whole batch.
+      failure.error.stack = String(failure.error);
+      failed.push(failure);
+    }
     const hasFailed = resumed?.hasFailed || failed.length > 0;
-    await continueBuilding(kv, layout, revision, !hasFailed && pass.hasPassedRecords, limits);
     const position = pass.cursor;
+    // Before the last record, a check only ends a useless build early. A page of entries adds nothing to an index.
+    const isDue = hasRecords && (pass.hasPassedRecords || pass.states?.revision !== revision);
+    if (isDue || position === null || options.limit)
+      await continueBuilding(kv, layout, revision, !hasFailed && pass.hasPassedRecords, limits);
     if (position === null) return { failed, cursor: null };
     if (options.limit)
       return { failed, cursor: [scopeOf(layout), revision, hasFailed, position].join(":") };

@@ -1,17 +1,26 @@
 /**
  * Passes over a collection for `buildIndexes` or `rewrite`, in pages: first over its records, and then over its index entries.
- * A page handles its keys in batches (repair.ts), and ends early when it has used up its requests.
+ * A page handles its keys in batches (repair.ts), and ends early when it has used up its requests. A large page of a build
+ * runs several batches at once (round.ts).
  */
-import { type CallOptions, hasCode, type ListKey, type QuorumKV } from "../../client/index.ts";
+import { isRetryable } from "../../client/error.ts";
+import { type CallOptions, type Entry, hasCode, type QuorumKV } from "../../client/index.ts";
+import { connectionOf } from "../../client/quorumkv.ts";
+import { nextRoundSize } from "../../client/rounds.ts";
 import type { Attempt } from "../attempt.ts";
 import { batchBytes, toBatches } from "../batches.ts";
 import { endOf } from "../keys.ts";
 import type { Limits } from "../options.ts";
-import { runAttempts } from "../transact.ts";
+import { maxAttempts, runAttempts } from "../transact.ts";
+import { checkBusy } from "./busy.ts";
 import { foreignCursor, formatCursor, parseCursor } from "./cursor.ts";
 import { isEntry } from "./layout.ts";
+import { type Listed, trustList, withEntryKeys } from "./listed.ts";
 import { maxLimit } from "./query.ts";
 import { type Findings, noFindings, removeOrphans, type Repair, repairRecords } from "./repair.ts";
+import { type Batch, bytesOf, halvesOf, nextRound, roundBytes } from "./round.ts";
+
+type Step<Key> = (tx: Attempt, keys: Key[]) => Promise<Findings>;
 
 /** A page of up to 100 records begins no batch after this many requests. The Free plan allows a Worker 50. */
 const requestBudget = 36;
@@ -22,17 +31,23 @@ const checkedScope = "checked";
 export class Pass<Value> {
   /** False if an older library has handled a page. It may have skipped an index that its definition lacks. */
   readonly isChecked: boolean;
+  /** The index states at the last list of records. Only a pass with rounds reads them. */
+  states: Entry | null = null;
   readonly #kv: QuorumKV;
   readonly #repair: Repair<Value>;
   readonly #limits: Limits;
   readonly #limit: number;
   readonly #entryPrefix: string;
+  readonly #maxParallel: number;
+  #roundBytes = roundBytes.first;
   /** The first key that is left; null at the end. */
   #from: string | null;
   /** The size of the largest record so far, since a list of entries does not show the sizes of their records. */
   #maxBytes: number;
   /** The revision of the first list of records. An entry that is newer was written together with its record. */
   #firstRevision = Infinity;
+  /** The conflicts of the first key that is left. The cursor carries them, since a page has too few requests for all attempts. */
+  #conflicts: number;
   #requestsLeft = 0;
   #hasProgress = false;
 
@@ -43,7 +58,10 @@ export class Pass<Value> {
     if (start && ![prefix, this.#entryPrefix].map(endOf).includes(start.to)) throw foreignCursor();
     this.isChecked = start === null || start.scope === checkedScope;
     this.#from = start?.from ?? prefix;
-    this.#maxBytes = Number(start?.note) || 1;
+    const [maxBytes, conflicts] = String(start?.note).split(",").map(Number);
+    [this.#maxBytes, this.#conflicts] = [maxBytes || 1, conflicts || 0];
+    // `change` must not get a record twice, and a round could exceed the requests of a small page.
+    this.#maxParallel = (!repair.change && limit > 100 && connectionOf(kv)?.maxParallel) || 1;
     this.#kv = kv;
     this.#repair = repair;
     this.#limit = limit;
@@ -63,7 +81,8 @@ export class Pass<Value> {
 
   get cursor(): string | null {
     const [from, scope] = [this.#from, this.isChecked ? checkedScope : undefined];
-    return from && formatCursor({ from, to: endOf(this.#prefix), note: this.#maxBytes, scope });
+    const note = this.#conflicts > 0 ? `${this.#maxBytes},${this.#conflicts}` : this.#maxBytes;
+    return from && formatCursor({ from, to: endOf(this.#prefix), note, scope });
   }
 
   get #isExhausted(): boolean {
@@ -94,9 +113,19 @@ export class Pass<Value> {
   async #passRecords(findings: Findings): Promise<void> {
     const { layout, change } = this.#repair;
     const range = { ...this.#range, delimiter: "/", limit: this.#limit };
-    const page = await (change ? this.#kv.list(range) : this.#kv.list({ ...range, values: true }));
+    const [page, states] = await Promise.all([
+      change ? this.#kv.list(range) : this.#kv.list({ ...range, values: true }),
+      // The client of an older release has no rounds, and lists no leases.
+      this.#maxParallel > 1
+        ? this.#kv.entry(layout.statesKey, { consistency: "linearizable", ...this.#limits() })
+        : null,
+    ]);
+    this.states = states;
+
     this.#firstRevision = Math.min(this.#firstRevision, page.revision);
-    const keys = page.keys.filter(({ name }) => layout.isRecordKey(name));
+    const keys: Listed[] = [];
+    for (const key of page.keys)
+      if (layout.isRecordKey(key.name)) keys.push(await withEntryKeys(layout, key));
     this.#maxBytes = Math.max(this.#maxBytes, ...keys.map(({ size }) => size));
     // A changed record can replace its entry in each index. An unchanged one usually only adds entries.
     const batches = toBatches(keys, 1 + (change ? 2 : 1) * layout.indexes.size, ({ size }) => size);
@@ -108,10 +137,12 @@ export class Pass<Value> {
 
   async #passEntries(findings: Findings): Promise<void> {
     const page = await this.#kv.list({ ...this.#range, limit: maxLimit, values: true });
-    const keys = page.keys.filter(
-      ({ name, revision }) =>
-        revision <= this.#firstRevision && isEntry(name.slice(this.#entryPrefix.length)),
-    );
+    const keys = page.keys
+      .filter(
+        ({ name, revision }) =>
+          revision <= this.#firstRevision && isEntry(name.slice(this.#entryPrefix.length)),
+      )
+      .map((key) => Object.assign(key, { entryKeys: [] }));
     // With this weight, even a batch of the largest records needs only a few more requests for their values.
     const batches = toBatches(keys, 2, () => Math.min(this.#maxBytes / 2, batchBytes / 6));
     const left = await this.#runBatches(batches, findings, (tx, batch) =>
@@ -121,30 +152,69 @@ export class Pass<Value> {
   }
 
   /** Returns the first key that is left, if any. A batch that has a conflict or is too large is split. */
-  async #runBatches<Key extends ListKey>(
-    batches: Key[][],
+  async #runBatches<Key extends Listed>(
+    keys: Key[][],
     findings: Findings,
-    step: (tx: Attempt, batch: Key[]) => Promise<Findings>,
+    step: Step<Key>,
   ): Promise<string | undefined> {
+    let batches: Batch<Key>[] = keys.map((each) => ({ keys: each }));
     while (batches.length > 0 && !this.#isExhausted) {
-      const batch = batches.shift()!;
-      const found = await runAttempts(this.#kv, this.#limits, (tx) =>
-        tx.isRetry && (batch.length > 1 || this.#isExhausted) ? null : step(tx, batch),
-      ).catch((error: unknown): Findings | null => {
-        if (!hasCode(error, "transaction_too_large", "key_too_long", "bad_key")) throw error;
-        const failed = [this.#repair.layout.failure(batch[0]!.name, error)];
-        return batch.length > 1 ? null : { ...noFindings(), failed };
-      });
-      if (found === null) {
-        const halves = [batch.splice(0, Math.ceil(batch.length / 2)), batch];
-        batches.unshift(...halves.filter((half) => half.length > 0));
-        continue;
+      const open = batches.filter(({ found }) => !found).slice(0, this.#maxParallel);
+      const [round, startMs] = [nextRound(open, this.#roundBytes), Date.now()];
+      const results = await Promise.allSettled(
+        round.map((batch, i) => this.#runBatch(batch.keys, step, i === 0)),
+      );
+      const bytes = round.reduce((sum, batch) => sum + bytesOf(batch), 0);
+      this.#roundBytes = nextRoundSize(bytes, startMs, roundBytes.max);
+      for (const [i, result] of results.entries()) {
+        if (result.status === "fulfilled") round[i]!.found = result.value;
+        else if (round.length === 1 || !isRetryable(result.reason)) throw result.reason;
+        // The round may have been too much for the link.
+        else this.#roundBytes = 0;
       }
-      this.#hasProgress = true;
-      findings.failed.push(...found.failed);
-      findings.outdated.push(...found.outdated);
-      findings.orphans.push(...found.orphans);
+      batches = batches.flatMap((batch) => (batch.found === null ? halvesOf(batch) : batch));
+      // Findings count in the order of the keys. The next page repeats all batches after the first that is left.
+      for (let found; (found = batches[0]?.found); batches.shift()) {
+        [this.#hasProgress, this.#conflicts] = [true, 0];
+        findings.failed.push(...found.failed);
+        findings.outdated.push(...found.outdated);
+        findings.orphans.push(...found.orphans);
+      }
     }
-    return batches[0]?.[0]!.name;
+    return batches[0]?.keys[0]!.name;
+  }
+
+  /** Returns null if the keys need another run. Only the first key that is left gets several attempts, once it is alone in its batch. */
+  async #runBatch<Key extends Listed>(
+    keys: Key[],
+    step: Step<Key>,
+    isFirst: boolean,
+  ): Promise<Findings | null> {
+    const [{ layout }, { states }] = [this.#repair, this];
+    const isCounted = isFirst && keys.length === 1;
+    const mayRetry = (): boolean => {
+      this.#hasProgress ||= isCounted;
+      return isCounted && ++this.#conflicts < maxAttempts && !this.#isExhausted;
+    };
+    let wasTrusting = false;
+    try {
+      const found = await runAttempts(this.#kv, this.#limits, (tx) => {
+        // A wrong assumption is no sign of a writer, so the same keys are read next.
+        if (tx.isRetry && !wasTrusting && !mayRetry()) return null;
+        wasTrusting = !tx.isRetry && !!states && trustList(tx, layout, states.value, keys);
+        return step(tx, keys);
+      });
+      if (found || !isCounted || this.#conflicts < maxAttempts) return found;
+    } catch (error) {
+      if (hasCode(error, "transaction_too_large", "key_too_long", "bad_key")) {
+        const failed = [layout.failure(keys[0]!.name, error)];
+        return keys.length > 1 ? null : { ...noFindings(), failed };
+      }
+      if (!isCounted || !hasCode(error, "precondition_failed")) throw error;
+    }
+    return {
+      ...noFindings(),
+      failed: await checkBusy(this.#kv, this.#repair, keys[0]!, this.#limits),
+    };
   }
 }

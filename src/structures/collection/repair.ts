@@ -1,11 +1,12 @@
 /** The two steps of a pass (pass.ts), each for the keys of one transaction: it repairs records, and removes orphaned entries. */
-import { hasCode, type ListEntry, type ListKey, QuorumKVError } from "../../client/index.ts";
+import { hasCode, type ListEntry, QuorumKVError } from "../../client/index.ts";
 import type { Attempt, Seen } from "../attempt.ts";
 import { describe } from "../describe.ts";
 import { findDifference } from "../json.ts";
 import { anyJson, decode } from "../schema.ts";
 import { parseStates } from "./index-states.ts";
 import { entriesOf, type Failure, indexOf, invalidRecord, type Layout } from "./layout.ts";
+import type { Listed } from "./listed.ts";
 import { checkFree, isUnique, type RecordWrite, writeRecord } from "./write.ts";
 
 export interface Findings {
@@ -49,7 +50,7 @@ export function duplicate(name: string, id: string, { details }: QuorumKVError):
 export async function repairRecords<Value>(
   tx: Attempt,
   repair: Repair<Value>,
-  listed: readonly (ListKey & { readonly value?: string })[],
+  listed: readonly Listed[],
 ): Promise<Findings> {
   const { layout, change, dryRun } = repair;
   const [findings, keys] = [noFindings(), listed.map(({ name }) => name)];
@@ -60,12 +61,7 @@ export async function repairRecords<Value>(
       layout.failure(key, isDuplicate ? duplicate(layout.name, layout.idOf(key), error) : error),
     );
   };
-  for (const { name, value } of listed) {
-    const id = layout.idIn(name);
-    if (id === null || value === undefined) continue;
-    for (const entry of await layout.dueEntries(id, { value, metadata: null }))
-      tx.prefetch(layout.entryKey(entry, id));
-  }
+  for (const key of listed.flatMap(({ entryKeys }) => entryKeys)) tx.prefetch(key);
   const [, ...records] = await tx.read([layout.statesKey, ...keys]);
   const suspects = keys.filter((_, i) => !change && records[i]?.value.includes("\uFFFD"));
   const binary = await findBinary(tx, suspects);

@@ -10,7 +10,7 @@ function usedBytes(): number {
   return heap + external;
 }
 
-function retainedBytes(): number {
+export function retainedBytes(): number {
   collectGarbage();
   // V8 frees array buffers in the background. The second collection waits for that.
   collectGarbage();
