@@ -11,9 +11,10 @@ export function finishRemoval(sql: SqlDatabase): void {
     sql.exec(`SELECT 1 FROM ${table} LIMIT 1`).toArray().length > 0;
   try {
     if (!dataTables.some(hasRows)) return;
-    for (const table of dataTables) sql.exec(`DELETE FROM ${table}`);
     deleteStateMeta(sql);
     dropLeftTables(sql);
+    // Last, because their rows tell the next instance to continue after a failure.
+    for (const table of dataTables) sql.exec(`DELETE FROM ${table}`);
   } catch (error) {
     // An object that may not write, as at a limit of the account, must still refer to its group.
     logError("the deletion of a removed replica's data", error);

@@ -14,6 +14,11 @@ export class WholeChanges implements SqlDatabase {
   readonly #abort: (reason: string) => void;
   /** True from the first write of a change until the next `await`. */
   #hasWritten = false;
+  /**
+   * True while the object's constructor runs. An error that leaves the constructor discards its writes anyway. One that it
+   * catches belongs to an optional repair, which would otherwise abort every instance.
+   */
+  isStarting = true;
 
   constructor(sql: SqlDatabase, abort: (reason: string) => void) {
     this.#sql = sql;
@@ -30,7 +35,7 @@ export class WholeChanges implements SqlDatabase {
   ): SqlStorageCursor<T> {
     try {
       const cursor = this.#sql.exec<T>(query, ...bindings);
-      if (!this.#hasWritten && !query.startsWith("SELECT")) {
+      if (!this.#hasWritten && !this.isStarting && !query.startsWith("SELECT")) {
         this.#hasWritten = true;
         queueMicrotask(() => (this.#hasWritten = false));
       }

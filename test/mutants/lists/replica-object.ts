@@ -154,6 +154,15 @@ export const mutants: readonly Mutant[] = [
     named: "fails first",
   },
   {
+    name: "repair-aborts-each-start",
+    what: "an optional repair that keeps failing aborts every instance",
+    in: "WholeChanges.exec",
+    find: "&& !this.isStarting",
+    replace: "",
+    caughtBy: "test/service/creation/full-disk.slow.test.ts",
+    named: "cannot be deleted",
+  },
+  {
     name: "abort-hides-damage",
     what: "an instance aborts before it has recorded damage",
     in: "WholeChanges.exec",

@@ -16,6 +16,7 @@ function open(): { sql: SqlDatabase; aborts: string[] } {
     if (message !== undefined) throw new Error(message);
   };
   const sql = new WholeChanges({ exec } as SqlDatabase, (reason) => aborts.push(reason));
+  sql.isStarting = false;
   return { sql, aborts };
 }
 

@@ -176,3 +176,28 @@ test.each([/^DELETE FROM log$/, /^DELETE FROM blocks$/])(
       expect(findInRows(removed, /secret/)).toEqual(new Set());
     }),
 );
+
+test("[D10] A removed replica refers to its group while the data that 0.11 has left cannot be deleted", () =>
+  new Deployment("0.11").run(async (store) => {
+    const { world } = store;
+    const removed = world.replica("3");
+    await world.succeed("enam", "PUT", "/keys/a", { body: "secret" });
+    await world.pause(24 * 3_600_000);
+    world.strike("3", "dead");
+    await world.succeed("enam", "POST", "/cluster/members", { body: replacement });
+    await world.pause(60_000);
+    failOnce(store, "3", /^DELETE FROM blocks$/);
+    world.heal();
+    await world.pause(900_000);
+    expect(findInRows(removed, /secret/)).toEqual(new Set(["secret"]));
+
+    store.deploy("present");
+    world.interceptStorage(({ statement }) => {
+      if (statement === "DELETE FROM blocks")
+        throw new Error("database or disk is full: SQLITE_FULL");
+    });
+    const { aborts } = await world.count(async () => {
+      expect(await world.describe(removed)).toMatchObject({ type: "left" });
+    });
+    expect(aborts).toBe(0);
+  }));
