@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import type { QuorumKV } from "../../src/client/index.ts";
 import { queue } from "../../src/structures/queue.ts";
-import { type Store, withStore } from "./store.ts";
+import { codeOf, type Store, withStore } from "./store.ts";
 
 const options = { timeout: "3s", retries: ["1h"] };
 const mails = queue("mails", z.string(), options);
@@ -94,5 +94,18 @@ test("claim renews a late claim", () =>
 test("claim returns no job whose renewal is late too", () =>
   withStore(async (store) => {
     await mails(store.kv).enqueue("hello");
-    expect(await mails(withLateClaims(store, 2)).claim()).toBeNull();
+    expect(await codeOf(mails(withLateClaims(store, 2)).claim())).toBe("job_timeout");
+    expect(await mails(store.kv).claim()).toMatchObject({ attempt: 1 });
+  }));
+
+test("claim with a timeout below the round trip costs no job an attempt", () =>
+  withStore(async (store) => {
+    const once = queue("mails", z.string(), { timeout: "3s", retries: [] });
+    for (const data of ["a", "b", "c"]) await once(store.kv).enqueue(data);
+    const before = await store.names("mails:");
+    const code = await codeOf(once(withLateClaims(store, Infinity)).claim());
+    expect({ code, names: await store.names("mails:") }).toEqual({
+      code: "job_timeout",
+      names: before,
+    });
   }));

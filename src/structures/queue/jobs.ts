@@ -126,6 +126,7 @@ export class Queue<Input, Data> {
    * Returns a job that is due, or null. The attempt counts now, so that a job that kills its consumer ends too.
    *
    * @param options `timeout` replaces that of the queue for this job. Only `signal` limits the call.
+   * @throws QuorumKVError `job_timeout` if the timeout is over before the job can be returned. The job keeps its attempt.
    */
   async claim(options: CallOptions = {}): Promise<Job<Data> | null> {
     checkNames("claim", options, ["timeout", "signal"]);
@@ -137,11 +138,17 @@ export class Queue<Input, Data> {
       const picked = await this.#picker.pick(pickOptions);
       if (picked === null) return null;
       for (const claim of picked.claims) {
+        let job: Job<Data> | undefined;
         try {
-          const job = await this.#jobs.toJob(claim);
+          job = await this.#jobs.toJob(claim);
           this.#jobs.checkHold(claim);
           return job;
         } catch (error) {
+          if (job) {
+            // The next claim would probably be late too, so one call could use up the attempts of all jobs.
+            await this.#jobs.giveBack(claim, () => ({ signal }));
+            throw error;
+          }
           await this.#jobs.fail(claim.receipt, () => ({ signal }), error);
         }
       }

@@ -364,6 +364,15 @@ export const mutants: readonly Mutant[] = [
     named: "has cancelled the job",
   },
   {
+    name: "late-claims-use-up-attempts",
+    what: "one call of claim turns all jobs into dead letters",
+    in: "Queue.claim",
+    find: "if (job)",
+    replace: "if (false)",
+    caughtBy: "test/structures/late-claims.slow.test.ts",
+    named: "costs no job an attempt",
+  },
+  {
     name: "claim-returns-ended-claim",
     what: "claim returns a job that another consumer may have",
     in: "Queue.claim",
