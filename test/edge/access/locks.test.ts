@@ -41,9 +41,12 @@ test("A replayed acquisition keeps no keys of others either", async () => {
   const lock = await leaseIn(await acquire());
   expect((await acquire()).status).toBe(200);
   await putWith(store, "other", lock.lease);
-  const { code, detail, current_revision: current } = await problemIn(await acquire());
+  const problem = await problemIn(await acquire());
+  const { code, detail, current_revision: current } = problem;
   expect([code, current]).toEqual(["precondition_failed", lock.token]);
   expect(detail).toContain("its lease has other keys");
+  // The first request has acquired the lock, which is still held.
+  expect(problem).toMatchObject({ outcome: "unknown", retryable: false });
 });
 
 const statusOf = async (store: GuardedStore, path: string): Promise<number> =>
