@@ -134,7 +134,7 @@ export const mutants: readonly Mutant[] = [
     in: "visibleIn",
     find: "neighbour = null; const key",
     replace: "const key",
-    caughtBy: "test/replica/storage/lsm/tree.slow.test.ts",
-    named: "after a crash at any statement",
+    caughtBy: "test/replica/storage/lookups.test.ts",
+    named: "with one version and with several",
   },
 ];

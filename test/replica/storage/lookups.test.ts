@@ -21,11 +21,11 @@ function newDatabase(): MemoryDatabase {
   return sql;
 }
 
-const openTree = (sql: MemoryDatabase, blockBytes: number): LsmTree<string> =>
+const openTree = (sql: MemoryDatabase, blockBytes: number, hasHistory = false): LsmTree<string> =>
   new LsmTree(sql, 7, {
     encode: (value) => new TextEncoder().encode(value),
     decode: (data) => new TextDecoder().decode(data),
-    owner: { isNeeded: () => false, onDropped: () => {} },
+    owner: { isNeeded: () => hasHistory, onDropped: () => {} },
     limits: { blockBytes, firstLevelBlocks: 2, growth: 100, cacheBytes: 100_000 },
   });
 
@@ -76,6 +76,19 @@ test.each(["ascending", "descending"] as const)(
     expect(rankOf.mock.calls.length).toBeLessThan(keys.length / 4);
   },
 );
+
+test.each([1, 2, 3])("a scan at version %i finds keys with one version and with several", (at) => {
+  const tree = openTree(newDatabase(), 16_000, true);
+  const versions = { a: [1, 3], b: [1], c: [2, 3], d: [3], e: [1], f: [2, 3], g: [1] };
+  for (const [key, all] of Object.entries(versions))
+    for (const version of all) tree.put(key, version, `${version}`);
+  tree.flush();
+  const expected = Object.entries(versions)
+    .filter(([, all]) => all[0]! <= at)
+    .map(([key, all]) => [key, `${all.findLast((version) => version <= at)}`]);
+  expect([...tree.range(allKeys, "ascending", at)]).toEqual(expected);
+  expect([...tree.range(allKeys, "descending", at)]).toEqual(expected.toReversed());
+});
 
 const rowOf = (bytes: number, fill: number): Row => ({
   ...bare,
