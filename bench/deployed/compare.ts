@@ -1,6 +1,7 @@
 /**
  * Compares the working tree with a commit, in alternating runs: `npm run bench -- compare COMMIT`. Prints the median
- * ratios of the leader's processor time and of the throughput.
+ * ratios of the leader's CPU time and of the throughput. Each round starts new processes, because the speed of identical
+ * code differs by up to 9 % between processes.
  *
  * `--rounds N` (5), `--seconds S` per load (2), `--only TEXT` for the loads with that text in their name.
  */
@@ -64,20 +65,21 @@ try {
   // Older commits lack this file.
   const distant = "bench/deployed/distant-replica.ts";
   copyFileSync(join(root, distant), join(folder, distant));
+  const trees = [".", relative(root, folder)];
   for (const [kind, loads] of Map.groupBy(comparisons, ({ store }) => store)) {
-    stores.push(await startSeparately(kind));
-    stores.push(await startSeparately(kind, { tree: relative(root, folder) }));
-    for (const store of stores) await measure(store, { ...loadOf(0, 64), seconds: null });
-    // In the first round the runtime compiles the code, so it does not count.
-    for (let round = 0; round <= Number(values.rounds); round++) {
+    for (let round = 0; round < Number(values.rounds); round++) {
+      for (const tree of trees) stores.push(await startSeparately(kind, { tree }));
+      const order = round % 2 === 0 ? [0, 1] : [1, 0];
+      for (const at of order) await measure(stores[at]!, { ...loadOf(0, 64), seconds: null });
+      // In the first run of each load the runtime compiles the code, so it does not count.
+      for (const { load } of loads) for (const at of order) await measure(stores[at]!, load);
       for (const { name, load } of loads) {
         const times: Times[] = [];
-        for (const at of round % 2 === 0 ? [0, 1] : [1, 0])
-          times[at] = await timesOf(stores[at]!, load);
-        if (round > 0) rounds.get(name)!.push(times);
+        for (const at of order) times[at] = await timesOf(stores[at]!, load);
+        rounds.get(name)!.push(times);
       }
+      await stopStores();
     }
-    await stopStores();
   }
 } finally {
   await stopStores();
