@@ -59,6 +59,10 @@ export const startConstant = (headers: Readonly<Record<string, string>>): Promis
     HEADERS: JSON.stringify(headers),
   });
 
+/** Starts a plain Durable Object with operations on many keys. */
+export const startBulkObject = (): Promise<Subject> =>
+  startWorker("bench/peers/bulk-object.ts", "/");
+
 export const startQuorumkv = (
   replicas: number,
   vars: Readonly<Record<string, string>> = {},
