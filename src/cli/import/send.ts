@@ -9,7 +9,7 @@ import type { ImportLine } from "./lines.ts";
 
 /**
  * The most that one request carries. Cloudflare accepts 100 MB, but a request that fails is repeated as a
- * whole, and the store writes about 1000 small keys a second.
+ * whole, and the store writes 1,000 to 3,000 small keys a second.
  */
 const maxBytes = 8 * 1024 * 1024;
 const maxLines = 10_000;

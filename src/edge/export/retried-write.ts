@@ -1,0 +1,42 @@
+import { Deadline, pause } from "../deadline.ts";
+import type { ReplicaGroupClient } from "../group/calls/client.ts";
+import type { WriteDraft } from "../group/draft.ts";
+import { execute } from "../group/execute.ts";
+import type { Executed } from "../group/result.ts";
+import { Problem } from "../problem.ts";
+
+const maxRetries = 3;
+
+/** The time for an overloaded replica to empty its queue, in ms. */
+const retryPauseMs = 1000;
+
+/**
+ * Executes a write, and retries it after an overload or an unknown outcome, as a client does with `KV-Request-Id`. So it
+ * takes effect at most once. A large transaction needs this: it gets no hedges, and several can overload a slow replica.
+ *
+ * @param sequence a sequence number that the group has just reported.
+ */
+export async function executeWithRetries(
+  group: ReplicaGroupClient,
+  draft: WriteDraft,
+  sequence: number,
+  timeoutMs: number,
+): Promise<Executed> {
+  const send = (fields: object): Promise<Executed> =>
+    execute(group, { ...draft, ...fields }, { deadline: new Deadline(timeoutMs) });
+  const requestId = crypto.randomUUID();
+  let isAmbiguous = false;
+  for (let retries = 0; ; retries++) {
+    try {
+      return await send({ requestId, [isAmbiguous ? "floor" : "seenSequence"]: sequence });
+    } catch (error) {
+      if (!(error instanceof Problem)) throw error;
+      // Nothing was applied. The namespace has been deleted or rebuilt since that sequence number.
+      if (error.code === "bad_time_floor") return send({});
+      isAmbiguous ||= error.outcome === "unknown";
+      const mayPass = error.code === "overloaded" || error.code === "outcome_unknown";
+      if (!mayPass || retries === maxRetries) throw error;
+    }
+    await pause(retryPauseMs);
+  }
+}
