@@ -193,8 +193,10 @@ test("[W10] Parallel gets find a namespace although the nearest replica has lost
 test("[W3] 100 puts follow the scouts past a cut link within 2 s", () =>
   withStore({}, async (connect, world) => {
     world.cut("enam", "1");
-    const kv = connect();
-    expect(await burst(100, (i) => kv.put(`k${i}`, "1", { timeout: "2s" }))).toEqual([]);
+    const startMs = Date.now();
+    await expectSuccess(connect(), 100, "puts");
+    // Otherwise they would search for a path after half of their timeout.
+    expect(Date.now() - startMs).toBeLessThan(2000);
   }));
 
 const deleteAll = (world: GeographySimulation) =>

@@ -58,4 +58,5 @@ test("A session read of a value that has just expired needs no majority, even wi
       headers,
     });
     expect(read.status).toBe(200);
+    expect(read.ms, "a quarter of the timeout, and a local call").toBeLessThan(300);
   }));
