@@ -101,4 +101,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/model/floors.slow.test.ts",
     named: "Shared calls apply a write at most once",
   },
+  {
+    name: "session-waits-at-follower",
+    what: "a session read waits at a follower that lacks its revision",
+    in: "routeDirectly",
+    find: "options.isConfirmable && mayBeAhead",
+    replace: "false && mayBeAhead",
+    caughtBy: "test/service/reads/session-reads.slow.test.ts",
+    named: "about as fast as a linearizable one",
+  },
 ];
