@@ -12,9 +12,9 @@ export const maxQuotedChars = 200;
 /** The most keys that a request can read. */
 export const maxKeysPerGet = 128;
 
-/** The most requests that one call sends at once. Through a binding, they share six connections with their hedges and the application. */
+/** The most requests that one call sends at once. In a Worker, they share six connections with their hedges and the application. */
 export const maxParallelRemote = 24;
-export const maxParallelBound = 2;
+export const maxParallelInWorker = 2;
 
 /** The most requests of a get at once. A write can make the store refuse all of them, since they name a revision. */
 export const maxParallelGets = 8;

@@ -13,3 +13,8 @@ import { roundMs } from "./timeouts.ts";
  */
 export const nextRoundSize = (size: number, startMs: number, max: number): number =>
   Math.max(1, Math.min(max, Math.floor((size * roundMs) / (Date.now() - startMs))));
+
+/** A Worker has six connections for each request, and 50 subrequests on the Free plan, also if it calls the store by URL. */
+export const isInWorker = (): boolean =>
+  (globalThis as { navigator?: { userAgent?: string } }).navigator?.userAgent ===
+  "Cloudflare-Workers";

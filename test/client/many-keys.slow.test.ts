@@ -1,5 +1,5 @@
 /** A get of many keys sends its requests in rounds, which neither a slow link nor the connections of a Worker can make fail. */
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
 import { type Store, withStore } from "../structures/store.ts";
 import { oceanMs } from "../world/durations.ts";
@@ -95,3 +95,23 @@ test.each(["enam", "weur", "oc"] as const)(
       expect(most).toBe(2);
     }),
 );
+
+test("In a Worker, a get of 6,000 keys by URL during a write takes at most 50 requests, and 2 at once", () =>
+  withStore(async (store) => {
+    vi.stubGlobal("navigator", { userAgent: "Cloudflare-Workers" });
+    onTestFinished(() => void vi.unstubAllGlobals());
+    await store.kv.put("a", "0");
+    let [sent, open, most] = [0, 0, 0];
+    let write: Promise<unknown> | undefined;
+    const kv = store.open({
+      async intercept(_, send) {
+        // The store refuses a whole round.
+        if (++sent > 20 && open === 0) write ??= store.kv.put("a", "1");
+        most = Math.max(most, ++open);
+        await write;
+        return send().finally(() => open--);
+      },
+    });
+    await kv.get(namesOf(6000));
+    expect([sent, most]).toEqual([49, 2]);
+  }));
