@@ -1,10 +1,11 @@
 /** A build runs several batches at once, and trusts its list. Its results are those of one batch after the other. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import * as z from "zod/mini";
 import { QuorumKV } from "../../src/client/index.ts";
 import { type BuildResult, collection } from "../../src/structures/collection.ts";
 import { retainedBytes } from "../support/measuring/retained-memory.ts";
 import { oceanMs } from "../world/durations.ts";
+import { importRelease } from "../world/releases.ts";
 import { codeOf, type Store, withStore } from "./store.ts";
 
 const User = z.object({ email: z.string() });
@@ -205,4 +206,76 @@ test("A failure keeps nothing of its record or its batch in memory", () =>
     results.length = 0;
 
     expect((withFailures - retainedBytes()) / 200).toBeLessThan(3000);
+  }));
+
+test("A build keeps a lease with the Worker and the replicas of 0.12", async () => {
+  const worker = await importRelease("0.12");
+  await withStore(
+    async ({ kv, world }) => {
+      world.upgrade(worker.objectClass);
+      const lease = await kv.lease("1m");
+      await kv.put("users/a", { email: "a" }, { lease });
+      expect(await users(kv).buildIndexes()).toEqual(done);
+      expect((await kv.entry("users/a"))!.lease).toBe(lease.id);
+    },
+    { worker },
+  );
+});
+
+test("A build sends no request after its list has failed", () =>
+  withStore(async (store) => {
+    await fill(store, 3);
+    let hasListed = false;
+    const kv = store.open({
+      async intercept({ path }, send) {
+        if (!path.includes("values="))
+          return hasListed ? Promise.reject(new TypeError("lost")) : send();
+        hasListed = true;
+        return new Response("blocked", { status: 403 });
+      },
+    });
+    expect(await codeOf(users(kv).buildIndexes())).toBe("bad_response");
+    expect(await store.count(() => store.world.pause(60_000))).toBe(0);
+  }));
+
+test("A second build over a slow link checks the entries of large records without a retry", () =>
+  withStore(async (store) => {
+    for (let i = 0; i < 60; i++)
+      await store.kv.put(`users/${i}`, { email: `${i}`, note: "x".repeat(50_000) });
+    await users(store.kv).buildIndexes();
+    for (const region of ["enam", "wnam", "weur"] as const)
+      store.world.setRate(region, "sam", 250_000);
+    const before = store.requests.length;
+    expect(await users(store.open({ from: "sam" })).buildIndexes()).toEqual(done);
+    const bodies = store.requests.slice(before).flatMap(({ body }) => body || []);
+    expect(bodies.length).toBe(new Set(bodies).size);
+  }));
+
+test("A build awaits its list if the timeout passes just after the list has begun", () =>
+  withStore(async (store) => {
+    await fill(store, 3);
+    const { now } = Date;
+    vi.spyOn(store.kv, "list").mockImplementation(() => {
+      Date.now = () => ((Date.now = now), now() + 60_000);
+      return Promise.reject(new Error("no list"));
+    });
+    await expect(users(store.kv).buildIndexes({ timeout: "1m" })).rejects.toThrow("no list");
+  }));
+
+test("Over a slow link, a build sends one large batch after the other", () =>
+  withStore(async (store) => {
+    await fill(store, 200, (i) => ({ email: `${i}`, note: "x".repeat(2000) }));
+    for (const region of ["enam", "wnam", "weur"] as const)
+      store.world.setRate("sam", region, 100_000);
+    const overlap = new AbortController();
+    let open = 0;
+    const kv = store.open({
+      from: "sam",
+      intercept({ body }, send) {
+        if (!isCommit(body)) return send();
+        if (++open > 1) overlap.abort(new Error("two batches share the link"));
+        return send().finally(() => open--);
+      },
+    });
+    expect(await users(kv).buildIndexes({ signal: overlap.signal })).toEqual(done);
   }));

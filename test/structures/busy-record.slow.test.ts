@@ -102,3 +102,10 @@ test("A build names a busy record whose orphaned entry it cannot remove, and rem
     expect(await pass(kv, "buildIndexes")).toEqual(["d0 precondition_failed"]);
     expect(await store.kv.count({ prefix: "devices:index/" })).toBe(9);
   }));
+
+test("A busy record fails if its entry would expire before it", () =>
+  withStore(async (store) => {
+    const touch = () => store.kv.touch("devices/d0", { ttl: "2h" });
+    const kv = await disturbed(store, touch, devices as never);
+    expect(await pass(kv, "buildIndexes")).toEqual(["d0 precondition_failed"]);
+  }));

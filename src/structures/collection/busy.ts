@@ -1,9 +1,11 @@
 /** Decides about a key for which each attempt of a pass (pass.ts) has had a conflict. */
-import { type QuorumKV, QuorumKVError } from "../../client/index.ts";
+import { type Entry, type QuorumKV, QuorumKVError } from "../../client/index.ts";
 import type { Limits } from "../options.ts";
 import { entriesOf, type Failure, type Layout } from "./layout.ts";
 import type { Listed } from "./listed.ts";
 import type { Repair } from "./repair.ts";
+
+const expiryOf = ({ lease, expires }: Entry): string | number | null => lease ?? expires;
 
 /** Returns the failure of the record, or none if a build finds that the record's writer has done its work. */
 export async function checkBusy<Value>(
@@ -37,7 +39,9 @@ async function isIndexed<Value>(
   if ("error" in parsed) return false;
   // Unlike `dueEntries`, this fails if the function of an index throws.
   const due = await layout.entries(kv, id, parsed.value).catch(() => null);
-  const isStored = (key: string): boolean => !stored.has(key) || stored.get(key)?.value === id;
+  const isStored = (key: string): boolean =>
+    !stored.has(key) ||
+    (stored.get(key)?.value === id && expiryOf(stored.get(key)!) === expiryOf(record));
   const named = entriesOf(record);
   return (
     due?.every((entry) => named.includes(entry) && isStored(layout.entryKey(entry, id))) ?? false

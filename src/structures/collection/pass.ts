@@ -113,15 +113,15 @@ export class Pass<Value> {
   async #passRecords(findings: Findings): Promise<void> {
     const { layout, change } = this.#repair;
     const range = { ...this.#range, delimiter: "/", limit: this.#limit };
-    const [page, states] = await Promise.all([
+    // The client of an older release has no rounds, and lists no leases.
+    const level = this.#maxParallel > 1 && { consistency: range.consistency, ...this.#limits() };
+    const reads = [
       change ? this.#kv.list(range) : this.#kv.list({ ...range, values: true }),
-      // The client of an older release has no rounds, and lists no leases.
-      this.#maxParallel > 1
-        ? this.#kv.entry(layout.statesKey, { consistency: "linearizable", ...this.#limits() })
-        : null,
-    ]);
+      level ? this.#kv.entry(layout.statesKey, level) : Promise.resolve(null),
+    ] as const;
+    // Neither read may continue after the call has failed.
+    const [page, states] = await Promise.allSettled(reads).then(() => Promise.all(reads));
     this.states = states;
-
     this.#firstRevision = Math.min(this.#firstRevision, page.revision);
     const keys: Listed[] = [];
     for (const key of page.keys)
@@ -142,9 +142,10 @@ export class Pass<Value> {
         ({ name, revision }) =>
           revision <= this.#firstRevision && isEntry(name.slice(this.#entryPrefix.length)),
       )
-      .map((key) => Object.assign(key, { entryKeys: [] }));
+      // The check of an entry reads its record, so the size of a record counts for a round.
+      .map((key) => Object.assign(key, { size: this.#maxBytes, entryKeys: [] }));
     // With this weight, even a batch of the largest records needs only a few more requests for their values.
-    const batches = toBatches(keys, 2, () => Math.min(this.#maxBytes / 2, batchBytes / 6));
+    const batches = toBatches(keys, 2, ({ size }) => Math.min(size / 2, batchBytes / 6));
     const left = await this.#runBatches(batches, findings, (tx, batch) =>
       removeOrphans(tx, this.#repair, batch),
     );

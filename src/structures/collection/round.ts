@@ -11,7 +11,7 @@ export interface Batch<Key> {
   found?: Findings | null;
 }
 
-/** Estimates the bytes that a batch sends. The condition and the write of a small key take about 200. */
+/** Estimates the bytes that a batch transfers. The condition and the write of a small key take about 200. */
 export const bytesOf = ({ keys }: Batch<Listed>): number =>
   keys.reduce((sum, { size, entryKeys }) => sum + size + 200 * (1 + entryKeys.length), 0);
 

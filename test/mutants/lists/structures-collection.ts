@@ -373,12 +373,12 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: "round-ignores-bytes",
-    what: "a build overloads a slow link between replicas",
+    what: "a build overloads a slow link",
     in: "nextRound",
     find: "bytes > maxBytes",
     replace: "false",
     caughtBy: "test/structures/build-rounds.slow.test.ts",
-    named: "100 KB/s",
+    named: "one large batch after the other",
   },
   {
     name: "round-fails-build",
