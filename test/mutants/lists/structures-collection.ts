@@ -399,7 +399,7 @@ export const mutants: readonly Mutant[] = [
     named: "field lease",
   },
   {
-    name: "build-drops-expiry",
+    name: "listed-record-drops-expiry",
     what: "a build that trusts its list removes a record's expiry",
     in: "trustList",
     find: "|| expiration !== undefined",
