@@ -8,13 +8,13 @@
  */
 import type { Connection } from "./connection.ts";
 import type { CallOptions } from "./deadline.ts";
-import { hasCode, invalidCall, QuorumKVError } from "./error.ts";
+import { hasCode, invalidCall, isRetryable, QuorumKVError } from "./error.ts";
 import { keyPath } from "./key-path.ts";
 import { maxKeysPerGet, maxParallelGets } from "./limits.ts";
 import type { JsonGet } from "./merged-gets.ts";
 import type { Query, StoreRequest } from "./request.ts";
 import { nextRoundSize } from "./rounds.ts";
-import { ignore, toMs } from "./time.ts";
+import { toMs } from "./time.ts";
 import {
   bytesIn,
   checkType,
@@ -248,10 +248,11 @@ export class Reader {
         parts.push(names.slice(i, (i += maxKeysPerGet)));
       const startMs = Date.now();
       // Larger values than before can make a round too much for the link. A request that fails then gets the link to itself.
-      const results =
-        size > 1 ? await Promise.all(parts.map((part) => readPart(part).catch(ignore))) : [];
-      for (const [j, part] of parts.entries()) {
-        const { keys: read, revision } = results[j] ?? (await readPart(part));
+      const results = await Promise.allSettled(parts.map(readPart));
+      for (const [j, result] of results.entries()) {
+        const isRead = result.status === "fulfilled";
+        if (!isRead && (parts.length === 1 || !isRetryable(result.reason))) throw result.reason;
+        const { keys: read, revision } = isRead ? result.value : await readPart(parts[j]!);
         snapshot.pin(revision);
         await Promise.all(read.map(add));
       }
