@@ -1,6 +1,6 @@
 /** An application with its own store, which it calls through a binding. */
 import { DurableObject } from "cloudflare:workers";
-import { QuorumKV } from "../../../src/client/index.ts";
+import { hasCode, QuorumKV } from "../../../src/client/index.ts";
 import { faultsOf } from "../../../src/cluster/worker-faults.ts";
 
 export { Replica, Store } from "../../../src/package/dev-worker.ts";
@@ -10,8 +10,12 @@ const props = { namespace: "default" };
 /** Returns the results of parallel increments, or their errors. */
 function increment(exports, count: number): Promise<unknown[]> {
   const kv = new QuorumKV(exports.Store({ props }), { timeout: "100s" });
-  const calls = Array.from({ length: count }, () => kv.increment("n").catch(String));
-  return Promise.all(calls);
+  // A busy machine can make the store refuse more calls than the client's budget lets it retry.
+  const add = (): Promise<unknown> =>
+    kv
+      .increment("n")
+      .catch((error: unknown) => (hasCode(error, "overloaded") ? add() : String(error)));
+  return Promise.all(Array.from({ length: count }, add));
 }
 
 /** The abort of an object ends its calls through bindings without a warning, as the CPU limit does. */

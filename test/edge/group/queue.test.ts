@@ -1,5 +1,5 @@
 /** Concurrent requests of an edge share calls to the leader. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { EdgeUnderTest, gist } from "../edge-under-test.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 
@@ -61,6 +61,21 @@ test.each<[string, number, readonly (readonly [atMs: number, count: number])[], 
     return startMs;
   });
   expect(callsOf(edge, beganMs)).toBe(expected);
+});
+
+test("A burst that keeps the thread busy for 100 ms takes two calls", async () => {
+  const edge = await edgeWithLeader(300);
+  await inVirtualTime(async () => {
+    const gets: Promise<unknown>[] = [];
+    for (let i = 0; i < 100; i++) {
+      gets.push(edge.get("a"));
+      // The request reaches its queue and the clock advances, but no timer fires.
+      for (let step = 0; step < 200; step++) await Promise.resolve();
+      vi.setSystemTime(Date.now() + 1);
+    }
+    await Promise.all(gets);
+  });
+  expect(edge.group.batches.map(({ size }) => size)).toEqual([1, 99]);
 });
 
 const valueOf = (bytes: number): Uint8Array<ArrayBuffer> => new Uint8Array(bytes);

@@ -831,4 +831,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/failover/parallel-calls.slow.test.ts",
     named: "does not fail others with its batch",
   },
+  {
+    name: "burst-looks-stalled",
+    what: "a busy thread splits a burst into a call for every 25 ms",
+    in: "RequestQueue.#enqueue",
+    find: "isFirst || isCollecting",
+    replace: "isFirst",
+    caughtBy: "test/edge/group/queue.test.ts",
+    named: "keeps the thread busy",
+  },
 ];
