@@ -22,6 +22,10 @@ const folders = ["test/client/", "test/cli/"];
 const intendedDifferences = [
   // Merged gets add about 1 kB. The limit is an alarm for accidents, and no application depends on it.
   "test/client/size.test.ts: The client has at most 20 kB with gzip, and imports nothing",
+  // These count on a get of many keys sending its requests one by one. It now sends several at once, as the changelog says.
+  "test/client/lists.test.ts: More keys than a request can read show one revision unless another client writes",
+  "test/client/timeout.test.ts: With a URL the requests of a call share its time",
+  "test/client/timeout.test.ts: With a binding the requests of a call share its time",
 ];
 
 /** The titles of intended differences that would hang until their timeout, as patterns. They do not run. */
