@@ -56,7 +56,7 @@ export class BatchSizes {
   adapt(elapsedMs: number, wasAlone: boolean): void {
     this.#latencyMs = Math.min(this.#latencyMs, elapsedMs);
     const fitting = (shares.work * this.#timeoutMs) / Math.max(1, elapsedMs - this.#latencyMs);
-    // What looks like latency may be the wait for other imports, which all grow at once.
+    // The apparent latency may be the wait for other imports, which all grow at once.
     const growth = Math.min(fitting, wasAlone ? 5 : 1.5);
     const { keys, bytes } = this.#taken;
     this.#allowed = {

@@ -7,7 +7,7 @@ import { isClientCommand } from "../../../kv/command.ts";
 import { isBatchable, isLarge } from "../calls/batchable.ts";
 import type { ReplicaTarget } from "./route.ts";
 
-/** What the attempts in one queue have in common. */
+/** The properties that all attempts in one queue have in common. */
 export interface CallTerms {
   /** The replica, and what it is asked to do. */
   readonly path: string;

@@ -1,4 +1,4 @@
-/** What must hold after a life, whatever its fault. Values begin with "kept-" if they must stay, and with "gone-" if they must go. */
+/** The checks after a life, whatever its fault. Values begin with "kept-" if they must stay, and with "gone-" if they must go. */
 import { expect } from "vitest";
 import type { NamespaceCheck } from "../../../../src/protocol/check.ts";
 import { hour } from "../../../world/walk/time.ts";
@@ -28,7 +28,7 @@ export async function checkEnd(operator: Operator): Promise<void> {
   expect(bugs, "the log").toEqual([]);
 }
 
-/** Nobody retries a cancelled request for an hour. A namespace with keys must then be complete. */
+/** The client retries a cancelled request only after an hour. A namespace with keys must then be complete. */
 export async function checkAbandoned(operator: Operator): Promise<void> {
   await operator.rest(hour);
   const reply = await operator.ask("GET", "/keys");
