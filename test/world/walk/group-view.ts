@@ -86,8 +86,8 @@ export class GroupView {
   }
 
   /**
-   * True if the leader has crashed during a quiescent write that a follower lacks, and no replica has begun a newer term.
-   * Such a write sets no alarm (Q12).
+   * True if the leader has crashed during a quiescent write, and no replica has begun a newer term. Such a write sets no
+   * alarm (Q12). Until the next request, a follower can lack it, or the leader may not know that it is committed.
    */
   get hasInterruptedWrite(): boolean {
     const { members } = this;
@@ -104,8 +104,7 @@ export class GroupView {
         object.lastEnd === "crash" &&
         quiescentTerm === term &&
         quiescentLast! < last &&
-        logs.every((other) => other.term <= term) &&
-        logs.some((other) => other.last < last),
+        logs.every((other) => other.term <= term),
     );
   }
 
