@@ -12,10 +12,12 @@ export type Right = (typeof rights)[number];
 /** The sender of a request. */
 export interface Principal {
   /**
-   * Identifies the token or binding in logs and rate limits, without revealing a secret. Empty in an
-   * open store.
+   * Identifies the token or binding in rate limits, without revealing a secret. Empty in an open store. Logs and traces
+   * use `describeCaller`.
    */
   readonly id: string;
+  /** The claim `token_name` of an access token. It matches `tokenNamePattern`. */
+  readonly name?: string | undefined;
   /** The source of the rights. */
   readonly credential: "token" | "binding";
   /** Null for a root token, which has all rights. */
@@ -26,6 +28,16 @@ export interface Principal {
   readonly createdMs?: number | undefined;
   /** See src/protocol/grants.ts; null in an open store. */
   readonly grant: string | null;
+}
+
+/** What identifies the sender of a request, even if its token is refused. */
+export type Caller = Pick<Principal, "id" | "name" | "credential"> & Partial<Pick<Principal, "scope">>;
+
+/** Names a caller in logs and traces. The id of a binding is left out: its props can contain personal data. */
+export function describeCaller({ id, name, credential, scope }: Caller): string {
+  if (credential === "binding") return "binding";
+  if (scope === null) return id === "" ? "anonymous client" : "root token";
+  return name === undefined ? `token ${id}` : `token ${id} (${name})`;
 }
 
 /** The rights of a scoped token, or of a service binding with props. */

@@ -17,6 +17,7 @@ import {
 import { ClientDays } from "./client-days.ts";
 import { DamagedPeers } from "./damaged-peers.ts";
 import { addUsage, createUsageCounts } from "./metering.ts";
+import { RecentIds } from "./recent-ids.ts";
 
 /** The events that the driver counts. */
 export interface DriverCounters {
@@ -39,39 +40,18 @@ export const createDriverCounters = (): DriverCounters => ({
 /** The most kinds of requests that are counted separately: more than clients of one namespace cause. */
 const maxKinds = 500;
 
-/**
- * Recognises reports that an edge sends again. All replicas of an isolate share one, since each edge sends
- * a report per second: a thousand replicas that each remembered so many would fill the memory.
- */
-class KnownReports {
-  readonly #capacity: number;
-  readonly #ids = new Set<string>();
-
-  constructor(capacity: number) {
-    this.#capacity = capacity;
-  }
-
-  /** Returns whether the report is new. */
-  add(id: string): boolean {
-    if (this.#ids.has(id)) return false;
-    this.#ids.add(id);
-    if (this.#ids.size > this.#capacity) this.#ids.delete(this.#ids.keys().next().value!);
-    return true;
-  }
-}
-
 /** The counters of a replica over all instances of its object in this isolate. */
 export class ReplicaCounters {
   readonly driver = createDriverCounters();
   readonly clients = new ClientDays();
   readonly #requests = new Map<string, MutableHistogram>();
   #cache: CacheCounts = [0, 0];
-  readonly #reports: KnownReports;
+  readonly #reports: RecentIds;
   /** The usage of all former instances together. */
   readonly #formerUsage = createUsageCounts();
   #usage: UsageCounts = createUsageCounts();
 
-  constructor(reports: KnownReports) {
+  constructor(reports: RecentIds) {
     this.#reports = reports;
   }
 
@@ -117,7 +97,11 @@ export class ReplicaCounters {
 export class CountersOfIsolate {
   readonly #capacity: number;
   readonly #counters = new Map<string, ReplicaCounters>();
-  readonly #reports: KnownReports;
+  /**
+   * Recognises reports that an edge sends again. All replicas of an isolate share the set, since each edge sends
+   * a report per second: a thousand replicas that each remembered so many would fill the memory.
+   */
+  readonly #reports: RecentIds;
 
   /**
    * @param capacity the number of objects.
@@ -126,7 +110,7 @@ export class CountersOfIsolate {
    */
   constructor(capacity = 1000, maxReports = 10_000) {
     this.#capacity = capacity;
-    this.#reports = new KnownReports(maxReports);
+    this.#reports = new RecentIds(maxReports);
   }
 
   /** Returns the counters of an object, and forgets those of the object that has started longest ago. */
