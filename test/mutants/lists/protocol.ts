@@ -37,4 +37,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/creation/signposts.slow.test.ts",
     named: "main signposts are lost too",
   },
+  {
+    name: "read-counts-at-each-replica",
+    what: "a read does not name the replicas that already have it",
+    in: "noteSent",
+    find: "found.replicas = [...replicas, replica]",
+    replace: "found.replicas = []",
+    caughtBy: "test/service/status/top.slow.test.ts",
+    named: "counts once",
+  },
 ];
