@@ -1,12 +1,13 @@
 import type { Context, Next } from "hono";
+import { messageOf, takeTurnAmong } from "../../protocol/error-log.ts";
 import type { EdgeBindings, EdgeEnv } from "../env.ts";
 import { Problem } from "../problem.ts";
-import { isWatchPath, isWorkersKvPath } from "../request/target.ts";
+import { isWatchPath, isWorkersKvPath, namespaceInPath } from "../request/target.ts";
 import { principalOf, readProps } from "./binding.ts";
 import { admitToken, unauthorized } from "./check-token.ts";
 import { InvalidToken } from "./invalid-token.ts";
 import { type AccessKeys, readAccessKeys } from "./keys.ts";
-import type { Principal } from "./principal.ts";
+import { type Caller, describeCaller, type Principal } from "./principal.ts";
 import { TokenVerifier } from "./verifier.ts";
 
 export interface Access {
@@ -82,7 +83,32 @@ async function authenticateWithToken(
   const access = (await accessOf(c.env))!;
   const credential = readCredential(c);
   if (credential === null) throw unauthorized(ifMissing);
-  return admitToken(c, await verify(access, credential), next);
+  let principal: Principal | undefined;
+  try {
+    principal = await access.verifier.verify(credential.token);
+    if (credential.isInUrl) checkTokenInUrl(principal);
+    await admitToken(c, principal, next);
+  } catch (error) {
+    const isInvalid = error instanceof InvalidToken;
+    const problem = isInvalid ? unauthorized(error.message, "invalid_token") : error;
+    logRefusal(c, isInvalid ? error.caller : principal, problem);
+    throw problem;
+  }
+}
+
+const refusals: ReadonlySet<string> = new Set(["unauthorized", "forbidden", "rate_limited"]);
+
+/**
+ * Logs an error if it refuses a known caller, once a minute for each caller and code. The metrics can miss these
+ * requests, because an isolate that refuses all requests calls no replica of their namespace.
+ */
+export function logRefusal(c: Context<EdgeEnv>, caller: Caller | undefined, error: unknown): void {
+  if (caller === undefined || !(error instanceof Problem) || !refusals.has(error.code)) return;
+  const described = describeCaller(caller);
+  if (!takeTurnAmong(error.code, described)) return;
+  const namespace = namespaceInPath(c.req.path);
+  const place = namespace === null ? "" : ` in ${namespace}`;
+  console.warn(`the ${described} was refused${place}: ${messageOf(error)}`);
 }
 
 /** Only a health check that names a namespace reads data. Others must not depend on the token of a monitor. */
@@ -127,19 +153,9 @@ function readCredential({ req }: Context<EdgeEnv>): Credential | null {
 /** True if a subprotocol that a client offers is the carrier of its token. */
 export const isTokenProtocol = (name: string): boolean => /^bearer\./i.test(name);
 
-async function verify({ verifier }: Access, { token, isInUrl }: Credential): Promise<Principal> {
-  let principal: Principal;
-  try {
-    principal = await verifier.verify(token);
-  } catch (error) {
-    if (error instanceof InvalidToken) throw unauthorized(error.message, "invalid_token");
-    throw error;
-  }
-  // Proxies, browsers and their extensions record URLs.
-  const canOnlyWatch = principal.scope?.can.size === 1 && principal.scope.can.has("watch");
-  if (isInUrl && !canOnlyWatch) {
-    const detail = "the parameter token accepts only tokens whose only permission is watch";
-    throw unauthorized(detail, "invalid_token");
-  }
-  return principal;
+/** Proxies, browsers and their extensions record URLs. */
+function checkTokenInUrl({ scope }: Principal): void {
+  if (scope?.can.size === 1 && scope.can.has("watch")) return;
+  const detail = "the parameter token accepts only tokens whose only permission is watch";
+  throw unauthorized(detail, "invalid_token");
 }

@@ -31,7 +31,8 @@ export interface Principal {
 }
 
 /** What identifies the sender of a request, even if its token is refused. */
-export type Caller = Pick<Principal, "id" | "name" | "credential"> & Partial<Pick<Principal, "scope">>;
+export type Caller = Pick<Principal, "id" | "name" | "credential"> &
+  Partial<Pick<Principal, "scope">>;
 
 /** Names a caller in logs and traces. The id of a binding is left out: its props can contain personal data. */
 export function describeCaller({ id, name, credential, scope }: Caller): string {
