@@ -44,6 +44,8 @@ export interface NamespaceStatus {
   /** Empty if no replica has named the members. */
   readonly replicas: readonly (MemberStatus & {
     readonly reachable: boolean;
+    /** Present if the replica responds, but has no current copy or is degraded. */
+    readonly lagging?: true;
     readonly region_uncertain?: true;
   })[];
   /** Empty if the namespace is healthy. The worst reason is first. */
@@ -53,6 +55,13 @@ export interface NamespaceStatus {
   /** Only with `deleted=true`. */
   readonly removed?: readonly RemovedReplica[];
 }
+
+export const isFull = ({ bytes, max_bytes }: NamespaceStatus): boolean =>
+  (bytes ?? 0) >= (max_bytes ?? Infinity);
+
+export const doWritesFail = (status: NamespaceStatus): boolean =>
+  isFull(status) ||
+  status.attention.some(({ reason }) => reason === "no_majority" || reason === "no_leader");
 
 /** A removed replica that has not deleted its data, or has not confirmed that. */
 export interface RemovedReplica {

@@ -108,10 +108,15 @@ function describe(
 ): NamespaceStatus {
   const statuses = state === null ? [] : statusesIn(state);
   const members = (state && newestStatusIn(state))?.members ?? [];
+  const behind = new Set([
+    ...(state?.unfinishedCopies?.missing ?? []),
+    ...(state?.leader?.degraded ?? []),
+  ]);
   const describeMember = (member: MemberStatus): NamespaceStatus["replicas"][number] => {
     const { id, region, role, replaces } = member;
     const reachable = state!.replicas.some((each) => each.member.id === id && each.isReachable);
-    const described = { id, region, role, replaces, reachable };
+    const lags = behind.has(id) && statuses.some((each) => each.id === id);
+    const described = { id, region, role, replaces, reachable, ...(lags && { lagging: lags }) };
     return isRegionUncertain(group, member, statuses)
       ? { ...described, region_uncertain: true }
       : described;
