@@ -202,6 +202,7 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await choose("key;value\n;1\n");
     await page.getByText("the key is empty").waitFor();
     await page.getByRole("button", { name: "Cancel" }).click();
+    await page.locator("dialog").waitFor({ state: "detached" });
     await choose("key;value;color\nfrom/file;1;red\n");
     await page.getByText('Ignored the fields "color".').waitFor();
     expect(await kv.namespace("imported").get("from/file")).toBeNull();
