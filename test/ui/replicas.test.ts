@@ -55,6 +55,7 @@ test.each([
   [replica("2", { role: "candidate" }), "warning Asks for votes"],
   [replica("2", { lastApplied: 800 }), "warning 200 entries behind"],
   [replica("2", { storageBytes: 80 }), "warning Storage nearly full"],
+  [replica("2", { storageBytes: 100, lastApplied: 800 }), "bad Storage full"],
 ])("The health of %o is: %s", (each, expected) => {
   const { level, text } = healthOf(each, healthy, null);
   expect(`${level} ${text}`).toBe(expected);
@@ -175,4 +176,40 @@ test("A namespace that serves requests is not called asleep", () => {
   };
   const replicas = [{ id: "1", reachable: true, load }];
   expect(summarize({ leader: "1", asleep: true, replicas }, null).text).not.toContain("asleep");
+});
+
+test("The summary is bad while the replica that decides about writes is full", () => {
+  const full = (id: string) => replica(id, { storageBytes: 100 });
+  expect(summarize(group(full("1"), replica("2"), replica("3")), null)).toEqual({
+    level: "bad",
+    text: "3 of 3 replicas respond. The storage is full: writes that add data fail.",
+  });
+  const followerIsFull = group(replica("1"), full("2"), replica("3"));
+  expect(summarize(followerIsFull, null).level).toBe("good");
+  expect(summarize({ ...followerIsFull, leader: null }, null).level).toBe("bad");
+});
+
+test("A replica that responds without a current copy is neither healthy nor a reserve", () => {
+  const warnings = [{ code: "missing_copy", replicas: ["3"], detail: "" }] as const;
+  const status = { ...healthy, warnings };
+  expect(healthOf(replica("3"), status, null).text).toBe("No current copy");
+  expect(summarize(status, null)).toEqual({
+    level: "warning",
+    text: "3 of 3 replicas respond, replica 1 leads. Another loss would stop all writes.",
+  });
+});
+
+test.each([
+  [[["1"], ["2", "3"]], ["1"]],
+  [[["1", "2"], ["3"]], ["3"]],
+  [
+    [["1"], ["2"], ["3"]],
+    ["2", "3"],
+  ],
+])("The partition %j disconnects the replicas outside its largest group", (groups, expected) => {
+  const faults = { killed: [], paused: [], groups };
+  const disconnected = healthy.replicas.filter(
+    (each) => healthOf(each, healthy, faults).text === "Disconnected",
+  );
+  expect(disconnected.map(({ id }) => id)).toEqual(expected);
 });

@@ -29,11 +29,19 @@ const record = (...readings: readonly (readonly string[])[]): UsageLog =>
     null,
   )!;
 
+const storage = (bytes: number): string[] => [
+  `replica_storage_bytes{replica="0"} ${bytes}`,
+  'replica_storage_limit_bytes{replica="0"} 100',
+];
+
 test.each([
   ["111", [], "Healthy"],
   ["111", ['asleep{namespace="a"} 1'], "Healthy"],
   ["111", ['has_leader{namespace="a"} 0'], "No leader"],
   ["111", ['missing_copies{namespace="a"} 1'], "Degraded"],
+  ["111", storage(80), "Nearly full"],
+  ["111", storage(100), "Full"],
+  ["101", storage(100), "Full"],
   ["101", [], "Degraded"],
   ["100", ['asleep{namespace="a"} 1'], "No majority"],
   ["1100", [], "No majority"],
@@ -114,4 +122,9 @@ test("Renewals and releases are writes with a latency, unlike a request that may
   );
   expect(trafficOf(counters, writeOperations).requests).toBe(23);
   expect(trafficOf(counters, timedOperations).requests).toBe(15);
+});
+
+test("Failed conditions count as conflicts, and not as errors", () => {
+  const counters = parse(requests(1, "PUT /keys/{key} 412"), requests(2, "POST /txn 412"));
+  expect(trafficOf(counters)).toMatchObject({ conflicts: 3, rejected: 0, failed: 0 });
 });

@@ -1,4 +1,4 @@
-import { type Health, summarize } from "./replicas.ts";
+import { fullText, type Health, summarize } from "./replicas.ts";
 
 /** A line of `/metrics`, without the `quorumkv_` of its name. */
 export interface Sample {
@@ -59,6 +59,11 @@ export function stateOf(samples: readonly Sample[]): NamespaceState {
   const damage = `The storage of ${damaged} of ${replicas.length} replicas is damaged.`;
   if (up - damaged <= replicas.length / 2)
     return state("bad", "No majority", `${damage} Writes and default reads fail.`);
+  const uses = (share: number): boolean =>
+    replicas.some(
+      ({ id, bytes }) => bytes >= share * (valueOf("replica_storage_limit_bytes", id) ?? Infinity),
+    );
+  if (uses(1)) return state("bad", "Full", fullText);
   if (valueOf("has_leader") === 0) {
     return state("warning", "No leader", `${responding}. Writes wait until they elect a leader.`);
   }
@@ -70,9 +75,7 @@ export function stateOf(samples: readonly Sample[]): NamespaceState {
   if (isBehind || replicas.some(({ id }) => valueOf("replica_diverged", id) === 1)) {
     return state("warning", "Degraded", "A replica lacks writes, or is being repaired.");
   }
-  const isFull = replicas.some(
-    ({ id, bytes }) => bytes >= 0.8 * (valueOf("replica_storage_limit_bytes", id) ?? Infinity),
-  );
-  if (isFull) return state("warning", "Nearly full", "A replica uses 80 % of its storage or more.");
+  if (uses(0.8))
+    return state("warning", "Nearly full", "A replica uses 80 % of its storage or more.");
   return state("good", "Healthy", `${responding}.`);
 }

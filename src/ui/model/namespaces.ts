@@ -1,11 +1,17 @@
 /** Sorts and sums the rows of the table of namespaces. */
-import { type NamespaceStatus, reasonsWorstFirst } from "../../protocol/store-status.ts";
+import { isFull, type NamespaceStatus, reasonsWorstFirst } from "../../protocol/store-status.ts";
 
 /** The number by which each column sorts; null if it is unknown. Rows with equal numbers are sorted by name. */
 const sortValues = {
   Name: () => 0,
-  Health: ({ attention: [worst] }) =>
-    worst === undefined ? 0 : reasonsWorstFirst.length - reasonsWorstFirst.indexOf(worst.reason),
+  Health: (row) => {
+    const [worst] = row.attention;
+    // Writes fail in a full namespace, so it ranks with those without a majority.
+    if (isFull(row)) return reasonsWorstFirst.length;
+    return worst === undefined
+      ? 0
+      : reasonsWorstFirst.length - reasonsWorstFirst.indexOf(worst.reason);
+  },
   Keys: (row) => row.keys,
   Size: (row) => row.bytes,
   "Requests/s": (row) => row.requests_per_second,

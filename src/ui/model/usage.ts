@@ -101,6 +101,8 @@ export interface Traffic {
   readonly failed: number;
   /** Responses with a status from 400 to 499 that is not a result. */
   readonly rejected: number;
+  /** Responses with the status 412: the condition of a write has failed. */
+  readonly conflicts: number;
   /** The number of requests that took at most each time, in ascending order. The last time is infinite. */
   readonly buckets: readonly (readonly [ms: number, count: number])[];
 }
@@ -130,6 +132,7 @@ export function trafficOf(
     requests: sum(requests),
     failed: withStatus((status) => status >= 500),
     rejected: withStatus((status) => status >= 400 && status < 500 && !resultStatuses.has(status)),
+    conflicts: withStatus((status) => status === 412),
     buckets: [...buckets].map(([ms, all]) => [ms, sum(all)] as const).sort(([a], [b]) => a - b),
   };
 }

@@ -2,6 +2,7 @@ import type { Connection } from "../../client/connection.ts";
 import { readJson, sendForJson } from "./read.ts";
 
 export interface TokenRequest {
+  readonly name?: string;
   readonly namespaces: readonly string[];
   readonly prefixes: readonly string[];
   readonly can: readonly string[];

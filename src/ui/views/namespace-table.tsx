@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { attentionReasons, type NamespaceStatus } from "../../protocol/store-status.ts";
+import { attentionReasons, isFull, type NamespaceStatus } from "../../protocol/store-status.ts";
 import { formatBytes, formatDate, formatNumber, formatRate, toSentence } from "../model/format.ts";
 import { columns, type Order, sortRows } from "../model/namespaces.ts";
 import { formatRoute, keysOf } from "../model/route.ts";
@@ -68,7 +68,10 @@ function Row({
 }: Pick<TableProps, "onDelete"> & { readonly row: NamespaceStatus }): VNode {
   const { name, attention } = row;
   const reason = attention[0]?.reason;
-  const level = reason === undefined ? "good" : reason === "no_majority" ? "bad" : "warning";
+  const level =
+    reason === undefined ? "good" : reason === "no_majority" || isFull(row) ? "bad" : "warning";
+  const label =
+    isFull(row) && reason !== "no_majority" ? "full" : reason && attentionReasons[reason];
   return (
     <tr>
       <th scope="row">
@@ -85,8 +88,8 @@ function Row({
           })}
           title={attention.map(({ detail }) => detail.replaceAll("`", "")).join("\n")}
         >
-          {reason
-            ? toSentence(attentionReasons[reason])
+          {label
+            ? toSentence(label)
             : row.asleep && !row.requests_per_second
               ? "Healthy, asleep"
               : "Healthy"}
@@ -96,11 +99,11 @@ function Row({
       {cell(row.bytes, formatBytes)}
       {cell(row.requests_per_second, formatRate)}
       <td>
-        {row.replicas.map(({ region, region_uncertain, reachable }) => (
-          <span class={reachable ? "badge" : "badge down"}>
+        {row.replicas.map(({ region, region_uncertain, reachable, lagging }) => (
+          <span class={reachable && !lagging ? "badge" : "badge down"}>
             {region}
             {region_uncertain ? " (uncertain)" : ""}
-            {reachable ? "" : " (down)"}
+            {lagging ? " (lags)" : reachable ? "" : " (down)"}
           </span>
         ))}
       </td>

@@ -1,5 +1,6 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { tokenNamePattern, tokenNameRule } from "../../protocol/token-id.ts";
 import { describeScope, scopeOf, toTokenId } from "../model/scope.ts";
 import { useApp } from "../parts/context.ts";
 import { CopyButton } from "../parts/copy.tsx";
@@ -121,20 +122,36 @@ interface CreateDialogProps {
 
 function CreateDialog({ onDone, onClose }: CreateDialogProps): VNode {
   const { store } = useApp();
+  const [tokenName, setTokenName] = useState("");
   const [namespaces, setNamespaces] = useState("");
   const [prefixes, setPrefixes] = useState("");
   const [can, setCan] = useState<readonly string[]>(["read"]);
   const [ttl, setTtl] = useState("30d");
   const create = async (): Promise<void> => {
     if (can.length === 0) throw new Error("Choose at least one permission.");
+    if (tokenName !== "" && !tokenNamePattern.test(tokenName))
+      throw new Error(`The name must be ${tokenNameRule}`);
     // An empty line would stand for all keys.
     const lines = prefixes.split("\n").filter((line) => line !== "");
     const names = namespaces.split(/[\s,]+/).filter((name) => name !== "");
     const wanted = { namespaces: names, prefixes: lines.length === 0 ? [""] : lines, can, ttl };
-    onDone(await createToken(store.root, wanted));
+    onDone(
+      await createToken(store.root, tokenName === "" ? wanted : { ...wanted, name: tokenName }),
+    );
   };
   return (
     <ConfirmDialog title="New token" action="Create" onConfirm={create} onClose={onClose}>
+      <label class="field">
+        <span>Name (optional), shown in logs and among the busiest callers</span>
+        <input
+          value={tokenName}
+          placeholder="billing"
+          autocomplete="off"
+          autocapitalize="off"
+          spellcheck={false}
+          onInput={(event) => setTokenName(event.currentTarget.value.trim())}
+        />
+      </label>
       <label class="field">
         <span>Namespaces</span>
         <input

@@ -10,6 +10,7 @@ import { useLoad } from "../../parts/hooks.ts";
 import { KeyText } from "../../parts/text.tsx";
 import { countKeys, deleteKeys, type Deletion } from "../../store/keys.ts";
 import { IndexWarning } from "./index-notices.tsx";
+import { UndoHint } from "./undo-hint.tsx";
 
 interface DeleteKeysProps {
   readonly connection: Connection;
@@ -56,7 +57,7 @@ function DeleteDialog({ connection, prefix, onBatch, onClose }: DeleteDialogProp
       <Failure error={error} />
       <p>
         This deletes <strong>{keys}</strong> with the prefix <KeyText text={prefix} /> for all
-        clients, up to 1,000 at a time.
+        clients, up to 1,000 at a time. <UndoHint connection={connection} />
       </p>
       <IndexWarning connection={connection} names={collectionsOf([prefix])} />
     </ConfirmDialog>

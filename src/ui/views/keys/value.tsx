@@ -4,7 +4,7 @@ import type { Connection } from "../../../client/connection.ts";
 import { collectionsOf } from "../../../structures/collection/inspect.ts";
 import { toVisibleText } from "../../model/characters.ts";
 import { decodeText } from "../../model/content.ts";
-import { formatBytes, formatSeconds } from "../../model/format.ts";
+import { formatBytes } from "../../model/format.ts";
 import {
   type Draft,
   draftOf,
@@ -20,13 +20,14 @@ import { type Loaded, useAction, useLoad } from "../../parts/hooks.ts";
 import { Loading } from "../../parts/loading.tsx";
 import { KeyText } from "../../parts/text.tsx";
 import { followKey, type LiveChange } from "../../store/changes.ts";
-import { deleteValue, loadHistory, loadValue } from "../../store/keys.ts";
+import { deleteValue, loadValue } from "../../store/keys.ts";
 import { Attributes } from "./attributes.tsx";
 import { Content } from "./content.tsx";
 import { DownloadButton } from "./download.tsx";
 import { keepDraft, readDraft } from "./drafts.ts";
 import { Editor } from "./editor.tsx";
 import { History } from "./history.tsx";
+import { UndoHint } from "./undo-hint.tsx";
 import { IndexWarning } from "./index-notices.tsx";
 import { Lease } from "./lease.tsx";
 
@@ -235,7 +236,6 @@ interface DeleteDialogProps {
 
 function DeleteDialog({ connection, name, value, onDone, onClose }: DeleteDialogProps): VNode {
   const { notify } = useApp();
-  const { data: history } = useLoad((signal) => loadHistory(connection, signal), [connection]);
   return (
     <ConfirmDialog
       title="Delete the key"
@@ -250,12 +250,7 @@ function DeleteDialog({ connection, name, value, onDone, onClose }: DeleteDialog
     >
       <p>
         <KeyText text={name} /> with its {formatBytes(value.size)} is deleted for all clients, if
-        revision {value.revision} is still its value.{" "}
-        {history === null
-          ? "It can be restored only if the namespace keeps replaced values."
-          : history.keep === null
-            ? "This namespace keeps no history, so only a backup can restore it."
-            : `It can be restored from the history for ${formatSeconds(history.keep)}.`}
+        revision {value.revision} is still its value. <UndoHint connection={connection} />
       </p>
       <IndexWarning connection={connection} names={collectionsOf([name])} />
     </ConfirmDialog>

@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import type { Faults } from "../../model/replicas.ts";
+import { type Faults, separatedBy } from "../../model/replicas.ts";
 import type { LocalCluster } from "../../store/cluster.ts";
 
 interface FaultButtonsProps {
@@ -16,8 +16,7 @@ export function FaultButtons({ id, ids, faults, cluster, run }: FaultButtonsProp
   const isKilled = faults.killed.includes(id);
   const isPaused = faults.paused.includes(id);
   const isSlow = faults.slow?.[id] !== undefined;
-  /** The replicas that a partition separates from the first group. */
-  const separated = faults.groups?.[1] ?? [];
+  const separated = separatedBy(faults);
   const isSeparated = separated.includes(id);
   const separate = (): void => {
     const others = isSeparated ? separated.filter((each) => each !== id) : [...separated, id];

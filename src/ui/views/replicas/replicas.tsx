@@ -89,7 +89,7 @@ export function Replicas({ namespace }: { readonly namespace: string }): VNode {
           <Loading />
         ) : null
       ) : (
-        <ul class="replicas">
+        <ul class={error === null ? "replicas" : "replicas stale"}>
           {status.replicas.map((replica) => (
             <ReplicaCard
               key={replica.id}

@@ -35,7 +35,10 @@ interface Series {
 }
 
 const rate =
-  (count: "requests" | "failed" | "rejected", wanted?: readonly Operation[]): Series["read"] =>
+  (
+    count: "requests" | "failed" | "rejected" | "conflicts",
+    wanted?: readonly Operation[],
+  ): Series["read"] =>
   ({ counters, startMs, endMs }) =>
     (1000 * trafficOf(counters, wanted)[count]) / (endMs - startMs);
 
@@ -56,11 +59,12 @@ const charts: readonly (readonly [string, (value: number) => string, readonly Se
     ],
   ],
   [
-    "Errors per second",
+    "Errors and conflicts per second",
     formatRate,
     [
       { name: "rejected (4xx)", colour: "warning", read: rate("rejected") },
       { name: "failed (5xx)", colour: "bad", read: rate("failed") },
+      { name: "conflicts (412)", colour: "first", read: rate("conflicts") },
     ],
   ],
   [

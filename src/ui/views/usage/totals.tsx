@@ -21,16 +21,19 @@ export function Totals({ counters }: { readonly counters: readonly Sample[] }): 
     <section class="panel" aria-labelledby="totals-title">
       <h2 id="totals-title">Totals</h2>
       <p class="hint">
-        Since the replicas last restarted. The statuses 404, 409 and 412 do not count as errors.
+        Since the replicas last restarted. A conflict is a failed condition (412). Conflicts and the
+        statuses 404 and 409 do not count as errors.
       </p>
       <div class="halves">
         <div class="scroll">
           <table class="totals">
             <thead>
               <tr>
-                {["Operation", "Requests", "Errors", "Median", "99th percentile"].map((name) => (
-                  <th scope="col">{name}</th>
-                ))}
+                {["Operation", "Requests", "Errors", "Conflicts", "Median", "99th percentile"].map(
+                  (name) => (
+                    <th scope="col">{name}</th>
+                  ),
+                )}
               </tr>
             </thead>
             <tbody>
@@ -42,6 +45,7 @@ export function Totals({ counters }: { readonly counters: readonly Sample[] }): 
                     <th scope="row">{operation}</th>
                     <td>{formatNumber(traffic.requests)}</td>
                     <td>{formatNumber(traffic.failed + traffic.rejected)}</td>
+                    <td>{formatNumber(traffic.conflicts)}</td>
                     {[0.5, 0.99].map((share) => (
                       <td>{formatBound(isTimed ? quantileMs(traffic, share) : null)}</td>
                     ))}
