@@ -74,6 +74,19 @@ test("history lists the values of a key, the newest first, and escapes them", as
   expect((await cli.run(["history", "never"])).code).toBe(3);
 });
 
+test("history says what its times mean, and its advice leads to the good value", async () => {
+  const cli = await RestoreUnderTest.open();
+  for (const [i, value] of ["good", "bad", "worse"].entries()) {
+    vi.setSystemTime(startMs + 60_000 * i);
+    await cli.putAll({ a: value });
+  }
+  const { stdout, stderr } = await cli.run(["history", "a"]);
+  expect(stderr).toMatch(/when that value was replaced or deleted.*just before/);
+  const time = Date.parse(/(\S+)\tgood/.exec(stdout)![1]!);
+  await cli.output(["restore", "--at", new Date(time - 1000).toISOString(), "--yes"]);
+  expect(await cli.values()).toEqual({ a: "good" });
+});
+
 test("without history, history names the command that enables it", async () => {
   const cli = new CliUnderTest();
   await cli.output(["put", "a", "1"]);

@@ -41,6 +41,8 @@ export class Plan {
   readonly earlier: Snapshot;
   /** The state when the plan was made. A restore to its revision undoes the plan. */
   readonly current: Snapshot;
+  /** The retention time of the history, in seconds. */
+  readonly keep: number;
   /** True if a step so far extends an expiration, which a restore undoes only with `includeExtended`. */
   extendsExpiration = false;
   readonly #connection: Connection;
@@ -50,7 +52,14 @@ export class Plan {
   readonly #leases = new Map<string, boolean>();
   #kept: readonly Step[] | null = null;
 
-  private constructor(connection: Connection, scope: Scope, revision: number, nowMs: number) {
+  private constructor(
+    connection: Connection,
+    scope: Scope,
+    revision: number,
+    nowMs: number,
+    keep: number,
+  ) {
+    this.keep = keep;
     this.scope = scope;
     this.earlier = new Snapshot(connection, scope.prefix, scope.revision);
     this.current = new Snapshot(connection, scope.prefix, revision);
@@ -72,7 +81,7 @@ export class Plan {
     const { revision } = (await counted.json()) as { readonly revision: number };
     // A wrong clock of this machine must not decide which values have expired.
     const nowMs = Date.parse(counted.headers.get("Date") ?? "") || Date.now();
-    return new Plan(connection, scope, revision, nowMs);
+    return new Plan(connection, scope, revision, nowMs, keep);
   }
 
   async *steps(signal?: AbortSignal): AsyncGenerator<Step, undefined> {

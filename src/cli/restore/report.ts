@@ -1,3 +1,4 @@
+import { hasCode } from "../../client/error.ts";
 import type { Context } from "../context.ts";
 import { describeError, exitCodes, Failure } from "../failure.ts";
 import { formatKeys } from "../terminal/format.ts";
@@ -12,6 +13,11 @@ import type { Plan } from "./plan.ts";
 /** To the store, this restore is a series of ordinary writes, so it leaves the stored responses valid. */
 const retriesWarning =
   "for up to 24 hours, a retry of an undone write with the same idempotency key reports success and changes nothing; to apply such a write again, use a new idempotency key";
+
+const fullAdvice =
+  "Do not shorten the history yet: that would delete the values to restore. Stop the writers, and run these commands with the admin permission. " +
+  "They save the earlier and the newer state in files, delete the whole history to make room, and import the earlier values. " +
+  "Unlike a restore, the import deletes no newer keys, and skips keys with a lease. If it finds no room yet, wait or delete unneeded keys, and continue with the import:";
 
 /** Tells the user what a restore would do or has done, and how to continue or undo it. */
 export class Report {
@@ -76,7 +82,9 @@ export class Report {
     const canUndo = mayHaveWritten && oldest <= this.#plan.current.revision;
     const undo = canUndo ? this.#undoCommand : undefined;
     const resume = isCompacted(cause) ? undefined : this.#restoreCommand;
-    const reason = withoutNoChange(message);
+    const isFull = hasCode(cause, "storage_full");
+    // The store's advice is to shorten the history, which has the values to restore.
+    const reason = isFull ? "the namespace has reached its size limit" : withoutNoChange(message);
     const lines = [
       isCompacted(cause)
         ? `the restore has stopped, and cannot continue: the history no longer has revision ${this.#plan.scope.revision}`
@@ -92,11 +100,37 @@ export class Report {
     if (undo !== undefined) lines.push(`To undo it, run: ${undo}`);
     else if (mayHaveWritten && !canUndo)
       lines.push("Without the history, only a backup can undo it.");
+    if (isFull) lines.push(fullAdvice, `  ${this.#commandsWhenFull().join(" &&\n  ")}`);
     if (this.#context.json) {
       const fields = { done: false, unknown: uncertain.length, continue: resume, undo };
       await this.#printSummary(counts, fields);
     }
     return new Failure(String(problem["code"]), exitCode, lines.join("\n"), { cause });
+  }
+
+  /** Each command may run only if the previous one has succeeded. */
+  #commandsWhenFull(): readonly string[] {
+    const { scope, current, keep } = this.#plan;
+    const { namespace, revision, prefix, onlyMissing } = scope;
+    const run = (command: string, ...args: readonly string[]): string =>
+      ["quorumkv", command, ...this.#urlOptions, ...args].join(" ");
+    const range = prefix === undefined ? [] : [quoteOption("--prefix", prefix)];
+    const whole = `${namespace}-${revision}.ndjson`;
+    const earlier = prefix === undefined ? whole : `${namespace}-${revision}-prefix.ndjson`;
+    const newer = `${namespace}-after-${revision}.ndjson`;
+    const save = (file: string, ...args: readonly string[]): string =>
+      run("export", "-n", namespace, ...args, "-o", file);
+    return [
+      // The history of the other keys is deleted too.
+      save(whole, `--revision ${revision}`),
+      ...(earlier === whole ? [] : [save(earlier, `--revision ${revision}`, ...range)]),
+      save(newer, ...(onlyMissing ? [] : [`--revision ${current.revision}`]), ...range),
+      ...["none", `${keep}s`].map((time) => run("ns create", namespace, "--history", time)),
+      // An import overwrites existing keys, so the second one gives them their values back.
+      ...(onlyMissing ? [earlier, newer] : [earlier]).map((file) =>
+        run("import", "-n", namespace, file),
+      ),
+    ];
   }
 
   #printSummary(counts: Counts, fields: object): Promise<void> {
