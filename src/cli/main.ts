@@ -55,3 +55,5 @@ process.exitCode = await run(process.argv.slice(2), {
   env: process.env,
   fetch: (url, init) => fetch(url, init),
 });
+// A command that a signal has interrupted may still wait for its input, or for a response.
+if (process.exitCode > 128) process.exit();

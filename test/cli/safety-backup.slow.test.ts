@@ -330,6 +330,92 @@ describe("import --replace", () => {
   });
 });
 
+describe.each(["backup restore", "import --replace"])("%s of one piece", (command) => {
+  const start = (cli: GuardedCli): Promise<Completed> =>
+    command === "backup restore" ? cli.restore() : cli.replace(exportOf(["early"]));
+
+  test("says that it waits for another restore, and backs up the keys of that one", async () => {
+    const { cli } = await open();
+    const [header, ...rest] = exportOf(["other"]).split("\n");
+    await sendOtherPiece(cli, 1, header!);
+    vi.setSystemTime(Date.now() + 58_500);
+    cli.intercept = async (_, send) => {
+      const response = await send();
+      if (response.status === 409) await sendOtherPiece(cli, 2, rest.join("\n"));
+      return response;
+    };
+    const replaced = await start(cli);
+    expect(replaced.stderr).toMatch(/waiting 1 s for another restore.*\n.*made the safety backup/);
+    expect(await cli.keys()).toBe("early");
+    await cli.output(commandAfter("to undo this", replaced));
+    expect(await cli.keys()).toBe("other");
+  });
+
+  test("is cancelled by Ctrl-C during a safety backup that hangs", async () => {
+    const { cli } = await open();
+    cli.intercept = (request, send) => (request.includes("?safety") ? hangAfterCtrlC() : send());
+    await expectCancelled(cli, await start(cli));
+  });
+
+  test("ends at Ctrl-C while it waits, and leaves the other restore alone", async () => {
+    const { cli } = await open();
+    const [header, ...rest] = exportOf(["other"]).split("\n");
+    await sendOtherPiece(cli, 1, header!);
+    cli.intercept = async (_, send) => {
+      const response = await send();
+      if (response.status === 409) pressCtrlC();
+      return response;
+    };
+    expect(await start(cli)).toMatchObject({ code: 130, stderr: expect.stringMatching(untouched) });
+    await sendOtherPiece(cli, 2, rest.join("\n"));
+    expect([await cli.keys(), await cli.safetyBackups()]).toEqual(["other", []]);
+  });
+
+  test("prints the undo command after Ctrl-C during the request that replaces the keys", async () => {
+    const { cli } = await open();
+    let isLast = false;
+    cli.intercept = async (request, send) => {
+      const response = await send();
+      const hangs = isLast;
+      isLast = request.includes("?safety");
+      return hangs ? hangAfterCtrlC() : response;
+    };
+    const stopped = await start(cli);
+    expect([stopped.code, await cli.keys()]).toEqual([130, "early"]);
+    expect(stopped.stderr).toMatch(/by SIGINT; the keys may have been replaced\n$/);
+    cli.intercept = (_, send) => send();
+    await cli.output(commandAfter("to undo that", stopped));
+    expect(await cli.keys()).toBe("early,late");
+  });
+});
+
+test("Ctrl-C during the first of two pieces cancels the restore", async () => {
+  const { cli } = await open();
+  cli.intercept = (request, send) => {
+    if (request.includes("piece=1")) pressCtrlC();
+    return send();
+  };
+  await expectCancelled(cli, await cli.replace(exportOf(numbered(10_000))));
+});
+
+const untouched = /interrupted by SIGINT; no key was replaced\n$/;
+
+const pressCtrlC = (): void => process.listeners("SIGINT").at(-1)!("SIGINT");
+
+const hangAfterCtrlC = (): Promise<never> => new Promise(pressCtrlC);
+
+async function sendOtherPiece(cli: GuardedCli, piece: number, body: string): Promise<void> {
+  const path = `/import?replace&restore=other&piece=${piece}`;
+  expect((await cli.guarded.send("POST", path, { body })).status).toBe(200);
+}
+
+/** Checks that the keys are unchanged, and that another restore can begin at once. */
+async function expectCancelled(cli: GuardedCli, stopped: Completed): Promise<void> {
+  expect(stopped).toMatchObject({ code: 130, stderr: expect.stringMatching(untouched) });
+  expect(await cli.keys()).toBe("early,late");
+  await sendOtherPiece(cli, 1, exportOf(["other"]));
+}
+
 describe("ns delete", () => {
   test("says what is lost and what stays, and a backup brings the namespace back", async () => {
     const { cli, namespace, id } = await open();
