@@ -49,7 +49,12 @@ export async function readFile(
   chunks: AsyncIterable<Uint8Array>,
   options: ReadOptions = {},
 ): Promise<ImportFile> {
-  const { maxChars = maxElementChars, expectsExport = false, encoding } = options;
+  const {
+    maxChars = maxElementChars,
+    expectsExport = false,
+    isBulkFile = false,
+    encoding,
+  } = options;
   const source = new TextSource(refuseMisread(decodeText(chunks, encoding)));
   const start = await readStart(source);
   // An object can have any keys, also those of an export.
@@ -60,7 +65,7 @@ export async function readFile(
   const { format, lines } =
     stated === "csv"
       ? { format: stated, lines: readTable(source, report, maxChars) }
-      : await readJson(source, report, { maxChars, stated, expectsExport });
+      : await readJson(source, report, { maxChars, stated, expectsExport, isBulkFile });
   const [firstLine = ""] = start.slice(0, headerChars).split("\n", 1);
   return { format, firstLine, lines: closing(lines, source), report };
 }

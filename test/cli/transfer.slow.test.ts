@@ -1,8 +1,10 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import {
+  closeSync,
   mkdirSync,
   mkdtempSync,
+  openSync,
   readFileSync,
   readdirSync,
   rmSync,
@@ -69,6 +71,61 @@ describe("An export", () => {
       code: 1,
       stderr: expect.stringContaining("cannot write the file: ENOENT"),
     });
+  });
+
+  test("is written through links whose target is missing, and to devices", async () => {
+    const own = mkdtempSync(join(folder, "links-"));
+    mkdirSync(join(own, "disk/inner"), { recursive: true });
+    const links = {
+      inner: "disk/inner",
+      first: "inner/../second",
+      "disk/second": "a",
+      loop: "loop",
+    };
+    for (const [name, target] of Object.entries(links)) symlinkSync(target, join(own, name));
+    const whole = await cli.output(["export"]);
+    await cli.output(["export", "-o", join(own, "first")]);
+    expect(readFileSync(join(own, "disk/a"), "utf8")).toBe(whole);
+    expect((await cli.run(["export", "-o", join(own, "loop")])).stderr).toContain("ELOOP");
+    expect(await cli.output(["export", "-o", "/dev/null"])).toBe("");
+    expect(await cli.output(["export", "-o", "/dev/stdout"])).toBe(whole);
+    // As after `3>> log` in a shell.
+    const log = openSync(join(own, "log"), "a");
+    onTestFinished(() => closeSync(log));
+    writeFileSync(log, "earlier\n");
+    await cli.output(["export", "-o", `/dev/fd/${log}`]);
+    expect(readFileSync(join(own, "log"), "utf8")).toBe(`earlier\n${whole}`);
+  });
+
+  type Line = { readonly key: string };
+  const indent = (value: unknown): string => JSON.stringify(value, null, 2);
+
+  test.each<[string, (lines: readonly Line[]) => string]>([
+    ["lines", (lines) => lines.map((line) => JSON.stringify(line)).join("\n")],
+    ["indented objects", (lines) => lines.map(indent).join("\n")],
+    ["an array", indent],
+    ["an array of PowerShell", (lines) => indent({ value: lines, Count: lines.length })],
+    ["an object", (lines) => indent(Object.fromEntries(lines.map((line) => [line.key, line])))],
+  ])("keeps all fields of its keys in %s", async (_, arrange) => {
+    const kept = [
+      { key: "a", value: "1", metadata_json: "[12345678901234567890]", expires: 1_900_000_000.5 },
+      {
+        key: "b",
+        value: "2",
+        content_type: "text/css",
+        metadata: "",
+        expires: 1.9e9 + 0.5,
+      },
+    ];
+    const leased = { key: "lock", value: "1", lease: "abc", lease_ttl: 10 };
+    const [whole, copy] = [new CliUnderTest(), new CliUnderTest()];
+    const lines = [{ format: "quorumkv-export", version: 1, namespace: "a", revision: 1 }, ...kept];
+    const text = [...lines, { done: true, count: 2, revision: 1 }].map((x) => JSON.stringify(x));
+    await whole.output(["import"], { stdin: [text.join("\n")] });
+    await copy.output(["import"], { stdin: [arrange([...kept, leased])] });
+    const keysOf = async (store: CliUnderTest) =>
+      (await store.output(["export"])).split("\n").slice(1, -2);
+    expect(await keysOf(copy)).toEqual(await keysOf(whole));
   });
 
   test.each([

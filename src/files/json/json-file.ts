@@ -14,6 +14,7 @@ import {
   type Convert,
   convertPair,
   convertPlainPair,
+  keepingExportKeys,
   keepingExportLines,
   readElements,
 } from "./json.ts";
@@ -29,6 +30,8 @@ export interface JsonOptions {
   readonly stated: Exclude<StatedFormat, "csv"> | undefined;
   /** True if the file can be a piece of an export. */
   readonly expectsExport: boolean;
+  /** True if the file can only be for Workers KV, which ignores the fields of an export. */
+  readonly isBulkFile: boolean;
 }
 
 export interface Content {
@@ -94,13 +97,15 @@ async function readRecords(
   source: TextSource,
   report: ImportSummary,
   layout: RecordLayout,
-  { maxChars, stated }: JsonOptions,
+  { maxChars, stated, isBulkFile }: JsonOptions,
 ): Promise<Content> {
   const heldChars = Math.min(maxChars, maxHeldChars);
   const convert = (elements: AsyncIterable<Element>, each: Convert): AsyncIterable<FileLine> =>
     readElements(elements, report, each);
-  const keeping = (each: Convert): Convert =>
-    layout === "lines" ? keepingExportLines(each) : each;
+  const keeping = (each: Convert): Convert => {
+    if (isBulkFile) return each;
+    return keepingExportKeys(layout === "lines" ? keepingExportLines(each) : each);
+  };
   if (stated !== undefined) {
     const isDump = stated === "consul" || stated === "etcd";
     const elements = splitRecords(source, report, layout, maxChars);

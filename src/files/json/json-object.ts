@@ -1,7 +1,7 @@
 import { quoteValue } from "../../protocol/json/quote.ts";
 import { offerFormat } from "../formats.ts";
 import { InvalidFile, withPlace } from "../invalid-file.ts";
-import { convertPair, convertPlainPair } from "./json.ts";
+import { convertPair, convertPlainPair, keepingExportKeys } from "./json.ts";
 import { describeSyntaxError } from "./stray-text.ts";
 import type { FileLine } from "../text/lines.ts";
 import type { ImportSummary } from "../report/report.ts";
@@ -50,7 +50,11 @@ function convertField(field: string, report: ImportSummary, isStated: boolean): 
   }
   if (value.value === null) return null;
   // With metadata, or an expiry.
-  return (isStated ? convertPair : convertPlainPair)({ ...value, key }, text, report);
+  return keepingExportKeys(isStated ? convertPair : convertPlainPair)(
+    { ...value, key },
+    text,
+    report,
+  );
 }
 
 function parse(array: string): unknown {

@@ -1,5 +1,12 @@
 import { parseExactJson } from "../../protocol/json/text.ts";
-import { type Fields, findMeanings, isText, type Meaning, toLine } from "../fields/fields.ts";
+import {
+  type Fields,
+  findMeanings,
+  isText,
+  type Meaning,
+  meaningOf,
+  toLine,
+} from "../fields/fields.ts";
 import { offerFormat } from "../formats.ts";
 import { InvalidFile, withPlace } from "../invalid-file.ts";
 import type { ImportSummary } from "../report/report.ts";
@@ -58,18 +65,25 @@ export function convertPlainPair(element: JsonObject, text: string, report: Impo
   return convertPair(element, text, report);
 }
 
-/** Leaves a line of JSON Lines as it is if only an export has such lines. */
+/** Leaves the first and the last line of an export as they are. */
 export const keepingExportLines =
   (convert: Convert): Convert =>
   (element, text, report) => {
     const { key, format, done } = element;
-    if (key === undefined && (format === "quorumkv-export" || typeof done === "boolean")) {
-      return text;
-    }
+    const isKept = key === undefined && (format === "quorumkv-export" || typeof done === "boolean");
+    return isKept ? text : convert(element, text, report);
+  };
+
+/** Leaves the fields of a key as they are if only an export has such fields. */
+export const keepingExportKeys =
+  (convert: Convert): Convert =>
+  (element, text, report) => {
+    const { key } = element;
     const isOfExport = typeof element["lease"] === "string" || "metadata_json" in element;
     if (typeof key !== "string" || !isOfExport) return convert(element, text, report);
     report.addKey(key);
-    return text;
+    // The text can have several lines, and lacks the key if that is the name of its field.
+    return JSON.stringify({ ...(parseExactJson(text) as JsonObject), key });
   };
 
 export function readFields(element: JsonObject, text: string, report: ImportSummary): Fields {
@@ -83,6 +97,11 @@ export function readFields(element: JsonObject, text: string, report: ImportSumm
       // With each digit of its numbers, which JSON.parse has rounded.
       fields.metadata = { name, value: (parseExactJson(text) as JsonObject)[name] };
     } else if (value !== "" || isText(meaning)) fields[meaning] = { name, value };
+  }
+  // A field with null counts as left out, but an error about a required one names the null.
+  for (const [name, value] of Object.entries(element)) {
+    const meaning = value === null ? meaningOf(name) : null;
+    if (meaning === "key" || meaning === "value") fields[meaning] ??= { name, value };
   }
   return fields;
 }

@@ -11,6 +11,13 @@ const namesIn = async (kv: KvUnderTest): Promise<string[]> =>
   (await resultIn<{ name: string }[]>(await kv.send("GET", "/keys"))).map(({ name }) => name);
 
 describe("Many keys", () => {
+  test("are written also with fields that have a meaning only in an export", async () => {
+    const kv = new KvUnderTest();
+    const body = [{ key: "a", value: "1", lease: "12 months" }];
+    await resultIn(await kv.send("PUT", "/bulk", { body }));
+    expect(await namesIn(kv)).toEqual(["a"]);
+  });
+
   test("are deleted in parts, and an error counts those that are", async () => {
     const kv = new KvUnderTest();
     const keys = Array.from({ length: 200 }, (_, i) => `key-${i}`);
