@@ -104,11 +104,10 @@ const refusals: ReadonlySet<string> = new Set(["unauthorized", "forbidden", "rat
  */
 export function logRefusal(c: Context<EdgeEnv>, caller: Caller | undefined, error: unknown): void {
   if (caller === undefined || !(error instanceof Problem) || !refusals.has(error.code)) return;
-  const described = describeCaller(caller);
-  if (!takeTurnAmong(error.code, described)) return;
   const namespace = namespaceInPath(c.req.path);
+  if (!takeTurnAmong(error.code, caller.id, namespace)) return;
   const place = namespace === null ? "" : ` in ${namespace}`;
-  console.warn(`the ${described} was refused${place}: ${messageOf(error)}`);
+  console.warn(`the ${describeCaller(caller)} was refused${place}: ${messageOf(error)}`);
 }
 
 /** Only a health check that names a namespace reads data. Others must not depend on the token of a monitor. */

@@ -38,7 +38,7 @@ export async function logRemoval<Result>(
 ): Promise<Result> {
   const log = (verb: string): void => {
     const line = `the ${describeCaller(c.get("principal")!)} ${verb} ${removals[removal]} ${c.get("namespace")!}`;
-    if (takeTurnAmong(removal, line)) console.log(line);
+    if (takeTurnAmong(removal, line, c.get("namespace"))) console.log(line);
   };
   const result = await step.catch((error: unknown) => {
     if (error instanceof Problem && error.outcome !== "not_applied") log("may have");

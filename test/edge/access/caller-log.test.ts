@@ -58,6 +58,11 @@ async function revokeLease(attached: readonly string[]): Promise<void> {
   await succeed("DELETE", `/leases/${lease}`);
 }
 
+const workersKvPath = (): string =>
+  `/client/v4/accounts/a/storage/kv/namespaces/${store.namespace}`;
+const deleteInWorkersKv = (names: readonly string[]) =>
+  store.fetch("POST", `${workersKvPath()}/bulk/delete`, { body: JSON.stringify(names) });
+
 const importOwn = async (query: string) =>
   succeed("POST", `/import${query}`, await succeed("GET", "/export"));
 
@@ -71,6 +76,8 @@ describe("Removals", () => {
     ["deleted keys by prefix in", () => succeed("DELETE", "/keys?prefix=k1")],
     ["deleted keys by prefix in", () => txn([{ op: "delete_prefix", prefix: "k1" }])],
     ["deleted 100 or more keys in", () => deleteKeys(100)],
+    ["deleted 100 or more keys in", () => deleteInWorkersKv(keys(200))],
+    ["deleted the namespace", () => store.fetch("DELETE", workersKvPath())],
     ["deleted the keys of a lease in", () => revokeLease(["a"])],
     ["replaced all keys of", () => importOwn("?replace")],
     ["set the history retention of", () => succeed("PUT", "/history?keep=1s")],
@@ -96,6 +103,7 @@ describe("Removals", () => {
     ["an unused prefix in a transaction", () => txn([{ op: "delete_prefix", prefix: "x" }])],
     ["99 keys", () => deleteKeys(99)],
     ["100 keys, of which one exists", () => deleteKeys(99).then(() => deleteKeys(100))],
+    ["many missing keys in Workers KV", () => deleteInWorkersKv(keys(200).slice(1))],
     ["a lease without keys", () => revokeLease([])],
     ["a dry run", () => importOwn("?replace&dry_run")],
     ["an import that adds keys", () => importOwn("")],
@@ -225,13 +233,22 @@ describe("Refusals", () => {
     expect(lines).toEqual(["the token id-1 was refused: the token has expired"]);
   });
 
-  test("many refused tokens cause 100 lines, and displace neither errors nor removals", async () => {
-    for (const jti of keys(110)) await get(await sign({ jti, exp: 1 }));
-    expect(lines).toHaveLength(100);
+  test("many refused tokens cause 20 lines in a namespace and 100 in all, and displace neither errors nor removals", async () => {
+    const refusalsIn = async (namespace: string): Promise<number> => {
+      for (const key of keys(22)) {
+        const token = await sign({ jti: `${namespace}-${key}`, exp: 1 });
+        await store.fetch("GET", `/v1/ns/${namespace}/keys/a`, { token });
+      }
+      return lines.filter((line) => line.includes(`refused in ${namespace}:`)).length;
+    };
+    const counts = [];
+    for (const namespace of keys(6)) counts.push(await refusalsIn(namespace));
+    expect(counts).toEqual([20, 20, 20, 20, 20, 0]);
+    expect(lines.filter((line) => line.startsWith("too many callers"))).toHaveLength(1);
     logError("a call", new Error("lost"));
     await putKeys(1);
     await succeed("DELETE", "/keys?prefix=");
-    expect(lines).toHaveLength(102);
+    expect(lines).toHaveLength(103);
   });
 
   test.each([
