@@ -69,7 +69,11 @@ export class Store {
       const isSilent = init?.method !== "GET" || retryMs === 0;
       if (!isUnavailable || !isSilent) onConnection(!isUnavailable);
       if (response.status === 401) onUnauthorized(await readReason(response.clone()));
-      return response;
+      if (response.status !== 409 || !response.headers.has("Retry-After")) return response;
+      // A restore that waited for another one would have an outdated safety backup. The client does not wait this long, so the dialog shows the error.
+      const refusal = new Response(response.body, response);
+      refusal.headers.set("Retry-After", "3600");
+      return refusal;
     };
     const options = { url, token: token ?? undefined, retryMs, fetch: fetchAndCheck };
     return new Connection(options, namespace);
