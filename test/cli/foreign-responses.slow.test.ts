@@ -57,6 +57,7 @@ const readingJson = [
   "cluster replace-region weur --to eeur --yes",
   "cluster left-regions",
   "cluster allow-region weur",
+  "cluster top",
   "cluster members",
   "cluster add --region weur",
   "cluster remove 1",

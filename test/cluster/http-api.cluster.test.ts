@@ -219,6 +219,9 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   "endpoints: …/cluster/members": () =>
     api.answers("/cluster/members", "GET 200", "HEAD 200", "POST 400"),
   "endpoints: …/cluster/members/{id}": () => api.answers("/cluster/members/99", "DELETE 404"),
+  "endpoints: …/cluster/top": async () => {
+    expect((await api.send("GET", "/cluster/top")).json).toHaveProperty("writes.callers");
+  },
   "endpoints: …/cluster/check": async () => {
     expect((await api.send("POST", "/cluster/check")).json).toHaveProperty("intact");
   },

@@ -14,7 +14,7 @@ function count(
   result: object = { type: "any" },
   { caller = "app", earlier = [] as string[], object = "one" } = {},
 ): void {
-  const batch = { requests: [request], callers: [[caller, null, earlier]] };
+  const batch = { requests: [request], callers: [[caller, null, false, earlier]] };
   const served = { results: [result], servedBy: { role: "leader" } };
   top.count(object, batch as never, served as never, (id) => ["1", "2", "3"].includes(id));
 }
@@ -37,20 +37,24 @@ test("Only the first member that gets a read counts it", () => {
 
 test("A write counts once at the leader, however often it is sent", () => {
   const top = new TopCounts();
-  count(top, put("a"), { type: "notLeader" });
+  for (const type of ["notLeader", "dropped"]) count(top, put("a"), { type });
   for (const _ of [1, 2]) count(top, put("a"), { type: "mismatch" }, { earlier: ["2"] });
   expect(keysOf(top)).toEqual({ conflicts: { a: 1 } });
 });
 
 test("A transaction counts for each operation, or for its failed condition", () => {
   const top = new TopCounts();
-  const transaction = { if: [{ key: "x" }, { key: "y" }], then: [get("a"), put("b"), put("c")] };
+  const transaction = {
+    if: [{ key: "x" }, { key: "y" }],
+    else: [put("e")],
+    then: [get("a"), put("b"), put("c")],
+  };
   count(top, { ...transaction, requestId: "1" }, { type: "transaction", failed: [] });
   count(top, { ...transaction, requestId: "2" }, { type: "transaction", failed: [1] });
   count(top, { if: [], then: [get("a"), get("d")] }, { type: "transaction", failed: [] });
   expect(keysOf(top)).toEqual({
     reads: { a: 2, d: 1 },
-    writes: { b: 1, c: 1 },
+    writes: { b: 1, c: 1, e: 1 },
     conflicts: { y: 1 },
   });
 });
@@ -58,7 +62,15 @@ test("A transaction counts for each operation, or for its failed condition", () 
 test("The deletion of a prefix counts for each deleted key", () => {
   const top = new TopCounts();
   count(top, { range: { from: "user/" }, requestId: "1" }, { type: "rangeDeleted", deleted: 40 });
-  expect(keysOf(top)).toEqual({ writes: { "user/…": 40 } });
+  const transaction = { if: [], then: [{ range: { from: "cart/" } }], requestId: "2" };
+  count(top, transaction, { type: "transaction", failed: [], results: [{ deleted: 7 }] });
+  expect(keysOf(top)).toEqual({ writes: { "user/…": 40, "cart/…": 7 } });
+});
+
+test("The replay of a conflict is no write", () => {
+  const top = new TopCounts();
+  count(top, put("a"), { type: "replayed", result: { type: "mismatch" } });
+  expect(keysOf(top)).toEqual({ conflicts: { a: 1 } });
 });
 
 test("50,000 callers and keys need little memory, and do not hide one with 4 % of the requests", () => {
