@@ -35,7 +35,10 @@ const skipped = [];
 const presentHelpers = [];
 
 /** The paths and names that these tests may import, and that have moved since. */
-const moves = {};
+const moves = {
+  "GeographySimulation as World": "World",
+  GeographySimulation: "World",
+};
 
 const [target, ...filters] = process.argv.slice(2);
 mkdirSync(target);

@@ -4,7 +4,7 @@
  * to docs/guides/choose-a-write.md, and `combiner` and `bookings` write theirs to docs/internals/benchmarks.md.
  */
 import { parseArgs } from "node:util";
-import type { GeographySimulation } from "../test/world/world.ts";
+import type { World } from "../test/world/world.ts";
 import { bookingWays } from "./contention/bookings.ts";
 import {
   type Operation,
@@ -116,7 +116,7 @@ async function measureRates(): Promise<void> {
   console.log(table(["", ...head], details));
 }
 
-const faults: Record<string, (world: GeographySimulation) => unknown> = {
+const faults: Record<string, (world: World) => unknown> = {
   dead: (world) => world.strikeRegion("enam", "dead"),
   hanging: (world) => world.strikeRegion("enam", "silent"),
   "500 ms slower": (world) => world.degrade({ region: "enam", kind: "latency", degree: 500 }),

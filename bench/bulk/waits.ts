@@ -1,6 +1,6 @@
 /** Measures in virtual time how long a distant client waits for each operation. */
 import { type Region, roundTripMs } from "../../src/edge/group/regions.ts";
-import { GeographySimulation } from "../../test/world/world.ts";
+import { World } from "../../test/world/world.ts";
 import { connectToStore } from "./clients.ts";
 import type { Operation } from "./operations.ts";
 
@@ -16,7 +16,7 @@ const client: Region = "sam";
 const url = "https://kv.example";
 
 export function measureWaits(operations: readonly Operation[]): Promise<Wait[]> {
-  const world = new GeographySimulation({
+  const world = new World({
     regions: ["enam", "wnam", "weur"],
     weather: {
       jitter: 0,

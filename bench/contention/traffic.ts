@@ -5,13 +5,13 @@ import { workerDollars } from "../../src/protocol/prices.ts";
 import { Random } from "../../src/raft/random.ts";
 import { countsOfAll, dollarsOf } from "../../test/world/bill.ts";
 import { regionShares } from "../../test/world/isolates.ts";
-import type { GeographySimulation } from "../../test/world/world.ts";
+import type { World } from "../../test/world/world.ts";
 import type { Way } from "./ways.ts";
 import { connect, createWorld, timeoutMs } from "./world.ts";
 
 export interface Phase {
   readonly seconds: number;
-  readonly begin?: (world: GeographySimulation) => unknown;
+  readonly begin?: (world: World) => unknown;
 }
 
 export interface Call {

@@ -12,11 +12,11 @@ import { toBytes } from "../../src/protocol/codec.ts";
 import { replicaOrigin } from "../../src/protocol/replica-call.ts";
 import { transact } from "../../src/structures/collection.ts";
 import { ledgerWorker, sendFrom } from "../../test/world/ledger.ts";
-import type { GeographySimulation, OtherWorker } from "../../test/world/world.ts";
+import type { World, OtherWorker } from "../../test/world/world.ts";
 import { limit, timeoutMs } from "./world.ts";
 
 interface Caller {
-  readonly world: GeographySimulation;
+  readonly world: World;
   readonly region: Region;
   readonly kv: QuorumKV;
   readonly id: string;

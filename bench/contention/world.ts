@@ -1,7 +1,7 @@
 import { QuorumKV } from "../../src/client/index.ts";
 import type { Region } from "../../src/edge/group/regions.ts";
 import { replicas } from "../../test/world/in-world.ts";
-import { GeographySimulation, type OtherWorker } from "../../test/world/world.ts";
+import { World, type OtherWorker } from "../../test/world/world.ts";
 
 export const timeoutMs = 2000;
 export const limit = { timeout: `${timeoutMs}ms` };
@@ -9,8 +9,8 @@ export const limit = { timeout: `${timeoutMs}ms` };
 /** The regions for which the tables have columns. */
 export const shownRegions: readonly Region[] = ["enam", "weur", "apac-ne"];
 
-export const createWorld = (seed: number, worker?: OtherWorker): GeographySimulation =>
-  new GeographySimulation({
+export const createWorld = (seed: number, worker?: OtherWorker): World =>
+  new World({
     seed,
     worker,
     regions: replicas,
@@ -21,7 +21,7 @@ export const createWorld = (seed: number, worker?: OtherWorker): GeographySimula
 
 /** Returns a client of the namespace `default`, as a Worker creates it for each request. */
 export function connect(
-  world: GeographySimulation,
+  world: World,
   region: Region,
   isolate: number,
   onRequest = (): void => {},

@@ -4,7 +4,7 @@ import type { Region } from "../../src/edge/group/regions.ts";
 import type { Code } from "../../test/fixtures/recorded-code.ts";
 import { countsOfAll, dollarsOf } from "../../test/world/bill.ts";
 import { difference } from "../../test/world/counts.ts";
-import { GeographySimulation, type OtherWorker } from "../../test/world/world.ts";
+import { World, type OtherWorker } from "../../test/world/world.ts";
 import { plainWorker } from "../scattered/plain-object.ts";
 import { type Call, countSequential, recordCalls } from "./calls.ts";
 import { type Case, users } from "./cases.ts";
@@ -39,7 +39,7 @@ export interface Sample {
 
 /** A simulated store for one case, which sends each request from a new isolate. */
 export class Trial {
-  readonly world: GeographySimulation;
+  readonly world: World;
   readonly #case: Case;
   readonly #calls: Call[] = [];
   #token = rootToken;
@@ -57,7 +57,7 @@ export class Trial {
     const store = released === undefined ? storeWorker : workerOf(released);
     const base = given.store === "plain" ? plainWorker : store;
     const worker = { ...base, fetch: recordCalls(base.fetch, this.#calls) };
-    this.world = new GeographySimulation({ seed, regions, worker, vars });
+    this.world = new World({ seed, regions, worker, vars });
   }
 
   /** Creates the namespace, its data and the token. */

@@ -2,7 +2,7 @@ import type { Region } from "../../src/edge/group/regions.ts";
 import { type Spread, spreadOf } from "./spread.ts";
 import { type Latencies, type OperationKind, whileWorking } from "../../test/world/clients.ts";
 import type { NetworkConditions } from "../../test/world/ways.ts";
-import { GeographySimulation } from "../../test/world/world.ts";
+import { World } from "../../test/world/world.ts";
 
 export type Taken = Readonly<Record<OperationKind, Spread>>;
 
@@ -21,7 +21,7 @@ export async function measureClients(
   clients: readonly Region[],
   { seconds = 100, weather = {} }: Circumstances = {},
 ): Promise<ReadonlyMap<Region, Taken>> {
-  const world = new GeographySimulation({ regions: replicas, weather });
+  const world = new World({ regions: replicas, weather });
   return world.run(async () => {
     await world.succeed(replicas[0]!, "PUT", "/keys/first", { body: "1" });
     return measureFor(world, clients, seconds);
@@ -30,7 +30,7 @@ export async function measureClients(
 
 /** Runs a client in each region of a world for some time. Returns the latencies by region. */
 export async function measureFor(
-  world: GeographySimulation,
+  world: World,
   clients: readonly Region[],
   seconds: number,
 ): Promise<ReadonlyMap<Region, Taken>> {

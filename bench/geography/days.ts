@@ -1,7 +1,7 @@
 import type { Region } from "../../src/edge/group/regions.ts";
 import { medianOf } from "../../test/world/clients.ts";
 import { regionsOf } from "../../test/world/follow-clients.ts";
-import { GeographySimulation } from "../../test/world/world.ts";
+import { World } from "../../test/world/world.ts";
 import { table } from "../markdown.ts";
 import { defaultRegions } from "./placement.ts";
 
@@ -16,7 +16,7 @@ const requestsPerHour = 20;
 
 /** Lets the replicas follow clients by themselves for some weeks. Throws if any request fails. */
 export async function measureDays(): Promise<string> {
-  const world = new GeographySimulation({
+  const world = new World({
     regions: defaultRegions,
     vars: { SLEEP_AFTER_MS: "1000" },
   });
@@ -42,7 +42,7 @@ ${table(head, rows)}`;
 
 /** Sends a day's requests from a region, and returns the median latencies. */
 async function spendDay(
-  world: GeographySimulation,
+  world: World,
   from: Region,
 ): Promise<{ readonly putMs: number; readonly readMs: number }> {
   const puts: number[] = [];

@@ -1,13 +1,13 @@
 import { table } from "../markdown.ts";
 import { type Spread, spreadOf } from "./spread.ts";
-import { GeographySimulation } from "../../test/world/world.ts";
+import { World } from "../../test/world/world.ts";
 
 /** Failures of the leader. */
 const mishaps = {
-  restarts: (world: GeographySimulation) => world.restart("1"),
-  dies: (world: GeographySimulation) => world.strike("1", "dead"),
-  "stops responding": (world: GeographySimulation) => world.strike("1", "silent"),
-  "stops responding while asleep": (world: GeographySimulation) => world.strike("1", "silent"),
+  restarts: (world: World) => world.restart("1"),
+  dies: (world: World) => world.strike("1", "dead"),
+  "stops responding": (world: World) => world.strike("1", "silent"),
+  "stops responding while asleep": (world: World) => world.strike("1", "silent"),
 } as const;
 type Mishap = keyof typeof mishaps;
 
@@ -41,13 +41,13 @@ async function measureFailover(mishap: Mishap, [heartbeat, least, most]: Timers)
   };
   const taken: number[] = [];
   for (let seed = 1; seed <= worlds; seed++) {
-    const world = new GeographySimulation({ regions: ["enam", "wnam", "weur"], seed, vars });
+    const world = new World({ regions: ["enam", "wnam", "weur"], seed, vars });
     taken.push(await world.run(() => interrupt(world, mishap)));
   }
   return spreadOf(taken);
 }
 
-async function interrupt(world: GeographySimulation, mishap: Mishap): Promise<number> {
+async function interrupt(world: World, mishap: Mishap): Promise<number> {
   const put = () => world.ask("wnam", "PUT", "/keys/a", { body: "1" });
   await put();
   // The failure happens at a random time between two heartbeats.

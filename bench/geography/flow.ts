@@ -1,5 +1,5 @@
 import { type Spread, spreadOf } from "./spread.ts";
-import { GeographySimulation } from "../../test/world/world.ts";
+import { World } from "../../test/world/world.ts";
 
 /** Throughput and latency of concurrent puts. */
 export interface Flow extends Spread {
@@ -20,7 +20,7 @@ const worlds = 3;
 export async function measureFlow(roundTripMs: number, connections: number): Promise<Flow> {
   const taken: number[] = [];
   for (let seed = 1; seed <= worlds; seed++) {
-    const world = new GeographySimulation({
+    const world = new World({
       regions: ["enam", "wnam", "weur"],
       seed,
       connections,
@@ -31,7 +31,7 @@ export async function measureFlow(roundTripMs: number, connections: number): Pro
   return { perSecond: taken.length / seconds / worlds, ...spreadOf(taken) };
 }
 
-async function putAll(world: GeographySimulation, roundTripMs: number): Promise<number[]> {
+async function putAll(world: World, roundTripMs: number): Promise<number[]> {
   const taken: number[] = [];
   const body = "x".repeat(100);
   await world.succeed("enam", "PUT", "/keys/first", { body });

@@ -1,7 +1,7 @@
 import { type Region, regions, roundTripMs } from "../../src/edge/group/regions.ts";
 import { whileWorking } from "../../test/world/clients.ts";
 import { followClients, regionsOf } from "../../test/world/follow-clients.ts";
-import { GeographySimulation } from "../../test/world/world.ts";
+import { World } from "../../test/world/world.ts";
 import { table } from "../markdown.ts";
 import { measureFor, type Taken } from "./clients.ts";
 import { defaultRegions } from "./placement.ts";
@@ -54,12 +54,12 @@ ${table(head, rows)}`;
 }
 
 async function measureCreated(from: Region): Promise<Taken> {
-  const world = new GeographySimulation({ regions: defaultRegions, vars: { REGIONS: "auto" } });
+  const world = new World({ regions: defaultRegions, vars: { REGIONS: "auto" } });
   return world.run(() => measureAlone(world, from));
 }
 
 function measureMove(from: Region): Promise<Pick<Move, "before" | "after" | "placement">> {
-  const world = new GeographySimulation({ regions: defaultRegions });
+  const world = new World({ regions: defaultRegions });
   return world.run(async () => {
     const before = await measureAlone(world, from);
     await whileWorking(world, [from], () => followClients(world, from));
@@ -68,7 +68,7 @@ function measureMove(from: Region): Promise<Pick<Move, "before" | "after" | "pla
   });
 }
 
-const measureAlone = async (world: GeographySimulation, from: Region): Promise<Taken> =>
+const measureAlone = async (world: World, from: Region): Promise<Taken> =>
   (await measureFor(world, [from], seconds)).get(from)!;
 
 const mediansOf = ({ put, linearizable, any }: Taken): string[] =>

@@ -1,6 +1,6 @@
 import type { Region } from "../../src/edge/group/regions.ts";
 import { medianOf, timeBusyPuts } from "../../test/world/clients.ts";
-import { GeographySimulation } from "../../test/world/world.ts";
+import { World } from "../../test/world/world.ts";
 import { table } from "../markdown.ts";
 
 const regions: readonly Region[] = ["enam", "wnam", "weur"];
@@ -27,11 +27,8 @@ export async function measurePauses(): Promise<string> {
   return `**Put after a pause**, with replicas in ${regions.join(", ")}.\n\n${table(head, rows)}`;
 }
 
-function inNewWorld<T>(
-  coldStartMs: number,
-  work: (world: GeographySimulation) => Promise<T>,
-): Promise<T> {
-  const world = new GeographySimulation({ regions, coldStartMs, vars: { SLEEP_AFTER_MS: "1000" } });
+function inNewWorld<T>(coldStartMs: number, work: (world: World) => Promise<T>): Promise<T> {
+  const world = new World({ regions, coldStartMs, vars: { SLEEP_AFTER_MS: "1000" } });
   return world.run(async () => {
     // With slow starts, the first write of a store can take longer than a request waits.
     await world.ask(regions[0]!, "PUT", "/keys/a", { body: "1" });
@@ -39,11 +36,7 @@ function inNewWorld<T>(
   });
 }
 
-async function timeRarePuts(
-  world: GeographySimulation,
-  from: Region,
-  idleMs: number,
-): Promise<number> {
+async function timeRarePuts(world: World, from: Region, idleMs: number): Promise<number> {
   const timesMs: number[] = [];
   for (let i = 0; i < puts; i++) {
     await world.pause(idleMs);

@@ -2,7 +2,7 @@
 import { SignJWT } from "jose";
 import { describe, expect, test } from "vitest";
 import { bearer, createToken, rootToken, withAccessControl } from "../world/access-control.ts";
-import type { GeographySimulation as World } from "../world/world.ts";
+import type { World } from "../world/world.ts";
 import { fetchInWorld, runInWorld as run } from "./cli-in-world.ts";
 import { storeLine } from "./cli-under-test.ts";
 

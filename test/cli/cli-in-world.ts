@@ -1,10 +1,10 @@
 import { rootToken } from "../world/access-control.ts";
-import type { GeographySimulation } from "../world/world.ts";
+import type { World } from "../world/world.ts";
 import { CliUnderTest, type Completed, type Surroundings } from "./cli-under-test.ts";
 
 /** Runs the CLI with a root token against a simulated store, by default in the namespace `shop`. */
 export function runInWorld(
-  world: GeographySimulation,
+  world: World,
   args: string | readonly string[],
   { env, ...more }: Surroundings = {},
 ): Promise<Completed> {
@@ -16,6 +16,6 @@ export function runInWorld(
 }
 
 export const fetchInWorld =
-  (world: GeographySimulation) =>
+  (world: World) =>
   (url: string, init: RequestInit = {}): Promise<Response> =>
     world.fetch("enam", init.method ?? "GET", url.replace("http://store.test", ""), init);

@@ -3,7 +3,7 @@ import { afterEach, expect, test, vi } from "vitest";
 import type { Distance } from "../../src/cli/verify/distances.ts";
 import { type Region, roundTripMs } from "../../src/edge/group/regions.ts";
 import { importRelease } from "../world/releases.ts";
-import { GeographySimulation, type WorldOptions } from "../world/world.ts";
+import { World, type WorldOptions } from "../world/world.ts";
 import { fetchInWorld, runInWorld } from "./cli-in-world.ts";
 
 afterEach(() => void vi.restoreAllMocks());
@@ -13,12 +13,12 @@ const three: readonly Region[] = ["enam", "wnam", "weur"];
 const five: readonly Region[] = [...three, "eeur", "oc"];
 
 /** Runs before each request. `transfers` counts the earlier requests for a transfer. A response replaces the store's. */
-type Hook = (world: GeographySimulation, url: string, transfers: number) => Response | void;
+type Hook = (world: World, url: string, transfers: number) => Response | void;
 
 async function verify(options: Partial<WorldOptions>, args = " --json", hook?: Hook) {
   // The simulation has its own clock.
   vi.spyOn(performance, "now").mockImplementation(() => Date.now());
-  const world = new GeographySimulation({
+  const world = new World({
     regions: three,
     ...options,
     vars: { SLEEP_AFTER_MS: "1000", ...options.vars },
@@ -48,7 +48,7 @@ const together = (...some: readonly Region[]): Partial<WorldOptions> => {
   return { weather: { roundTripMs: between } };
 };
 
-const objectOf = (world: GeographySimulation, url: string, id: string) =>
+const objectOf = (world: World, url: string, id: string) =>
   world.replica(id, /\/ns\/([^/]+)/.exec(url)![1]);
 
 test.each([

@@ -14,7 +14,7 @@ import { Store } from "../structures/store.ts";
 import { MemoryBucket } from "../support/edge/memory-bucket.ts";
 import { rootToken } from "../world/access-control.ts";
 import { findInRows } from "../world/stored-text.ts";
-import { GeographySimulation, type OtherWorker } from "../world/world.ts";
+import { World, type OtherWorker } from "../world/world.ts";
 import { apiKeysExample } from "./guide-programs.ts";
 import { compile, RecipeUnderTest, sectionsOf, unchecked } from "./recipe-under-test.ts";
 
@@ -27,7 +27,7 @@ const readAndWrite = { namespace: "shop", can: ["read", "write"] };
 
 /** A store with a root token, backups, and bindings that have props. */
 class Deployment {
-  readonly world = new GeographySimulation({
+  readonly world = new World({
     regions: ["enam", "wnam", "weur"],
     vars: { KV_ROOT_TOKEN: rootToken, SLEEP_AFTER_MS: "1000" },
     backups: new MemoryBucket().binding,

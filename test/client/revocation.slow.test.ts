@@ -4,7 +4,7 @@ import { transformSync } from "esbuild";
 import { describe, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
 import type { Region } from "../../src/edge/group/regions.ts";
-import { GeographySimulation } from "../world/world.ts";
+import { World } from "../world/world.ts";
 import { apiKeysExample } from "./guide-programs.ts";
 
 type Verdict = { readonly user: string } | { readonly status: number };
@@ -55,10 +55,10 @@ interface Check {
  */
 function revoke(
   seed: number,
-  fail: (world: GeographySimulation) => void,
+  fail: (world: World) => void,
 ): Promise<{ readonly checks: readonly Check[]; readonly revokedMs: number }> {
   // An edge that is cut off from the replicas would reach them through a batcher.
-  const world = new GeographySimulation({ regions, seed, vars: { BATCHERS: "off" } });
+  const world = new World({ regions, seed, vars: { BATCHERS: "off" } });
   const recipeAt = (edge: Region, onResponse?: (response: Response) => void): Recipe => {
     const fetch = async (url: string, init: RequestInit = {}): Promise<Response> => {
       const { pathname, search } = new URL(url);
@@ -108,11 +108,11 @@ function verdictsOf(checks: readonly Check[]): Record<string, unknown[]> {
 const everywhere = (verdict: unknown): Record<string, unknown[]> =>
   Object.fromEntries(edges.map((edge) => [edge, [verdict]]));
 
-const cutOff = (world: GeographySimulation, end: string, from: readonly string[]): void => {
+const cutOff = (world: World, end: string, from: readonly string[]): void => {
   for (const id of from) world.cut(end, id);
 };
 
-const faults: [string, (world: GeographySimulation) => void, Record<string, unknown[]>][] = [
+const faults: [string, (world: World) => void, Record<string, unknown[]>][] = [
   ["nothing fails", () => {}, {}],
   [
     "an edge is cut off from all replicas",

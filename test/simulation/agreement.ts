@@ -1,7 +1,7 @@
 import { describeRaft } from "../../src/raft/describe.ts";
 import { Violation } from "../invariants/check.ts";
 import type { Host } from "./host.ts";
-import type { World } from "./world.ts";
+import type { Simulation } from "./simulation.ts";
 
 /** Longer than many elections take. */
 const convergenceMs = 8000;
@@ -19,9 +19,9 @@ export function agree(hosts: readonly Host[]): boolean {
   return leaders.length === 1 && new Set(states).size === 1 && isDone;
 }
 
-export async function agreeAll(world: World, hosts: readonly Host[]): Promise<void> {
+export async function agreeAll(simulation: Simulation, hosts: readonly Host[]): Promise<void> {
   try {
-    await world.runUntil("all replicas agree", () => agree(hosts), convergenceMs);
+    await simulation.runUntil("all replicas agree", () => agree(hosts), convergenceMs);
   } catch (error) {
     if (!(error instanceof Violation)) throw error;
     throw new Violation(error.invariant, `${error.message}\n${describeAll(hosts)}`);

@@ -4,11 +4,11 @@ import type { Input } from "../../src/raft/io.ts";
 import type { Message } from "../../src/raft/messages.ts";
 import { unpackChunk } from "../../src/replica/storage/snapshots/chunk.ts";
 import type { StateBeforeStep, Incarnation, Step } from "../invariants/incarnation.ts";
-import type { World } from "./world.ts";
+import type { Simulation } from "./simulation.ts";
 
-/** Counts the coverage events of a world. It changes nothing, so a run is the same without it. */
+/** Counts the coverage events of a simulation. It changes nothing, so a run is the same without it. */
 export class CoverageObserver {
-  readonly #world: World;
+  readonly #simulation: Simulation;
   /** The last leader. */
   #lastLeader = "";
   /** The replica that received TimeoutNow since the last election. */
@@ -20,19 +20,19 @@ export class CoverageObserver {
   /** The number of committed entries after the last step. */
   #committed = 0;
 
-  constructor(world: World) {
-    this.#world = world;
+  constructor(simulation: Simulation) {
+    this.#simulation = simulation;
   }
 
   /** A replica has lost its memory or does not respond. */
   lost(id: string, life: Incarnation | null): void {
     if (life?.raft.role !== "leader" || !life.raft.isQuiescent) return;
     this.#lostAsleep = id;
-    this.#world.coverage.record("quiescent leader lost");
+    this.#simulation.coverage.record("quiescent leader lost");
   }
 
   sent(message: Message): void {
-    const { coverage } = this.#world;
+    const { coverage } = this.#simulation;
     if (message.type === "preVoteRequest" && isContact(message))
       coverage.record("probable leader contacted");
     if (message.type === "preVoteResponse" && !message.granted) coverage.record("pre-vote refused");
@@ -53,7 +53,7 @@ export class CoverageObserver {
   }
 
   stepped({ replica, input, output, before }: Step): void {
-    const { coverage, invariants } = this.#world;
+    const { coverage, invariants } = this.#simulation;
     const { role, term } = replica.raft;
     const committed = invariants.commits.committed.length;
     if (role === "follower" && before.role === "follower" && committed > this.#committed)
@@ -112,7 +112,7 @@ export class CoverageObserver {
       if (reason === "dropped") coverage.record("proposal dropped");
       if (reason === "unknown") coverage.record("write left to another leader");
     }
-    if (role === "leader" && before.role !== "leader" && this.#world.openWrites > 0) {
+    if (role === "leader" && before.role !== "leader" && this.#simulation.openWrites > 0) {
       coverage.record("leader elected with writes pending");
     }
     if (input.type === "read" && role === "leader") {
@@ -128,7 +128,7 @@ export class CoverageObserver {
   }
 
   #countMembers({ id, raft }: Incarnation, input: Step["input"], before: Step["before"]): void {
-    const { coverage, initialMembers } = this.#world;
+    const { coverage, initialMembers } = this.#simulation;
     const { configuration } = raft.log;
     if (configuration === before.configuration) return;
     const [was, is] = [isJoint(before.configuration), isJoint(configuration)];
@@ -154,7 +154,7 @@ export class CoverageObserver {
   }
 
   #countQuietWrites({ raft }: Incarnation, before: StateBeforeStep, input: Input): void {
-    const { coverage } = this.#world;
+    const { coverage } = this.#simulation;
     if (raft.role !== "leader" || !before.isAsleep) return;
     if (input.type === "unreachable" && !raft.isQuiescent)
       coverage.record("quiet write wakes its group");
@@ -164,7 +164,7 @@ export class CoverageObserver {
   }
 
   #countSleep({ raft }: Incarnation, before: StateBeforeStep, input: Input): void {
-    const { coverage } = this.#world;
+    const { coverage } = this.#simulation;
     if (before.isAsleep === raft.isQuiescent) {
       const isLate = input.type === "receive" && input.message.type === "appendEntriesRequest";
       if (isLate && raft.isQuiescent && !input.message.sleep)

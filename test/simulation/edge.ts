@@ -16,7 +16,7 @@ import type { CountsByRegion } from "../../src/protocol/metrics.ts";
 import type { Random } from "../../src/raft/random.ts";
 import { ClaimChecker, stateOf } from "./claim-checker.ts";
 import type { SimulatedIncarnation } from "./incarnation.ts";
-import type { World } from "./world.ts";
+import type { Simulation } from "./simulation.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
 
 /** The result of a request, or why it has none. */
@@ -31,18 +31,19 @@ await loadAllLazyCode();
 /** The production edge without HTTP: one isolate with its knowledge of the group. */
 export class SimulatedEdge {
   readonly name: string;
-  readonly #world: World;
+  readonly #simulation: Simulation;
   /** Decides which follower is asked for the results of writes. */
   readonly #clientRegion: Region;
   readonly #random: Random;
   #known = new KnownGroup();
   #isolate = 0;
 
-  constructor(world: World, name: string) {
-    this.#world = world;
+  constructor(simulation: Simulation, name: string) {
+    this.#simulation = simulation;
     this.name = name;
-    this.#random = world.random(`statuses of ${name}`);
-    this.#clientRegion = regions[world.setup(`region of ${name}`).between(0, regions.length - 1)]!;
+    this.#random = simulation.random(`statuses of ${name}`);
+    this.#clientRegion =
+      regions[simulation.setup(`region of ${name}`).between(0, regions.length - 1)]!;
   }
 
   /**
@@ -70,18 +71,18 @@ export class SimulatedEdge {
     // Each request has an environment of its own, so the client would know nothing.
     Object.assign(group, { known: this.#known });
     // No variable sets a timeout that is short enough for the simulated timers.
-    const { contactTimeoutMs } = this.#world.timing.core;
+    const { contactTimeoutMs } = this.#simulation.timing.core;
     Object.assign(group, { settings: { ...group.settings, contactTimeoutMs } });
     const routing = { replica, level: level ?? undefined };
     const sending = runExecution(group, draft, new Deadline(timeoutMs), routing);
-    const requestId = this.#world.virtual.newestId;
+    const requestId = this.#simulation.virtual.newestId;
     const answer = sending.catch((error: unknown) => {
       if (error instanceof Problem) return error;
       throw error;
     });
     void answer.then((outcome) => {
       const isRetried = "result" in outcome && attempts.count > 1 && isWrite(draft);
-      if (isRetried) this.#world.coverage.record("write completed by a second attempt");
+      if (isRetried) this.#simulation.coverage.record("write completed by a second attempt");
     });
     return { answer, requestId, isolate: attempts.isolate, claims };
   }
@@ -124,7 +125,7 @@ export class SimulatedEdge {
   }
 
   #env(attempts: Attempts): EdgeBindings {
-    const { initialMembers: ids, timing } = this.#world;
+    const { initialMembers: ids, timing } = this.#simulation;
     return {
       REPLICA: {
         idFromName: (name: string) => name,
@@ -160,7 +161,7 @@ export class SimulatedEdge {
       const isData = batch !== null && !isDescription;
       if (isData && batch.requests[0]?.type !== "outcome") attempts.count++;
       let state: ReturnType<typeof stateOf>;
-      this.#world.ask(this.name, id, {
+      this.#simulation.ask(this.name, id, {
         take: (life, back, beganMs) => {
           // The batch is executed on the state after that.
           if (isData && batch.requests.length > 0) life.driver.replay();
@@ -170,7 +171,7 @@ export class SimulatedEdge {
           }
           // The edge then decides by an outdated status.
           const late = (answer: object): void =>
-            void this.#world.scheduler.after(this.#random.between(0, 500), () => back(answer));
+            void this.#simulation.scheduler.after(this.#random.between(0, 500), () => back(answer));
           life.describe(attempts.clients ?? [], late);
         },
         answered: (bytes) => {

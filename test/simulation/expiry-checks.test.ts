@@ -8,14 +8,14 @@ const expiresMs = 100_000;
 /** Checks a key that has expired and still exists, at these wall clocks. Replica 1 leads. */
 const checkAt = (wallMs, isWatched = true) => {
   const holdings = { rows: new Map([["k", { expiresMs }]]), leases: new Map() };
-  const world = {
+  const simulation = {
     leader: { id: "1" },
     configuration: foundedBy(["1", "2", "3"]),
     resultChecker: { model: { holdings } },
     timing: { core: { quiesceAfterMs: 1000, electionMinMs: 1000 } },
   };
   const healthy = Object.entries(wallMs).map(([id, ms]) => ({ id, wallMs: ms, isWatched }));
-  return () => checkNothingOverdue(world as never, healthy as never);
+  return () => checkNothingOverdue(simulation as never, healthy as never);
 };
 
 const [before, after] = [expiresMs - 50_000, expiresMs + 50_000];

@@ -6,46 +6,46 @@ import { awaitQuiescence, describeActivity } from "./quiescence.ts";
 import { type RunPlan, runPlanOf } from "./run.ts";
 import { Trace } from "./trace.ts";
 import { noFaults } from "./fault-profile.ts";
-import { World } from "./world.ts";
+import { Simulation } from "./simulation.ts";
 
 const groups = 1000;
 const tenMinutesMs = 10 * 60_000;
 
 /** A group of three that is quiescent after a write. */
-async function quiescentGroup(seed: number): Promise<World> {
+async function quiescentGroup(seed: number): Promise<Simulation> {
   const plan: RunPlan = { ...runPlanOf(seed), replicas: 3, faults: noFaults };
-  const world = new World(plan, new Trace(), { quiesceAfterMs: 100 });
-  const founder = world.host("1");
-  for (const { life } of world.hosts.values()) life.checkLeader(() => {});
+  const simulation = new Simulation(plan, new Trace(), { quiesceAfterMs: 100 });
+  const founder = simulation.host("1");
+  for (const { life } of simulation.hosts.values()) life.checkLeader(() => {});
   founder.life.driver.campaign();
-  await world.runUntil("a leader", () => world.leader !== null, 1000);
-  expect(await ask(world)).toBe("put");
-  await awaitQuiescence(world, [...world.hosts.values()]);
-  return world;
+  await simulation.runUntil("a leader", () => simulation.leader !== null, 1000);
+  expect(await ask(simulation)).toBe("put");
+  await awaitQuiescence(simulation, [...simulation.hosts.values()]);
+  return simulation;
 }
 
 /** Puts a key at the leader. Returns the type of the result. */
-async function ask(world: World): Promise<string> {
+async function ask(simulation: Simulation): Promise<string> {
   let answer: ClientBatchResult | null = null;
-  const before = world.scheduler.nowMs;
+  const before = simulation.scheduler.nowMs;
   const batch = { version: 2, requests: [put(`r${before}`)] } as const;
-  world.host(world.leader!.id).life.answer(batch, (given) => (answer = given));
-  await world.runUntil("a response", () => answer !== null, 100);
+  simulation.host(simulation.leader!.id).life.answer(batch, (given) => (answer = given));
+  await simulation.runUntil("a response", () => answer !== null, 100);
   return (answer as unknown as ClientBatchResult).results[0]!.type;
 }
 
 test(`${groups} quiescent groups have no alarm, message or write for ten minutes, and each serves a request afterwards`, async () => {
-  const worlds: World[] = [];
+  const worlds: Simulation[] = [];
   for (let seed = 1; seed <= groups; seed++) worlds.push(await quiescentGroup(seed));
-  for (const world of worlds) {
-    const hosts = [...world.hosts.values()];
-    const before = describeActivity(world, hosts);
+  for (const simulation of worlds) {
+    const hosts = [...simulation.hosts.values()];
+    const before = describeActivity(simulation, hosts);
     // Cancelled events are still in the scheduler; they do nothing.
-    await world.runFor(5000);
-    const { eventCount } = world.scheduler;
-    await world.runFor(tenMinutesMs);
-    expect(describeActivity(world, hosts)).toBe(before);
-    expect(world.scheduler.eventCount).toBe(eventCount);
-    expect(await ask(world)).toBe("put");
+    await simulation.runFor(5000);
+    const { eventCount } = simulation.scheduler;
+    await simulation.runFor(tenMinutesMs);
+    expect(describeActivity(simulation, hosts)).toBe(before);
+    expect(simulation.scheduler.eventCount).toBe(eventCount);
+    expect(await ask(simulation)).toBe("put");
   }
 });

@@ -45,7 +45,7 @@ export function withLargeMessages(sizes: Sizes, seed: number, random: Random): S
 /**
  * Returns sizes with which a majority computes digests. A log whose hard limit cannot hold the
  * deferred entries drops them unsent, and their follower gets only snapshots, which have no digest
- * (docs/internals/raft-rules.md, A12). Such a world defers nothing. The product's hard limit is 4,096 times
+ * (docs/internals/raft-rules.md, A12). Such a simulation defers nothing. The product's hard limit is 4,096 times
  * its deferred bytes.
  */
 export function sizesForVerdicts(sizes: Sizes, { hardLimitBytes }: LogLimits): Sizes {

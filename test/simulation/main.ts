@@ -100,9 +100,9 @@ function replay(seed: number, { without = [], ...numbersGiven }: PlanOverrides):
 function report({ plan, violation, events, ms, answers }: RunResult): string {
   const { seed, replicas, clients, batchClients, edges, faults } = plan;
   const participants = `${replicas} replicas, ${clients} clients, ${batchClients} batch clients, ${edges} edges`;
-  const world = `seed ${seed}: ${participants}, ${plan.ms} ms of ${describeFaults(faults)}`;
+  const simulation = `seed ${seed}: ${participants}, ${plan.ms} ms of ${describeFaults(faults)}`;
   const end = violation === null ? "every invariant held" : `VIOLATION ${violation.message}`;
-  return `${world}\n${events} events in ${ms} ms, ${answers} requests answered: ${end}\n`;
+  return `${simulation}\n${events} events in ${ms} ms, ${answers} requests answered: ${end}\n`;
 }
 
 async function runOne(seed: number, changes: PlanOverrides, isTraced: boolean): Promise<boolean> {

@@ -4,34 +4,34 @@ import type { SimulatedEdge } from "./edge.ts";
 import type { Host } from "./host.ts";
 import { regionOf } from "../support/raft/members.ts";
 import type { PlacementReviewer } from "./placement-reviewer.ts";
-import type { World } from "./world.ts";
+import type { Simulation } from "./simulation.ts";
 
 /** Enough to replace every founder, with a margin. */
 const maxReplicas = 14;
 
-/** Injects the faults of a world's profile until a moment of its time. */
+/** Injects the faults of a simulation's profile until a moment of its time. */
 export class Nemesis {
-  readonly #world: World;
+  readonly #simulation: Simulation;
   readonly #edges: readonly SimulatedEdge[];
   readonly #reviewers: readonly PlacementReviewer[];
   readonly #endMs: number;
 
   constructor(
-    world: World,
+    simulation: Simulation,
     edges: readonly SimulatedEdge[],
     reviewers: readonly PlacementReviewer[],
     endMs: number,
   ) {
-    this.#world = world;
+    this.#simulation = simulation;
     this.#edges = edges;
     this.#reviewers = reviewers;
     this.#endMs = endMs;
   }
 
   begin(): void {
-    const { faults } = this.#world;
+    const { faults } = this.#simulation;
     this.#every("crash", faults.crashEveryMs, (random) => this.#crash(random));
-    if (faults.crashesAtRest > 0) this.#crashAtRests(this.#world.random("crashes at rest"));
+    if (faults.crashesAtRest > 0) this.#crashAtRests(this.#simulation.random("crashes at rest"));
     this.#every("evict", faults.evictEveryMs, (random) => this.#evict(random));
     this.#every("transfer", faults.transferEveryMs, (random) => this.#transfer(random));
     this.#every("lull", faults.clientPauseEveryMs, (random) => this.#lull(random));
@@ -53,10 +53,10 @@ export class Nemesis {
   /** Runs `work` at random intervals of `meanMs` on average; never if that is 0. */
   #every(concern: string, meanMs: number, work: (random: Random) => void): void {
     if (meanMs === 0) return;
-    const random = this.#world.random(concern);
+    const random = this.#simulation.random(concern);
     const next = (): void => {
-      this.#world.scheduler.after(random.between(1, 2 * meanMs), () => {
-        if (this.#world.scheduler.nowMs > this.#endMs) return;
+      this.#simulation.scheduler.after(random.between(1, 2 * meanMs), () => {
+        if (this.#simulation.scheduler.nowMs > this.#endMs) return;
         work(random);
         next();
       });
@@ -66,37 +66,41 @@ export class Nemesis {
 
   /** Crashes replicas while the writes of sleeping groups become durable, or soon after. */
   #crashAtRests(random: Random): void {
-    const world = this.#world;
-    world.onStep = ({ replica, before, output: { persist } }) => {
+    const simulation = this.#simulation;
+    simulation.onStep = ({ replica, before, output: { persist } }) => {
       const { id, raft, isReplaced } = replica;
-      if (persist === null || isReplaced || world.scheduler.nowMs > this.#endMs) return;
+      if (persist === null || isReplaced || simulation.scheduler.nowMs > this.#endMs) return;
       // Its rest is still stored, beside the newer term.
       const isDeposed = before.role === "leader" && before.isAsleep && persist.hardState !== null;
       if (isDeposed) {
-        world.scheduler.after(0, () => world.host(id).crash({ survivors: 1, zombieMs: 0 }));
+        simulation.scheduler.after(0, () =>
+          simulation.host(id).crash({ survivors: 1, zombieMs: 0 }),
+        );
         return;
       }
       const isAtRest = persist.quiescenceRecord !== null || raft.isQuiescent;
-      if (!isAtRest || random.between(0, 999) >= world.faults.crashesAtRest) return;
+      if (!isAtRest || random.between(0, 999) >= simulation.faults.crashesAtRest) return;
       // The others then elect a leader, of which this one hears when it returns.
       if (raft.role === "leader" && random.between(0, 3) === 0)
         return this.#isolate(id, random.between(300, 2000), random.between(0, 1) === 0);
       const afterMs = random.between(0, random.between(0, 1) === 0 ? 2 : 30);
-      world.scheduler.after(afterMs, () => {
-        if (world.scheduler.nowMs > this.#endMs) return;
+      simulation.scheduler.after(afterMs, () => {
+        if (simulation.scheduler.nowMs > this.#endMs) return;
         const [survivors, zombieMs] = [
           random.between(0, 1),
           random.between(0, 1) * random.between(1, 500),
         ];
-        world.trace.note(() => `crash ${id}, keeps ${survivors} writes, zombie for ${zombieMs} ms`);
-        world.host(id).crash({ survivors, zombieMs });
+        simulation.trace.note(
+          () => `crash ${id}, keeps ${survivors} writes, zombie for ${zombieMs} ms`,
+        );
+        simulation.host(id).crash({ survivors, zombieMs });
       });
     };
   }
 
   /** @param isHidden whether edges cannot reach it either, so that no request ends its rest. */
   #isolate(id: string, ms: number, isHidden: boolean): void {
-    const { links, ids, scheduler, trace } = this.#world;
+    const { links, ids, scheduler, trace } = this.#simulation;
     trace.note(
       () => `cut ${id} from ${isHidden ? "everything" : "the other replicas"} for ${ms} ms`,
     );
@@ -108,7 +112,7 @@ export class Nemesis {
   }
 
   #crash(random: Random): void {
-    const { faults, hosts, coverage, trace } = this.#world;
+    const { faults, hosts, coverage, trace } = this.#simulation;
     const isAll = random.between(0, 999) < faults.crashAll;
     if (isAll) coverage.record("crash of all");
     const victims = isAll ? [...hosts.values()] : [this.#victim(random)];
@@ -125,22 +129,22 @@ export class Nemesis {
   #evict(random: Random): void {
     const host = this.#victim(random);
     if (!host.evict()) return;
-    this.#world.coverage.record("eviction");
-    this.#world.trace.note(() => `evict ${host.id}`);
+    this.#simulation.coverage.record("eviction");
+    this.#simulation.trace.note(() => `evict ${host.id}`);
   }
 
   #transfer(random: Random): void {
-    const { leader, ids, trace } = this.#world;
+    const { leader, ids, trace } = this.#simulation;
     const to = ids[random.between(0, ids.length - 1)]!;
     if (leader === null) return;
     trace.note(() => `ask ${leader.id} to transfer the leadership to ${to}`);
-    this.#world
+    this.#simulation
       .host(leader.id)
       .whenRunning(() => leader.isAlive && leader.driver.transferLeadership(to));
   }
 
   #change(random: Random): void {
-    const { leader, hosts, initialMembers, coverage, trace } = this.#world;
+    const { leader, hosts, initialMembers, coverage, trace } = this.#simulation;
     if (leader === null || hosts.size >= maxReplicas) return;
     const { configuration } = leader.raft.log;
     const members = membersOf(configuration);
@@ -151,7 +155,7 @@ export class Nemesis {
         ? { type: "remove", id: anyone }
         : { type: "add", region, replaces: random.between(0, 1) === 0 ? anyone : null };
     trace.note(() => `ask ${leader.id} to ${JSON.stringify(change)}`);
-    this.#world.host(leader.id).whenRunning(() => {
+    this.#simulation.host(leader.id).whenRunning(() => {
       if (!leader.isAlive || leader.hasLeft) return;
       void leader.driver.changeMembership(change).then(({ type }) => {
         if (type === "begun") coverage.record("membership change begun");
@@ -161,25 +165,25 @@ export class Nemesis {
   }
 
   #lull(random: Random): void {
-    const { scheduler, coverage, trace } = this.#world;
+    const { scheduler, coverage, trace } = this.#simulation;
     const ms = random.between(100, 1500);
     coverage.record("client pause");
     trace.note(() => `clients pause for ${ms} ms`);
-    this.#world.clientPauseEndMs = scheduler.nowMs + ms;
+    this.#simulation.clientPauseEndMs = scheduler.nowMs + ms;
   }
 
   #pause(random: Random): void {
     const host = this.#victim(random);
     const ms = random.between(100, random.between(0, 1) === 0 ? 1000 : 5000);
-    this.#world.coverage.record("pause");
-    this.#world.trace.note(() => `pause ${host.id} for ${ms} ms`);
+    this.#simulation.coverage.record("pause");
+    this.#simulation.trace.note(() => `pause ${host.id} for ${ms} ms`);
     host.pause(ms);
   }
 
   #breakDisk(random: Random): void {
     const host = this.#victim(random);
-    this.#world.coverage.record("disk failure");
-    this.#world.trace.note(() => `break the disk of ${host.id}`);
+    this.#simulation.coverage.record("disk failure");
+    this.#simulation.trace.note(() => `break the disk of ${host.id}`);
     host.breakStorage(random.between(0, 1) === 0 ? "wait" : "write");
   }
 
@@ -188,18 +192,18 @@ export class Nemesis {
     const [min, max] = random.between(0, 3) === 0 ? [-600_000, 600_000] : [-500, 500];
     const before = host.skewMs;
     host.skewMs = random.between(min, max);
-    if (host.skewMs < before) this.#world.coverage.record("clock set back");
-    this.#world.trace.note(() => `set the clock of ${host.id} by ${host.skewMs - before} ms`);
+    if (host.skewMs < before) this.#simulation.coverage.record("clock set back");
+    this.#simulation.trace.note(() => `set the clock of ${host.id} by ${host.skewMs - before} ms`);
   }
 
   /** Only one replica, so that a majority can know better. */
   #setAhead(random: Random): void {
-    const { scheduler, coverage, trace } = this.#world;
-    const host = this.#world.host("1");
+    const { scheduler, coverage, trace } = this.#simulation;
+    const host = this.#simulation.host("1");
     const aheadMs = random.between(0, 1) === 0 ? 0 : 3_600_000;
     const forMs = random.between(0, 1) === 0 ? random.between(1, 1000) : Infinity;
     trace.note(() => `set the clock of 1 ahead by ${aheadMs} ms for ${forMs} ms`);
-    if (aheadMs > 0 && this.#world.leader?.id === "1") coverage.record("leader's clock ahead");
+    if (aheadMs > 0 && this.#simulation.leader?.id === "1") coverage.record("leader's clock ahead");
     host.skewMs = aheadMs;
     if (forMs < Infinity) scheduler.after(forMs, () => (host.skewMs = 0));
   }
@@ -207,24 +211,24 @@ export class Nemesis {
   #stopClock(random: Random): void {
     const host = this.#victim(random);
     const ms = random.between(10, 2000);
-    this.#world.trace.note(() => `stop the clock of ${host.id} for ${ms} ms`);
+    this.#simulation.trace.note(() => `stop the clock of ${host.id} for ${ms} ms`);
     host.stopClock(ms);
   }
 
   #corrupt(random: Random): void {
-    this.#world.corrupt(this.#victim(random), random);
+    this.#simulation.corrupt(this.#victim(random), random);
   }
 
   #crashEdge(random: Random): void {
     const edge = this.#edges[random.between(0, this.#edges.length - 1)]!;
-    this.#world.coverage.record("edge crash");
-    this.#world.trace.note(() => `crash ${edge.name}`);
+    this.#simulation.coverage.record("edge crash");
+    this.#simulation.trace.note(() => `crash ${edge.name}`);
     edge.crash();
   }
 
   /** Replaces the current cuts by random ones. */
   #cut(random: Random): void {
-    const { links, ids, coverage, trace } = this.#world;
+    const { links, ids, coverage, trace } = this.#simulation;
     links.reconnectAll();
     const { what, isCut, isOneWay } = this.#drawCut(random);
     for (const a of ids) {
@@ -242,7 +246,7 @@ export class Nemesis {
     }
     if (isOneWay) coverage.record("one-way cut");
     trace.note(() => `cut ${what}`);
-    const { leader } = this.#world;
+    const { leader } = this.#simulation;
     const reached = ids.filter(
       (id) => id === leader?.id || !links.isCut(leader?.id ?? "", id),
     ).length;
@@ -250,7 +254,7 @@ export class Nemesis {
   }
 
   #drawCut(random: Random): Cut {
-    const { ids } = this.#world;
+    const { ids } = this.#simulation;
     const { id } = this.#victim(random);
     const half = new Set(ids.filter(() => random.between(0, 1) === 0));
     const place = (each: string): number => ids.indexOf(each);
@@ -276,7 +280,7 @@ export class Nemesis {
 
   /** Swizzle: clogs some links one by one and frees them in another order. */
   #clog(random: Random): void {
-    const { links, ids, scheduler, coverage, trace } = this.#world;
+    const { links, ids, scheduler, coverage, trace } = this.#simulation;
     const pairs = ids
       .flatMap((a) => ids.map((b): [string, string] => [a, b]))
       .filter(([a, b]) => a !== b && random.between(0, 2) === 0);
@@ -299,10 +303,10 @@ export class Nemesis {
 
   /** A random replica; the leader in at least half of the cases. */
   #victim(random: Random): Host {
-    const { ids, leader } = this.#world;
+    const { ids, leader } = this.#simulation;
     const anyone = ids[random.between(0, ids.length - 1)]!;
     const isLeader = random.between(0, 1) === 0;
-    return this.#world.host(isLeader ? (leader?.id ?? anyone) : anyone);
+    return this.#simulation.host(isLeader ? (leader?.id ?? anyone) : anyone);
   }
 }
 

@@ -2,7 +2,7 @@ import { regions } from "../../src/edge/group/regions.ts";
 import { membersOf } from "../../src/raft/membership.ts";
 import type { Random } from "../../src/raft/random.ts";
 import type { SimulatedEdge } from "./edge.ts";
-import type { World } from "./world.ts";
+import type { Simulation } from "./simulation.ts";
 
 /** Enough for many steps; each new replica makes a run slower. */
 const maxReplicas = 14;
@@ -13,17 +13,17 @@ const maxReplicas = 14;
  */
 export class PlacementReviewer {
   readonly name: string;
-  readonly #world: World;
+  readonly #simulation: Simulation;
   readonly #edge: SimulatedEdge;
   readonly #random: Random;
   #review: Promise<void> | null = null;
   #isOver = false;
 
-  constructor(world: World, name: string, edge: SimulatedEdge) {
-    this.#world = world;
+  constructor(simulation: Simulation, name: string, edge: SimulatedEdge) {
+    this.#simulation = simulation;
     this.name = name;
     this.#edge = edge;
-    this.#random = world.random(name);
+    this.#random = simulation.random(name);
   }
 
   /** Begins a review unless the last one still runs. */
@@ -38,7 +38,7 @@ export class PlacementReviewer {
   }
 
   async #act(): Promise<void> {
-    const { coverage, configuration } = this.#world;
+    const { coverage, configuration } = this.#simulation;
     if (this.#dead !== null) return this.#removeDead(this.#dead);
     if (this.#isOver || configuration.nextId > maxReplicas) return;
     const region = regions[this.#random.between(0, regions.length - 1)]!;
@@ -51,20 +51,20 @@ export class PlacementReviewer {
 
   /** A member that never starts. */
   get #dead(): string | null {
-    const members = membersOf(this.#world.configuration);
-    return members.find(({ id }) => this.#world.neverStarts(id))?.id ?? null;
+    const members = membersOf(this.#simulation.configuration);
+    return members.find(({ id }) => this.#simulation.neverStarts(id))?.id ?? null;
   }
 
   async #removeDead(id: string): Promise<void> {
     const { done } = await this.#send("DELETE", `/members/${id}?timeout=1s`);
-    if (done === true) this.#world.coverage.record("replica that never starts removed");
+    if (done === true) this.#simulation.coverage.record("replica that never starts removed");
   }
 
   async #send(method: string, path: string, from?: string): Promise<Record<string, unknown>> {
     const clients = from === undefined ? [] : [[from, [1000, 500, 0]] as const];
     const response = await this.#edge.manage(method, path, clients);
     const text = await response.text();
-    this.#world.trace.note(() => `${this.name}: ${method} ${path} for ${from}: ${text}`);
+    this.#simulation.trace.note(() => `${this.name}: ${method} ${path} for ${from}: ${text}`);
     return JSON.parse(text) as Record<string, unknown>;
   }
 }

@@ -2,14 +2,14 @@ import { type ClientCommand, type Command, isTimeDependent } from "../../src/kv/
 import { fromBytes } from "../../src/protocol/codec.ts";
 import { check } from "../invariants/check.ts";
 import type { Step } from "../invariants/incarnation.ts";
-import type { World } from "./world.ts";
+import type { Simulation } from "./simulation.ts";
 
 /** Checks that leaders propose no time ahead of their clocks, and no earlier one for a time to live. */
 export class ProposalChecker {
-  readonly #world: World;
+  readonly #simulation: Simulation;
 
-  constructor(world: World) {
-    this.#world = world;
+  constructor(simulation: Simulation) {
+    this.#simulation = simulation;
   }
 
   stepped({ replica, input, output }: Step): void {
@@ -21,8 +21,8 @@ export class ProposalChecker {
   }
 
   #isOfNow(id: string, commands: readonly Command[]): void {
-    if (!this.#world.clocksAreRight) return;
-    const { nowMs } = this.#world.scheduler;
+    if (!this.#simulation.clocksAreRight) return;
+    const { nowMs } = this.#simulation.scheduler;
     const needsTime = commands.some((each) => isFromClient(each) && isTimeDependent(each));
     for (const command of commands) {
       if (command.type !== "tick") continue;

@@ -4,7 +4,7 @@ import { check } from "../invariants/check.ts";
 import { agreeAll } from "./agreement.ts";
 import type { SimulatedClient } from "./client.ts";
 import type { Host } from "./host.ts";
-import type { World } from "./world.ts";
+import type { Simulation } from "./simulation.ts";
 
 const quietMs = 10 * 60_000;
 /** The round trips of an election and a read without faults. */
@@ -20,39 +20,43 @@ const marginMs = 30;
  * election, and the group must become quiescent again.
  */
 export async function checkQuiescence(
-  world: World,
+  simulation: Simulation,
   healthy: readonly Host[],
   client: SimulatedClient,
 ): Promise<void> {
   // An attempt that the edge has given up may still wait for the time of a lost replica (X6), and is proposed then.
-  const voters = votersOf(world.configuration).length;
-  if (healthy.length < voters && doClocksDiffer(healthy)) await world.runFor(world.timing.callMs);
-  await awaitQuiescence(world, healthy);
+  const voters = votersOf(simulation.configuration).length;
+  if (healthy.length < voters && doClocksDiffer(healthy))
+    await simulation.runFor(simulation.timing.callMs);
+  await awaitQuiescence(simulation, healthy);
   // A last message may have arrived without its response.
-  await world.runFor(marginMs);
-  const before = describeActivity(world, healthy);
+  await simulation.runFor(marginMs);
+  const before = describeActivity(simulation, healthy);
   // An alarm may fire although it was deleted.
   for (const host of healthy) host.ringTooEarly();
-  await world.runFor(quietMs / 2);
+  await simulation.runFor(quietMs / 2);
   for (const host of healthy) host.ringTooEarly();
-  await world.runFor(quietMs / 2);
-  const after = describeActivity(world, healthy);
+  await simulation.runFor(quietMs / 2);
+  const after = describeActivity(simulation, healthy);
   check(before === after, "quiescence", () => `before: ${before}; after: ${after}`);
-  world.coverage.record("ten quiescent minutes without activity");
-  await checkWakeUp(world, healthy, client);
-  await checkReadsAsleep(world, healthy, client);
+  simulation.coverage.record("ten quiescent minutes without activity");
+  await checkWakeUp(simulation, healthy, client);
+  await checkReadsAsleep(simulation, healthy, client);
 }
 
-export async function awaitQuiescence(world: World, hosts: readonly Host[]): Promise<void> {
-  const { quiesceAfterMs, peerTimeoutMs, electionMaxMs } = world.timing.core;
+export async function awaitQuiescence(
+  simulation: Simulation,
+  hosts: readonly Host[],
+): Promise<void> {
+  const { quiesceAfterMs, peerTimeoutMs, electionMaxMs } = simulation.timing.core;
   // Calls over a cut link take their time to fail, and block further calls meanwhile.
-  const callsMs = world.timing.callMs + 3 * (quiesceAfterMs + peerTimeoutMs + electionMaxMs);
+  const callsMs = simulation.timing.callMs + 3 * (quiesceAfterMs + peerTimeoutMs + electionMaxMs);
   // A replica that is alone sets an alarm to write its buffer.
   const calmMs = callsMs + 5000;
   // A replica may first need a snapshot, in the smallest chunks.
-  const withinMs = calmMs + (world.chunkBytes < 1000 ? snapshotMs : 0);
-  await world.runUntil("all replicas are quiescent", () => hosts.every(isAsleep), withinMs);
-  await agreeAll(world, hosts);
+  const withinMs = calmMs + (simulation.chunkBytes < 1000 ? snapshotMs : 0);
+  await simulation.runUntil("all replicas are quiescent", () => hosts.every(isAsleep), withinMs);
+  await agreeAll(simulation, hosts);
 }
 
 /** Quiescent without a message in flight, or alone and so without a timer. */
@@ -68,10 +72,10 @@ const alarmsOf = (hosts: readonly Host[]): number =>
   hosts.reduce((sum, { alarmsSet }) => sum + alarmsSet, 0);
 
 /** The total messages, writes and alarms, and the replicas that are awake. */
-export function describeActivity(world: World, hosts: readonly Host[]): string {
+export function describeActivity(simulation: Simulation, hosts: readonly Host[]): string {
   const alarms = alarmsOf(hosts);
   const awake = hosts.filter((host) => !isAsleep(host)).map(({ id }) => id);
-  return `${world.messagesOf(hosts)} messages, ${world.written(hosts)} writes, ${alarms} alarms, ${awake.join()} awake`;
+  return `${simulation.messagesOf(hosts)} messages, ${simulation.written(hosts)} writes, ${alarms} alarms, ${awake.join()} awake`;
 }
 
 /**
@@ -79,26 +83,26 @@ export function describeActivity(world: World, hosts: readonly Host[]): string {
  * the edge knows no leader. The next write must succeed.
  */
 async function checkReadsAsleep(
-  world: World,
+  simulation: Simulation,
   healthy: readonly Host[],
   client: SimulatedClient,
 ): Promise<void> {
-  const { initialMembers, configuration, timing, coverage } = world;
-  const random = world.random("reads asleep");
+  const { initialMembers, configuration, timing, coverage } = simulation;
+  const random = simulation.random("reads asleep");
   // The campaign of a replica that has just restarted may still wake the others.
-  await world.runFor(marginMs);
-  await awaitQuiescence(world, healthy);
+  await simulation.runFor(marginMs);
+  await awaitQuiescence(simulation, healthy);
   client.forgetLeader();
   const readLast = (): Promise<unknown> =>
     client.sendExpectingSuccess({ type: "get", key: "last", metadataOnly: false });
-  await world.finish("a read has ended", readLast(), 2 * promptMs);
-  const mayWake = await leaveOneBehind(world, healthy, client);
+  await simulation.finish("a read has ended", readLast(), 2 * promptMs);
+  const mayWake = await leaveOneBehind(simulation, healthy, client);
   const evicted = healthy.filter(() => random.between(0, 3) > 0);
   for (const host of evicted) host.evict();
   const knowsLeader = random.between(0, 3) === 0;
   // A last message may have arrived without its response.
-  await world.runFor(marginMs);
-  const before = describeActivity(world, healthy);
+  await simulation.runFor(marginMs);
+  const before = describeActivity(simulation, healthy);
   const read = async (): Promise<void> => {
     // Any replica may be the first to respond.
     for (let n = 0; n < 5; n++) {
@@ -106,17 +110,17 @@ async function checkReadsAsleep(
       await readLast();
     }
     // Longer than any election timeout.
-    await new Promise<void>((resolve) => world.scheduler.after(quietMs, resolve));
+    await new Promise<void>((resolve) => simulation.scheduler.after(quietMs, resolve));
     await readLast();
   };
-  await world.finish("reads of a quiescent group have ended", read(), quietMs + 6 * promptMs);
+  await simulation.finish("reads of a quiescent group have ended", read(), quietMs + 6 * promptMs);
   // An edge may ask only replicas that were replaced since, or one that was removed without its knowledge.
   const voters = votersOf(configuration).map(({ id }) => id);
   const isKnown =
     voters.every((id) => initialMembers.includes(id)) &&
-    world.ids.every((id) => voters.includes(id));
+    simulation.ids.every((id) => voters.includes(id));
   if (isKnown && !mayWake) {
-    const after = describeActivity(world, healthy);
+    const after = describeActivity(simulation, healthy);
     check(before === after, "quiescence", () => `before reads: ${before}; after: ${after}`);
     if (evicted.length > 0) coverage.record("sleeping group read after eviction");
   }
@@ -124,16 +128,16 @@ async function checkReadsAsleep(
   const electionsMs = 10 * timing.core.electionMaxMs;
   const alarmsBefore = alarmsOf(healthy);
   const write = client.put("last");
-  await world.finish("a write after the reads has ended", write, electionsMs + promptMs);
-  await world.runFor(marginMs);
+  await simulation.finish("a write after the reads has ended", write, electionsMs + promptMs);
+  await simulation.runFor(marginMs);
   if (alarmsOf(healthy) === alarmsBefore && healthy.length > 1) {
     coverage.record("write without an alarm");
     // The next read finds it whichever replica responds, and a replica that was evicted needs no leader.
     for (const host of healthy) host.evict();
-    await world.finish("a read after the write has ended", readLast(), electionsMs + promptMs);
+    await simulation.finish("a read after the write has ended", readLast(), electionsMs + promptMs);
   }
   for (const { life } of healthy) life.checkLeader(() => {});
-  await awaitQuiescence(world, healthy);
+  await awaitQuiescence(simulation, healthy);
 }
 
 /**
@@ -141,12 +145,12 @@ async function checkReadsAsleep(
  * become quiescent without it. Returns whether a read may have to wake the group.
  */
 async function leaveOneBehind(
-  world: World,
+  simulation: Simulation,
   healthy: readonly Host[],
   client: SimulatedClient,
 ): Promise<boolean> {
-  const { links, ids, leader, configuration } = world;
-  const random = world.random("left behind");
+  const { links, ids, leader, configuration } = simulation;
+  const random = simulation.random("left behind");
   const followers = healthy.filter(({ id }) => id !== leader!.id);
   const isPossible = healthy.length === votersOf(configuration).length && followers.length > 1;
   if (!isPossible || random.between(0, 1) === 0) return false;
@@ -159,17 +163,17 @@ async function leaveOneBehind(
   };
   const hasCrashed = random.between(0, 1) === 0;
   if (!hasCrashed) cutOff();
-  await world.finish("a write has ended", client.put("last"), 2 * quietMs);
+  await simulation.finish("a write has ended", client.put("last"), 2 * quietMs);
   if (hasCrashed) {
-    await world.runFor(marginMs);
+    await simulation.runFor(marginMs);
     late.crash({ survivors: Infinity, zombieMs: 0 });
     // Otherwise it would soon campaign.
     late.deleteAlarm();
     cutOff();
   }
-  world.trace.note(() => `${late.id} is left behind`);
+  simulation.trace.note(() => `${late.id} is left behind`);
   const others = healthy.filter((host) => host !== late);
-  await awaitQuiescence(world, others);
+  await awaitQuiescence(simulation, others);
   // An edge that searched for the leader of the write has woken it.
   const isAwake = !isAsleep(late);
   links.reconnectAll();
@@ -177,15 +181,15 @@ async function leaveOneBehind(
 }
 
 async function checkWakeUp(
-  world: World,
+  simulation: Simulation,
   healthy: readonly Host[],
   client: SimulatedClient,
 ): Promise<void> {
-  const { timing, leader, trace } = world;
-  const voters = votersOf(world.configuration).length;
+  const { timing, leader, trace } = simulation;
+  const voters = votersOf(simulation.configuration).length;
   const { electionMinMs, electionMaxMs } = timing.core;
-  const random = world.random("morning");
-  const first = world.host(leader!.id);
+  const random = simulation.random("morning");
+  const first = simulation.host(leader!.id);
   const others = healthy.filter((host) => host !== first);
   const isQuorum = others.length > voters / 2;
   const what = (
@@ -212,32 +216,32 @@ async function checkWakeUp(
   // The edge first waits in vain for the old leader.
   const replacedMs = Math.max(2 * electionMaxMs, 500) + electionsMs + clocksMs;
   // An edge that knows only the founders cannot find the group if all of them are lost.
-  const isFindable = others.some(({ id }) => world.initialMembers.includes(id));
+  const isFindable = others.some(({ id }) => simulation.initialMembers.includes(id));
   if (what === "death" && isQuorum && isFindable) {
-    world.coverage.record("wake-up without the old leader");
+    simulation.coverage.record("wake-up without the old leader");
     first.pause(quietMs);
     lateMs = replacedMs;
   }
   if (what === "cut" && isQuorum && healthy.length === voters) {
-    world.coverage.record("wake-up with the old leader cut off");
+    simulation.coverage.record("wake-up with the old leader cut off");
     for (const { id } of others) {
-      world.links.cut(first.id, id);
-      world.links.cut(id, first.id);
+      simulation.links.cut(first.id, id);
+      simulation.links.cut(id, first.id);
     }
     lateMs = replacedMs;
   }
-  await world.finish(
+  await simulation.finish(
     "a request to the quiescent group has ended",
     client.verify(),
     lateMs + promptMs,
   );
   first.resume();
-  if (healthy.length === voters) world.links.reconnectAll();
+  if (healthy.length === voters) simulation.links.reconnectAll();
   // The last read was perhaps no activity.
-  await world.finish("a write to the group has ended", client.put("last"), lateMs + promptMs);
+  await simulation.finish("a write to the group has ended", client.put("last"), lateMs + promptMs);
   // A replica that loses its memory just before it becomes quiescent does not know which alarm it
   // has set.
-  await world.runFor(Math.max(0, timing.core.quiesceAfterMs - marginMs));
+  await simulation.runFor(Math.max(0, timing.core.quiesceAfterMs - marginMs));
   for (const host of others) if (!isAsleep(host)) host.evict();
-  await awaitQuiescence(world, healthy);
+  await awaitQuiescence(simulation, healthy);
 }

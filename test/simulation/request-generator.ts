@@ -13,7 +13,7 @@ import type { ConsistencyLevel, ReadRequest } from "../../src/protocol/client.ts
 import type { Random } from "../../src/raft/random.ts";
 import type { ObservedState } from "./observed-state.ts";
 import { counterKeys } from "./counter-checker.ts";
-import type { World } from "./world.ts";
+import type { Simulation } from "./simulation.ts";
 
 /** Requests with one family of keys before a client moves to the next. */
 const perKey = 100;
@@ -32,13 +32,15 @@ export interface RequestGeneratorOptions {
 }
 
 export function createRequestGenerator(
-  world: World,
+  simulation: Simulation,
   name: string,
   random: Random,
 ): RequestGenerator {
-  const { observed, scheduler, resultChecker } = world;
+  const { observed, scheduler, resultChecker } = simulation;
   const [nowMs, groupMs] = [() => scheduler.nowMs, () => resultChecker.model.nowMs];
-  const ranges = world.hasRangeConditions ? world.random(`range conditions of ${name}`) : null;
+  const ranges = simulation.hasRangeConditions
+    ? simulation.random(`range conditions of ${name}`)
+    : null;
   return new RequestGenerator({ name, random, ranges, observed, nowMs, groupMs });
 }
 

@@ -13,7 +13,7 @@ import {
   drawFaultProfile,
   withoutFaults,
 } from "./fault-profile.ts";
-import { UnrecoverableRun, World } from "./world.ts";
+import { UnrecoverableRun, Simulation } from "./simulation.ts";
 
 /** The parameters of a run. All of them follow from the seed unless they are overridden. */
 export interface RunPlan {
@@ -92,7 +92,7 @@ const seldomUsed = ({
 });
 
 /**
- * Runs one simulated world: a period with faults, in which every invariant must hold, then a
+ * Runs one simulated simulation: a period with faults, in which every invariant must hold, then a
  * recovery without faults. The same plan gives the same run, event by event.
  *
  * An exception in any promise is a violation too, so no seed loses one.
@@ -101,17 +101,17 @@ const seldomUsed = ({
  */
 export async function run(plan: RunPlan, write?: (line: string) => void): Promise<RunResult> {
   const trace = new Trace(write);
-  const world = new World(plan, trace);
-  const restore = world.virtual.install();
-  const judge = (error: unknown): void => world.judge(() => throwAsViolation(error));
+  const simulation = new Simulation(plan, trace);
+  const restore = simulation.virtual.install();
+  const judge = (error: unknown): void => simulation.judge(() => throwAsViolation(error));
   process.on("unhandledRejection", judge);
   let violation: Violation | null = null;
   try {
-    await live(world, plan);
+    await live(simulation, plan);
   } catch (error) {
     if (error instanceof UnrecoverableRun) {
       trace.note(() => "no majority with a correct state is left");
-      return outcome(world, plan, null);
+      return outcome(simulation, plan, null);
     }
     violation = asViolation(error);
     trace.note(() => violation!.message);
@@ -119,11 +119,11 @@ export async function run(plan: RunPlan, write?: (line: string) => void): Promis
     restore();
     process.off("unhandledRejection", judge);
   }
-  return outcome(world, plan, violation);
+  return outcome(simulation, plan, violation);
 }
 
 function outcome(
-  { scheduler, resultChecker, coverage }: World,
+  { scheduler, resultChecker, coverage }: Simulation,
   plan: RunPlan,
   violation: Violation | null,
 ): RunResult {
@@ -142,24 +142,26 @@ function throwAsViolation(error: unknown): never {
 }
 
 async function live(
-  world: World,
+  simulation: Simulation,
   { seed, clients, batchClients, edges, ms }: RunPlan,
 ): Promise<void> {
-  const allEdges = names("e", edges).map((name) => new SimulatedEdge(world, name));
-  const allClients = names("c", clients).map((name) => new SimulatedClient(world, name, allEdges));
-  const batches = names("b", batchClients).map((name) => new BatchClient(world, name));
-  for (const { life } of world.hosts.values()) life.checkLeader(() => {});
+  const allEdges = names("e", edges).map((name) => new SimulatedEdge(simulation, name));
+  const allClients = names("c", clients).map(
+    (name) => new SimulatedClient(simulation, name, allEdges),
+  );
+  const batches = names("b", batchClients).map((name) => new BatchClient(simulation, name));
+  for (const { life } of simulation.hosts.values()) life.checkLeader(() => {});
   // The founder need not wait for an election timeout. After a takeover, the first writes repeat its probes (L8).
-  const { driver } = world.host(world.initialMembers[0]!).life;
+  const { driver } = simulation.host(simulation.initialMembers[0]!).life;
   if (seed % 4 === 0) driver.takeOver();
   else driver.campaign();
   for (const client of [...allClients, ...batches]) client.begin();
   const reviewers = [allEdges[0]!, allEdges.at(-1)!].map(
-    (edge, i) => new PlacementReviewer(world, `reviewer ${i + 1}`, edge),
+    (edge, i) => new PlacementReviewer(simulation, `reviewer ${i + 1}`, edge),
   );
-  new Nemesis(world, allEdges, reviewers, ms).begin();
-  await world.runFor(ms);
-  await recover(world, allClients, batches, reviewers);
+  new Nemesis(simulation, allEdges, reviewers, ms).begin();
+  await simulation.runFor(ms);
+  await recover(simulation, allClients, batches, reviewers);
 }
 
 const names = (letter: string, count: number): string[] =>

@@ -50,7 +50,7 @@ describe("the fault profile", () => {
   });
 });
 
-/** The globals that a world replaces while it runs. */
+/** The globals that a simulation replaces while it runs. */
 const globalsNow = (): unknown[] =>
   [
     [Date, "now"],

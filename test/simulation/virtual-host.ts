@@ -3,8 +3,8 @@ import type { Random } from "../../src/raft/random.ts";
 import type { Scheduler, ScheduledEvent } from "./scheduler.ts";
 
 /**
- * Replaces the time, timers and randomness of the edge by those of a world. The edge uses a
- * Worker's globals, so they are replaced while a world runs; no other code runs then.
+ * Replaces the time, timers and randomness of the edge by those of a simulation. The edge uses a
+ * Worker's globals, so they are replaced while a simulation runs; no other code runs then.
  */
 export class VirtualHost {
   readonly #scheduler: Scheduler;

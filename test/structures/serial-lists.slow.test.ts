@@ -16,7 +16,7 @@ import { transact, type Tx } from "../../src/structures/collection.ts";
 import { queue } from "../../src/structures/queue.ts";
 import { bearer, createToken, guardedWorld, rootToken } from "../world/access-control.ts";
 import { replicas } from "../world/in-world.ts";
-import type { GeographySimulation } from "../world/world.ts";
+import type { World } from "../world/world.ts";
 import { findViolations, History, largeVersion, type Run } from "./serial-lists-history.ts";
 import { Draws, ids, items, keyOf, notes, perform, tags } from "./serial-lists-model.ts";
 import type { Call } from "./serial-order.ts";
@@ -37,7 +37,7 @@ function outcomeOf(error: unknown): Call["outcome"] {
 }
 
 class Search {
-  readonly world: GeographySimulation;
+  readonly world: World;
   readonly history = new History();
   readonly runs: Run[] = [];
   readonly outcomes = new Map<string, Call["outcome"]>();

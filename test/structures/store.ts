@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { QuorumKV, type QuorumKVOptions } from "../../src/client/index.ts";
 import type { Region } from "../../src/edge/group/regions.ts";
 import { inWorld } from "../world/in-world.ts";
-import type { GeographySimulation, WorldOptions } from "../world/world.ts";
+import type { World, WorldOptions } from "../world/world.ts";
 
 /** Can delay, replace or lose a request or its response. */
 export type Interceptor = (request: Sent, send: () => Promise<Response>) => Promise<Response>;
@@ -25,12 +25,12 @@ const clockLead = new AsyncLocalStorage<number>();
 export const withClockLead = <T>(ms: number, work: () => T): T => clockLead.run(ms, work);
 
 export class Store {
-  readonly world: GeographySimulation;
+  readonly world: World;
   /** The requests of all clients. */
   readonly requests: Sent[] = [];
   readonly kv: QuorumKV;
 
-  constructor(world: GeographySimulation) {
+  constructor(world: World) {
     this.world = world;
     this.kv = this.open();
   }

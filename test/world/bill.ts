@@ -4,7 +4,7 @@ import { Random } from "../../src/raft/random.ts";
 import { peers } from "../replica/prices.ts";
 import { difference, type ObjectCounts, sumOf } from "./counts.ts";
 import { Isolates } from "./isolates.ts";
-import { GeographySimulation, type TimedResponse } from "./world.ts";
+import { World, type TimedResponse } from "./world.ts";
 
 type Call = readonly [method: string, path: string, init?: RequestInit];
 
@@ -21,7 +21,7 @@ export interface Load {
   /** True if an event stream watches a key that no request writes. */
   readonly hasStream?: boolean;
   /** Runs before the warm-up. */
-  readonly prepare?: (world: GeographySimulation) => Promise<unknown>;
+  readonly prepare?: (world: World) => Promise<unknown>;
   /** Returns the request with this number. `draw` returns a random number from 0 to below 1. */
   readonly request: (n: number, perSecond: number, draw: () => number) => Call;
 }
@@ -122,7 +122,7 @@ export interface Bill {
 }
 
 /** The billed operations of all objects so far. */
-export const countsOfAll = (world: GeographySimulation): ObjectCounts =>
+export const countsOfAll = (world: World): ObjectCounts =>
   sumOf([...world.objects.values()].map((object) => object.countsSoFar()));
 
 /** The billed memory of an object, in GB. */
@@ -137,14 +137,14 @@ export const dollarsOf = (counts: ObjectCounts): number =>
   objectPrices.rowRead * counts.rowsRead +
   (objectPrices.gigabyteSecond * gigabytes * counts.busyMs) / 1000;
 
-const createWorld = (history?: string): GeographySimulation =>
-  new GeographySimulation({
+const createWorld = (history?: string): World =>
+  new World({
     regions: ["enam", "wnam", "weur"],
     vars: { SLEEP_AFTER_MS: "1000", ...(history !== undefined && { DEFAULT_HISTORY: history }) },
   });
 
 /** Opens an event stream for a key that never changes, in an isolate of its own. */
-async function openStream(world: GeographySimulation): Promise<void> {
+async function openStream(world: World): Promise<void> {
   const init = { headers: { Accept: "text/event-stream" }, isolate: -1 };
   const response = await world.fetch("enam", "GET", "/watch?key=idle", init);
   if (!response.ok) throw new Error(`the watch was refused: ${await response.text()}`);

@@ -3,7 +3,7 @@ import { vi } from "vitest";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
 import { Replica } from "../../src/replica/replica.ts";
 import { currentOwner } from "./timers.ts";
-import type { GeographySimulation } from "./world.ts";
+import type { World } from "./world.ts";
 
 export interface BatchFaults {
   /** Returns the delay of the response to a batch, in ms. */
@@ -11,7 +11,7 @@ export interface BatchFaults {
 }
 
 /** Applies faults to all batches of client requests. Changes of the returned object take effect at once. */
-export function interceptBatches(world: GeographySimulation): BatchFaults {
+export function interceptBatches(world: World): BatchFaults {
   const faults: BatchFaults = { delayMs: () => 0 };
   const { value: handle } = Object.getOwnPropertyDescriptor(Replica.prototype, "fetch")!;
   vi.spyOn(Replica.prototype, "fetch").mockImplementation(async function (this: Replica, call) {
@@ -33,16 +33,16 @@ export function controlEdgeClocks(): { lagMs: number } {
 }
 
 /** Cuts a replica off from the other replicas. Edges still reach it. */
-export function isolateReplica(world: GeographySimulation, id: string): void {
+export function isolateReplica(world: World, id: string): void {
   for (const other of replicaIds(world)) if (other !== id) world.cut(id, other);
 }
 
 /** The ids of all objects of the namespace, including former members. */
-export const replicaIds = (world: GeographySimulation): string[] =>
+export const replicaIds = (world: World): string[] =>
   world.replicas().map(({ name }) => name.split("/")[1]!);
 
 /** Rebuilds the group of replicas 1 to 3 from replica 3, after the other two have lost their storage. */
-export async function rebuildFromReplica3(world: GeographySimulation): Promise<void> {
+export async function rebuildFromReplica3(world: World): Promise<void> {
   const lost = ["1", "2"];
   for (const id of lost) world.wipe(id);
   world.mend();
@@ -54,7 +54,7 @@ export async function rebuildFromReplica3(world: GeographySimulation): Promise<v
 }
 
 /** All replicas lose their storage, and an administrator frees the name. The next write creates a group at revision 1. */
-export async function loseAllStorage(world: GeographySimulation): Promise<void> {
+export async function loseAllStorage(world: World): Promise<void> {
   const ids = replicaIds(world);
   // A message in flight would tell an empty replica that it has lost its storage, and it would never join again.
   for (const id of ids) world.strike(id, "dead");

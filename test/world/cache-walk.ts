@@ -15,7 +15,7 @@ import {
 } from "./cache-faults.ts";
 import { replicas } from "./in-world.ts";
 import type { PlannedFault } from "./worker-request.ts";
-import { GeographySimulation, type TimedResponse } from "./world.ts";
+import { World, type TimedResponse } from "./world.ts";
 
 const keys = numbered("k", 8);
 const regions: readonly Region[] = ["enam", "weur", "apac-ne", "sam"];
@@ -103,7 +103,7 @@ function valuesIn({ text }: TimedResponse, asked: readonly string[]): Values {
 export class CacheWalk {
   readonly #seed: number;
   readonly #random: Random;
-  readonly #world: GeographySimulation;
+  readonly #world: World;
   readonly #writes = new Map(keys.map((key): [string, Write[]] => [key, []]));
   readonly #answers: Answer[] = [];
   readonly #pendingReads: Promise<void>[] = [];
@@ -115,7 +115,7 @@ export class CacheWalk {
     this.#seed = seed;
     this.#random = new Random(seed);
     const vars = { SLEEP_AFTER_MS: this.#pick(["0", "1000"]) };
-    this.#world = new GeographySimulation({ regions: replicas, seed, vars, weather: { lost: 20 } });
+    this.#world = new World({ regions: replicas, seed, vars, weather: { lost: 20 } });
   }
 
   /** Replaces `Replica.prototype.fetch` by a mock, which the caller must restore. */

@@ -8,15 +8,15 @@ import { type Capacity, costOfResponse, Thread } from "./capacity.ts";
 import { withLightBodies } from "./light-bodies.ts";
 import { WriteLedger } from "./traffic-loads.ts";
 import { countedCode } from "./traffic-results.ts";
-import { GeographySimulation } from "./world.ts";
+import { World } from "./world.ts";
 
 /** Runs a test in a world whose calls take only CPU time. `call` resolves with its latency, or with its error. */
 function withCapacity(
   capacity: Capacity,
-  work: (world: GeographySimulation, call: (id?: string) => Promise<unknown>) => Promise<void>,
+  work: (world: World, call: (id?: string) => Promise<unknown>) => Promise<void>,
 ) {
   const weather = { roundTripMs: () => 0 };
-  const world = new GeographySimulation({ regions: ["enam"], weather, coldStartMs: 0, capacity });
+  const world = new World({ regions: ["enam"], weather, coldStartMs: 0, capacity });
   const call = (id = "1") => {
     const { nowMs } = world.agenda;
     return world.callObject(`shop/${id}`, replicaPaths.status, { method: "GET" }).then(

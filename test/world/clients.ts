@@ -1,5 +1,5 @@
 import type { Region } from "../../src/edge/group/regions.ts";
-import type { GeographySimulation } from "./world.ts";
+import type { World } from "./world.ts";
 
 /** The operations of each client, in this order: a session reads what it has just written. */
 export type OperationKind = "put" | "session" | "linearizable" | "bounded" | "any";
@@ -12,7 +12,7 @@ export type Latencies = Readonly<Record<OperationKind, readonly number[]>>;
  * fails.
  */
 export async function workUntil(
-  world: GeographySimulation,
+  world: World,
   from: Region,
   isOver: () => boolean,
 ): Promise<Latencies> {
@@ -46,7 +46,7 @@ export async function workUntil(
 
 /** Runs clients in several regions until `work` is done. */
 export async function whileWorking(
-  world: GeographySimulation,
+  world: World,
   clients: readonly Region[],
   work: () => Promise<void>,
 ): Promise<ReadonlyMap<Region, Latencies>> {
@@ -57,7 +57,7 @@ export async function whileWorking(
 }
 
 /** Returns the median time of puts that follow each other at once, and so keep the group awake. */
-export async function timeBusyPuts(world: GeographySimulation, from: Region): Promise<number> {
+export async function timeBusyPuts(world: World, from: Region): Promise<number> {
   const timesMs: number[] = [];
   for (let i = 0; i < 60; i++)
     timesMs.push((await world.succeed(from, "PUT", "/keys/a", { body: "1" })).ms);

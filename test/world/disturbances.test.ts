@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import type { Region } from "../../src/edge/group/regions.ts";
 import { replicaOrigin } from "../../src/protocol/replica-call.ts";
 import type { LinkDegradationOptions } from "./degradation.ts";
-import { GeographySimulation, type OtherWorker, type WorldOptions } from "./world.ts";
+import { World, type OtherWorker, type WorldOptions } from "./world.ts";
 
 /** Calls the object of the first region in a path, which passes the rest of the path on. */
 function forward(REPLICA: DurableObjectNamespace, path: string): Promise<Response> {
@@ -39,11 +39,11 @@ const worker: OtherWorker = {
 type Call = (route: string) => Promise<number | "hangs" | "error" | "overloaded">;
 
 function withoutDistances<T>(
-  work: (world: GeographySimulation, call: Call) => Promise<T>,
+  work: (world: World, call: Call) => Promise<T>,
   more: Partial<WorldOptions> = {},
 ): Promise<T> {
   const weather = { roundTripMs: () => 0 };
-  const world = new GeographySimulation({
+  const world = new World({
     regions: ["enam"],
     weather,
     coldStartMs: 0,

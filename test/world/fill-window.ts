@@ -2,13 +2,13 @@ import { dedupWindowSize } from "../../src/kv/dedup/dedup-window.ts";
 import type { ClientBatchResult } from "../../src/protocol/client.ts";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
-import type { GeographySimulation } from "./world.ts";
+import type { World } from "./world.ts";
 
 const writesPerCall = 1024;
 
 /** Sends a batch of client requests to an object, as an edge does. */
 export async function sendBatch(
-  world: GeographySimulation,
+  world: World,
   name: string,
   batch: unknown,
 ): Promise<ClientBatchResult> {
@@ -23,7 +23,7 @@ export async function sendBatch(
  * Makes the namespace `shop` forget all its writes so far, by more empty transactions than the dedup window holds.
  * They need no tick, and change no revision. Returns the new sequence number.
  */
-export async function fillWindow(world: GeographySimulation, leader: string): Promise<number> {
+export async function fillWindow(world: World, leader: string): Promise<number> {
   const send = (requests: readonly unknown[]): Promise<ClientBatchResult> =>
     sendBatch(world, world.replica(leader).name, { version: 2, edgeBootstraps: true, requests });
   const { sequence: first } = await send([]);

@@ -1,8 +1,8 @@
 import type { Region } from "../../src/edge/group/regions.ts";
-import type { GeographySimulation } from "./world.ts";
+import type { World } from "./world.ts";
 
 /** Takes the steps that make requests faster, until there is none. */
-export async function followClients(world: GeographySimulation, from: Region): Promise<void> {
+export async function followClients(world: World, from: Region): Promise<void> {
   for (;;) {
     const { text } = await world.succeed(from, "POST", "/cluster/optimize");
     const { next, done } = JSON.parse(text) as { next: object | null; done?: boolean };
@@ -13,7 +13,7 @@ export async function followClients(world: GeographySimulation, from: Region): P
 }
 
 /** Returns the regions of the replicas, that of the leader first. */
-export async function regionsOf(world: GeographySimulation, from: Region): Promise<string[]> {
+export async function regionsOf(world: World, from: Region): Promise<string[]> {
   const { text } = await world.succeed(from, "GET", "/cluster/members");
   const { leader, members } = JSON.parse(text) as {
     leader: string;

@@ -4,7 +4,7 @@ import { workerDollars } from "../../src/protocol/prices.ts";
 import { Random } from "../../src/raft/random.ts";
 import { dollarsOf } from "./bill.ts";
 import { difference, type ObjectCounts } from "./counts.ts";
-import { GeographySimulation } from "./world.ts";
+import { World } from "./world.ts";
 import { zipfKey } from "./zipf.ts";
 
 export interface HotReads {
@@ -58,7 +58,7 @@ export async function measureHotReads(load: HotReads): Promise<HotReadResults> {
 
 function run(load: HotReads): Promise<Run> {
   const { from, bound, isolates = 1, writesPerSecond = 1, warmUpSeconds, seconds } = load;
-  const world = new GeographySimulation({
+  const world = new World({
     regions: ["enam", "wnam", "weur"],
     vars: { SLEEP_AFTER_MS: "1000" },
   });

@@ -1,6 +1,6 @@
 import type { Region } from "../../src/edge/group/regions.ts";
 import { oceanMs } from "./durations.ts";
-import { GeographySimulation, type TimedResponse, type WorldOptions } from "./world.ts";
+import { World, type TimedResponse, type WorldOptions } from "./world.ts";
 
 /** The regions of replicas 1, 2 and 3. */
 export const replicas: readonly Region[] = ["enam", "wnam", "weur"];
@@ -11,10 +11,10 @@ export const trips = ({ ms }: TimedResponse): number => Math.round(ms / oceanMs)
 /** Runs a test in a world in which replica 1 leads, and the edges beside the replicas know that. Within a region, calls take no time. */
 export async function inWorld<T>(
   more: Partial<WorldOptions>,
-  work: (world: GeographySimulation) => Promise<T>,
+  work: (world: World) => Promise<T>,
 ): Promise<T> {
   const roundTripMs = (from: string, to: string): number => (from === to ? 0 : oceanMs);
-  const world = new GeographySimulation({
+  const world = new World({
     regions: replicas,
     weather: { roundTripMs, jitter: 0 },
     ...more,

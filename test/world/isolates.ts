@@ -1,7 +1,7 @@
 /** The short-lived isolates of a Worker that is used all over the world. */
 import { QuorumKV } from "../../src/client/index.ts";
 import type { Region } from "../../src/edge/group/regions.ts";
-import type { Binding, GeographySimulation, WorldRequest } from "./world.ts";
+import type { Binding, World, WorldRequest } from "./world.ts";
 
 /** The share of each region in the isolates, in percent. */
 export const regionShares: readonly (readonly [Region, number])[] = [
@@ -45,11 +45,11 @@ export interface Isolate {
 
 /** A constant number of isolates. A new one, which knows nothing, replaces each that ends. */
 export class Isolates {
-  readonly #world: GeographySimulation;
+  readonly #world: World;
   readonly #options: IsolateOptions;
   readonly #running = new Map<number, Isolate>();
 
-  constructor(world: GeographySimulation, options: IsolateOptions) {
+  constructor(world: World, options: IsolateOptions) {
     this.#world = world;
     this.#options = options;
   }

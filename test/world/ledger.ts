@@ -15,7 +15,7 @@ import type { Region } from "../../src/edge/group/regions.ts";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import { replicaOrigin } from "../../src/protocol/replica-call.ts";
 import { Replica } from "../../src/worker.ts";
-import type { GeographySimulation, OtherWorker } from "./world.ts";
+import type { World, OtherWorker } from "./world.ts";
 
 type Call = Parameters<Combiner["run"]>;
 
@@ -75,7 +75,7 @@ function envOf({ REPLICA }: EdgeBindings, timeoutMs: number): CombinerEnv {
 
 /** Calls the example's `send` for the record `lot`, in a Worker of a region. */
 export async function sendFrom(
-  world: GeographySimulation,
+  world: World,
   from: Region,
   id: string,
   command: Command,

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { plainWorker } from "../../bench/scattered/plain-object.ts";
 import { runScenario, type Scenario } from "./scenario.ts";
-import type { GeographySimulation } from "./world.ts";
+import type { World } from "./world.ts";
 
 const short: Scenario = { perSecond: 1, seconds: 20, isolates: 3 };
 
@@ -22,8 +22,7 @@ test.each(["increment", "collection-put", "transact", "lock", "job"] as const)(
 );
 
 test.each(["100", "-100"])("A run fails if its counter is set to %s", async (body) => {
-  const onFault = (world: GeographySimulation): void =>
-    void world.succeed("enam", "PUT", "/keys/n", { body });
+  const onFault = (world: World): void => void world.succeed("enam", "PUT", "/keys/n", { body });
   await expect(runScenario({ ...short, seconds: 2, onFault })).rejects.toThrow(/shop has applied/);
 });
 
@@ -35,7 +34,7 @@ test("Each call of a new tenant has a namespace of its own", async () => {
 });
 
 test("A run fails if the counter of a new tenant is wrong", async () => {
-  const onFault = (world: GeographySimulation): void =>
+  const onFault = (world: World): void =>
     void world.succeed("enam", "PUT", "/v1/ns/new-0/keys/n", { body: "-100" });
   await expect(runScenario({ ...short, seconds: 5, hasNewTenants: true, onFault })).rejects.toThrow(
     /new-0 has applied/,

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
 import { replicas } from "./in-world.ts";
 import type { SimulatedObject } from "./object.ts";
-import { GeographySimulation, type OtherWorker } from "./world.ts";
+import { World, type OtherWorker } from "./world.ts";
 
 interface Code {
   readonly start?: (ctx: DurableObjectState) => void;
@@ -12,7 +12,7 @@ interface Code {
 }
 
 interface Scene {
-  readonly world: GeographySimulation;
+  readonly world: World;
   /** Calls the object, and returns the result of `fetch` or the message of an error. */
   readonly call: () => Promise<string>;
   readonly object: () => SimulatedObject;
@@ -28,7 +28,7 @@ function withCode(code: Code, work: (scene: Scene) => Promise<void>): Promise<vo
     };
   }
   const worker = { objectClass } as unknown as OtherWorker;
-  const world = new GeographySimulation({ regions: replicas, coldStartMs: 0, worker });
+  const world = new World({ regions: replicas, coldStartMs: 0, worker });
   const call = (): Promise<string> =>
     world.callObject("shop/1", replicaPaths.status, {}).then(
       (response) => response.text(),

@@ -5,7 +5,7 @@ import type { EdgeBindings } from "../../src/edge/env.ts";
 import type { StatusPage } from "../../src/protocol/store-status.ts";
 import { CliUnderTest, type Surroundings } from "../cli/cli-under-test.ts";
 import { bearer, guardedWorld, rootToken } from "./access-control.ts";
-import type { GeographySimulation, OtherWorker, WorldOptions } from "./world.ts";
+import type { World, OtherWorker, WorldOptions } from "./world.ts";
 
 const app = createApp();
 const cli = new CliUnderTest();
@@ -13,7 +13,7 @@ const cli = new CliUnderTest();
 type EdgeWork = (env: EdgeBindings, context: ExecutionContext) => Promise<unknown>;
 
 export class Tenants {
-  readonly world: GeographySimulation;
+  readonly world: World;
   /** Changes the bindings with which the Worker handles requests. */
   adapt = (env: EdgeBindings): EdgeBindings => env;
   #edgeWork: EdgeWork | null = null;

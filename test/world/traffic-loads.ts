@@ -1,7 +1,7 @@
 /** The kinds of traffic, and the check that the store holds exactly the writes that it has acknowledged. */
 import { countHit } from "../../src/adapters/rate-limit/counter.ts";
 import type { QuorumKV, QuorumKVError } from "../../src/client/index.ts";
-import type { GeographySimulation } from "./world.ts";
+import type { World } from "./world.ts";
 import { zipfKey } from "./zipf.ts";
 
 export interface Operation {
@@ -89,7 +89,7 @@ export class WriteLedger {
   }
 
   /** Describes each key with a lost write, a write that was applied twice, or a stored `not_applied` one. */
-  async findViolations(world: GeographySimulation, init?: RequestInit): Promise<string[]> {
+  async findViolations(world: World, init?: RequestInit): Promise<string[]> {
     const versions = new Map<string, number>();
     // The lists of the client have no versions.
     for (let query: string | null = ""; query !== null;) {

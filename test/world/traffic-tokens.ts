@@ -5,7 +5,7 @@ import { maxTransactionOperations, systemNamespace } from "../../src/protocol/li
 import { durableObjectName, replicaPaths } from "../../src/protocol/replica-call.ts";
 import { bearer, createToken, rootToken } from "./access-control.ts";
 import type { Isolates } from "./isolates.ts";
-import type { GeographySimulation } from "./world.ts";
+import type { World } from "./world.ts";
 
 export interface TrafficAccess {
   /** The number of scoped tokens. Each HTTP request carries a random one of them, or the root token if there are none. */
@@ -30,7 +30,7 @@ export const revocationMs = 10_000;
 /** Isolates use a token for this time before it is revoked, in ms. */
 export const useBeforeRevocationMs = 3000;
 
-export async function createScopedToken(world: GeographySimulation) {
+export async function createScopedToken(world: World) {
   return createToken(world, { namespaces: ["*"], can: ["read", "write", "watch"], ttl: "30d" });
 }
 
@@ -38,11 +38,7 @@ export async function createScopedToken(world: GeographySimulation) {
  * Revokes random ids. All but the first are written directly to the registry's leader, in transactions, which takes a
  * small part of the CPU time of one request for each id.
  */
-export async function fillRevoked(
-  world: GeographySimulation,
-  count: number,
-  draw: () => number,
-): Promise<void> {
+export async function fillRevoked(world: World, count: number, draw: () => number): Promise<void> {
   if (count === 0) return;
   const hex = (): string =>
     Math.floor(draw() * 0x10000)
@@ -76,7 +72,7 @@ export async function fillRevoked(
  * every two seconds on average, and a last time just after `revocationMs`.
  */
 export async function probeRevocation(
-  world: GeographySimulation,
+  world: World,
   isolates: Isolates,
   draw: () => number,
 ): Promise<RevocationResult> {
@@ -112,7 +108,7 @@ export async function probeRevocation(
 }
 
 /** Returns false if five attempts fail. */
-async function revoke(world: GeographySimulation, id: string): Promise<boolean> {
+async function revoke(world: World, id: string): Promise<boolean> {
   for (let attempt = 0; attempt < 5; attempt++) {
     const init = { isolate: -1, ...bearer(rootToken) };
     if ((await world.ask("enam", "DELETE", `/v1/tokens/${id}`, init)).status === 204) return true;

@@ -29,7 +29,7 @@ import {
   type TrafficAccess,
   useBeforeRevocationMs,
 } from "./traffic-tokens.ts";
-import { GeographySimulation, type WorldOptions } from "./world.ts";
+import { World, type WorldOptions } from "./world.ts";
 
 /** The failures last until the end of the traffic. Batchers fail in enam, which has the most isolates. */
 export const trafficEvents = [
@@ -49,7 +49,7 @@ export interface Phase {
   /** A multiple of 0.25. */
   readonly seconds: number;
   /** Happens at the start of the phase. */
-  readonly event?: TrafficEvent | ((world: GeographySimulation) => void) | undefined;
+  readonly event?: TrafficEvent | ((world: World) => void) | undefined;
 }
 
 export interface Traffic extends Capacity {
@@ -114,7 +114,7 @@ export const runTraffic = (traffic: Traffic): Promise<TrafficResult> =>
 
 class TrafficRun {
   readonly #traffic: Traffic;
-  readonly #world: GeographySimulation;
+  readonly #world: World;
   readonly #isolates: Isolates;
   readonly #draw: () => number;
   /** The random numbers of all that concerns tokens. */
@@ -142,7 +142,7 @@ class TrafficRun {
     this.#drawForTokens = drawsOf(shiftedSeed(seed) + 2_000_000);
     this.#ledgers = new Map(namespaces.map((name) => [name, new WriteLedger(name)]));
     this.#traffic = traffic;
-    this.#world = new GeographySimulation({
+    this.#world = new World({
       regions: ["enam", "wnam", "weur"],
       seed,
       vars,

@@ -1,13 +1,10 @@
 import type { PeerRequest } from "../../src/protocol/peer.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
 import { hasQuiesceFlag } from "../../src/raft/messages.ts";
-import type { GeographySimulation } from "./world.ts";
+import type { World } from "./world.ts";
 
 /** True if a replica sends a message of an active group during the work, or in the 10 s after it. */
-export async function wakes(
-  world: GeographySimulation,
-  work: () => Promise<unknown>,
-): Promise<boolean> {
+export async function wakes(world: World, work: () => Promise<unknown>): Promise<boolean> {
   let isWoken = false;
   world.observeCalls(({ path, request }) => {
     if (path !== replicaPaths.peer) return;

@@ -1,11 +1,11 @@
 /** The end of a request in the world, on which the tests of cancelled requests rely. */
 import { expect, test } from "vitest";
-import { GeographySimulation } from "./world.ts";
+import { World } from "./world.ts";
 import { type PlannedFault, WorkerRequest } from "./worker-request.ts";
 
 /** Returns what happens in a request that responds after 60 ms, and whose `waitUntil` work takes `workMs`. */
 async function eventsOf(fault: PlannedFault | null, workMs = 80): Promise<string> {
-  const world = new GeographySimulation({ regions: ["enam"] });
+  const world = new World({ regions: ["enam"] });
   const events: string[] = [];
   const after = (ms: number, event: string): Promise<unknown> =>
     new Promise((resolve) => setTimeout(resolve, ms)).then(() => events.push(event));

@@ -3,16 +3,16 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import { replicaOrigin, replicaPaths } from "../../src/protocol/replica-call.ts";
 import { Replica } from "../../src/replica/replica.ts";
 import { inWorld, replicas } from "./in-world.ts";
-import { GeographySimulation } from "./world.ts";
+import { World } from "./world.ts";
 
 afterEach(() => vi.restoreAllMocks());
 
 const sleeping = { vars: { SLEEP_AFTER_MS: "1000" } };
 
-const readAt = (world: GeographySimulation, id: string) =>
+const readAt = (world: World, id: string) =>
   world.ask("enam", "GET", `/replicas/${id}/keys/a?consistency=any`);
 
-const call = (world: GeographySimulation, name: string): Promise<string> =>
+const call = (world: World, name: string): Promise<string> =>
   world.callObject(name, replicaPaths.status, {}).then(
     (response) => response.text(),
     (error: unknown) => (error as Error).message,
@@ -26,12 +26,12 @@ interface Inside {
 /** Runs a test in a world whose objects handle calls by `fetch`. */
 function withObjects(
   fetch: (inside: Inside) => Promise<Response>,
-  work: (world: GeographySimulation) => Promise<void>,
+  work: (world: World) => Promise<void>,
 ): Promise<void> {
   vi.spyOn(Replica.prototype, "fetch").mockImplementation(function (this: Replica) {
     return fetch(this as unknown as Inside);
   });
-  const world = new GeographySimulation({ regions: replicas });
+  const world = new World({ regions: replicas });
   return world.run(() => work(world));
 }
 
@@ -111,7 +111,7 @@ test("A crash fails a pending call, and loses its alarm unless that is durable",
 });
 
 test("The outage of a region includes objects that are created meanwhile", async () => {
-  const world = new GeographySimulation({ regions: replicas });
+  const world = new World({ regions: replicas });
   await world.run(async () => {
     world.strikeRegion("weur", "dead");
     await world.succeed("enam", "PUT", "/v1/ns/other/keys/a", { body: "1" });
@@ -157,7 +157,7 @@ describe("A test that times out", () => {
   let steps = 0;
 
   test.fails("has an endless world", { timeout: 50 }, () => {
-    const world = new GeographySimulation({ regions: replicas });
+    const world = new World({ regions: replicas });
     return world.run(async () => {
       for (; ; steps++) await world.pause(1);
     });

@@ -4,7 +4,7 @@ import { maxDelayMs } from "../../../src/protocol/cold-starts.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { inWorld, trips } from "../../world/in-world.ts";
 import type { ObservedCall } from "../../world/network.ts";
-import type { GeographySimulation as World } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const key = "/v1/ns/fresh/keys/a";
 

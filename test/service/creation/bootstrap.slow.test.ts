@@ -4,7 +4,7 @@ import type { Region } from "../../../src/edge/group/regions.ts";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import type { FailureMode } from "../../world/object.ts";
-import { GeographySimulation, type WorldOptions } from "../../world/world.ts";
+import { World, type WorldOptions } from "../../world/world.ts";
 
 const regions: Region[] = ["enam", "wnam", "weur"];
 const fates: FailureMode[] = ["dead", "silent"];
@@ -17,37 +17,37 @@ beforeEach(() => {
 afterEach(() => void vi.restoreAllMocks());
 
 function inNewWorld(
-  work: (world: GeographySimulation) => Promise<void>,
+  work: (world: World) => Promise<void>,
   options: Partial<WorldOptions> = {},
 ): Promise<void> {
   const vars = { SLEEP_AFTER_MS: "1000", ...options.vars };
-  const world = new GeographySimulation({ regions, ...options, vars });
+  const world = new World({ regions, ...options, vars });
   return world.run(() => work(world));
 }
 
-const put = async (world: GeographySimulation, key: string, from: Region = "sam") =>
+const put = async (world: World, key: string, from: Region = "sam") =>
   (await world.ask(from, "PUT", `/keys/${key}`, { body: "1" })).status;
 
-const get = async (world: GeographySimulation, key: string, from: Region = "sam") =>
+const get = async (world: World, key: string, from: Region = "sam") =>
   (await world.ask(from, "GET", `/keys/${key}`)).status;
 
-async function createRegistry(world: GeographySimulation): Promise<void> {
+async function createRegistry(world: World): Promise<void> {
   await world.succeed("enam", "PUT", "/v1/ns/other");
   await world.pause(30_000);
   world.forget();
 }
 
-const states = (world: GeographySimulation, ids = ["1", "2", "3"]) =>
+const states = (world: World, ids = ["1", "2", "3"]) =>
   Promise.all(ids.map(async (id) => (await world.describe(world.replica(id))).type));
 
-async function call(world: GeographySimulation, name: string, path: string, body: object = {}) {
+async function call(world: World, name: string, path: string, body: object = {}) {
   const init = { method: "POST", body: toBytes(body) };
   const response = await world.callObject(name, path, init);
   return fromBytes(await response.arrayBuffer()) as Record<string, unknown>;
 }
 
 /** Changes a key of the registry, which no client can do. */
-async function deleteRecord(world: GeographySimulation): Promise<void> {
+async function deleteRecord(world: World): Promise<void> {
   const request = { type: "delete", key: "group/shop", requestId: "r", floor: 0 };
   const batch = { version: 2, requests: [request] };
   const { results } = await call(world, "_quorumkv/1", replicaPaths.client, batch);
@@ -59,7 +59,7 @@ const outages = regions.flatMap((region) =>
 );
 
 describe.each(outages)("While %s is %s, in a %s store,", (region, fate, store) => {
-  const duringOutage = (work: (world: GeographySimulation) => Promise<void>) =>
+  const duringOutage = (work: (world: World) => Promise<void>) =>
     inNewWorld(async (world) => {
       if (store === "used") await createRegistry(world);
       world.strikeRegion(region, fate);
@@ -164,7 +164,7 @@ test.each([1, 2, 3, 4, 5])(
 
 describe("After one lost disk, with a replica that has never joined and the third out of reach,", () => {
   /** Only replica 3 has the key `a`. */
-  async function loseReplica1(world: GeographySimulation, isRecorded: boolean): Promise<void> {
+  async function loseReplica1(world: World, isRecorded: boolean): Promise<void> {
     await createRegistry(world);
     for (const from of ["sam", "shop/1", "shop/3"]) world.links.set(`${from} shop/2`, "error");
     expect(await put(world, "a")).toBe(201);
@@ -200,7 +200,7 @@ describe("After one lost disk, with a replica that has never joined and the thir
 });
 
 describe("A creation that was interrupted after its record was stored", () => {
-  async function interrupt(world: GeographySimulation): Promise<void> {
+  async function interrupt(world: World): Promise<void> {
     await createRegistry(world);
     world.observeCalls(({ to, request }) => {
       if (!to.startsWith("_quorumkv") || !JSON.stringify(request)?.includes("group/shop")) return;
@@ -342,7 +342,7 @@ test("[B3] A creation is not resumed if an unrecorded member may have lost the d
   }));
 
 describe("[B4] A namespace with one replica that an earlier release has deleted", () => {
-  async function deleteAsEarlierRelease(world: GeographySimulation): Promise<void> {
+  async function deleteAsEarlierRelease(world: World): Promise<void> {
     await world.succeed("enam", "PUT", "", { body: '{"replicas":1}' });
     await world.succeed("enam", "DELETE", "?confirm=shop");
     await deleteRecord(world);

@@ -4,9 +4,7 @@ import { StateMachine } from "../../../src/kv/state-machine.ts";
 import { parseSettings } from "../../../src/protocol/settings.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { inWorld } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
-
-type World = GeographySimulation;
+import type { World } from "../../world/world.ts";
 
 const withDefault = { vars: { DEFAULT_HISTORY: "1h" } };
 const ns = "/v1/ns/fresh";

@@ -1,6 +1,6 @@
 /** Separate Workers, one of which is deleted or has lost its route: the platform then responds with 404. */
 import { afterEach, expect, test, vi } from "vitest";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 afterEach(() => {
   vi.unstubAllGlobals();
@@ -15,7 +15,7 @@ test.each([
   ["its first write", "/v1/ns/shop/keys/a"],
   ["a PUT of its name", "/v1/ns/shop"],
 ])("The other Workers create a namespace by %s", (_, path) => {
-  const world = new GeographySimulation({ regions: ["enam", "wnam", "weur"], vars });
+  const world = new World({ regions: ["enam", "wnam", "weur"], vars });
   vi.stubGlobal("fetch", async (url: string, init: RequestInit) => {
     const [, , namespace, id, call] = new URL(url).pathname.split("/");
     if (id === "3") return new Response("There is nothing here yet", { status: 404 });

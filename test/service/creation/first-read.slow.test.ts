@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { type Region, regions, roundTripMs } from "../../../src/edge/group/regions.ts";
 import { timeBusyPuts, whileWorking } from "../../world/clients.ts";
 import { followClients } from "../../world/follow-clients.ts";
-import { GeographySimulation, type WorldOptions } from "../../world/world.ts";
+import { World, type WorldOptions } from "../../world/world.ts";
 
 const america = ["enam", "wnam", "weur"];
 const europe = ["eeur", "wnam", "weur"];
@@ -24,15 +24,15 @@ const near = {
   oc: ["oc", "wnam", "apac-se"],
 };
 
-const earth = (weather: WorldOptions["weather"] = {}): GeographySimulation =>
-  new GeographySimulation({
+const earth = (weather: WorldOptions["weather"] = {}): World =>
+  new World({
     regions: ["wnam", "enam", "weur"],
     weather,
     vars: { SLEEP_AFTER_MS: "1000", REGIONS: "auto" },
   });
 
 /** The regions that the store shows for its replicas, by id. */
-async function shownRegions(world: GeographySimulation, from: Region): Promise<string[]> {
+async function shownRegions(world: World, from: Region): Promise<string[]> {
   const { text } = await world.succeed(from, "GET", "/cluster/members");
   return (JSON.parse(text) as { members: { region: string }[] }).members.map(
     ({ region }) => region,

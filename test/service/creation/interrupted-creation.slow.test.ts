@@ -6,9 +6,7 @@ import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { durableObjectName } from "../../../src/protocol/replica-call.ts";
 import { inWorld } from "../../world/in-world.ts";
 import type { LinkFault } from "../../world/network.ts";
-import type { GeographySimulation } from "../../world/world.ts";
-
-type World = GeographySimulation;
+import type { World } from "../../world/world.ts";
 
 const ns = "/v1/ns/fresh";
 

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { replicas } from "../../world/in-world.ts";
 import { leadershipOf } from "../../world/scenario-run.ts";
-import { GeographySimulation as World } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 function withRegistry(work: (world: World) => Promise<void>, creationMs = 200): Promise<void> {
   const vars = { SLEEP_AFTER_MS: "1000", REGIONS: "auto" };

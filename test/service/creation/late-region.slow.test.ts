@@ -7,7 +7,7 @@ import { systemNamespace } from "../../../src/protocol/limits.ts";
 import type { BootstrapRecord } from "../../../src/protocol/management.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { replicas } from "../../world/in-world.ts";
-import { GeographySimulation as World, type WorldOptions } from "../../world/world.ts";
+import { World, type WorldOptions } from "../../world/world.ts";
 
 /** A number is an added latency, in ms. */
 type Fault = "dead" | "silent" | number;

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { inWorld } from "../../world/in-world.ts";
-import type { GeographySimulation as World } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 /** A deletion from `enam` fits between two steps of a request from `oc`. */
 const roundTripMs = (a: string, b: string) => (a === b ? 0 : [a, b].includes("oc") ? 400 : 10);

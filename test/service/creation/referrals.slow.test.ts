@@ -6,7 +6,7 @@ import { Replica } from "../../../src/replica/replica.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import type { FailureMode } from "../../world/object.ts";
 import { wakes } from "../../world/wakes.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const minuteMs = 60_000;
 const dayMs = 86_400_000;
@@ -23,7 +23,7 @@ afterEach(() => void vi.restoreAllMocks());
 
 /** Replaces the replicas from `first` to `last` in turn, and waits until the group is evicted. */
 async function replace(
-  world: GeographySimulation,
+  world: World,
   first: number,
   last: number,
   namespace = "shop",
@@ -37,7 +37,7 @@ async function replace(
 
 /** Returns the replicas, besides the entry replicas, that a new isolate calls during the work. */
 async function calledBy(
-  world: GeographySimulation,
+  world: World,
   work: () => Promise<unknown>,
   namespace = "shop",
 ): Promise<string[]> {
@@ -53,7 +53,7 @@ async function calledBy(
 }
 
 /** The members that each entry replica names. */
-const referrals = (world: GeographySimulation): Promise<string[]> =>
+const referrals = (world: World): Promise<string[]> =>
   Promise.all(
     entries.map(async (id) => {
       const status = await world.describe(world.replica(id));
@@ -64,7 +64,7 @@ const referrals = (world: GeographySimulation): Promise<string[]> =>
 const all = (members: string): string[] => entries.map(() => members);
 
 /** Leaves the rows that release 0.4 would have stored. */
-function removeReferrals(world: GeographySimulation): void {
+function removeReferrals(world: World): void {
   for (const object of world.replicas()) {
     object.disk.exec("DELETE FROM meta WHERE name = 'referred'");
     object.disk.exec(
@@ -88,11 +88,11 @@ function ignoreReferrals(): () => void {
   return () => spy.mockRestore();
 }
 
-const setColdStarts = (world: GeographySimulation, ms: number): void => {
+const setColdStarts = (world: World, ms: number): void => {
   for (const object of world.objects.values()) object.coldStartMs = ms;
 };
 
-async function expectHealthy(world: GeographySimulation, namespace = "shop"): Promise<void> {
+async function expectHealthy(world: World, namespace = "shop"): Promise<void> {
   const { text } = await world.succeed("weur", "GET", `/v1/ns/${namespace}/cluster`);
   expect(JSON.parse(text)).toMatchObject({ warnings: [], leader: expect.any(String) });
 }

@@ -1,7 +1,7 @@
 /** The first call to an object creates it, which can take much longer than a later cold start. */
 import { describe, expect, test } from "vitest";
 import { replicas } from "../../world/in-world.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 const vars = { REGIONS: "auto", SLEEP_AFTER_MS: "1000" };
 
@@ -17,7 +17,7 @@ describe.each([500, 1200, 1500])("If each creation takes %i ms", (creationMs) =>
       ["PUT", "/keys/a", "1", 201],
       ["PUT", "", "{}", 201],
     ])("%s %s", (method, path, body, status) => {
-      const world = new GeographySimulation({ regions: replicas, vars, creationMs });
+      const world = new World({ regions: replicas, vars, creationMs });
       return world.run(async () => {
         if (isJustDeployed) world.beginDeployment({});
         const response = await world.ask(from, method, path, { body });
@@ -28,7 +28,7 @@ describe.each([500, 1200, 1500])("If each creation takes %i ms", (creationMs) =>
 });
 
 test("A slow first attempt does not count against the write after the creation", () => {
-  const world = new GeographySimulation({ regions: replicas, vars, coldStartMs: 0 });
+  const world = new World({ regions: replicas, vars, coldStartMs: 0 });
   return world.run(async () => {
     const create = async (name: string, timeoutMs: number) => {
       const path = `/v1/ns/${name}/keys/a?timeout=${timeoutMs}`;

@@ -3,13 +3,13 @@ import { expect, test } from "vitest";
 import worker, { Replica } from "../../../src/worker.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { inWorld } from "../../world/in-world.ts";
-import type { GeographySimulation, OtherWorker } from "../../world/world.ts";
+import type { World, OtherWorker } from "../../world/world.ts";
 
 const hourMs = 3_600_000;
 
 /** Runs a test after a backup on request was killed between its file and its manifest. */
 function afterKilledBackup(
-  work: (world: GeographySimulation, files: () => string[]) => Promise<void>,
+  work: (world: World, files: () => string[]) => Promise<void>,
 ): Promise<void> {
   const bucket = new MemoryBucket();
   const deployed = { fetch: worker.fetch, objectClass: Replica } as unknown as OtherWorker;

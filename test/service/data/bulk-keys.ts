@@ -1,5 +1,5 @@
 import type { Region } from "../../../src/edge/group/regions.ts";
-import type { GeographySimulation, TimedResponse } from "../../world/world.ts";
+import type { World, TimedResponse } from "../../world/world.ts";
 
 export const keysOf = (count: number, prefix = "k/"): string[] =>
   Array.from({ length: count }, (_, i) => prefix + String(i).padStart(6, "0"));
@@ -9,7 +9,7 @@ export const linesOf = (count: number, bytes: number, prefix?: string): string[]
   keysOf(count, prefix).map((key) => JSON.stringify({ key, value: "x".repeat(bytes) }));
 
 export const importLines = (
-  world: GeographySimulation,
+  world: World,
   lines: readonly string[],
   { from = "enam", isolate = 0 }: { from?: Region; isolate?: number } = {},
 ): Promise<TimedResponse> =>
@@ -17,7 +17,7 @@ export const importLines = (
 
 /** Runs `work` while other clients put and get a key ten times a second. Returns the statuses of their failed requests. */
 export async function failuresDuring(
-  world: GeographySimulation,
+  world: World,
   work: () => Promise<unknown>,
 ): Promise<number[]> {
   const state = { isDone: false };

@@ -3,7 +3,7 @@ import { afterEach, expect, test, vi } from "vitest";
 import { Generation } from "../../../src/replica/storage/tables/generation.ts";
 import { Store } from "../../structures/store.ts";
 import { inWorld } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 
@@ -11,7 +11,7 @@ const keyOf = (i: number): string => `k/${String(i).padStart(6, "0")}`;
 const valueOf = (i: number): string => `${i}`.padEnd(1000, "x");
 
 /** Stores keys, and restarts the replicas so that their caches are empty. */
-async function fill(world: GeographySimulation, count: number): Promise<void> {
+async function fill(world: World, count: number): Promise<void> {
   const lines = Array.from({ length: count }, (_, i) =>
     JSON.stringify({ key: keyOf(i), value: valueOf(i) }),
   );

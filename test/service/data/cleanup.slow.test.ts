@@ -1,16 +1,16 @@
 /** Ticks for old history and old records of idempotency keys, in groups without writes. */
 import { describe, expect, test } from "vitest";
 import { inWorld, served } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const hourMs = 3_600_000;
 const ids = ["1", "2", "3"];
 
-const asleep = <T>(work: (world: GeographySimulation) => Promise<T>): Promise<T> =>
+const asleep = <T>(work: (world: World) => Promise<T>): Promise<T> =>
   inWorld({ vars: { SLEEP_AFTER_MS: "1000" }, coldStartMs: 0 }, work);
 
 /** Lets time pass, with an eviction of all replicas at the beginning and after each hour. */
-async function idle(world: GeographySimulation, hours: number): Promise<void> {
+async function idle(world: World, hours: number): Promise<void> {
   for (let hour = 0; hour < hours; hour++) {
     await world.pause(20_000);
     for (const id of ids) world.restart(id);
@@ -18,18 +18,18 @@ async function idle(world: GeographySimulation, hours: number): Promise<void> {
   }
 }
 
-const put = (world: GeographySimulation, headers = {}) =>
+const put = (world: World, headers = {}) =>
   world.succeed("enam", "PUT", "/keys/a", { body: "2", headers });
 
 /** Turns the history on and replaces a value. Returns the revision of the replaced value. */
-async function replaceValue(world: GeographySimulation, keep: string): Promise<number> {
+async function replaceValue(world: World, keep: string): Promise<number> {
   await world.succeed("enam", "PUT", `/history?keep=${keep}`);
   const { headers } = await put(world);
   await put(world);
   return Number(headers.get("KV-Revision"));
 }
 
-const statusAt = async (world: GeographySimulation, revision: number): Promise<number> =>
+const statusAt = async (world: World, revision: number): Promise<number> =>
   (await world.ask("weur", "GET", `/keys/a?revision=${revision}`)).status;
 
 describe("Without writes, old history", () => {

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { replicas } from "../../world/in-world.ts";
 import { findInRows } from "../../world/stored-text.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 const secret = "Ada-Lovelace-1815";
 
@@ -13,11 +13,8 @@ interface Compaction {
 }
 
 /** Runs a test with a namespace whose key `secret` has the secret, beside the key `kept`. */
-function withSecret(
-  sleepMs: string,
-  work: (world: GeographySimulation) => Promise<void>,
-): Promise<void> {
-  const world = new GeographySimulation({ regions: replicas, vars: { SLEEP_AFTER_MS: sleepMs } });
+function withSecret(sleepMs: string, work: (world: World) => Promise<void>): Promise<void> {
+  const world = new World({ regions: replicas, vars: { SLEEP_AFTER_MS: sleepMs } });
   return world.run(async () => {
     await world.succeed("weur", "PUT", "/keys/kept", { body: "1" });
     await world.succeed("weur", "PUT", "/keys/secret", { body: secret });
@@ -29,19 +26,19 @@ function withSecret(
 }
 
 /** The replicas that have the secret in a row. */
-const holders = (world: GeographySimulation): string[] =>
+const holders = (world: World): string[] =>
   world
     .replicas()
     .filter((replica) => findInRows(replica, new RegExp(secret, "g")).size > 0)
     .map(({ name }) => name)
     .toSorted();
 
-async function request(world: GeographySimulation, query = ""): Promise<Compaction> {
+async function request(world: World, query = ""): Promise<Compaction> {
   return JSON.parse((await world.succeed("weur", "POST", `/compact${query}`)).text) as Compaction;
 }
 
 /** Polls a compaction until it is done, at most 20 times. Returns the stages. */
-async function poll(world: GeographySimulation, first: Compaction): Promise<string> {
+async function poll(world: World, first: Compaction): Promise<string> {
   let compaction = first;
   for (let count = 0; count < 20 && !compaction.done; count++) {
     await world.pause(500);
@@ -50,13 +47,12 @@ async function poll(world: GeographySimulation, first: Compaction): Promise<stri
   return compaction.replicas.map(({ stage }) => stage).join(" ");
 }
 
-const compact = async (world: GeographySimulation): Promise<string> =>
-  poll(world, await request(world));
+const compact = async (world: World): Promise<string> => poll(world, await request(world));
 
-const deleteSecret = (world: GeographySimulation): Promise<unknown> =>
+const deleteSecret = (world: World): Promise<unknown> =>
   world.succeed("weur", "DELETE", "/keys/secret");
 
-async function expectErasure(world: GeographySimulation): Promise<void> {
+async function expectErasure(world: World): Promise<void> {
   expect(await compact(world)).toBe("done done done");
   expect(holders(world)).toEqual([]);
 }

@@ -4,7 +4,7 @@ import type { Region } from "../../../src/edge/group/regions.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { inWorld } from "../../world/in-world.ts";
 import { Tenants } from "../../world/tenants.ts";
-import type { GeographySimulation as World } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const header = '{"format":"quorumkv-export","version":1,"namespace":"other","revision":3}\n';
 const keyAndEnd = (value: string): string =>

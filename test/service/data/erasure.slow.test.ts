@@ -8,7 +8,7 @@ import { StoredState } from "../../../src/replica/storage/state.ts";
 import { flushMs } from "../../world/durations.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { findInRows } from "../../world/stored-text.ts";
-import { GeographySimulation, type WorldOptions } from "../../world/world.ts";
+import { World, type WorldOptions } from "../../world/world.ts";
 
 const hourMs = 3_600_000;
 const secret = "Ada-Lovelace-1815";
@@ -19,10 +19,10 @@ beforeEach(() => void vi.spyOn(console, "warn").mockImplementation(() => {}));
 afterEach(() => void vi.restoreAllMocks());
 
 function asleep(
-  work: (world: GeographySimulation) => Promise<void>,
+  work: (world: World) => Promise<void>,
   { regions = replicas, vars }: Partial<WorldOptions> = {},
 ): Promise<void> {
-  const world = new GeographySimulation({ regions, vars: { SLEEP_AFTER_MS: "1000", ...vars } });
+  const world = new World({ regions, vars: { SLEEP_AFTER_MS: "1000", ...vars } });
   return world.run(async () => {
     await put(world, "kept", "1");
     await world.pause(30_000);
@@ -31,34 +31,34 @@ function asleep(
   });
 }
 
-const send = (world: GeographySimulation, method: string, path: string, more?: RequestInit) =>
+const send = (world: World, method: string, path: string, more?: RequestInit) =>
   world.succeed("enam", method, path, more);
 
-const put = (world: GeographySimulation, key: string, body: string) =>
+const put = (world: World, key: string, body: string) =>
   send(world, "PUT", `/keys/${key}`, { body });
 
-const transact = (world: GeographySimulation, then: object[], headers = {}) =>
+const transact = (world: World, then: object[], headers = {}) =>
   send(world, "POST", "/txn", {
     headers: { "Content-Type": "application/json", ...headers },
     body: JSON.stringify({ then }),
   });
 
 /** The replicas that have the secret in a row. */
-const holders = (world: GeographySimulation): string[] =>
+const holders = (world: World): string[] =>
   world
     .replicas()
     .filter((replica) => findInRows(replica, new RegExp(secret, "g")).size > 0)
     .map(({ name }) => name)
     .toSorted();
 
-async function putAndDelete(world: GeographySimulation, value = secret): Promise<void> {
+async function putAndDelete(world: World, value = secret): Promise<void> {
   await put(world, "secret", value);
   await world.pause(30_000);
   await send(world, "DELETE", "/keys/secret");
 }
 
 /** Deletes the secret at the end of a history that takes many ticks to delete, and turns the history off. */
-async function deleteLongHistory(world: GeographySimulation, value = secret): Promise<void> {
+async function deleteLongHistory(world: World, value = secret): Promise<void> {
   await send(world, "PUT", "/history?keep=720h");
   const puts = Array.from({ length: 100 }, (_, i) => ({ op: "put", key: `k${i}`, value: "x" }));
   for (let i = 0; i < 120; i++) await transact(world, puts);
@@ -66,14 +66,14 @@ async function deleteLongHistory(world: GeographySimulation, value = secret): Pr
   await send(world, "DELETE", "/history");
 }
 
-async function restartLongHistory(world: GeographySimulation): Promise<void> {
+async function restartLongHistory(world: World): Promise<void> {
   await deleteLongHistory(world);
   await send(world, "PUT", "/history?keep=720h");
 }
 
 /** Requests an erasure, and polls it, by default once a second. Returns whether all replicas have finished it. */
 async function compact(
-  world: GeographySimulation,
+  world: World,
   maxPolls: number,
   beforePoll = (): Promise<unknown> => world.pause(1000),
 ): Promise<boolean> {
@@ -85,12 +85,12 @@ async function compact(
   return progress.done;
 }
 
-const terms = (world: GeographySimulation): Promise<unknown[]> =>
+const terms = (world: World): Promise<unknown[]> =>
   Promise.all(
     world.replicas().map(async (each) => ((await world.describe(each)) as { term: number }).term),
   );
 
-const ways: Record<string, (world: GeographySimulation) => Promise<unknown>> = {
+const ways: Record<string, (world: World) => Promise<unknown>> = {
   "a deleted value": (world) => putAndDelete(world),
   "a deleted long value": (world) => putAndDelete(world, secret.repeat(1000)),
   "a deleted large value": (world) => putAndDelete(world, secret.repeat(70_000)),
@@ -243,7 +243,7 @@ describe("A compaction is done when a deleted large value is gone,", () => {
   const large = secret.repeat(70_000);
   const other = "x".repeat(1_100_000);
 
-  function setClocks(world: GeographySimulation, leadMs: number): void {
+  function setClocks(world: World, leadMs: number): void {
     for (const replica of world.replicas()) replica.clockLeadMs = leadMs;
   }
 
@@ -494,7 +494,7 @@ describe("A full namespace", () => {
   const value = "x".repeat(1500);
 
   /** Puts 50 keys at a time until a write is refused. Returns the largest size that a replica has had. */
-  async function fill(world: GeographySimulation, keyOf: (i: number) => string): Promise<number> {
+  async function fill(world: World, keyOf: (i: number) => string): Promise<number> {
     let maxBytes = 0;
     for (let i = 0; i < 10_000; i += 50) {
       const then = Array.from({ length: 50 }, (_, j) => ({ op: "put", key: keyOf(i + j), value }));
@@ -507,7 +507,7 @@ describe("A full namespace", () => {
     throw new Error("no write was refused");
   }
 
-  async function expectRecovery(world: GeographySimulation): Promise<void> {
+  async function expectRecovery(world: World): Promise<void> {
     await world.pause(100);
     for (const id of ["1", "2", "3"]) world.restart(id);
     await world.pause(20_000);

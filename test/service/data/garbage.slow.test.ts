@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { replicas } from "../../world/in-world.ts";
 import { findInRows } from "../../world/stored-text.ts";
 import { Dice } from "../../world/walk/dice.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 const ids = ["1", "2", "3"];
 const logBytes = 128 * 1024;
@@ -17,7 +17,7 @@ interface Value {
 }
 
 class Shop {
-  readonly world: GeographySimulation;
+  readonly world: World;
   readonly #dice: Dice;
   readonly #model = new Map<string, Value>();
   #values = 0;
@@ -25,7 +25,7 @@ class Shop {
 
   constructor(seed: number) {
     const vars = { SLEEP_AFTER_MS: "1000", LOG_BYTES: String(logBytes) };
-    this.world = new GeographySimulation({ regions: replicas, seed, vars });
+    this.world = new World({ regions: replicas, seed, vars });
     this.#dice = new Dice(seed);
   }
 

@@ -3,11 +3,11 @@ import { expect, test } from "vitest";
 import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { Store } from "../../structures/store.ts";
 import { inWorld, trips } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 import { failuresDuring, importLines, linesOf } from "./bulk-keys.ts";
 
 /** Returns a function that lists the number of keys of each transaction that was sent. */
-function observeSizes(world: GeographySimulation): () => number[] {
+function observeSizes(world: World): () => number[] {
   const sizes = new Map<string, number>();
   world.observeCalls(({ request }) => {
     for (const each of (request as Partial<ClientBatch> | null)?.requests ?? [])
@@ -17,8 +17,7 @@ function observeSizes(world: GeographySimulation): () => number[] {
 }
 
 /** The isolate can then tell that its first transaction was the only write. */
-const learnSequence = (world: GeographySimulation) =>
-  world.succeed("enam", "PUT", "/keys/a", { body: "2" });
+const learnSequence = (world: World) => world.succeed("enam", "PUT", "/keys/a", { body: "2" });
 
 test("An import of 2,000 small keys waits for four commits", () =>
   inWorld({}, async (world) => {

@@ -8,7 +8,7 @@ import store, { Replica } from "../../../src/worker.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { importRelease } from "../../world/releases.ts";
-import type { GeographySimulation, OtherWorker } from "../../world/world.ts";
+import type { World, OtherWorker } from "../../world/world.ts";
 
 const previous = await importRelease("0.7");
 const dayMs = 86_400_000;
@@ -27,7 +27,7 @@ const fetch: OtherWorker["fetch"] = async (request, env, context) => {
 /** Runs a test on a sleeping namespace whose leader is replica 1. */
 function withLostKeys(
   ids: string,
-  work: (world: GeographySimulation, bucket: MemoryBucket) => Promise<void>,
+  work: (world: World, bucket: MemoryBucket) => Promise<void>,
 ): Promise<void> {
   const bucket = new MemoryBucket();
   const worker = { fetch, objectClass: Replica };
@@ -41,7 +41,7 @@ function withLostKeys(
   });
 }
 
-async function members(world: GeographySimulation): Promise<string> {
+async function members(world: World): Promise<string> {
   await world.pause(60_000);
   const { text } = await world.succeed("oc", "GET", "/cluster/members");
   return (JSON.parse(text) as { members: { id: string }[] }).members.map(({ id }) => id).join();

@@ -2,16 +2,16 @@
 import { describe, expect, test } from "vitest";
 import { QuorumKV } from "../../../src/client/index.ts";
 import { inWorld } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const ttlMs = 40_000;
 
-async function restoreOwnExport(world: GeographySimulation): Promise<void> {
+async function restoreOwnExport(world: World): Promise<void> {
   const body = (await world.succeed("enam", "GET", "/export")).text;
   await world.succeed("enam", "POST", "/import?replace", { body });
 }
 
-async function acquire(world: GeographySimulation, id?: string, wait = "0s") {
+async function acquire(world: World, id?: string, wait = "0s") {
   const headers = id === undefined ? {} : { "KV-Lock-Id": id };
   const path = `/locks/job?ttl=${ttlMs}ms&wait=${wait}`;
   const { status, text, ms } = await world.ask("enam", "POST", path, { headers });

@@ -16,11 +16,10 @@ import { Disk } from "../../world/disk.ts";
 import { replicas } from "../../world/in-world.ts";
 import type { SimulatedObject } from "../../world/object.ts";
 import { findInRows } from "../../world/stored-text.ts";
-import { GeographySimulation, type WorldOptions } from "../../world/world.ts";
+import { World, type WorldOptions } from "../../world/world.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 
-type World = GeographySimulation;
 type Damage = string | ((object: SimulatedObject) => void);
 
 const [minute, day] = [60_000, 86_400_000];
@@ -73,7 +72,7 @@ function withKeys(
     ...more
   }: Partial<WorldOptions> & { hasLarge?: boolean; isVersioned?: boolean } = {},
 ): Promise<void> {
-  const world = new GeographySimulation({
+  const world = new World({
     regions: replicas,
     vars: { SLEEP_AFTER_MS: "1000" },
     ...more,

@@ -3,7 +3,7 @@ import { type Region, regions } from "../../../src/edge/group/regions.ts";
 import { deployedTimers } from "../../../src/cluster/vars.ts";
 import { writeMs } from "../../world/durations.ts";
 import { replicas } from "../../world/in-world.ts";
-import { GeographySimulation, type TimedResponse, type WorldOptions } from "../../world/world.ts";
+import { World, type TimedResponse, type WorldOptions } from "../../world/world.ts";
 
 const megabyte = 1e6;
 const value = "x".repeat(megabyte);
@@ -14,7 +14,7 @@ const maxCopies = 1.3;
 /** Longer than the time after which idle replicas are evicted, in ms. */
 const evictionMs = 120_000;
 
-const putLarge = (world: GeographySimulation, count: number): Promise<TimedResponse[]> =>
+const putLarge = (world: World, count: number): Promise<TimedResponse[]> =>
   Promise.all(
     Array.from({ length: count }, (_, i) =>
       world.ask("enam", "PUT", `/keys/${i}`, { body: value }),
@@ -26,7 +26,7 @@ const failures = (responses: readonly TimedResponse[]): string[] =>
 
 /** Runs `work`, and returns the megabytes that reach some regions because of it. */
 async function megabytesTo(
-  world: GeographySimulation,
+  world: World,
   ends: readonly Region[],
   work: () => Promise<unknown>,
 ): Promise<number> {
@@ -39,7 +39,7 @@ async function megabytesTo(
 }
 
 /** Runs `work` while another isolate sends small puts, which keep the group awake and must all succeed. */
-async function besideSmallPuts<T>(world: GeographySimulation, work: () => Promise<T>): Promise<T> {
+async function besideSmallPuts<T>(world: World, work: () => Promise<T>): Promise<T> {
   const responses: TimedResponse[] = [];
   const state = { isDone: false };
   const putting = (async () => {
@@ -62,10 +62,10 @@ describe.each([1, 2, 3])("With seed %i and links of limited rate,", (seed) => {
   /** @param rate in MB/s. */
   function atRate(
     rate: number,
-    work: (world: GeographySimulation) => Promise<void>,
+    work: (world: World) => Promise<void>,
     { vars, ...more }: Partial<WorldOptions> = {},
   ): Promise<void> {
-    const world = new GeographySimulation({
+    const world = new World({
       regions: replicas,
       seed,
       weather: { bytesPerSecond: rate * megabyte },
@@ -81,7 +81,7 @@ describe.each([1, 2, 3])("With seed %i and links of limited rate,", (seed) => {
   }
 
   async function expectPutsTravelOnce(
-    world: GeographySimulation,
+    world: World,
     count: number,
     followers = replicas.slice(1),
   ): Promise<void> {

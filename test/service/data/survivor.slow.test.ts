@@ -5,7 +5,7 @@ import { Salvager } from "../../../src/replica/salvager.ts";
 import { runInWorld } from "../../cli/cli-in-world.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
-import type { GeographySimulation as World } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 

@@ -7,7 +7,7 @@ import { bearer, createToken, withAccessControl } from "../../world/access-contr
 import { coldStartMs, firstBackoffMs, flushMs, oceanMs, tripMs } from "../../world/durations.ts";
 import { inWorld } from "../../world/in-world.ts";
 import type { SimulatedObject } from "../../world/object.ts";
-import { GeographySimulation, type TimedResponse } from "../../world/world.ts";
+import { World, type TimedResponse } from "../../world/world.ts";
 
 afterEach(() => {
   vi.restoreAllMocks();
@@ -33,7 +33,7 @@ function refuseWrites({ disk }: SimulatedObject) {
   });
 }
 
-const put = (world: GeographySimulation, body = "2"): Promise<TimedResponse> =>
+const put = (world: World, body = "2"): Promise<TimedResponse> =>
   world.ask("enam", "PUT", "/keys/a", { body });
 
 const problemOf = ({ text }: TimedResponse): { outcome: string; detail: string } =>
@@ -148,7 +148,7 @@ test("A later outage is not blamed on a limit that has ended", async () => {
   });
 });
 
-const lastErrorsOf = async (world: GeographySimulation): Promise<(string | null)[]> => {
+const lastErrorsOf = async (world: World): Promise<(string | null)[]> => {
   const { text } = await world.succeed("enam", "GET", "/cluster");
   const { replicas } = JSON.parse(text) as { replicas: { lastError?: Error }[] };
   return replicas.map(({ lastError }) => lastError?.message ?? null);
@@ -191,9 +191,9 @@ describe("With separate Workers", () => {
 
   /** Runs a test in which calls pass the gateways, and those to the replicas in `limited` fail. */
   async function withGateways(
-    work: (world: GeographySimulation, limited: Set<string>) => Promise<void>,
+    work: (world: World, limited: Set<string>) => Promise<void>,
   ): Promise<void> {
-    const world = new GeographySimulation({ regions: ["enam", "wnam", "weur"], vars });
+    const world = new World({ regions: ["enam", "wnam", "weur"], vars });
     const limited = new Set<string>();
     const get = (name: string) => ({
       async fetch(url: string, { method, body }: Request): Promise<Response> {

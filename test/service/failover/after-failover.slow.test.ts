@@ -3,24 +3,24 @@ import { describe, expect, test } from "vitest";
 import { maxBackoffMs } from "../../../src/edge/group/calls/lateness.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { flushMs } from "../../world/durations.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 const regions: Region[] = ["enam", "wnam", "weur"];
 const vars = { SLEEP_AFTER_MS: "1000" };
 const idleMs = 90_000;
 const body = JSON.stringify({ if: [], then: [{ op: "increment", key: "n", by: 1 }] });
 
-const increment = (world: GeographySimulation, from: Region, isolate = 0) =>
+const increment = (world: World, from: Region, isolate = 0) =>
   world.succeed(from, "POST", "/txn", { body, isolate });
 
-const counterOf = async (world: GeographySimulation): Promise<string> =>
+const counterOf = async (world: World): Promise<string> =>
   (await world.succeed("wnam", "GET", "/keys/n")).text;
 
 /** A deletion makes all floors too old, as a whole window of writes does. */
-const deleteNamespace = (world: GeographySimulation) =>
+const deleteNamespace = (world: World) =>
   world.succeed("wnam", "DELETE", "?confirm=shop", { isolate: 9 });
 
-async function replace(world: GeographySimulation, ids: readonly string[]): Promise<void> {
+async function replace(world: World, ids: readonly string[]): Promise<void> {
   for (const replaces of ids)
     await world.succeed("enam", "POST", "/cluster/members", { body: JSON.stringify({ replaces }) });
 }
@@ -29,7 +29,7 @@ test.each(["dead", "silent"] as const)(
   "[Q13] new members replace a %s leader as fast as the first ones",
   async (fate) => {
     const failoverMs = (ids: readonly string[]): Promise<number> => {
-      const world = new GeographySimulation({ regions, vars });
+      const world = new World({ regions, vars });
       return world.run(async () => {
         await increment(world, "enam");
         await replace(world, ids);
@@ -45,7 +45,7 @@ test.each(["dead", "silent"] as const)(
 );
 
 describe.each(["dead", "silent"] as const)("After the failover from a %s leader", (fate) => {
-  async function failOver(world: GeographySimulation): Promise<void> {
+  async function failOver(world: World): Promise<void> {
     await deleteNamespace(world);
     await increment(world, "wnam", 9);
     world.strikeRegion("enam", fate);
@@ -57,7 +57,7 @@ describe.each(["dead", "silent"] as const)("After the failover from a %s leader"
     ["weur", "off"],
     ["enam", "on"],
   ] as const)("an idle isolate in %s writes once, with batchers %s", (from, BATCHERS) => {
-    const world = new GeographySimulation({ regions, vars: { ...vars, BATCHERS } });
+    const world = new World({ regions, vars: { ...vars, BATCHERS } });
     return world.run(async () => {
       await increment(world, "enam");
       for (const isolate of [0, 1]) await increment(world, from, isolate);
@@ -73,7 +73,7 @@ describe.each(["dead", "silent"] as const)("After the failover from a %s leader"
 });
 
 test("An isolate sends no write to a leader that it knows to be replaced", () => {
-  const world = new GeographySimulation({ regions, vars });
+  const world = new World({ regions, vars });
   return world.run(async () => {
     await increment(world, "enam");
     await increment(world, "weur");
@@ -96,7 +96,7 @@ describe("With batchers and slow cold starts", () => {
 
   test.each(["put", "transaction"])("a %s creates a store with five replicas", (kind) => {
     const slow = { regions: five, coldStartMs: 700, requestConnections: Infinity };
-    const world = new GeographySimulation({ ...options, ...slow });
+    const world = new World({ ...options, ...slow });
     return world.run(async () => {
       if (kind === "put") await world.succeed("oc", "PUT", "/keys/n", { body: "1" });
       else await increment(world, "oc");
@@ -106,7 +106,7 @@ describe("With batchers and slow cold starts", () => {
 
   // Twelve objects have to start, and six connections make that take longer than a request may wait.
   test("[W4] with six connections, the retry of such a put succeeds", () => {
-    const world = new GeographySimulation({ ...options, regions: five, coldStartMs: 700 });
+    const world = new World({ ...options, regions: five, coldStartMs: 700 });
     return world.run(async () => {
       await world.ask("oc", "PUT", "/keys/n", { body: "1" });
       await world.succeed("oc", "PUT", "/keys/n", { body: "1" });
@@ -119,7 +119,7 @@ describe("With batchers and slow cold starts", () => {
     [700, 30_000],
     [700, idleMs],
   ])("[N3] of %i ms, a write recreates a moved namespace after %i ms", (coldStartMs, pauseMs) => {
-    const world = new GeographySimulation({ ...options, coldStartMs });
+    const world = new World({ ...options, coldStartMs });
     return world.run(async () => {
       await increment(world, "enam");
       await replace(world, ["2", "3"]);
@@ -131,7 +131,7 @@ describe("With batchers and slow cold starts", () => {
   });
 
   test("[N3] of 1000 ms, a batcher leaves no write to a moved namespace in doubt", () => {
-    const world = new GeographySimulation({ ...options, coldStartMs: 1000 });
+    const world = new World({ ...options, coldStartMs: 1000 });
     return world.run(async () => {
       await increment(world, "enam");
       await replace(world, ["2", "3"]);

@@ -3,16 +3,16 @@ import { afterEach, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { Replica } from "../../../src/replica/replica.ts";
 import { inWorld, served } from "../../world/in-world.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 afterEach(() => vi.restoreAllMocks());
 
-async function termsOf(world: GeographySimulation): Promise<number[]> {
+async function termsOf(world: World): Promise<number[]> {
   const statuses = await Promise.all(world.replicas().map((object) => world.describe(object)));
   return statuses.map((status) => (status.type === "status" ? status.term : 0));
 }
 
-const limit = (world: GeographySimulation, caller: string, ids: readonly string[]): void => {
+const limit = (world: World, caller: string, ids: readonly string[]): void => {
   for (const id of ids) world.links.set(`${caller} shop/${id}`, "limit");
 };
 
@@ -110,7 +110,7 @@ test("The other writes of a batch succeed if its sender is at its limit", async 
 test.each<[Region[]]>([[["wnam"]], [["wnam", "weur"]]])(
   "Frequent reads at followers in %j build no long chains of calls",
   async (clients) => {
-    const world = new GeographySimulation({ regions: ["eeur", "wnam", "weur"] });
+    const world = new World({ regions: ["eeur", "wnam", "weur"] });
     let deepest = 0;
     await world.run(async () => {
       await world.succeed("eeur", "PUT", "/keys/a", { body: "1" });

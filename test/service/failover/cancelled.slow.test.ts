@@ -8,7 +8,7 @@ import {
   type PlannedFault,
   type RequestFault,
 } from "../../world/worker-request.ts";
-import type { GeographySimulation, RunningRequest, TimedResponse } from "../../world/world.ts";
+import type { World, RunningRequest, TimedResponse } from "../../world/world.ts";
 
 /** The longest time until a request notices that another one was cancelled, in ms. */
 const noticeMs = 300;
@@ -22,7 +22,7 @@ const diskMs = 30;
 const faults: readonly RequestFault[] = ["cancel", "disconnect"];
 
 /** With the real distances, and without jitter. Idle groups sleep, so that pauses take no real time. */
-const inCalmWorld = (work: (world: GeographySimulation) => Promise<void>): Promise<void> =>
+const inCalmWorld = (work: (world: World) => Promise<void>): Promise<void> =>
   inWorld({ weather: { jitter: 0 }, vars: { SLEEP_AFTER_MS: "1000" } }, work);
 
 /** Runs a scene without a fault, and then with the fault at each step of the request that the scene returns. */
@@ -36,10 +36,7 @@ async function atEachStep(
 }
 
 /** Returns the number of calls that the edge of `enam` makes while `work` runs. */
-async function countCalls(
-  world: GeographySimulation,
-  work: () => Promise<unknown>,
-): Promise<number> {
+async function countCalls(world: World, work: () => Promise<unknown>): Promise<number> {
   let calls = 0;
   world.observeCalls(({ from }) => void (from === "enam" && calls++));
   await work();
@@ -59,7 +56,7 @@ function expectUsualCost({ calls, times }: Cost, usual: Cost, message: string): 
 }
 
 /** Measures the latencies and the calls of single and concurrent requests. */
-async function costOfRequests(world: GeographySimulation, isolate = 0): Promise<Cost> {
+async function costOfRequests(world: World, isolate = 0): Promise<Cost> {
   const ask = (method: string, path: string): Promise<TimedResponse> =>
     world.succeed("enam", method, path, { isolate, body: method === "PUT" ? "1" : null });
   const times: number[] = [];
@@ -78,14 +75,14 @@ describe("A cancelled request in the queue", () => {
   let keys = 0;
 
   /** Creates a key, which fails if the write is applied twice. Eight values of 60 KiB fit in a batch. */
-  const create = (world: GeographySimulation, bytes: number, fault: PlannedFault | null = null) =>
+  const create = (world: World, bytes: number, fault: PlannedFault | null = null) =>
     world.begin("enam", "PUT", `/keys/new${++keys}`, {
       body: "x".repeat(bytes),
       headers: { "If-None-Match": "*" },
       fault,
     });
 
-  const get = (world: GeographySimulation, _: number, fault: PlannedFault | null = null) =>
+  const get = (world: World, _: number, fault: PlannedFault | null = null) =>
     world.begin("enam", "GET", "/keys/a", { fault });
 
   /** The first request is sent alone. The second one collects a batch, and the tenth does not fit in it. */
@@ -133,7 +130,7 @@ describe("A cancelled request in the queue", () => {
   });
 
   /** Leaves cancelled writes in the queue, behind a call that ends normally. */
-  async function cancelInQueue(world: GeographySimulation, paths: readonly string[]) {
+  async function cancelInQueue(world: World, paths: readonly string[]) {
     const first = create(world, 1);
     const waiting = paths.map((path) => world.begin("enam", "PUT", path, { body: "1" }));
     await world.pause(1);

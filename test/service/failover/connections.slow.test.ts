@@ -11,7 +11,7 @@ import {
 } from "../../world/durations.ts";
 import { regions } from "../../world/scenario-run.ts";
 import { Tenants } from "../../world/tenants.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 test.each([
   [3, "silent", "and evicted"],
@@ -24,7 +24,7 @@ test.each([
   "[W4] The first write replaces the sleeping leader of %d replicas within 2 s if it is %s %s",
   (replicas, fault, state) => {
     const vars = { SLEEP_AFTER_MS: "1000" };
-    const world = new GeographySimulation({ regions: regions.slice(0, replicas), vars });
+    const world = new World({ regions: regions.slice(0, replicas), vars });
     return world.run(async () => {
       await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
       await world.pause(70_000);
@@ -48,7 +48,7 @@ test.each([
 );
 
 test("[W4] A read finds a moved group although all its entry replicas hang", () => {
-  const world = new GeographySimulation({ regions, vars: { SLEEP_AFTER_MS: "1000" } });
+  const world = new World({ regions, vars: { SLEEP_AFTER_MS: "1000" } });
   return world.run(async () => {
     const body = JSON.stringify({ regions: ["oc", "apac-se", "apac-ne"] });
     await world.succeed("oc", "PUT", "/v1/ns/shop", { body });
@@ -78,7 +78,7 @@ test.each([null, "silent"] as const)(
 );
 
 test.each([2, 8])("[W4] An upload of %d MiB passes a cut link", (mebibytes) => {
-  const world = new GeographySimulation({ regions: regions.slice(0, 3) });
+  const world = new World({ regions: regions.slice(0, 3) });
   return world.run(async () => {
     for (const from of ["enam", "weur", "weur"] as const)
       await world.succeed(from, "PUT", "/keys/a", { body: "1" });
@@ -91,7 +91,7 @@ test.each([2, 8])("[W4] An upload of %d MiB passes a cut link", (mebibytes) => {
 test("[W4] The first put into a new store ends no call to an object that is being created", () => {
   const vars = { SLEEP_AFTER_MS: "1000" };
   const creationMs = 1300;
-  const world = new GeographySimulation({ regions: regions.slice(0, 3), creationMs, vars });
+  const world = new World({ regions: regions.slice(0, 3), creationMs, vars });
   // The namespace's objects are created first, and the registry's with its signposts, which are asked once it is late.
   const objectsMs = 2 * creationMs + delayedMs("enam", "enam");
   // Each of the two groups then needs a reservation, an election and a write.
@@ -115,7 +115,7 @@ test("One scrape covers namespaces with different silent regions if their calls 
 test.each(["enam", "wnam", "weur"] as const)(
   "[W4] The search of a new isolate in %s ends no read that is only as late as all others",
   (from) => {
-    const world = new GeographySimulation({ regions: regions.slice(0, 3) });
+    const world = new World({ regions: regions.slice(0, 3) });
     return world.run(async () => {
       await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
       world.forget();
@@ -139,7 +139,7 @@ test.each([null, "silent"] as const)(
 );
 
 function timeLossyImport(seed: number): Promise<number> {
-  const world = new GeographySimulation({ regions: regions.slice(0, 3), seed });
+  const world = new World({ regions: regions.slice(0, 3), seed });
   return world.run(async () => {
     for (const from of ["enam", "weur", "weur"] as const)
       await world.succeed(from, "PUT", "/keys/a", { body: "1" });
@@ -166,7 +166,7 @@ test("[W4] The hanging attempts of an import's finished batches give way to the 
 
 test("[W4] A distant Worker creates a store with five chosen regions although cold starts take 700 ms", () => {
   const five = ["enam", "wnam", "weur", "eeur", "apac-se"] as const;
-  const world = new GeographySimulation({ regions: five, coldStartMs: 700 });
+  const world = new World({ regions: five, coldStartMs: 700 });
   return world.run(async () => {
     const body = JSON.stringify({ regions: five.toReversed() });
     expect((await world.ask("oc", "PUT", "", { body })).status).toBe(201);
@@ -180,7 +180,7 @@ test.each([
   "[W4] The start of the registry does not delay a write %s to a group of five that starts slowly",
   async (_, headers) => {
     const timeWith = (coldStartMs: number): Promise<number> => {
-      const world = new GeographySimulation({
+      const world = new World({
         regions,
         coldStartMs,
         vars: { SLEEP_AFTER_MS: "1000" },

@@ -1,10 +1,10 @@
 import { vi } from "vitest";
 import { Replica } from "../../../src/replica/replica.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 /** Delays calls before their replica handles them, until the mocks are restored. */
 export function delayCalls(
-  world: GeographySimulation,
+  world: World,
   delayMs: (id: string, path: string, namespace: string) => number,
 ): void {
   const { value: fetch } = Object.getOwnPropertyDescriptor(Replica.prototype, "fetch")!;

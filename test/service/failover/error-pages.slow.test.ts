@@ -2,12 +2,12 @@
 import { expect, test } from "vitest";
 import { QuorumKV } from "../../../src/client/index.ts";
 import { inWorld } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 let stores = 0;
 
 /** The page replaces the store's response to the next request after `failNext`. */
-function connect(world: GeographySimulation, status: number, seconds: number) {
+function connect(world: World, status: number, seconds: number) {
   let fails = false;
   async function fetch(url: string, init: RequestInit = {}): Promise<Response> {
     const isFailing = fails;

@@ -1,6 +1,6 @@
 /** Storage that fails for a while. The runtime resets an object at each write meanwhile. */
 import { expect, test } from "vitest";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 test.each([
   [["1", "2", "3"], 30_000],
@@ -8,7 +8,7 @@ test.each([
   [["1"], 30_000],
 ])("Writes are fast again after the disks of %j have failed, with one every %i ms", (ids, ms) => {
   const regions = ["enam", "wnam", "weur"] as const;
-  const world = new GeographySimulation({ regions, vars: { SLEEP_AFTER_MS: "1000" } });
+  const world = new World({ regions, vars: { SLEEP_AFTER_MS: "1000" } });
   const put = () => world.ask("enam", "PUT", "/keys/a", { body: "1" });
   return world.run(async () => {
     await put();

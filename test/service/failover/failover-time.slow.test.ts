@@ -15,7 +15,7 @@ import {
 import { replicas } from "../../world/in-world.ts";
 import { leadershipOf } from "../../world/scenario-run.ts";
 import { runScenario } from "../../world/scenario.ts";
-import { GeographySimulation as World, type WorldOptions } from "../../world/world.ts";
+import { World, type WorldOptions } from "../../world/world.ts";
 
 const seeds = [1, 2, 3, 4, 5, 6];
 

@@ -12,7 +12,7 @@ import {
   tripMs,
 } from "../../world/durations.ts";
 import { replicas } from "../../world/in-world.ts";
-import { GeographySimulation, type TimedResponse } from "../../world/world.ts";
+import { World, type TimedResponse } from "../../world/world.ts";
 import { wakes } from "../../world/wakes.ts";
 import { delayCalls } from "./delay-calls.ts";
 
@@ -30,7 +30,7 @@ type State = keyof typeof evictions;
 const states = Object.keys(evictions) as State[];
 const origins: Region[] = [...replicas, "apac"];
 
-const increment = (world: GeographySimulation, from: Region): Promise<TimedResponse> =>
+const increment = (world: World, from: Region): Promise<TimedResponse> =>
   world.succeed(from, "POST", "/txn", {
     headers: { "Content-Type": "application/json" },
     body: JSON.stringify({ then: [{ op: "increment", key: "n" }] }),
@@ -41,10 +41,10 @@ function inGroup<T>(
   state: State,
   from: Region,
   seed: number,
-  work: (world: GeographySimulation) => Promise<T>,
+  work: (world: World) => Promise<T>,
 ): Promise<T> {
   const vars = { SLEEP_AFTER_MS: state === "active" ? "0" : "1000" };
-  const world = new GeographySimulation({ regions: replicas, seed, vars });
+  const world = new World({ regions: replicas, seed, vars });
   return world.run(async () => {
     await increment(world, from);
     await world.pause(5000);
@@ -56,7 +56,7 @@ function inGroup<T>(
 }
 
 /** The newest term of any replica, after the time for an election. */
-async function finalTerm(world: GeographySimulation): Promise<number> {
+async function finalTerm(world: World): Promise<number> {
   await world.pause(6000);
   world.mend();
   const { text } = await world.succeed("enam", "GET", "/cluster");

@@ -20,7 +20,7 @@ import {
   tripMs,
   writeMs,
 } from "../../world/durations.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const root = bearer(rootToken);
 const vars = { SLEEP_AFTER_MS: "1000" };
@@ -34,7 +34,7 @@ const withJson = (body: object) => ({
 const putMs = writeMs("enam", "wnam", "weur");
 
 /** Lets the region of replica 1 fail, and the namespace and the registry replace their leaders. */
-async function failOver(world: GeographySimulation, fate: "dead" | "silent"): Promise<void> {
+async function failOver(world: World, fate: "dead" | "silent"): Promise<void> {
   world.strikeRegion("enam", fate);
   for (let n = 0; n < 2; n++) {
     await world.ask("wnam", "PUT", "/keys/a", { ...root, body: "1" });
@@ -43,7 +43,7 @@ async function failOver(world: GeographySimulation, fate: "dead" | "silent"): Pr
 }
 
 /** Creates a namespace with one replica. The read places the two empty objects in other regions. */
-async function createSingle(world: GeographySimulation): Promise<void> {
+async function createSingle(world: World): Promise<void> {
   await world.ask("enam", "GET", "/v1/ns/single", root);
   await world.succeed("enam", "PUT", "/v1/ns/single", withJson({ replicas: 1 }));
 }

@@ -4,7 +4,7 @@ import type { Region } from "../../../src/edge/group/regions.ts";
 import { coldStartMs, electionMs, firstBackoffMs, writeMs } from "../../world/durations.ts";
 import type { FailureMode } from "../../world/object.ts";
 import { GroupView } from "../../world/walk/group-view.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 const minuteMs = 60_000;
 const dayMs = 86_400_000;
@@ -19,12 +19,8 @@ beforeEach(() => {
 afterEach(() => void vi.restoreAllMocks());
 
 /** Runs a test with a namespace that has the value "old", sleeps, and is evicted. */
-function asleep(
-  work: (world: GeographySimulation) => Promise<void>,
-  regions = three,
-  vars = {},
-): Promise<void> {
-  const world = new GeographySimulation({ regions, vars: { SLEEP_AFTER_MS: "1000", ...vars } });
+function asleep(work: (world: World) => Promise<void>, regions = three, vars = {}): Promise<void> {
+  const world = new World({ regions, vars: { SLEEP_AFTER_MS: "1000", ...vars } });
   return world.run(async () => {
     await put(world, "old");
     await world.pause(30_000);
@@ -32,14 +28,13 @@ function asleep(
   });
 }
 
-const put = (world: GeographySimulation, body: string) =>
-  world.succeed("enam", "PUT", "/keys/a", { body });
+const put = (world: World, body: string) => world.succeed("enam", "PUT", "/keys/a", { body });
 
-const change = (world: GeographySimulation, body: object) =>
+const change = (world: World, body: object) =>
   world.succeed("enam", "POST", "/cluster/members", { body: JSON.stringify(body) });
 
 /** The revision of each replica, or why it has none. Wakes nothing. */
-const revisions = (world: GeographySimulation, ...ids: string[]) =>
+const revisions = (world: World, ...ids: string[]) =>
   Promise.all(
     ids.map(async (id) => {
       const status = await world.describe(world.replica(id));
@@ -47,13 +42,13 @@ const revisions = (world: GeographySimulation, ...ids: string[]) =>
     }),
   );
 
-async function healAndWait(world: GeographySimulation): Promise<void> {
+async function healAndWait(world: World): Promise<void> {
   world.heal();
   await world.pause(15 * minuteMs);
 }
 
 /** Replica 3 misses a write, and the others fall asleep without it. */
-async function leave3Behind(world: GeographySimulation, fate: FailureMode): Promise<void> {
+async function leave3Behind(world: World, fate: FailureMode): Promise<void> {
   world.strikeRegion("weur", fate);
   await put(world, "new");
   await world.pause(2 * minuteMs);
@@ -202,7 +197,7 @@ describe("A follower that was away", () => {
 });
 
 /** All that a replica stores, as text. */
-function storedText(world: GeographySimulation, id: string): string {
+function storedText(world: World, id: string): string {
   const { disk } = world.replica(id);
   const tables = disk.exec("SELECT name FROM sqlite_master WHERE type = 'table'").toArray();
   return tables
@@ -387,7 +382,7 @@ test("The status and the metrics show a missing copy and a pending removal until
   }));
 
 describe("[H6] A replica that reaches no peer", () => {
-  async function isolateAll(world: GeographySimulation): Promise<void> {
+  async function isolateAll(world: World): Promise<void> {
     await world.succeed("enam", "GET", "/cluster/members");
     for (const [one, other] of ["12", "13", "23"]) world.cut(one!, other!);
     expect((await world.ask("enam", "PUT", "/keys/a", { body: "new" })).status).toBe(500);

@@ -2,10 +2,10 @@
 import { expect, test, vi } from "vitest";
 import { Replica } from "../../../src/replica/replica.ts";
 import { inWorld } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 /** Returns the writes that the edge sends to replicas during `work`. */
-async function writesDuring(world: GeographySimulation, work: () => Promise<unknown>) {
+async function writesDuring(world: World, work: () => Promise<unknown>) {
   const writes: { to: string; floor: number }[] = [];
   world.observeCalls(({ to, depth, request }) => {
     const requests = (request as { requests?: { floor?: number }[] } | null)?.requests ?? [];

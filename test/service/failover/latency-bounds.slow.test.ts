@@ -4,7 +4,7 @@ import { maxBaseLatencyMs } from "../../../src/edge/group/attempts/limits.ts";
 import { steadyTimers } from "../../support/clusters/steady-timers.ts";
 import { firstBackoffMs, flushMs } from "../../world/durations.ts";
 import { inWorld, served } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const nearbyMs = 10;
 const nearby = { weather: { roundTripMs: () => nearbyMs, jitter: 0 } };
@@ -14,7 +14,7 @@ const putMs = 2 * (nearbyMs + flushMs);
 
 /** Puts 0, 1, 2 … without a pause while `work` runs. `work` gets the time at which each put was acknowledged. */
 async function duringWrites(
-  world: GeographySimulation,
+  world: World,
   work: (writtenMs: readonly number[]) => Promise<void>,
 ): Promise<number[]> {
   const writtenMs: number[] = [];
@@ -134,7 +134,7 @@ const withoutTimeouts = {
   vars: { HEARTBEAT_MS: "100", ELECTION_MIN_MS: "400", ELECTION_MAX_MS: "300000" },
 };
 
-const statusOf = async (world: GeographySimulation, namespace = "shop") =>
+const statusOf = async (world: World, namespace = "shop") =>
   JSON.parse((await world.succeed("enam", "GET", `/v1/ns/${namespace}/cluster`)).text);
 
 test("A restarted leader is re-elected in the next term without an election timeout", () =>

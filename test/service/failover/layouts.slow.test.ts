@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { type Region, roundTripMs } from "../../../src/edge/group/regions.ts";
 import { runScenario } from "../../world/scenario.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 describe.each([
   ["eeur", "weur"],
@@ -15,7 +15,7 @@ describe.each([
     ["without a location", 1, false],
   ])("%s", (_, factor, hasLocation) => {
     const weather = { roundTripMs: (a: Region, b: Region) => factor * roundTripMs(a, b) };
-    const world = new GeographySimulation({ regions: [to, "wnam", from], weather });
+    const world = new World({ regions: [to, "wnam", from], weather });
     return world.run(async () => {
       await world.succeed(to, "PUT", "/keys/a", { body: "1" });
       await world.pause(2000);
@@ -28,7 +28,7 @@ describe.each([
 });
 
 test("[W2] A first get in Europe passes a cut link while the nearest replica is behind", () => {
-  const world = new GeographySimulation({ regions: ["eeur", "wnam", "weur"] });
+  const world = new World({ regions: ["eeur", "wnam", "weur"] });
   return world.run(async () => {
     await world.succeed("eeur", "PUT", "/keys/a", { body: "1" });
     await world.pause(2000);

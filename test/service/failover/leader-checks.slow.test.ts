@@ -2,16 +2,16 @@
 import { expect, test } from "vitest";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { firstBackoffMs } from "../../world/durations.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
-const put = (world: GeographySimulation) => world.succeed("wnam", "PUT", "/keys/a", { body: "1" });
+const put = (world: World) => world.succeed("wnam", "PUT", "/keys/a", { body: "1" });
 
-const checkLeaderAt = (world: GeographySimulation, id: string): void =>
+const checkLeaderAt = (world: World, id: string): void =>
   void world.callObject(`shop/${id}`, replicaPaths.checkLeader, { method: "POST" });
 
 /** Runs a body in an active group, just after replica 1 has sent a heartbeat to replica 3. */
-function afterHeartbeat<T>(body: (world: GeographySimulation) => Promise<T>): Promise<T> {
-  const world = new GeographySimulation({ regions: ["enam", "wnam", "weur"] });
+function afterHeartbeat<T>(body: (world: World) => Promise<T>): Promise<T> {
+  const world = new World({ regions: ["enam", "wnam", "weur"] });
   return world.run(async () => {
     for (let n = 0; n < 3; n++) await put(world);
     await world.pause(2000);

@@ -5,7 +5,7 @@ import type { PeerRequest, PeerResponse } from "../../../src/protocol/peer.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { Replica } from "../../../src/replica/replica.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 afterEach(() => {
   vi.restoreAllMocks();
@@ -14,17 +14,17 @@ afterEach(() => {
 
 const sleeping = { vars: { SLEEP_AFTER_MS: "2000" } };
 
-const put = (world: GeographySimulation, body: string): Promise<unknown> =>
+const put = (world: World, body: string): Promise<unknown> =>
   world.succeed("enam", "PUT", "/keys/a", { body });
 
 /** The value, or the status of a failure. */
-async function read(world: GeographySimulation): Promise<string | number> {
+async function read(world: World): Promise<string | number> {
   const { status, text } = await world.ask("weur", "GET", "/keys/a");
   return status === 200 ? text : status;
 }
 
 /** The members once all changes have ended, for an edge that has not known the group before. */
-async function members(world: GeographySimulation): Promise<string[]> {
+async function members(world: World): Promise<string[]> {
   await world.pause(30_000);
   const { text } = await world.succeed("oc", "GET", "/cluster/members");
   const found = JSON.parse(text) as { members: { id: string; region: string; role: string }[] };
@@ -32,7 +32,7 @@ async function members(world: GeographySimulation): Promise<string[]> {
 }
 
 /** Only replicas 1 and 2 have the value 2. */
-async function writeWithout3(world: GeographySimulation): Promise<void> {
+async function writeWithout3(world: World): Promise<void> {
   world.cut("1", "3");
   await put(world, "2");
 }
@@ -334,7 +334,7 @@ test.each([
     REPLICA_URLS: JSON.stringify(Object.fromEntries(urls)),
     REPLICA_SECRET: "0123456789abcdef",
   };
-  const world = new GeographySimulation({ regions: replicas, vars });
+  const world = new World({ regions: replicas, vars });
   vi.stubGlobal("fetch", (url: string, init: RequestInit) => {
     const [, name, path] = /_replica\/(.+)(\/\w+)$/.exec(url)!;
     return world.callObject(name!, path!, init);

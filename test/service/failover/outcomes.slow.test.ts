@@ -1,7 +1,7 @@
 /** A request with several attempts reports the outcome that all of them have together. */
 import { describe, expect, test } from "vitest";
 import { inWorld, replicas } from "../../world/in-world.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 const toLeader = { from: "weur", to: "enam", callers: "edges" } as const;
 
@@ -35,7 +35,7 @@ describe("[W5] A write with a known Idempotency-Key", () => {
 
   /** Sends the write over a slow link, and then restores a state without its key. */
   function beforeRestore(body: string, degree: number, { retryMs = 0, first = "first" } = {}) {
-    const world = new GeographySimulation({ regions: replicas });
+    const world = new World({ regions: replicas });
     return world.run(async () => {
       for (const from of ["enam", "weur", "weur"] as const)
         await world.succeed(from, "PUT", "/keys/a", { body: "1" });

@@ -5,7 +5,7 @@ import { QuorumKV } from "../../../src/client/index.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { collection } from "../../../src/structures/collection.ts";
 import { burst } from "../../support/clients/burst.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 const users = collection("users", z.object({ email: z.string() }), {
   unique: { email: ({ email }) => email },
@@ -21,10 +21,10 @@ const calls = {
 };
 
 const faults = {
-  "hanging leader": (world: GeographySimulation) => world.strike("1", "silent"),
-  "dead leader": (world: GeographySimulation) => world.strike("1", "dead"),
-  "cut-off leader": (world: GeographySimulation) => ["2", "3"].map((id) => world.cut("1", id)),
-  "cut link": (world: GeographySimulation, from: Region) => world.cut(from, "1"),
+  "hanging leader": (world: World) => world.strike("1", "silent"),
+  "dead leader": (world: World) => world.strike("1", "dead"),
+  "cut-off leader": (world: World) => ["2", "3"].map((id) => world.cut("1", id)),
+  "cut link": (world: World, from: Region) => world.cut(from, "1"),
 };
 
 type Way = "shared connections" | "own connections" | "HTTP" | "HTTP to ten isolates";
@@ -41,9 +41,9 @@ let stores = 0;
 /** Replica 1 leads. `connect` returns the client of a new request. */
 function withStore(
   { from = "enam", way = "shared connections", isolate = "warm" }: Setting,
-  work: (connect: (namespace?: string) => QuorumKV, world: GeographySimulation) => Promise<void>,
+  work: (connect: (namespace?: string) => QuorumKV, world: World) => Promise<void>,
 ): Promise<void> {
-  const world = new GeographySimulation({
+  const world = new World({
     regions: ["enam", "wnam", "weur"],
     vars: { SLEEP_AFTER_MS: "1000" },
     hasLightBodies: true,
@@ -199,7 +199,7 @@ test("[W3] 100 puts follow the scouts past a cut link within 2 s", () =>
     expect(Date.now() - startMs).toBeLessThan(2000);
   }));
 
-const deleteAll = (world: GeographySimulation) =>
+const deleteAll = (world: World) =>
   Promise.all(
     Array.from({ length: 6 }, (_, i) => world.succeed("enam", "DELETE", `/v1/ns/fresh/keys/k${i}`)),
   );
@@ -243,7 +243,7 @@ test.for([
 );
 
 describe("[W8] [W10] The other writes succeed, each once, if a request is cancelled at any step", () => {
-  test.for<[string, Setting, string, (world: GeographySimulation) => unknown]>([
+  test.for<[string, Setting, string, (world: World) => unknown]>([
     ["with a hanging leader", {}, "shop", faults["hanging leader"]],
     ["with lost responses", {}, "shop", (world) => world.links.set("enam shop/1", "response")],
     ["in a new namespace", { isolate: "new" }, "fresh", () => {}],

@@ -6,15 +6,15 @@ import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { contactTimeoutMs, hedgePauseMs, tripMs, writeMs } from "../../world/durations.ts";
 import { inWorld } from "../../world/in-world.ts";
 import { type LinkFault, Network } from "../../world/network.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 function cutOff(
   fault: LinkFault,
   sleepMs: string,
-  work: (world: GeographySimulation) => Promise<void>,
+  work: (world: World) => Promise<void>,
 ): Promise<void> {
   const regions = ["enam", "wnam", "weur"] as const;
-  const world = new GeographySimulation({ regions, vars: { SLEEP_AFTER_MS: sleepMs } });
+  const world = new World({ regions, vars: { SLEEP_AFTER_MS: sleepMs } });
   return world.run(async () => {
     for (const from of ["enam", "eeur"] as const)
       await world.succeed(from, "PUT", "/keys/n", { body: "0" });
@@ -28,15 +28,15 @@ function cutOff(
 const relayedHedgeMs =
   contactTimeoutMs + hedgePauseMs + 2 * tripMs("eeur", "weur") + writeMs("weur", "enam", "wnam");
 
-const increment = (world: GeographySimulation) =>
+const increment = (world: World) =>
   world.succeed("eeur", "POST", "/txn", {
     body: JSON.stringify({ then: [{ op: "increment", key: "n", by: 1 }] }),
   });
 
-const read = (world: GeographySimulation) => world.succeed("eeur", "GET", "/keys/n");
+const read = (world: World) => world.succeed("eeur", "GET", "/keys/n");
 
 /** Returns the number of relayed calls during `work`. */
-async function relayed(world: GeographySimulation, work: () => Promise<unknown>): Promise<number> {
+async function relayed(world: World, work: () => Promise<unknown>): Promise<number> {
   let calls = 0;
   world.observeCalls(({ path }) => void (path === replicaPaths.relay && calls++));
   await work();
@@ -241,7 +241,7 @@ test("[F1] A candidate that cannot win does not hide the leader that a majority 
   }));
 
 test("[F1] A new isolate gets a floor before its write to a leader that only others have named", () => {
-  const world = new GeographySimulation({ regions: ["enam", "wnam", "weur"] });
+  const world = new World({ regions: ["enam", "wnam", "weur"] });
   return world.run(async () => {
     // A deletion makes the floor 0 too old.
     await world.succeed("enam", "PUT", "/keys/n", { body: "0" });

@@ -5,13 +5,13 @@ import { Random } from "../../../src/raft/random.ts";
 import { Isolates, regionShares } from "../../world/isolates.ts";
 import { currentOwner } from "../../world/timers.ts";
 import { WriteLedger } from "../../world/traffic-loads.ts";
-import { GeographySimulation, type WorldOptions } from "../../world/world.ts";
+import { World, type WorldOptions } from "../../world/world.ts";
 
 /** Makes all objects slow by about `ms`. May return how to end that: the usual capacity returns in any case. */
-type Slowness = (world: GeographySimulation, ms: number, random: Random) => (() => void) | void;
+type Slowness = (world: World, ms: number, random: Random) => (() => void) | void;
 
 /** Delays all that an object waits for: its timers, its alarm, its flushes and its calls. */
-function delayEvents({ agenda }: GeographySimulation, delayed: (ms: number) => number): () => void {
+function delayEvents({ agenda }: World, delayed: (ms: number) => number): () => void {
   const after = agenda.after.bind(agenda);
   agenda.after = (ms, work) => after(currentOwner() === null ? ms : delayed(ms), work);
   return () => (agenda.after = after);
@@ -68,7 +68,7 @@ export function runSlowMinute(options: SlowMinute): Promise<Recovery> {
   const { slowness, ms, clients, everyMs, slowdown = 1, seed = 1, vars = {} } = options;
   const regions: Region[] = ["enam", "wnam", "weur"];
   const capacity = { slowdown, maxQueueMs };
-  const world = new GeographySimulation({ regions, seed, vars, capacity, hasLightBodies: true });
+  const world = new World({ regions, seed, vars, capacity, hasLightBodies: true });
   const random = new Random(seed);
   const isolates = new Isolates(world, {
     count: clients,

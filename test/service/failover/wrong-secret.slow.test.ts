@@ -2,7 +2,7 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { handleGatewayRequest } from "../../../src/replica/gateway.ts";
 import type { ReplicaEnv } from "../../../src/replica/replica.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 afterEach(() => {
   vi.unstubAllGlobals();
@@ -16,10 +16,8 @@ const otherSecret = "o".repeat(40);
 const remedy = "all Workers need the same REPLICA_SECRET";
 
 /** Runs a test in which calls pass the gateways, and the Workers of the replicas in `others` have another secret. */
-function withGateways(
-  work: (world: GeographySimulation, others: Set<string>) => Promise<void>,
-): Promise<void> {
-  const world = new GeographySimulation({ regions: ["enam", "wnam", "weur"], vars });
+function withGateways(work: (world: World, others: Set<string>) => Promise<void>): Promise<void> {
+  const world = new World({ regions: ["enam", "wnam", "weur"], vars });
   const others = new Set<string>();
   const sent = new WeakMap<object, BodyInit>();
   const get = (name: string) => ({
@@ -37,10 +35,10 @@ function withGateways(
   return world.run(() => work(world, others));
 }
 
-const put = (world: GeographySimulation) => world.ask("enam", "PUT", "/keys/a", { body: "1" });
+const put = (world: World) => world.ask("enam", "PUT", "/keys/a", { body: "1" });
 
 /** Cuts off replica 1, as if its Worker had the wrong secret. */
-function refuseMajority(world: GeographySimulation, others: Set<string>): void {
+function refuseMajority(world: World, others: Set<string>): void {
   for (const id of ["2", "3"]) {
     others.add(id);
     world.strike(id, "dead");

@@ -1,7 +1,7 @@
 /** Requests through a batcher succeed again after its calls to the leader, or to all replicas, get no response. */
 import { describe, expect, test } from "vitest";
 import { inWorld, replicas } from "../../world/in-world.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 import type { ClientBatchResult } from "../../../src/protocol/client.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 
@@ -146,9 +146,9 @@ test("[F2] A batcher keeps its call if a relay is hardly faster", () =>
 describe.each([200, 700, 900])("[N10] With cold starts of %i ms", (coldStartMs) => {
   const vars = { BATCHERS: "on", SLEEP_AFTER_MS: "1000" };
   const faults = {
-    "the link to the leader's region is cut": (world: GeographySimulation) =>
+    "the link to the leader's region is cut": (world: World) =>
       void world.degrade({ from: "wnam", to: "enam", isTwoWay: true, kind: "loss", degree: 1 }),
-    "the batchers of both regions reach no replica": (world: GeographySimulation) => {
+    "the batchers of both regions reach no replica": (world: World) => {
       for (const region of ["wnam", "enam"])
         for (const { name } of world.replicas())
           world.links.set(`shop/batcher-${region}-0 ${name}`, "request");
@@ -159,7 +159,7 @@ describe.each([200, 700, 900])("[N10] With cold starts of %i ms", (coldStartMs) 
   );
 
   test.each(cases)("a sleeping namespace serves a %s while %s", (method, fault) => {
-    const world = new GeographySimulation({ regions: replicas, seed: 5, coldStartMs, vars });
+    const world = new World({ regions: replicas, seed: 5, coldStartMs, vars });
     return world.run(async () => {
       await world.succeed("weur", "PUT", "/keys/a", { body: "1" });
       await world.pause(30_000);
@@ -181,7 +181,7 @@ test("[N10] A put succeeds within 2 s although the batchers of both regions reac
 
 test("[N10] A distant put creates a store although each cold start takes 950 ms", () => {
   const vars = { BATCHERS: "on", SLEEP_AFTER_MS: "1000" };
-  const world = new GeographySimulation({ regions: replicas, coldStartMs: 950, vars });
+  const world = new World({ regions: replicas, coldStartMs: 950, vars });
   return world.run(async () => {
     const senders = new Set<string>();
     world.observeCalls(({ from }) => void senders.add(from));
@@ -213,7 +213,7 @@ test("[N4] The edge creates a namespace at once that its batcher has found missi
   }));
 
 /** Replaces the three voters with consecutive ids. */
-async function replaceVoters(world: GeographySimulation, firstId: number): Promise<void> {
+async function replaceVoters(world: World, firstId: number): Promise<void> {
   for (const [i, region] of ["enam", "wnam", "weur"].entries()) {
     const body = JSON.stringify({ region, replaces: String(firstId + i) });
     await world.succeed("enam", "POST", "/cluster/members", { body });

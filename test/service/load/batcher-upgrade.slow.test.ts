@@ -7,7 +7,7 @@ import present, { Replica } from "../../../src/worker.ts";
 import { loadRecordedCode } from "../../fixtures/recorded-code.ts";
 import { previousRelease } from "../../support/clusters/rolling-cluster.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
-import type { GeographySimulation, OtherWorker } from "../../world/world.ts";
+import type { World, OtherWorker } from "../../world/world.ts";
 
 const vars = { BATCHERS: "on" };
 const context = { waitUntil: () => {} } as unknown as ExecutionContext;
@@ -21,7 +21,7 @@ beforeEach(() => void vi.spyOn(console, "warn").mockImplementation(() => {}));
 afterEach(() => void vi.restoreAllMocks());
 
 /** Sends each kind of request that batchers carry, from all regions at once, and checks the results. */
-async function useStore(world: GeographySimulation): Promise<void> {
+async function useStore(world: World): Promise<void> {
   const everywhere = <T>(send: (from: (typeof replicas)[number]) => Promise<T>): Promise<T[]> =>
     Promise.all([...replicas, ...replicas].map(send));
   const post = (path: string, json: object) =>
@@ -42,7 +42,7 @@ async function useStore(world: GeographySimulation): Promise<void> {
 }
 
 /** Collects the statuses of the calls to batchers, and the number of client requests that edges send to replicas. */
-function observe(world: GeographySimulation) {
+function observe(world: World) {
   const seen = { statuses: new Set<number>(), directRequests: 0 };
   world.observeCalls(({ from, to, path, request, response }) => {
     if (path === batcherPath) seen.statuses.add(typeof response === "number" ? response : 200);

@@ -7,12 +7,12 @@ import { fromBytes } from "../../../src/protocol/codec.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { Replica } from "../../../src/replica/replica.ts";
 import { inWorld } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 let clients = 0;
 
 /** A client in the region of the leader. Without retries, it shows the results of the edge. */
-const clientIn = (world: GeographySimulation): QuorumKV =>
+const clientIn = (world: World): QuorumKV =>
   new QuorumKV(
     {
       // Clients with one URL share their sequence number, but each test has a new store.
@@ -27,7 +27,7 @@ const together = <T>(count: number, send: (i: number) => Promise<T>): Promise<T[
   Promise.all(Array.from({ length: count }, (_, i) => send(i)));
 
 /** Collects the number of requests in each call of the edge to the leader. */
-function batchSizesIn(world: GeographySimulation): number[] {
+function batchSizesIn(world: World): number[] {
   const sizes: number[] = [];
   const startMs = Date.now();
   world.observeCalls(({ from, to, path, request }) => {

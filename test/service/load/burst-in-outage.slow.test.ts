@@ -4,13 +4,13 @@ import { QuorumKV } from "../../../src/client/index.ts";
 import { createApp } from "../../../src/edge/app.ts";
 import { Replica } from "../../../src/worker.ts";
 import { burst } from "../../support/clients/burst.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 type Open = (namespace: string) => QuorumKV;
 
-function withBindings(work: (open: Open, world: GeographySimulation) => Promise<void>) {
+function withBindings(work: (open: Open, world: World) => Promise<void>) {
   const app = createApp({ isForBindings: true });
-  const world = new GeographySimulation({
+  const world = new World({
     regions: ["enam", "wnam", "weur"],
     vars: { SLEEP_AFTER_MS: "1000" },
     hasLightBodies: true,
@@ -39,7 +39,7 @@ function withBindings(work: (open: Open, world: GeographySimulation) => Promise<
 }
 
 /** Makes 600 puts through some bindings, while another namespace gets ten calls a second. Returns the errors of the puts. */
-async function putBeside(open: Open, world: GeographySimulation, bindings: number, key: string) {
+async function putBeside(open: Open, world: World, bindings: number, key: string) {
   const [shops, other] = [Array.from({ length: bindings }, () => open("shop")), open("other")];
   const errors = burst(600, (i) => shops[i % bindings]!.put(`k${i}`, "1"));
   for (let i = 0; i < 50; i++, await world.pause(100)) void other.get(key).catch(() => {});

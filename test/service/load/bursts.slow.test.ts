@@ -7,7 +7,7 @@ import { QuorumKV } from "../../../src/client/index.ts";
 import { collection } from "../../../src/structures/collection.ts";
 import { queue } from "../../../src/structures/queue.ts";
 import { burst } from "../../support/clients/burst.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 const users = collection("users", z.object({ email: z.string() }), {
   unique: { email: ({ email }) => email },
@@ -19,10 +19,10 @@ let stores = 0;
 /** The isolate has served single requests, which lower its admission limit. */
 function withClient(
   via: string,
-  work: (kv: QuorumKV, world: GeographySimulation) => Promise<void>,
+  work: (kv: QuorumKV, world: World) => Promise<void>,
   from: "enam" | "oc" = "enam",
 ) {
-  const world = new GeographySimulation({
+  const world = new World({
     regions: ["enam", "wnam", "weur"],
     hasLightBodies: true,
     sharesConnections: via === "a binding",

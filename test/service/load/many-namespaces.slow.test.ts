@@ -5,13 +5,13 @@ import { createApp } from "../../../src/edge/app.ts";
 import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
 import { register } from "../../../src/edge/namespaces/registry.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
-import { GeographySimulation, type OtherWorker } from "../../world/world.ts";
+import { World, type OtherWorker } from "../../world/world.ts";
 
 const names = Array.from({ length: 1100 }, (_, i) => `tenant-${String(i).padStart(4, "0")}`);
 const kvPath = "/v1/../client/v4/accounts/any/storage/kv/namespaces";
 
 /** Runs a test in a store in which `names` are registered without having groups. */
-function withManyNamespaces(work: (world: GeographySimulation) => Promise<void>): Promise<void> {
+function withManyNamespaces(work: (world: World) => Promise<void>): Promise<void> {
   const app = createApp();
   const fetch: OtherWorker["fetch"] = async (request, env, context) => {
     if (!request.url.endsWith("/v1/fill")) return app.fetch(request, env, context);
@@ -23,7 +23,7 @@ function withManyNamespaces(work: (world: GeographySimulation) => Promise<void>)
     return new Response();
   };
   const worker = { fetch } as OtherWorker;
-  const world = new GeographySimulation({ regions: ["enam", "wnam", "weur"], worker });
+  const world = new World({ regions: ["enam", "wnam", "weur"], worker });
   return world.run(async () => {
     await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
     await world.succeed("enam", "POST", "/v1/fill");
@@ -32,7 +32,7 @@ function withManyNamespaces(work: (world: GeographySimulation) => Promise<void>)
 }
 
 /** Sends a request. Returns its JSON, and the number of entries that the registry has sent for it. */
-async function countEntries(world: GeographySimulation, method: string, path: string) {
+async function countEntries(world: World, method: string, path: string) {
   let entries = 0;
   world.observeCalls(({ from, to, response }) => {
     if (from === "weur" && to.startsWith(systemNamespace))

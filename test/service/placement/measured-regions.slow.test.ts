@@ -4,7 +4,7 @@ import type { Region } from "../../../src/edge/group/regions.ts";
 import { bearer, rootToken } from "../../world/access-control.ts";
 import { whileWorking } from "../../world/clients.ts";
 import { Tenants } from "../../world/tenants.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 const root = bearer(rootToken);
 
@@ -109,7 +109,7 @@ test.each(["enam,wnam,eeur", "wnam,enam,weur"])(
 );
 
 test("A new isolate moves no replica while an earlier value of REGIONS leaves a region uncertain", async () => {
-  const world = new GeographySimulation({
+  const world = new World({
     regions: ["enam", "wnam", "eeur"],
     weather: { jitter: 0 },
     vars: { REGIONS: "enam,wnam,eeur" },

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { whileWorking } from "../../world/clients.ts";
 import { followClients, regionsOf } from "../../world/follow-clients.ts";
 import { inWorld, trips } from "../../world/in-world.ts";
-import { GeographySimulation, type TimedResponse } from "../../world/world.ts";
+import { World, type TimedResponse } from "../../world/world.ts";
 
 /** Replaces all replicas. The leader comes last, and is a follower by then. */
 const steps: readonly (readonly [path: string, body: object])[] = [
@@ -13,7 +13,7 @@ const steps: readonly (readonly [path: string, body: object])[] = [
   ["members", { replaces: "1", region: "apac-ne" }],
 ];
 
-type Ask = (world: GeographySimulation) => Promise<TimedResponse>;
+type Ask = (world: World) => Promise<TimedResponse>;
 
 const put: Ask = (world) => world.succeed("apac-ne", "PUT", "/keys/a", { body: "2" });
 const getAt =
@@ -22,7 +22,7 @@ const getAt =
     world.succeed("apac-ne", "GET", `/keys/a?consistency=${level}`);
 
 /** @param afterEach is awaited after each step. */
-async function moveAll(world: GeographySimulation, afterEach: Ask | null): Promise<void> {
+async function moveAll(world: World, afterEach: Ask | null): Promise<void> {
   for (const [path, body] of steps) {
     await world.succeed("enam", "POST", `/cluster/${path}`, { body: JSON.stringify(body) });
     await world.pause(10_000);
@@ -60,7 +60,7 @@ test.each([
 );
 
 test("The next step follows at once, although the replaced replica had counted the requests", async () => {
-  const world = new GeographySimulation({ regions: ["wnam", "enam", "weur"] });
+  const world = new World({ regions: ["wnam", "enam", "weur"] });
   await world.run(async () => {
     await whileWorking(world, ["oc"], () => world.pause(100_000));
     await whileWorking(world, ["oc"], () => followClients(world, "oc"));

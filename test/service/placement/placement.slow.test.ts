@@ -4,12 +4,12 @@ import type { Region } from "../../../src/edge/group/regions.ts";
 import type { SettingsVars } from "../../../src/protocol/settings.ts";
 import { medianOf, timeBusyPuts, whileWorking } from "../../world/clients.ts";
 import { followClients, regionsOf } from "../../world/follow-clients.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 const dayMs = 24 * 60 * 60_000;
 
-const earth = (vars: Partial<SettingsVars>): GeographySimulation =>
-  new GeographySimulation({
+const earth = (vars: Partial<SettingsVars>): World =>
+  new World({
     regions: ["wnam", "enam", "weur"],
     weather: { jitter: 0 },
     vars: { SLEEP_AFTER_MS: "1000", ...vars },
@@ -23,7 +23,7 @@ const japanPutMs = 93;
 
 /** Returns the medians of requests from a region, in ms: of a busy client, and of one that lets the group sleep. */
 async function timesFrom(
-  world: GeographySimulation,
+  world: World,
   from: Region,
 ): Promise<Readonly<Record<"put" | "rarePut" | "any", number>>> {
   const taken = await whileWorking(world, [from], () => world.pause(30_000));
@@ -73,7 +73,7 @@ test("A namespace that a client in Japan creates is near it from the second requ
 });
 
 test("The requests that a replaced leader has counted still count", async () => {
-  const world = new GeographySimulation({ regions: ["apac", "wnam", "apac-ne"] });
+  const world = new World({ regions: ["apac", "wnam", "apac-ne"] });
   const clients = await world.run(async () => {
     const put = () => world.succeed("weur", "PUT", "/keys/a", { body: "1" });
     for (let i = 0; i < 40; i++) await put();
@@ -106,7 +106,7 @@ test("Replicas move to Europe for clients in Africa, although most of their read
 });
 
 test("Replicas in apac and apac-ne are separated, and no request fails", async () => {
-  const world = new GeographySimulation({ regions: ["apac", "wnam", "apac-ne"] });
+  const world = new World({ regions: ["apac", "wnam", "apac-ne"] });
   const warnings = async (): Promise<unknown> =>
     JSON.parse((await world.succeed("apac-ne", "GET", "/cluster")).text).warnings;
   await world.run(async () => {

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { inWorld, replicas, trips } from "../../world/in-world.ts";
-import { GeographySimulation, type TimedResponse } from "../../world/world.ts";
+import { World, type TimedResponse } from "../../world/world.ts";
 
 describe("Round trips between regions", () => {
   test.each<[string, Region, number]>([
@@ -18,7 +18,7 @@ describe("Round trips between regions", () => {
     ["any", "weur", 0],
     ["any", "sam", 1],
   ])("%s from %s: %i", async (what, from, expected) => {
-    const ask = (world: GeographySimulation): Promise<TimedResponse> =>
+    const ask = (world: World): Promise<TimedResponse> =>
       what === "put"
         ? world.succeed(from, "PUT", "/keys/a", { body: "2" })
         : world.succeed(from, "GET", `/keys/a?consistency=${what}`);
@@ -75,7 +75,7 @@ test.each([
   const homes: Region[] = ["enam", "wnam", "weur", "eeur", "apac-se", "apac-ne", "oc"];
   for (const seed of [1, 2, 3]) {
     const vars = { SLEEP_AFTER_MS: "1000" };
-    const world = new GeographySimulation({ regions: homes.slice(0, size), seed, vars });
+    const world = new World({ regions: homes.slice(0, size), seed, vars });
     await world.run(async () => {
       const put = (): Promise<TimedResponse> => world.ask("sam", "PUT", "/keys/a", { body: "1" });
       await world.succeed("enam", "PUT", "/keys/a", { body: "1" });

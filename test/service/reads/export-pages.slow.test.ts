@@ -1,12 +1,12 @@
 /** An export reads large pages on a fast link, and stays complete if its link or its reader is slow. */
 import { expect, test } from "vitest";
 import { inWorld, trips } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 import { failuresDuring, importLines, keysOf, linesOf } from "../data/bulk-keys.ts";
 
 /** Reads an export, and awaits `afterChunk` with the bytes of each chunk and their sum. */
 async function readExport(
-  world: GeographySimulation,
+  world: World,
   afterChunk: (bytes: number, total: number) => unknown,
 ): Promise<string> {
   let text = "";

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { QuorumKV, type QuorumKVError, type QuorumKVOptions } from "../../../src/client/index.ts";
 import { burst } from "../../support/clients/burst.ts";
 import { createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 let stores = 0;
 
@@ -14,9 +14,9 @@ class Proxied {
   signals: AbortSignal[] = [];
   intercept: (method: string) => Response | Promise<Response> | undefined = () => undefined;
   readonly kv: QuorumKV;
-  readonly #world: GeographySimulation;
+  readonly #world: World;
 
-  constructor(world: GeographySimulation, options: Partial<QuorumKVOptions> = {}) {
+  constructor(world: World, options: Partial<QuorumKVOptions> = {}) {
     this.#world = world;
     const usual = { namespace: "shop", token: rootToken, timeout: "5s", warn: () => {} };
     this.kv = new QuorumKV(`https://merged-${stores++}.example`, {
@@ -43,7 +43,7 @@ class Proxied {
   }
 }
 
-const withClient = (work: (client: Proxied, world: GeographySimulation) => Promise<void>) =>
+const withClient = (work: (client: Proxied, world: World) => Promise<void>) =>
   withAccessControl((world) => work(new Proxied(world), world));
 
 const times = <Item>(count: number, make: (i: number) => Item): Item[] =>

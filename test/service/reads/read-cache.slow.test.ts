@@ -18,11 +18,10 @@ import { commitMs } from "../../world/durations.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { Platform } from "../../world/platform.ts";
 import { wakes } from "../../world/wakes.ts";
-import type { GeographySimulation, TimedResponse, WorldOptions } from "../../world/world.ts";
+import type { World, TimedResponse, WorldOptions } from "../../world/world.ts";
 
 afterEach(() => vi.restoreAllMocks());
 
-type World = GeographySimulation;
 type Work = (world: World) => Promise<void>;
 
 /** Runs a test with real distances. Replica 1 in enam leads, and the key `a` has the value 1 at revision 3. */

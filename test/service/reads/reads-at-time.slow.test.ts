@@ -2,11 +2,11 @@
 import { describe, expect, test } from "vitest";
 import { inWorld } from "../../world/in-world.ts";
 import { findInRows } from "../../world/stored-text.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const hourMs = 3_600_000;
 
-const withHistory = (work: (world: GeographySimulation) => Promise<void>, vars = {}) =>
+const withHistory = (work: (world: World) => Promise<void>, vars = {}) =>
   inWorld({ vars: { SLEEP_AFTER_MS: "1000", ...vars } }, async (world) => {
     await world.pause(hourMs);
     await world.succeed("enam", "PUT", "/history?keep=2h");
@@ -15,7 +15,7 @@ const withHistory = (work: (world: GeographySimulation) => Promise<void>, vars =
   });
 
 /** Sends a write, and returns a time soon after it. The replicas are evicted before the next one. */
-async function write(world: GeographySimulation, method: string, path: string, body?: string) {
+async function write(world: World, method: string, path: string, body?: string) {
   await world.succeed("enam", method, path, body === undefined ? {} : { body });
   const time = new Date(Date.now() + 1000).toISOString();
   await world.pause(20_000);
@@ -23,11 +23,7 @@ async function write(world: GeographySimulation, method: string, path: string, b
 }
 
 /** The keys and values at a time, or the status of the error. */
-async function stateAt(
-  world: GeographySimulation,
-  at: string,
-  more = "",
-): Promise<string | number> {
+async function stateAt(world: World, at: string, more = ""): Promise<string | number> {
   const { status, text } = await world.ask("weur", "GET", `/keys?values&at=${at}${more}`);
   if (status !== 200) return status;
   return JSON.parse(text)
@@ -36,7 +32,7 @@ async function stateAt(
 }
 
 /** Creates, replaces and deletes keys. Returns each state with a time at which it was the newest. */
-async function makeHistory(world: GeographySimulation): Promise<[string, string][]> {
+async function makeHistory(world: World): Promise<[string, string][]> {
   return [
     [new Date(Date.now()).toISOString(), "a=1"],
     [await write(world, "PUT", "/keys/b", "1"), "a=1,b=1"],
@@ -47,7 +43,7 @@ async function makeHistory(world: GeographySimulation): Promise<[string, string]
   ];
 }
 
-async function expectStates(world: GeographySimulation, states: [string, string][], more = "") {
+async function expectStates(world: World, states: [string, string][], more = "") {
   for (const [at, state] of states) expect(await stateAt(world, at, more), at).toBe(state);
 }
 

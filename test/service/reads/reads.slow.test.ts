@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { inWorld, served } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 test.each<[Region, string]>([
   ["weur", "weur/follower/3 after 0"],
@@ -19,11 +19,11 @@ test.each<[Region, string]>([
 /** These tests count round trips, to which cold starts would add. */
 const sleeping = { vars: { SLEEP_AFTER_MS: "2000" }, coldStartMs: 0 };
 
-const restartAll = (world: GeographySimulation): void => {
+const restartAll = (world: World): void => {
   for (const id of ["1", "2", "3"]) world.restart(id);
 };
 
-test.each<[string, string, (world: GeographySimulation) => void]>([
+test.each<[string, string, (world: World) => void]>([
   ["all replicas respond", "enam/leader/1 after 1", () => {}],
   ["all replicas were evicted", "enam/leader/1 after 1", restartAll],
   ["its leader is dead", "wnam/follower/2 after 1", (world) => world.strike("1", "dead")],

@@ -1,12 +1,12 @@
 /** A session read is about as fast as a linearizable one, even if the nearest replica lacks the bookmark's revision. */
 import { expect, test } from "vitest";
 import { inWorld } from "../../world/in-world.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 /** Returns the mean time of reads in weur that follow puts in enam. The leader can hang from the last put on. */
 function meanMs(consistency: string, isLeaderSilent: boolean): Promise<number> {
   const vars = { SLEEP_AFTER_MS: "1000" };
-  const world = new GeographySimulation({ regions: ["enam", "wnam", "weur"], vars });
+  const world = new World({ regions: ["enam", "wnam", "weur"], vars });
   const put = () => world.succeed("enam", "PUT", "/keys/a", { body: "1" });
   return world.run(async () => {
     const times: number[] = [];

@@ -2,13 +2,13 @@
 import { expect, test } from "vitest";
 import type { ClientBatchResult } from "../../../src/protocol/client.ts";
 import { inWorld } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const slowMs = 2000;
 const asLines = { headers: { Accept: "application/x-ndjson" } };
 
 /** Returns a list that gets a line whenever a replica opens or closes a view. */
-function observeViews(world: GeographySimulation): string[] {
+function observeViews(world: World): string[] {
   const events: string[] = [];
   world.observeCalls(({ to, response }) => {
     for (const result of (response as Partial<ClientBatchResult> | null)?.results ?? []) {

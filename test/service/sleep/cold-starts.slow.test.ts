@@ -4,7 +4,7 @@ import { startingMs } from "../../../src/protocol/cold-starts.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import type { ObjectCounts } from "../../world/counts.ts";
 import { failoverWriteMs } from "../../world/durations.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 const america = "enam,wnam,weur";
 
@@ -21,12 +21,12 @@ interface Outcome extends ObjectCounts {
 /** Runs a test in a world where replica 1 leads, and no replica is in memory. */
 function inEvictedGroup(
   set: string,
-  work: (world: GeographySimulation) => Promise<void>,
+  work: (world: World) => Promise<void>,
   coldStartMs = 0,
 ): Promise<void> {
   const homes = set.split(",") as Region[];
   const vars = { SLEEP_AFTER_MS: "1000" };
-  const world = new GeographySimulation({
+  const world = new World({
     regions: homes,
     vars,
     coldStartMs,
@@ -42,18 +42,18 @@ function inEvictedGroup(
   });
 }
 
-function setColdStarts(world: GeographySimulation, ms: number): void {
+function setColdStarts(world: World, ms: number): void {
   for (const object of world.replicas()) object.coldStartMs = ms;
 }
 
 /** Brings replicas into memory without waking them, as reads at level `any` do. */
-async function load(world: GeographySimulation, ids: readonly string[]): Promise<void> {
+async function load(world: World, ids: readonly string[]): Promise<void> {
   await Promise.all(ids.map((id) => world.describe(world.replica(id))));
 }
 
 /** Sends a request, and counts what the replicas do until they are evicted again. */
 async function measure(
-  world: GeographySimulation,
+  world: World,
   from: Region,
   method: string,
   path = "/keys/a",
@@ -66,7 +66,7 @@ async function measure(
   return { ...counts, ms };
 }
 
-async function termOf(world: GeographySimulation): Promise<number> {
+async function termOf(world: World): Promise<number> {
   const statuses = await Promise.all(world.replicas().map((object) => world.describe(object)));
   return Math.max(...statuses.map((status) => (status.type === "status" ? status.term : 0)));
 }
@@ -115,7 +115,7 @@ describe.each(defaultSets)("With replicas in %s", (set) => {
   );
 
   test("rare requests succeed without an election if starts take 1 s", async () => {
-    const work = async (world: GeographySimulation): Promise<void> => {
+    const work = async (world: World): Promise<void> => {
       const term = await termOf(world);
       for (const from of clientsOf(set))
         for (const method of ["PUT", "GET"])

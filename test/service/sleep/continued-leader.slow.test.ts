@@ -1,21 +1,21 @@
 /** Guarantees that must also hold when a leader continues its term from a quiescence record. */
 import { describe, expect, test } from "vitest";
 import { inWorld } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const ids = ["1", "2", "3"];
 
-const evictAll = (world: GeographySimulation): void => {
+const evictAll = (world: World): void => {
   for (const id of ids) world.restart(id);
 };
 
-const asleep = <T>(work: (world: GeographySimulation) => Promise<T>): Promise<T> =>
+const asleep = <T>(work: (world: World) => Promise<T>): Promise<T> =>
   inWorld({ vars: { SLEEP_AFTER_MS: "1000" } }, async (world) => {
     await world.pause(20_000);
     return work(world);
   });
 
-const valueAt = async (world: GeographySimulation, id: string): Promise<string> =>
+const valueAt = async (world: World, id: string): Promise<string> =>
   (await world.ask("enam", "GET", `/replicas/${id}/keys/a?consistency=any`)).text;
 
 describe("A lease that became due during an outage of all replicas", () => {

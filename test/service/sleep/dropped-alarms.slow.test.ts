@@ -4,26 +4,25 @@ import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { inWorld } from "../../world/in-world.ts";
 import { findInRows } from "../../world/stored-text.ts";
 import { Tenants } from "../../world/tenants.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const hourMs = 3_600_000;
 
 afterEach(() => void vi.restoreAllMocks());
 
-const putSecret = (world: GeographySimulation, query = ""): Promise<unknown> =>
+const putSecret = (world: World, query = ""): Promise<unknown> =>
   world.succeed("enam", "PUT", `/keys/s${query}`, { body: "a secret" });
 
-const deleteSecret = (world: GeographySimulation): Promise<unknown> =>
-  world.succeed("enam", "DELETE", "/keys/s");
+const deleteSecret = (world: World): Promise<unknown> => world.succeed("enam", "DELETE", "/keys/s");
 
-const holders = (world: GeographySimulation): string[] =>
+const holders = (world: World): string[] =>
   world
     .replicas()
     .filter((object) => findInRows(object, /a secret/g).size > 0)
     .map(({ name }) => name);
 
 /** Drops the alarms of all objects after an outage, and lets three days pass. */
-async function dropAlarms(world: GeographySimulation): Promise<void> {
+async function dropAlarms(world: World): Promise<void> {
   await world.pause(120_000);
   for (const object of world.objects.values()) object.setAlarm(null);
   world.heal();
@@ -32,7 +31,7 @@ async function dropAlarms(world: GeographySimulation): Promise<void> {
 }
 
 /** Each leaves a value in storage that only an alarm removes. */
-const work: Record<string, (world: GeographySimulation) => Promise<void>> = {
+const work: Record<string, (world: World) => Promise<void>> = {
   async "an erasure"(world) {
     await putSecret(world);
     await deleteSecret(world);

@@ -7,11 +7,11 @@ import { coldStartMs, commitMs, tripMs } from "../../world/durations.ts";
 import { inWorld, replicas, served, trips } from "../../world/in-world.ts";
 import { findInRows } from "../../world/stored-text.ts";
 import { wakes } from "../../world/wakes.ts";
-import type { GeographySimulation, WorldOptions } from "../../world/world.ts";
+import type { World, WorldOptions } from "../../world/world.ts";
 
 const hourMs = 3_600_000;
 
-type Work<T> = (world: GeographySimulation) => Promise<T>;
+type Work<T> = (world: World) => Promise<T>;
 
 /** Runs a test in a group whose replicas are evicted. */
 const evicted = <T>(work: Work<T>, more: Partial<WorldOptions> = {}): Promise<T> =>
@@ -20,7 +20,7 @@ const evicted = <T>(work: Work<T>, more: Partial<WorldOptions> = {}): Promise<T>
     return work(world);
   });
 
-const putSession = (world: GeographySimulation, key = "b") =>
+const putSession = (world: World, key = "b") =>
   world.succeed("enam", "PUT", `/keys/${key}?ttl=60s`, { body: "secret-session" });
 
 /** Runs a test half an hour after the key "b" has expired. */
@@ -40,7 +40,7 @@ const atLeaderMs = 2 * coldStartMs + 2 * commitMs("enam", "weur");
 /** A follower also asks the leader for the expiry, and learns of its commit. */
 const atFollowerMs = atLeaderMs + 2 * tripMs("enam", "weur");
 
-async function revisionAt(world: GeographySimulation, id: string): Promise<number> {
+async function revisionAt(world: World, id: string): Promise<number> {
   const status = await world.describe(world.replica(id));
   return status.type === "status" ? status.revision : 0;
 }
@@ -264,7 +264,7 @@ describe("[X3] A read at a weaker level", () => {
 
 describe("[X4] Without another request", () => {
   /** Opens a watch at a replica. Returns its events, with the times of their arrival. */
-  async function watchAt(world: GeographySimulation, id: string) {
+  async function watchAt(world: World, id: string) {
     const lead = (replica: string) =>
       world.succeed("enam", "POST", "/cluster/leader", { body: JSON.stringify({ replica }) });
     // A watch opens at the nearest follower of an active group, and stays there if that replica takes over.
@@ -441,7 +441,7 @@ describe("[X7] While the clocks of all replicas are an hour ahead", () => {
   function setReplicaClocks(aheadMs: number): void {
     vi.spyOn(MonotonicClock.prototype, "wallMs").mockImplementation(() => Date.now() + aheadMs);
   }
-  const putUntil = (world: GeographySimulation) =>
+  const putUntil = (world: World) =>
     world.ask("enam", "PUT", `/keys/offer?expires=${Math.floor(Date.now() / 1000) + 60}`, {
       body: "1",
     });

@@ -1,10 +1,10 @@
 /** New members of a namespace whose replicas are evicted between its writes. */
 import { expect, test } from "vitest";
 import { replicas } from "../../world/in-world.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 test("[A16] A new member is confirmed at the next comparison, so a later divergence is repaired", () => {
-  const world = new GeographySimulation({ regions: replicas, vars: { SLEEP_AFTER_MS: "1000" } });
+  const world = new World({ regions: replicas, vars: { SLEEP_AFTER_MS: "1000" } });
   const lastIndex = (): number =>
     world.replica("1").disk.exec<{ n: number }>("SELECT max(last_index) AS n FROM log").one().n;
   const writeUpTo = async (index: number, pauseMs: number): Promise<void> => {

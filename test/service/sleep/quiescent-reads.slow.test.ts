@@ -2,10 +2,10 @@
 import { describe, expect, test } from "vitest";
 import { inWorld, trips } from "../../world/in-world.ts";
 import { wakes } from "../../world/wakes.ts";
-import type { GeographySimulation, WorldOptions } from "../../world/world.ts";
+import type { World, WorldOptions } from "../../world/world.ts";
 
 const quiescent = <T>(
-  work: (world: GeographySimulation) => Promise<T>,
+  work: (world: World) => Promise<T>,
   more: Partial<WorldOptions> = {},
 ): Promise<T> =>
   inWorld({ vars: { SLEEP_AFTER_MS: "1000" }, coldStartMs: 0, ...more }, async (world) => {
@@ -14,7 +14,7 @@ const quiescent = <T>(
   });
 
 /** Sends reads a few ms apart, so that the edge has more calls in flight than it confirms itself. */
-const burst = (world: GeographySimulation, from: "enam" | "oc" = "enam") =>
+const burst = (world: World, from: "enam" | "oc" = "enam") =>
   Promise.all(
     Array.from({ length: 40 }, (_, i) =>
       world.pause(15 * i).then(() => world.ask(from, "GET", "/keys/a")),

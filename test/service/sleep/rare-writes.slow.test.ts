@@ -1,26 +1,26 @@
 /** Writes to a group that sleeps, also after its replicas have left memory: Q10 to Q12, D8 and D9. */
 import { describe, expect, test } from "vitest";
 import { inWorld, served } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const ids = ["1", "2", "3"];
 
-const evictAll = (world: GeographySimulation): void => {
+const evictAll = (world: World): void => {
   for (const id of ids) world.restart(id);
 };
 
-const asleep = <T>(work: (world: GeographySimulation) => Promise<T>): Promise<T> =>
+const asleep = <T>(work: (world: World) => Promise<T>): Promise<T> =>
   inWorld({ vars: { SLEEP_AFTER_MS: "1000" }, coldStartMs: 0 }, async (world) => {
     await world.pause(20_000);
     evictAll(world);
     return work(world);
   });
 
-const put = (world: GeographySimulation, body: string, query = "") =>
+const put = (world: World, body: string, query = "") =>
   world.succeed("enam", "PUT", `/keys/a${query}`, { body });
 
 /** The value that each replica has without asking the others. */
-const valuesOf = (world: GeographySimulation): Promise<string[]> =>
+const valuesOf = (world: World): Promise<string[]> =>
   Promise.all(
     ids.map(
       async (id) => (await world.ask("enam", "GET", `/replicas/${id}/keys/a?consistency=any`)).text,

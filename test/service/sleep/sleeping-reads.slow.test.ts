@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { inWorld } from "../../world/in-world.ts";
 import { wakes } from "../../world/wakes.ts";
-import type { GeographySimulation, TimedResponse, WorldRequest } from "../../world/world.ts";
+import type { World, TimedResponse, WorldRequest } from "../../world/world.ts";
 
 const vars = { SLEEP_AFTER_MS: "1000" };
 const evictedMs = 30_000;
@@ -11,15 +11,11 @@ const levels = ["consistency=linearizable", bounded, "consistency=session", "con
 
 const post = (body: object): WorldRequest => ({ method: "POST", body: JSON.stringify(body) });
 
-const change = (world: GeographySimulation, path: string, body: object): Promise<TimedResponse> =>
+const change = (world: World, path: string, body: object): Promise<TimedResponse> =>
   world.succeed("enam", "POST", `/cluster/${path}`, post(body));
 
 /** Sends a request from a new isolate beside replica 3, and follows a redirect. */
-async function ask(
-  world: GeographySimulation,
-  path: string,
-  more: WorldRequest = {},
-): Promise<TimedResponse> {
+async function ask(world: World, path: string, more: WorldRequest = {}): Promise<TimedResponse> {
   world.forget();
   const response = await world.ask("weur", more.method ?? "GET", path, more);
   const location = response.headers.get("Location");
@@ -28,7 +24,7 @@ async function ask(
 
 /** Sends each read after a pause. Returns those that fail, miss the value, or wake the group. */
 async function findFailures(
-  world: GeographySimulation,
+  world: World,
   pause: () => Promise<unknown>,
   { isAwake = false } = {},
 ): Promise<string[]> {

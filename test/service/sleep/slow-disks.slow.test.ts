@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import type { PeerRequest } from "../../../src/protocol/peer.ts";
 import { electionMinMs } from "../../world/durations.ts";
 import { replicas } from "../../world/in-world.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 /**
  * The time for which elections may repeat if votes are late. Each election then succeeds only by chance, so no sum of timers
@@ -12,11 +12,7 @@ import { GeographySimulation } from "../../world/world.ts";
 const maxElectionsMs = 240_000;
 
 /** Pauses for `ms`. Each vote request within the first `electionsMs` restarts the pause. */
-async function pauseAfterElections(
-  world: GeographySimulation,
-  ms: number,
-  electionsMs: number,
-): Promise<void> {
+async function pauseAfterElections(world: World, ms: number, electionsMs: number): Promise<void> {
   const { agenda } = world;
   const beganMs = agenda.nowMs;
   let endMs = beganMs + ms;
@@ -30,7 +26,7 @@ async function pauseAfterElections(
 }
 
 function expectSleep(slowMs: readonly number[], seed = 1): Promise<void> {
-  const world = new GeographySimulation({
+  const world = new World({
     seed,
     regions: replicas,
     vars: { SLEEP_AFTER_MS: "1000" },

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { coldStartMs, commitMs, firstBackoffMs } from "../../world/durations.ts";
 import { inWorld } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const hourMs = 3_600_000;
 
@@ -12,11 +12,7 @@ const hourMs = 3_600_000;
  */
 const pastRetryMs = coldStartMs + commitMs("enam", "wnam") + firstBackoffMs;
 
-const withClock = (
-  id: string,
-  leadMs: number,
-  work: (world: GeographySimulation) => Promise<void>,
-) =>
+const withClock = (id: string, leadMs: number, work: (world: World) => Promise<void>) =>
   inWorld({ vars: { SLEEP_AFTER_MS: "1000" }, weather: {} }, async (world) => {
     await world.pause(2 * hourMs);
     world.replica(id).clockLeadMs = leadMs;

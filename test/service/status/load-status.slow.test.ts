@@ -1,12 +1,12 @@
 /** The cluster status shows the load that real replicas measure. */
 import { expect, test } from "vitest";
 import { inWorld } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
-const statusOf = async (world: GeographySimulation) =>
+const statusOf = async (world: World) =>
   JSON.parse((await world.succeed("enam", "GET", "/cluster")).text);
 
-const warningsOf = async (world: GeographySimulation): Promise<string[]> =>
+const warningsOf = async (world: World): Promise<string[]> =>
   (await statusOf(world)).warnings.map(({ code }: { code: string }) => code);
 
 test("The status warns about many calls without batchers, until the load has ended", () =>

@@ -6,7 +6,7 @@ import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
 import { revocationMs } from "../../world/traffic-tokens.ts";
-import type { GeographySimulation as World } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const root = bearer(rootToken);
 const signingKey = "k".repeat(40);

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { roundTripMs } from "../../../src/edge/group/regions.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
-import type { GeographySimulation as World } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const sleeping = { vars: { SLEEP_AFTER_MS: "1000", AUTO_CREATE: "on" } };
 const all = { can: ["read", "write"], namespaces: ["*"] };

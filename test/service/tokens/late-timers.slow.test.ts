@@ -5,11 +5,11 @@ import { bearer, createToken, rootToken, withAccessControl } from "../../world/a
 import { controlEdgeClocks } from "../../world/cache-faults.ts";
 import { socketOf } from "../../world/socket.ts";
 import { currentRequest } from "../../world/worker-request.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const options = { vars: { SLEEP_AFTER_MS: "1000" }, weather: { jitter: 0 } };
 
-async function openWatch(world: GeographySimulation, token: string): Promise<{ isOpen: boolean }> {
+async function openWatch(world: World, token: string): Promise<{ isOpen: boolean }> {
   const headers = { ...bearer(token).headers, Upgrade: "websocket" };
   const socket = socketOf(await world.fetch("weur", "GET", "/watch", { headers }))!;
   const watch = { isOpen: true };

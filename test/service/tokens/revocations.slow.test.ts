@@ -13,7 +13,7 @@ import {
 import { controlEdgeClocks } from "../../world/cache-faults.ts";
 import { socketOf } from "../../world/socket.ts";
 import { currentRequest } from "../../world/worker-request.ts";
-import type { GeographySimulation as World } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 /** The time within which the manual promises that a revocation takes effect. */
 const promisedMs = 10_000;

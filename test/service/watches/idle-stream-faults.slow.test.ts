@@ -4,7 +4,7 @@ import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
 import { HibernatingSockets } from "../../world/hibernation.ts";
 import type { SimulatedObject } from "../../world/object.ts";
-import type { GeographySimulation as World } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const root = bearer(rootToken);
 const sleeping = { vars: { SLEEP_AFTER_MS: "1000" } };

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { dollarsOf } from "../../world/bill.ts";
 import { inWorld } from "../../world/in-world.ts";
-import type { GeographySimulation as World } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const put = (world: World, query = "") =>
   world.succeed("enam", "PUT", `/keys/k${query}`, { body: "x" });

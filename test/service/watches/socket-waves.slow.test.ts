@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { bearer, createToken, withAccessControl } from "../../world/access-control.ts";
-import type { GeographySimulation as World } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const isolates = 30;
 const streamsPerIsolate = 8;

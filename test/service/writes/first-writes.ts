@@ -4,7 +4,7 @@ import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { replicas } from "../../world/in-world.ts";
 import type { ObservedCall } from "../../world/network.ts";
 import {
-  GeographySimulation,
+  World,
   type TimedResponse,
   type WorldOptions,
   type WorldRequest,
@@ -15,9 +15,9 @@ export const hourMs = 3_600_000;
 /** Runs a test beside a sleeping namespace that replica 1 leads. An earlier deletion has made the floor 0 expire. */
 export function withOldNamespace(
   options: Partial<WorldOptions>,
-  work: (world: GeographySimulation) => Promise<void>,
+  work: (world: World) => Promise<void>,
 ): Promise<void> {
-  const world = new GeographySimulation({
+  const world = new World({
     regions: replicas,
     vars: { SLEEP_AFTER_MS: "1000" },
     ...options,
@@ -34,13 +34,13 @@ export function withOldNamespace(
 }
 
 /** The response has `KV-Sequence`, because the request has an id. */
-export const createNamespace = (world: GeographySimulation): Promise<TimedResponse> =>
+export const createNamespace = (world: World): Promise<TimedResponse> =>
   world.succeed("enam", "PUT", "/keys/other", {
     body: "1",
     headers: { "KV-Request-Id": crypto.randomUUID() },
   });
 
-export const deleteNamespace = (world: GeographySimulation): Promise<TimedResponse> =>
+export const deleteNamespace = (world: World): Promise<TimedResponse> =>
   world.succeed("enam", "DELETE", "?confirm=shop");
 
 export interface Increment extends WorldRequest {
@@ -51,7 +51,7 @@ export interface Increment extends WorldRequest {
 
 /** Increments the counter from a new isolate, by default a far one. */
 export function increment(
-  world: GeographySimulation,
+  world: World,
   { from = "apac", query = "", namespace = "shop", ...more }: Increment = {},
 ): Promise<TimedResponse> {
   world.forget(from);
@@ -59,7 +59,7 @@ export function increment(
   return world.ask(from, "POST", `/v1/ns/${namespace}/txn?${query}`, { ...more, body });
 }
 
-export async function readCounter(world: GeographySimulation, namespace = "shop"): Promise<number> {
+export async function readCounter(world: World, namespace = "shop"): Promise<number> {
   const { status, text } = await world.ask("wnam", "GET", `/v1/ns/${namespace}/keys/counter`);
   return status === 404 ? 0 : Number(text);
 }
@@ -70,7 +70,7 @@ export const hasIncrement = ({ from, request }: ObservedCall): boolean =>
   (request as Partial<ClientBatch> | null)?.requests?.[0]?.type === "transaction";
 
 /** Returns a list that receives all further calls to objects. */
-export function recordCalls(world: GeographySimulation): ObservedCall[] {
+export function recordCalls(world: World): ObservedCall[] {
   const calls: ObservedCall[] = [];
   world.observeCalls((call) => void calls.push(call));
   return calls;

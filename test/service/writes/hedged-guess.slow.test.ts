@@ -3,14 +3,14 @@ import { afterEach, expect, test, vi } from "vitest";
 import { fromBytes } from "../../../src/protocol/codec.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { Network } from "../../world/network.ts";
-import { GeographySimulation } from "../../world/world.ts";
+import { World } from "../../world/world.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 
 const { call } = Object.getOwnPropertyDescriptors(Network.prototype);
 
 test("[O6] The result of an empty replica does not count once the guess has a hedge", async () => {
-  const world = new GeographySimulation({ regions: replicas });
+  const world = new World({ regions: replicas });
   await world.run(async () => {
     await world.succeed("apac", "PUT", "/v1/ns/other/keys/a", { body: "1" });
     const hedged = Promise.withResolvers<void>();

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { PeerRequest } from "../../../src/protocol/peer.ts";
 import { inWorld } from "../../world/in-world.ts";
 import { findInRows } from "../../world/stored-text.ts";
-import type { GeographySimulation as World } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 import { Deployment } from "../deployments/releases.ts";
 
 const hourMs = 3_600_000;

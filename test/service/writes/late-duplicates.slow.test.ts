@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { fillWindow, sendBatch } from "../../world/fill-window.ts";
 import type { LinkFault, ObservedCall } from "../../world/network.ts";
 import { leadershipOf } from "../../world/scenario-run.ts";
-import type { GeographySimulation as World, TimedResponse } from "../../world/world.ts";
+import type { World, TimedResponse } from "../../world/world.ts";
 import { Deployment } from "../deployments/releases.ts";
 import {
   createNamespace,

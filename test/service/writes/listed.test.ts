@@ -2,14 +2,14 @@
 import { expect, test } from "vitest";
 import { needs } from "../../../src/edge/access/needs.ts";
 import { inWorld } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 const listed = (key: string, end: string, count = 0, revision = 3) => ({
   key,
   listed: { end, count, revision },
 });
 const emptyRanges = (length: number) => Array.from({ length }, () => listed("b", "c"));
-const statusOf = async (world: GeographySimulation, body: object): Promise<number> =>
+const statusOf = async (world: World, body: object): Promise<number> =>
   (await world.ask("enam", "POST", "/txn", { body: JSON.stringify(body) })).status;
 
 const cases: readonly (readonly [object[], number])[] = [

@@ -8,10 +8,9 @@ import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { bearer, createToken, guardedWorld, rootToken } from "../../world/access-control.ts";
 import type { LinkFault, ObservedCall } from "../../world/network.ts";
-import type { GeographySimulation, TimedResponse, WorldRequest } from "../../world/world.ts";
+import type { World, TimedResponse, WorldRequest } from "../../world/world.ts";
 import { streamOf } from "../../support/stream.ts";
 
-type World = GeographySimulation;
 type Existence = "existing" | "deleted" | "missing";
 type HttpRequest = readonly [method: string, path: string, init?: WorldRequest];
 

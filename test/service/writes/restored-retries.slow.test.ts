@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { inWorld } from "../../world/in-world.ts";
-import type { GeographySimulation as World } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
 type IdHeader = "Idempotency-Key" | "KV-Request-Id";
 

@@ -2,9 +2,9 @@
 import { expect, test } from "vitest";
 import { heartbeatMs } from "../../world/durations.ts";
 import { inWorld, served } from "../../world/in-world.ts";
-import type { GeographySimulation } from "../../world/world.ts";
+import type { World } from "../../world/world.ts";
 
-test.each<[string, string, (world: GeographySimulation) => void]>([
+test.each<[string, string, (world: World) => void]>([
   ["the follower beside the client", "weur/follower/3 after 1", () => {}],
   ["the follower, though it has restarted", "weur/follower/3 after 1", (w) => w.restart("3")],
 ])("The result of a write comes from %s", async (_, expected, prepare) => {
@@ -15,7 +15,7 @@ test.each<[string, string, (world: GeographySimulation) => void]>([
   expect(served(response)).toBe(expected);
 });
 
-test.each<[string, (world: GeographySimulation) => void]>([
+test.each<[string, (world: World) => void]>([
   ["the follower is dead", (w) => w.strike("3", "dead")],
   ["the follower hangs", (w) => w.strike("3", "silent")],
   ["both are cut off", (w) => w.cut("1", "3")],

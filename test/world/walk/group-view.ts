@@ -3,7 +3,7 @@ import { initialConfiguration, membersOf, quorumGroupsOf } from "../../../src/ra
 import type { Configuration, Member } from "../../../src/raft/types.ts";
 import type { Degradation } from "../degradation.ts";
 import type { SimulatedObject } from "../object.ts";
-import type { GeographySimulation } from "../world.ts";
+import type { World } from "../world.ts";
 
 export const idOf = ({ name }: SimulatedObject): string => name.split("/")[1]!;
 
@@ -24,9 +24,9 @@ export class GroupView {
   readonly degraded = new Map<Region, Degradation>();
   /** The degradations of links at present, each with its description. */
   readonly degradedLinks = new Map<Degradation, string>();
-  readonly #world: GeographySimulation;
+  readonly #world: World;
 
-  constructor(world: GeographySimulation) {
+  constructor(world: World) {
     this.#world = world;
   }
 

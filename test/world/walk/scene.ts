@@ -5,7 +5,7 @@ import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { rootToken } from "../access-control.ts";
 import type { Connections } from "../connections.ts";
 import type { ObservedCall } from "../network.ts";
-import { GeographySimulation } from "../world.ts";
+import { World } from "../world.ts";
 import { Dice } from "./dice.ts";
 import { GroupView } from "./group-view.ts";
 import { History, type Token } from "./history.ts";
@@ -40,7 +40,7 @@ export interface Tracer {
 export class Scene {
   readonly dice: Dice;
   readonly plan: Plan;
-  readonly world: GeographySimulation;
+  readonly world: World;
   readonly group: GroupView;
   readonly bucket = new MemoryBucket(1000);
   readonly history = new History();
@@ -57,7 +57,7 @@ export class Scene {
     this.plan = { ...drawPlan(this.dice, seed, batchers), ...fixed };
     this.#tracer = tracer;
     const { regions, coldStartMs, hasVaryingColdStarts, vars, lost, hasTokens } = this.plan;
-    this.world = new GeographySimulation({
+    this.world = new World({
       regions,
       seed,
       coldStartMs: hasVaryingColdStarts ? [200, coldStartMs] : coldStartMs,

@@ -3,7 +3,7 @@ import { bearer, rootToken } from "../../../world/access-control.ts";
 import { findInRows } from "../../../world/stored-text.ts";
 import type { Json } from "../../../world/walk/shown.ts";
 import { minute } from "../../../world/walk/time.ts";
-import type { GeographySimulation, TimedResponse } from "../../../world/world.ts";
+import type { World, TimedResponse } from "../../../world/world.ts";
 import type { RequestFault } from "./request-fault.ts";
 
 export interface Reply extends TimedResponse {
@@ -11,7 +11,7 @@ export interface Reply extends TimedResponse {
 }
 
 export interface OperatorPorts {
-  readonly world: GeographySimulation;
+  readonly world: World;
   readonly isGuarded: boolean;
   readonly fault: RequestFault;
   /** Runs after a request was cancelled, and before its retry. */
@@ -23,7 +23,7 @@ const temporaryErrors = /conflict|in_progress|not_ready|lock_held/;
 
 /** Uses a store as the manual says, with retries, and remembers the acknowledged values. */
 export class Operator {
-  readonly world: GeographySimulation;
+  readonly world: World;
   /** The acknowledged keys of the namespace, without those that expire. */
   readonly values = new Map<string, string>();
   /** A result of the life's `prepare`. */

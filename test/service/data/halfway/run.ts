@@ -3,7 +3,7 @@ import worker, { Replica } from "../../../../src/worker.ts";
 import { MemoryBucket } from "../../../support/edge/memory-bucket.ts";
 import { replicas } from "../../../world/in-world.ts";
 import { minute } from "../../../world/walk/time.ts";
-import { GeographySimulation, type OtherWorker } from "../../../world/world.ts";
+import { World, type OtherWorker } from "../../../world/world.ts";
 import { checkAbandoned, checkEnd } from "./checks.ts";
 import { type Fault, isOfRequest } from "./faults.ts";
 import type { Life } from "./lives.ts";
@@ -25,7 +25,7 @@ export class Run {
   readonly #end = Promise.withResolvers<void>();
 
   constructor(life: Life, fault: Fault | null) {
-    const world = new GeographySimulation({
+    const world = new World({
       regions: replicas,
       vars: { SLEEP_AFTER_MS: "1000", ...life.vars },
       backups: new MemoryBucket().binding,

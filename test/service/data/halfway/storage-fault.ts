@@ -1,5 +1,5 @@
 import type { StorageCall } from "../../../world/object.ts";
-import type { GeographySimulation } from "../../../world/world.ts";
+import type { World } from "../../../world/world.ts";
 import type { Fault, Point } from "./faults.ts";
 
 export const rowLimit = "Exceeded allowed rows written in Durable Objects free tier.";
@@ -15,12 +15,12 @@ export class StorageFault {
   hasStruck = false;
   /** Is called if the error has ended its instance. */
   onCrash = (): void => {};
-  readonly #world: GeographySimulation;
+  readonly #world: World;
   readonly #fault: Fault | null;
   #count = 0;
   #limitEndMs = -Infinity;
 
-  constructor(world: GeographySimulation, fault: Fault | null) {
+  constructor(world: World, fault: Fault | null) {
     this.#world = world;
     this.#fault = fault;
   }

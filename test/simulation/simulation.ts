@@ -54,7 +54,7 @@ const maxAheadMs = 12_000;
  * seed. Each concern has a random stream of its own, so that switching one off changes little of
  * the others.
  */
-export class World {
+export class Simulation {
   readonly #seed: number;
   readonly #variation: number;
   /** The replicas with which the group is founded. */
@@ -71,7 +71,7 @@ export class World {
   readonly resultChecker: ResultChecker;
   readonly proposals: ProposalChecker;
   readonly #patience = new ReadWaitChecker();
-  /** True if all clocks show the world's time. */
+  /** True if all clocks show the simulation's time. */
   readonly clocksAreRight: boolean;
   /** True if at most one clock is wrong, in a group whose majority always has others. */
   readonly #hasRightMajority: boolean;
@@ -200,7 +200,7 @@ export class World {
     return this.setup(this.#variation === 0 ? concern : `${this.#variation} of ${concern}`);
   }
 
-  /** A random stream for a parameter of the world. It is the same in all variations of the seed. */
+  /** A random stream for a parameter of the simulation. It is the same in all variations of the seed. */
   setup(concern: string): Random {
     let mixed = this.#seed;
     for (const char of concern) mixed = (Math.imul(mixed, 31) + char.charCodeAt(0)) | 0;
