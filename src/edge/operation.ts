@@ -1,6 +1,6 @@
 import type { Context, Handler } from "hono";
 import type * as z from "zod/mini";
-import type { Right } from "./access/principal.ts";
+import type { Right } from "./permissions/principal.ts";
 import type { EdgeEnv } from "./env.ts";
 import type { RequestHeader } from "./openapi/headers.ts";
 import type { ResponseOf } from "./openapi/typed-response.ts";

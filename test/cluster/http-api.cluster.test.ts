@@ -1030,7 +1030,7 @@ const elsewhere: Readonly<Record<string, string>> = {
   "close codes: 4410": "test/replica/watch/sockets.workerd.test.ts",
   "endpoints: /": "endpoints: /livez",
   "endpoints: /docs": "endpoints: /openapi.json",
-  "endpoints: /problems/{name}": "test/edge/openapi/document.test.ts",
+  "endpoints: /problems/{name}": "test/edge/api-docs/document.test.ts",
   "endpoints: /readyz": "endpoints: /livez",
   "endpoints: /v1/backups": "endpoints: …/backups",
   "endpoints: /v1/ns/{namespace}": "endpoints: /v1/ns",

@@ -2,7 +2,7 @@ import { build } from "esbuild";
 import { expect, test } from "vitest";
 import { createApp } from "../../src/edge/app.ts";
 import { lazy } from "../../src/lazy.ts";
-import { operations } from "../../src/edge/openapi/operations.ts";
+import { operations } from "../../src/edge/api-docs/operations.ts";
 import { workersKvRoutes } from "../../src/edge/workers-kv/routes.ts";
 import { inRoot } from "../support/imports.ts";
 import { EdgeUnderTest } from "./edge-under-test.ts";

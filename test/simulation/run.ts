@@ -92,7 +92,7 @@ const seldomUsed = ({
 });
 
 /**
- * Runs one simulated simulation: a period with faults, in which every invariant must hold, then a
+ * Runs one simulation: a period with faults, in which every invariant must hold, then a
  * recovery without faults. The same plan gives the same run, event by event.
  *
  * An exception in any promise is a violation too, so no seed loses one.

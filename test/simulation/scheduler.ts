@@ -14,7 +14,7 @@ interface Event extends ScheduledEvent {
   readonly work: () => void;
 }
 
-/** The events of a simulated simulation in order of its virtual time. */
+/** The events of a simulation in order of its virtual time. */
 export class Scheduler {
   #nowMs = 0;
   #order = 0;

@@ -27,7 +27,7 @@ export function drawTiming(random: Random, sleepsSoon = false): Timing {
     values[random.between(0, values.length - 1)]!;
   const electionMinMs = among(100, 150, 150, 300);
   const electionMaxMs = electionMinMs + among(50, 150, 800);
-  // In some worlds replica 2 is preferred as the leader. Each replica is in a region of its own.
+  // In some simulations replica 2 is preferred as the leader. Each replica is in a region of its own.
   const isRanked = random.between(0, 3) === 0;
   const leaderPreferences = new Map(isRanked ? [[regionOf("2"), 0]] : []);
   const peerTimeoutMs = electionMaxMs * (isRanked ? 2 : among(2, 10));

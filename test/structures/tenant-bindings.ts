@@ -1,5 +1,5 @@
 /** The service bindings of docs/guides/queues-for-tenants.md. */
-import type { Right } from "../../src/edge/access/principal.ts";
+import type { Right } from "../../src/edge/permissions/principal.ts";
 import { readGuide } from "../client/recipe-under-test.ts";
 
 interface Props {

@@ -7,7 +7,7 @@ import { principalOf, readProps } from "./binding.ts";
 import { admitToken, unauthorized } from "./check-token.ts";
 import { InvalidToken } from "./invalid-token.ts";
 import { type AccessKeys, readAccessKeys } from "./keys.ts";
-import { type Caller, describeCaller, type Principal } from "./principal.ts";
+import { type Caller, describeCaller, type Principal } from "../permissions/principal.ts";
 import { TokenVerifier } from "./verifier.ts";
 
 export interface Access {

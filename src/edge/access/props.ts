@@ -3,7 +3,7 @@ import { namespacePattern } from "../../protocol/limits.ts";
 import { isValidPattern } from "../../protocol/namespace-set.ts";
 import { Problem } from "../problem.ts";
 import { quoteValue } from "../../protocol/json/quote.ts";
-import { maxScopeItems, type Right, rights } from "./principal.ts";
+import { maxScopeItems, type Right, rights } from "../permissions/principal.ts";
 
 /**
  * The rights of a Worker with a service binding: the `props` of the binding in its configuration.

@@ -1,7 +1,7 @@
 import { lazy } from "../../lazy.ts";
 import { isExpired } from "./invalid-token.ts";
 import { type AccessKeys, digestOf } from "./keys.ts";
-import type { Principal } from "./principal.ts";
+import type { Principal } from "../permissions/principal.ts";
 
 /** Only scoped tokens need the libraries jose and zod. */
 const loadScopedTokens = lazy(() => import("./tokens.ts"));

@@ -17,7 +17,7 @@ import { describeReplica } from "../group/calls/status.ts";
 import { statusTimeoutMs } from "../group/discovery/members.ts";
 import { fetchNamespaceState } from "../metrics/fetch-state.ts";
 import type { RegistryEntry } from "../namespaces/registry.ts";
-import { isRegionUncertain } from "../placement/uncertain-regions.ts";
+import { isRegionUncertain } from "../regions/uncertain-regions.ts";
 import { Problem } from "../problem.ts";
 import { toSeconds } from "../request/expiry.ts";
 import { findAttention, newestStatusIn, type ReplicasState, statusesIn } from "./attention.ts";

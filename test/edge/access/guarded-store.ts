@@ -1,5 +1,5 @@
 import type { EdgeBindings } from "../../../src/edge/env.ts";
-import type { Right } from "../../../src/edge/access/principal.ts";
+import type { Right } from "../../../src/edge/permissions/principal.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { RealStore } from "../../support/edge/real-store.ts";
 import { app, lifetime } from "../edge-under-test.ts";

@@ -1,6 +1,6 @@
 /** Permissions for a prefix of namespaces. routes.slow.test.ts checks them for each route. */
 import { expect, test } from "vitest";
-import { type Right, rights } from "../../../src/edge/access/principal.ts";
+import { type Right, rights } from "../../../src/edge/permissions/principal.ts";
 import { createApp } from "../../../src/edge/app.ts";
 import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
 import { execute } from "../../../src/edge/group/execute.ts";

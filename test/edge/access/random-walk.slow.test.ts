@@ -6,7 +6,7 @@
  */
 import { gunzipSync } from "node:zlib";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { operations } from "../../../src/edge/openapi/operations.ts";
+import { operations } from "../../../src/edge/api-docs/operations.ts";
 import type { Row } from "../../../src/kv/table.ts";
 import { startMs } from "../store-under-test.ts";
 import { GuardedStore } from "./guarded-store.ts";

@@ -1,6 +1,6 @@
 /** Each operation of /openapi.json with each kind of token: the status follows from the documented rights. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { type Right, rights } from "../../../src/edge/access/principal.ts";
+import { type Right, rights } from "../../../src/edge/permissions/principal.ts";
 import { createApp } from "../../../src/edge/app.ts";
 import { workersKvRoutes } from "../../../src/edge/workers-kv/routes.ts";
 import { problemIn } from "../edge-under-test.ts";

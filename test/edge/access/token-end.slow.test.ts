@@ -2,7 +2,7 @@ import { Hono } from "hono";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { authenticate } from "../../../src/edge/access/authenticate.ts";
 import { endWithToken } from "../../../src/edge/access/token-end.ts";
-import { rights } from "../../../src/edge/access/principal.ts";
+import { rights } from "../../../src/edge/permissions/principal.ts";
 import type { EdgeEnv } from "../../../src/edge/env.ts";
 import { lifetime, problemIn } from "../edge-under-test.ts";
 import {

@@ -1,4 +1,4 @@
-import { type Right, rights } from "../../../src/edge/access/principal.ts";
+import { type Right, rights } from "../../../src/edge/permissions/principal.ts";
 
 /**
  * The rights of tokens, as docs/reference/administration.md describes them. Shares no code with src/edge/access, so that

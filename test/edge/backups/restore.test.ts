@@ -1,6 +1,6 @@
 /** Imports that read a backup instead of their body. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import type { Right } from "../../../src/edge/access/principal.ts";
+import type { Right } from "../../../src/edge/permissions/principal.ts";
 import { writeLimits } from "../../../src/edge/backups/writer.ts";
 import { GuardedStore } from "../access/guarded-store.ts";
 import { problemIn } from "../edge-under-test.ts";

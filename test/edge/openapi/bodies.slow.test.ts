@@ -1,6 +1,6 @@
 /** The request bodies that /docs shows. */
 import { expect, test } from "vitest";
-import { operations } from "../../../src/edge/openapi/operations.ts";
+import { operations } from "../../../src/edge/api-docs/operations.ts";
 import { bearer, rootToken, withAccessControl } from "../../world/access-control.ts";
 import { EdgeUnderTest } from "../edge-under-test.ts";
 

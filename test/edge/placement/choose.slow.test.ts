@@ -10,7 +10,7 @@ import {
   type PlacementStep,
   type RoundTrips,
 } from "../../../src/edge/placement/choose.ts";
-import { homeRegions } from "../../../src/edge/placement/first-regions.ts";
+import { homeRegions } from "../../../src/edge/group/first-regions.ts";
 import { Random } from "../../../src/raft/random.ts";
 
 /** The most steps that a group may need. */

@@ -21,7 +21,7 @@ const text: HeaderRecord = { "content-type": "text/plain;charset=UTF-8" };
 const json: HeaderRecord = { "content-type": "application/json" };
 const page: HeaderRecord = {
   "content-type": "text/html; charset=UTF-8",
-  // test/edge/openapi/page.test.ts checks the policy.
+  // test/edge/api-docs/page.test.ts checks the policy.
   "content-security-policy": expect.stringMatching(/^default-src 'none'; /),
 };
 const problem: HeaderRecord = { "content-type": "application/problem+json" };

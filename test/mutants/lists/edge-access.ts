@@ -120,13 +120,4 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/tokens/deletions.slow.test.ts",
     named: "shows no earlier owner",
   },
-  {
-    name: "listed-needs-first-key",
-    what: "the permission for its first key suffices for a range",
-    in: "needs",
-    find: 'condition.type === "listed"',
-    replace: "false",
-    caughtBy: "test/service/writes/listed.test.ts",
-    named: "permission",
-  },
 ];

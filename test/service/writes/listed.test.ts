@@ -1,6 +1,6 @@
 /** The condition `listed` in the HTTP API. The namespace begins with the key "a" of revision 3. */
 import { expect, test } from "vitest";
-import { needs } from "../../../src/edge/access/needs.ts";
+import { needs } from "../../../src/edge/permissions/needs.ts";
 import { inWorld } from "../../world/in-world.ts";
 import type { World } from "../../world/world.ts";
 

@@ -35,7 +35,7 @@ interface Operation {
 
 /**
  * A row for each path, each of its query parameters, and each request header. The paths are those of the recorded
- * OpenAPI document, which test/edge/openapi/document.test.ts compares with the present one.
+ * OpenAPI document, which test/edge/api-docs/document.test.ts compares with the present one.
  */
 function describeOperations(): string[] {
   const paths = readFileSync(join(import.meta.dirname, "../../fixtures/openapi.jsonl"), "utf8")

@@ -1,4 +1,4 @@
-import type { Region } from "../group/regions.ts";
+import type { Region } from "./regions.ts";
 
 /** The regions of replicas 1, 2 and 3. Replica 1 is the first leader. */
 type FirstRegions = readonly [Region, Region, Region];

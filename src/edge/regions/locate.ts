@@ -6,7 +6,7 @@ import type { Deadline } from "../deadline.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
 import { fetchStatus } from "../group/calls/status.ts";
 import { type Region, roundTripMs } from "../group/regions.ts";
-import { possibleRegionsOf } from "./first-regions.ts";
+import { possibleRegionsOf } from "../group/first-regions.ts";
 
 /** A replica is elsewhere only if each of so many calls shows it: the first one may have to start its object. */
 const calls = 3;

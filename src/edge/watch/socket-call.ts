@@ -1,8 +1,8 @@
-import { type ReplicaPath, watchRequestHeader } from "../protocol/replica-call.ts";
-import { Deadline } from "./deadline.ts";
-import type { ReplicaGroupClient } from "./group/calls/client.ts";
-import type { Priority } from "./group/calls/connections.ts";
-import { fetchFrom } from "./group/calls/transport.ts";
+import { type ReplicaPath, watchRequestHeader } from "../../protocol/replica-call.ts";
+import { Deadline } from "../deadline.ts";
+import type { ReplicaGroupClient } from "../group/calls/client.ts";
+import type { Priority } from "../group/calls/connections.ts";
+import { fetchFrom } from "../group/calls/transport.ts";
 
 /** The time in which a replica must accept a socket, in ms. */
 export const socketTimeoutMs = 2000;

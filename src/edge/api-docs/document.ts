@@ -6,8 +6,8 @@ import {
   type ZodOpenApiSchemaObject,
 } from "zod-openapi";
 import { bodyExampleOf } from "./body-example.ts";
-import { responseHeaders, requestHeaders } from "./headers.ts";
-import { headerRefs } from "./shared-headers.ts";
+import { responseHeaders, requestHeaders } from "../openapi/headers.ts";
+import { headerRefs } from "../openapi/shared-headers.ts";
 import type { ApiOperation } from "../operation.ts";
 import {
   describeParameter,

@@ -1,7 +1,7 @@
 /** Tokens for some of the keys: what they must not change. */
 import { expect, test } from "vitest";
 import { problemIn } from "../edge-under-test.ts";
-import { GuardedStore } from "./guarded-store.ts";
+import { GuardedStore } from "../access/guarded-store.ts";
 
 test.each([
   ["DELETE", "/history"],

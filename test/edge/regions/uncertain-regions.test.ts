@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { measureRegion } from "../../../src/edge/placement/uncertain-regions.ts";
+import { measureRegion } from "../../../src/edge/regions/uncertain-regions.ts";
 
 /** Measures the members of a creation without a location, from one leader's round trips. */
 function measure(leader: string, roundTripsMs: object, marked = ["1", "3", "4"]) {

@@ -19,10 +19,10 @@ import { urlOf } from "../mount.ts";
 import { commonHeaders } from "../response/headers.ts";
 import { noSuchPath } from "../response/no-such-path.ts";
 import { type ApiOperation, jsonResponse } from "../operation.ts";
-import { documentTextAt } from "./document-text.ts";
-import { respondWithPage } from "./layout.ts";
+import { documentTextAt } from "../openapi/document-text.ts";
+import { respondWithPage } from "../openapi/layout.ts";
 import { renderApiPage } from "./page.ts";
-import { renderProblemPage } from "./problem-page.ts";
+import { renderProblemPage } from "../openapi/problem-page.ts";
 
 /** The descriptions of the API itself. */
 export const descriptionOperations: readonly ApiOperation[] = [

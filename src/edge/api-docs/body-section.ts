@@ -2,9 +2,9 @@
 import { html } from "hono/html";
 import type { ApiOperation } from "../operation.ts";
 import { bodyExampleOf } from "./body-example.ts";
-import { bodyFields } from "./body-fields.ts";
-import type { JsonSchema, RequestBody } from "./document-text.ts";
-import { type Html, renderCommands } from "./layout.ts";
+import { bodyFields } from "../openapi/body-fields.ts";
+import type { JsonSchema, RequestBody } from "../openapi/document-text.ts";
+import { type Html, renderCommands } from "../openapi/layout.ts";
 
 type Meanings = Readonly<Record<string, string>>;
 

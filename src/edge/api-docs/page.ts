@@ -3,11 +3,17 @@ import type { ApiOperation } from "../operation.ts";
 import { type ProblemCode, problemKinds, problemPath } from "../problem.ts";
 import { describeParameter } from "../request/parameters.ts";
 import { renderBody } from "./body-section.ts";
-import { type RequestBody, readRequestBodies } from "./document-text.ts";
+import { type RequestBody, readRequestBodies } from "../openapi/document-text.ts";
 import { errorsOf } from "./errors.ts";
 import { groupOperations, type OperationGroup } from "./groups.ts";
-import { requestHeaders } from "./headers.ts";
-import { type Html, type Page, renderCommands, renderRow, tokenArgument } from "./layout.ts";
+import { requestHeaders } from "../openapi/headers.ts";
+import {
+  type Html,
+  type Page,
+  renderCommands,
+  renderRow,
+  tokenArgument,
+} from "../openapi/layout.ts";
 
 /** The store that the page describes. */
 interface Store {

@@ -5,7 +5,7 @@ import { anyRegion } from "../../protocol/settings.ts";
 import type { Member } from "../../raft/types.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
 import { type Region, regions, roundTripMs } from "../group/regions.ts";
-import { possibleRegionsOf, regionsNear } from "./first-regions.ts";
+import { possibleRegionsOf, regionsNear } from "../group/first-regions.ts";
 import { allowedDelayMs } from "./locate.ts";
 
 /** Regions are large, so a round trip can be shorter than in the table. Below these shares of that time, a layout is impossible or doubtful. */

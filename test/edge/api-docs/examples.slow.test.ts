@@ -1,7 +1,7 @@
 /** The commands that /docs shows. */
 import { expect, test } from "vitest";
 import type { ApiOperation } from "../../../src/edge/operation.ts";
-import { operations } from "../../../src/edge/openapi/operations.ts";
+import { operations } from "../../../src/edge/api-docs/operations.ts";
 import { EdgeUnderTest } from "../edge-under-test.ts";
 import { NamespacesUnderTest } from "../namespaces/namespaces-under-test.ts";
 import { StoreUnderTest, onRealStores } from "../store-under-test.ts";

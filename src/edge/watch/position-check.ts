@@ -6,19 +6,19 @@
  * A socket belongs to one request. So one request of an isolate holds the sockets, and another one opens its own
  * when that request has stopped using them.
  */
-import { replicaPaths } from "../protocol/replica-call.ts";
+import { replicaPaths } from "../../protocol/replica-call.ts";
 import {
   type Position,
   type PositionMessage,
   positionRequest,
-} from "../protocol/watch/messages.ts";
-import { close } from "../protocol/watch/relay.ts";
-import { Deadline } from "./deadline.ts";
-import type { ReplicaGroupClient } from "./group/calls/client.ts";
-import type { Priority } from "./group/calls/connections.ts";
-import { nearestVoters } from "./group/calls/hedged-call.ts";
-import { statusTimeoutMs } from "./group/discovery/members.ts";
-import { perGroup } from "./group/known/known-group.ts";
+} from "../../protocol/watch/messages.ts";
+import { close } from "../../protocol/watch/relay.ts";
+import { Deadline } from "../deadline.ts";
+import type { ReplicaGroupClient } from "../group/calls/client.ts";
+import type { Priority } from "../group/calls/connections.ts";
+import { nearestVoters } from "../group/calls/hedged-call.ts";
+import { statusTimeoutMs } from "../group/discovery/members.ts";
+import { perGroup } from "../group/known/known-group.ts";
 import { requestSocket } from "./socket-call.ts";
 
 /** Opening the sockets takes calls, so a younger request, such as a long poll, opens none. In ms. */
