@@ -70,7 +70,7 @@ export const mutants: readonly Mutant[] = [
     in: "ReplicaHealth.isSending",
     find: "isWithin(maxSendingMs, startMs)",
     replace: "true",
-    caughtBy: "test/edge/group/replica-health.test.ts",
+    caughtBy: "test/edge/group/known/replica-health.test.ts",
     named: "has taken too long",
   },
   {
@@ -106,7 +106,7 @@ export const mutants: readonly Mutant[] = [
     in: "Throttle.isOverloadLasting",
     find: "Date.now() <= this.#lastingUntilMs",
     replace: "false",
-    caughtBy: "test/edge/group/throttle.test.ts",
+    caughtBy: "test/edge/group/known/throttle.test.ts",
     named: "counts as lasting",
   },
   {
@@ -124,7 +124,7 @@ export const mutants: readonly Mutant[] = [
     in: "KnownLeader.observeCandidate",
     find: "term - 0.5",
     replace: "term",
-    caughtBy: "test/edge/group/late-replicas.test.ts",
+    caughtBy: "test/edge/group/attempts/late-replicas.test.ts",
     named: "[E29]",
   },
 ];
