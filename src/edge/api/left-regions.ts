@@ -2,7 +2,7 @@ import { defaultTimeoutMs } from "../../protocol/limits.ts";
 import { locationHints } from "../../protocol/settings.ts";
 import { openRegistry } from "../access/group-access.ts";
 import { Deadline } from "../deadline.ts";
-import { readLeftRegions, setRegionLeft } from "../namespaces/registry.ts";
+import { readLeftRegions, setRegionLeft } from "../namespaces/registry/left-regions.ts";
 import { type ApiOperation, jsonResponse, operation } from "../operation.ts";
 import { Problem } from "../problem.ts";
 import { invalidValue } from "../request/invalid-value.ts";

@@ -2,7 +2,7 @@ import { intersection } from "../../kv/key-range.ts";
 import { maxListKeys } from "../../protocol/limits.ts";
 import type { StatusPage } from "../../protocol/store-status.ts";
 import { openRegistry } from "../access/group-access.ts";
-import { entryRange } from "../namespaces/registry.ts";
+import { entryRange } from "../namespaces/registry/entries.ts";
 import { type ApiOperation, jsonResponse, operation } from "../operation.ts";
 import { maxPageNamespaces, StoreScan } from "../overview/scan.ts";
 import { formatCursor, parseCursor } from "../request/cursor.ts";

@@ -4,7 +4,8 @@ import { Deadline } from "../deadline.ts";
 import type { EdgeBindings } from "../env.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
 import { recordPrefix } from "../group/discovery/registry-keys.ts";
-import { listEntries, type RegistryEntry, type RegistryPage } from "../namespaces/registry.ts";
+import { listEntries, type RegistryPage } from "../namespaces/registry/list.ts";
+import type { RegistryEntry } from "../namespaces/registry/entries.ts";
 import { listBackedUp } from "./catalog.ts";
 
 /**

@@ -9,7 +9,7 @@
 import { systemNamespace } from "../../protocol/limits.ts";
 import { Deadline } from "../deadline.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { findEntry } from "../namespaces/registry.ts";
+import { findEntry } from "../namespaces/registry/entries.ts";
 import { Problem } from "../problem.ts";
 import { type Consistency, linearizable } from "../request/consistency.ts";
 import { toSeconds } from "../request/expiry.ts";

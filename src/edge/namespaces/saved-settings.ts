@@ -13,7 +13,8 @@ import {
 } from "../group/discovery/members.ts";
 import { toSeconds } from "../request/expiry.ts";
 import { ensureNamespace, keepHistory, readHistory } from "./ensure.ts";
-import { listAllEntries, updateEntry } from "./registry.ts";
+import { listAllEntries } from "./registry/list.ts";
+import { updateEntry } from "./registry/entries.ts";
 import { namespaceSchema, parseSettings } from "./settings.ts";
 
 const { regions, replicas, history } = namespaceSchema.shape;

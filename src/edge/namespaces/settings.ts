@@ -6,7 +6,7 @@ import type { Member } from "../../raft/types.ts";
 import { Problem } from "../problem.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
 import { parseTtl } from "../request/expiry.ts";
-import { type PlacementMode, placementModes } from "./registry.ts";
+import { type PlacementMode, placementModes } from "./registry/entries.ts";
 
 /** The body of `PUT /v1/ns/{ns}`. A field that is left out has its default in a new namespace. */
 export const namespaceSchema = z.strictObject({

@@ -16,7 +16,7 @@ import { sendClientBatch } from "../group/calls/client-batch.ts";
 import { describeReplica } from "../group/calls/status.ts";
 import { statusTimeoutMs } from "../group/discovery/members.ts";
 import { fetchNamespaceState } from "../metrics/fetch-state.ts";
-import type { RegistryEntry } from "../namespaces/registry.ts";
+import type { RegistryEntry } from "../namespaces/registry/entries.ts";
 import { isRegionUncertain } from "../regions/uncertain-regions.ts";
 import { Problem } from "../problem.ts";
 import { toSeconds } from "../request/expiry.ts";

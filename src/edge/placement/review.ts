@@ -7,7 +7,7 @@ import {
   type RegistryEntry,
   replaceEntry,
   updateEntry,
-} from "../namespaces/registry.ts";
+} from "../namespaces/registry/entries.ts";
 import { Problem } from "../problem.ts";
 import type { PlacementStep } from "./choose.ts";
 import { takeNextStep } from "./next-step.ts";

@@ -1,7 +1,7 @@
 /** The routes that create, show, list and delete namespaces. */
 import { Deadline } from "../../../src/edge/deadline.ts";
 import { describe, expect, test, vi } from "vitest";
-import { register } from "../../../src/edge/namespaces/registry.ts";
+import { register } from "../../../src/edge/namespaces/registry/entries.ts";
 import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
 import { gist, problemIn } from "../edge-under-test.ts";
 import {

@@ -2,7 +2,7 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { Deadline } from "../../../src/edge/deadline.ts";
 import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
-import { register } from "../../../src/edge/namespaces/registry.ts";
+import { register } from "../../../src/edge/namespaces/registry/entries.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { lifetime } from "../edge-under-test.ts";
 import { Scheduled } from "./scheduled-under-test.ts";

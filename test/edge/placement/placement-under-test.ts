@@ -6,7 +6,7 @@ import {
   type PlacementMode,
   registerExisting,
   updateEntry,
-} from "../../../src/edge/namespaces/registry.ts";
+} from "../../../src/edge/namespaces/registry/entries.ts";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";

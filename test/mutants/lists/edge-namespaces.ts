@@ -169,7 +169,7 @@ export const mutants: readonly Mutant[] = [
     name: "relisting-is-no-effect",
     what: "a failed write does not report that it has listed a deleted name again",
     in: "write",
-    file: "src/edge/namespaces/registry.ts",
+    file: "src/edge/namespaces/registry/requests.ts",
     find: 'type === "put"',
     replace: "false",
     caughtBy: "test/service/creation/reused-name.slow.test.ts",

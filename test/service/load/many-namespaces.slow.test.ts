@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { Deadline } from "../../../src/edge/deadline.ts";
 import { createApp } from "../../../src/edge/app.ts";
 import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
-import { register } from "../../../src/edge/namespaces/registry.ts";
+import { register } from "../../../src/edge/namespaces/registry/entries.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { World, type OtherWorker } from "../../world/world.ts";
 

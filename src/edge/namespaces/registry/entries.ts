@@ -1,0 +1,157 @@
+/**
+ * The registry lists the namespaces of the store, since Durable Objects cannot be listed. It is a
+ * namespace itself, with one key for each. Requests for the data of an existing group never read it.
+ *
+ * A namespace is registered before it is created, and removed after it was deleted, so that none is
+ * missing here. An interrupted creation leaves an entry without a namespace.
+ *
+ * This file has the entries. A second key has the bootstrap record of the group: see records.ts.
+ */
+import { type KeyRange, prefixRange } from "../../../kv/key-range.ts";
+import type { ListItem } from "../../../protocol/client.ts";
+import type { Deadline } from "../../deadline.ts";
+import { Problem } from "../../problem.ts";
+import type { ReplicaGroupClient } from "../../group/calls/client.ts";
+import { entryKeyOf, entryPrefix } from "../../group/discovery/registry-keys.ts";
+import { linearizable } from "../../request/consistency.ts";
+import { send, toJsonPut, write } from "./requests.ts";
+
+export interface RegistryEntry {
+  readonly namespace: string;
+  /** The name that clients of Workers KV see. */
+  readonly title: string;
+  /** In ms since 1970; null if the namespace was created by release 0.1. */
+  readonly createdMs: number | null;
+  /** With `auto`, edges move replicas to the clients. */
+  readonly placement: PlacementMode;
+  /** The last replica that an edge has added by itself, and when, in ms since 1970. */
+  readonly added?: { readonly id: string; readonly atMs: number } | undefined;
+  /** Set while a deleted namespace is being created again: the revision of that deletion. */
+  readonly afterDeletion?: number | undefined;
+  /** Changes with the entry. */
+  readonly revision: number;
+}
+
+export const placementModes = ["advise", "auto"] as const;
+export type PlacementMode = (typeof placementModes)[number];
+
+/** The keys of the namespaces that begin with `prefix`. */
+export const entryRange = (prefix: string): KeyRange => prefixRange(`${entryPrefix}${prefix}`);
+
+/** Registers a namespace that is about to be created. Throws a Problem if that fails. */
+export async function register(
+  registry: ReplicaGroupClient,
+  namespace: string,
+  deadline: Deadline,
+  afterDeletion?: number,
+): Promise<void> {
+  const draft = toPut({ namespace, createdMs: Date.now(), afterDeletion });
+  await write(registry, "listed", draft, deadline);
+}
+
+/** Registers a namespace that exists. Returns false if it is registered. */
+export async function registerExisting(
+  registry: ReplicaGroupClient,
+  namespace: string,
+  deadline: Deadline,
+  createdMs: number | null = null,
+): Promise<boolean> {
+  const condition = { type: "absent" } as const;
+  const draft = { ...toPut({ namespace, createdMs }), condition };
+  const { result } = await write(registry, "listed", draft, deadline);
+  return result.type === "put";
+}
+
+/** Removes an entry. Returns false if the namespace was registered again since the entry was read. */
+export async function unregister(
+  registry: ReplicaGroupClient,
+  { namespace, revision }: RegistryEntry,
+  deadline: Deadline,
+): Promise<boolean> {
+  const draft = {
+    type: "delete",
+    key: entryKeyOf(namespace),
+    condition: { type: "revision", revision },
+  } as const;
+  const { result } = await write(registry, "unlisted", draft, deadline);
+  return result.type === "deleted";
+}
+
+/** Changes the title or the placement of a registered namespace. */
+export async function updateEntry(
+  registry: ReplicaGroupClient,
+  namespace: string,
+  changes: Partial<Pick<RegistryEntry, "title" | "placement">>,
+  deadline: Deadline,
+): Promise<void> {
+  for (let n = 0; n < maxUpdates; n++) {
+    const entry = await findEntry(registry, namespace, deadline);
+    if (entry === null) break;
+    const changed = { ...entry, ...changes };
+    const isSame = changed.title === entry.title && changed.placement === entry.placement;
+    if (isSame || (await replaceEntry(registry, changed, deadline))) return;
+  }
+  const detail = `${namespace} was deleted or registered at the same time: look whether it exists, and try again`;
+  throw new Problem("unavailable", detail);
+}
+
+/** Other updates of the same entry are rare, so more than a few attempts would show a mistake. */
+const maxUpdates = 3;
+
+/** Replaces an entry. Returns false if it was changed or removed since it was read. */
+export async function replaceEntry(
+  registry: ReplicaGroupClient,
+  entry: RegistryEntry,
+  deadline: Deadline,
+): Promise<boolean> {
+  // Otherwise the namespace may be deleted meanwhile, and would be listed again.
+  const condition = { type: "revision", revision: entry.revision } as const;
+  const { result } = await write(registry, "entry", { ...toPut(entry), condition }, deadline);
+  return result.type === "put";
+}
+
+export async function findEntry(
+  registry: ReplicaGroupClient,
+  namespace: string,
+  deadline: Deadline,
+  consistency = linearizable,
+): Promise<RegistryEntry | null> {
+  const draft = { type: "get", key: entryKeyOf(namespace), metadataOnly: false } as const;
+  const { result } = await send(registry, draft, deadline, consistency);
+  return result.type === "value" ? toEntry(entryKeyOf(namespace), result) : null;
+}
+
+/** Leaves out what has its default. */
+export function toPut({
+  namespace,
+  createdMs,
+  title = namespace,
+  placement = "advise",
+  added,
+  afterDeletion,
+}: Pick<RegistryEntry, "namespace" | "createdMs"> & Partial<RegistryEntry>) {
+  const stored = {
+    createdMs,
+    afterDeletion,
+    ...(title === namespace ? {} : { title }),
+    ...(placement === "advise" ? {} : { placement, added }),
+  };
+  return toJsonPut(entryKeyOf(namespace), stored);
+}
+
+export function toEntry(
+  key: string,
+  { value, modRevision }: Extract<ListItem, { type: "key" }>["found"],
+): RegistryEntry {
+  const namespace = key.slice(key.indexOf("/") + 1);
+  const text = new TextDecoder().decode(value!);
+  const stored = JSON.parse(text) as Partial<RegistryEntry>;
+  const {
+    createdMs = null,
+    title = namespace,
+    placement = "advise",
+    added,
+    afterDeletion,
+  } = stored;
+  return { namespace, title, createdMs, placement, added, afterDeletion, revision: modRevision };
+}

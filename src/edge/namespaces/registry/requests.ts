@@ -1,0 +1,100 @@
+/** Sends the reads and writes of the other files in this folder to the registry. */
+import type { KeyCondition } from "../../../kv/condition.ts";
+import type { OperationResult, TransactionResult, VersionedValue } from "../../../kv/result.ts";
+import type { TransactionSpec } from "../../../kv/transaction.ts";
+import type { Deadline } from "../../deadline.ts";
+import type { Effect } from "../../effects.ts";
+import { Problem } from "../../problem.ts";
+import { execute } from "../../group/execute.ts";
+import type { ReplicaGroupClient } from "../../group/calls/client.ts";
+import type { RequestDraft, WriteDraft } from "../../group/draft.ts";
+import { type Executed, isOlderMembers } from "../../group/result.ts";
+import { linearizable } from "../../request/consistency.ts";
+
+export const hasRevision = (key: string, revision: number): KeyCondition => ({
+  key,
+  condition: { type: "revision", revision },
+});
+
+export async function transact(
+  registry: ReplicaGroupClient,
+  effect: Effect,
+  deadline: Deadline,
+  transaction: TransactionSpec,
+): Promise<TransactionResult> {
+  const { result } = await write(
+    registry,
+    effect,
+    { type: "transaction", ...transaction },
+    deadline,
+  );
+  if (result.type !== "transaction")
+    throw new Error(`unexpected result of a transaction: ${result.type}`);
+  return result;
+}
+
+export async function getMany(
+  registry: ReplicaGroupClient,
+  keys: readonly string[],
+  deadline: Deadline,
+  consistency = linearizable,
+): Promise<{ readonly values: readonly (VersionedValue | null)[]; readonly revision: number }> {
+  const then = keys.map((key) => ({ type: "get", key }) as const);
+  const draft = { type: "query", if: [], then, else: [] } as const;
+  const { result, revision } = await send(registry, draft, deadline, consistency);
+  if (result.type !== "transaction")
+    throw new Error(`unexpected result of a query: ${result.type}`);
+  return { values: result.results.map(foundBy), revision };
+}
+
+/** Returns null for an absent key, and for a value that was replaced before the transaction's retry. */
+export const foundBy = (result: OperationResult): VersionedValue | null =>
+  result.type === "get" ? result.found : null;
+
+export const toJsonPut = (key: string, value: object) =>
+  ({
+    type: "put",
+    key,
+    value: new TextEncoder().encode(JSON.stringify(value)),
+    contentType: "application/json",
+  }) as const;
+
+/** Sends a request that changes nothing that clients can see. */
+export const send = (
+  registry: ReplicaGroupClient,
+  draft: RequestDraft,
+  deadline: Deadline,
+  consistency = linearizable,
+): Promise<Executed> =>
+  orUnavailable(registry, execute(registry, draft, { deadline, consistency }));
+
+/** Sends a write that has `effect` if its conditions hold, or if its other branch stores a key. */
+export function write(
+  registry: ReplicaGroupClient,
+  effect: Effect,
+  draft: WriteDraft,
+  deadline: Deadline,
+): Promise<Executed> {
+  const hasEffect = ({ result }: Executed): boolean =>
+    result.type === "transaction"
+      ? result.succeeded || result.results.some(({ type }) => type === "put")
+      : result.type !== "mismatch";
+  const writing = execute(registry, draft, { deadline });
+  return orUnavailable(registry, registry.request.effects.track(effect, writing, hasEffect));
+}
+
+/** @throws Problem `unavailable`, also if an entry may have changed. The effects of the request record that. */
+export async function orUnavailable<Result>(
+  registry: ReplicaGroupClient,
+  sending: Promise<Result>,
+): Promise<Result> {
+  try {
+    return await sending;
+  } catch (error) {
+    // The rights of the client may have ended.
+    if (!(error instanceof Problem) || error.status < 500 || isOlderMembers(error)) throw error;
+    const { namespace } = registry;
+    const detail = `the registry of namespaces is not available; nothing was changed; see /v1/ns/${namespace}/cluster`;
+    throw new Problem("unavailable", detail);
+  }
+}
