@@ -1,4 +1,4 @@
-import { defaultTimeoutMs } from "../../protocol/limits.ts";
+import { internalTimeoutMs } from "../../protocol/limits.ts";
 import { locationHints } from "../../protocol/settings.ts";
 import { openRegistry } from "../access/group-access.ts";
 import { Deadline } from "../deadline.ts";
@@ -27,7 +27,7 @@ const leftRegionsOperation = (
       const { registry, isRegistryVisible } = openRegistry(c);
       if (!isRegistryVisible)
         throw new Problem("forbidden", "only a root token can list and change the left regions");
-      const deadline = new Deadline(defaultTimeoutMs);
+      const deadline = new Deadline(internalTimeoutMs);
       const region = c.req.param("region");
       if (region !== undefined && !locationHints.some((hint) => hint === region))
         throw invalidValue("bad_parameter", "the region", region, locationHints.join(", "));

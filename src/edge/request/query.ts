@@ -92,7 +92,7 @@ function checkEscapes(search: string): void {
   }
 }
 
-/** Parses the time limit of a request: `800`, `800ms` or `2s`. Returns ms; 5 s by default. */
+/** Parses the time limit of a request: `800`, `800ms` or `2s`. Returns ms. */
 export function parseTimeout(text: string | undefined): number {
   if (text === undefined) return defaultTimeoutMs;
   const [, number, unit] = /^(\d{1,6}(?:\.\d+)?)(ms|s)?$/.exec(text) ?? [];
