@@ -32,6 +32,51 @@ test("Source files and settings name only pages and sections that exist", () => 
   expect(links.filter(({ link }) => !leadsSomewhere(join(root, "README.md"), link))).toEqual([]);
 });
 
+test("A reference to a rule names the page that has the rule", () => {
+  const id = String.raw`[A-Z]\d+`;
+  const ids = `${id}(?:(?:,|,? and| to) ${id})*`;
+  const page = String.raw`(?<page>\w+-rules\.md)`;
+  const forms = [
+    `${page}, (?<cited>${ids}|"[^"]+")`,
+    `(?<cited>${ids}) (?:in|of) (?:docs/internals/)?${page}`,
+    String.raw`\[(?:Rules? )?(?<cited>${ids})\]\([\w./]*?${page}`,
+  ].map((form) => new RegExp(form, "g"));
+  const files = new Set([...pages, ...["src", "bench", "test"].flatMap(filesOf)]);
+  const references = [...files]
+    .filter((name) => /(?<!\.generated)\.(?:tsx?|md)$/.test(name))
+    .flatMap((name) => {
+      const text = readFileSync(join(root, name), "utf8");
+      if (!text.includes("-rules.md")) return [];
+      const unwrapped = text.replaceAll(/\n\s*(?:\*|\/\/)? */g, " ");
+      return forms
+        .flatMap((form) => Array.from(unwrapped.matchAll(form), ({ groups }) => groups!))
+        .flatMap(({ page: target, cited }) =>
+          cited!.match(/"[^"]+"|[A-Z]\d+/g)!.map((rule) => ({ name, target: target!, rule })),
+        );
+    });
+  const isOnPage = ({ target, rule }: { target: string; rule: string }): boolean =>
+    rulePage(target).includes(rule.startsWith('"') ? `## ${rule.slice(1, -1)}\n` : `**[${rule}]**`);
+  expect(references.length).toBeGreaterThan(150);
+  expect(references.filter((reference) => !isOnPage(reference))).toEqual([]);
+});
+
+test.each([
+  ["Raft rules", "raft-rules.md"],
+  ["Replica rules", "replica-rules.md"],
+  ["Edge rules", "edge-rules.md"],
+])("The table in raft-rules.md lists the ids of %s", (title, name) => {
+  const idsIn = (text: string): string[] => text.match(/(?<=\*\*\[)[A-Z]\d+(?=\])/g)!;
+  const all = ["raft", "replica", "edge"].flatMap((page) => idsIn(rulePage(`${page}-rules.md`)));
+  const row = new RegExp(String.raw`^\| \[?${title}.*\| (.+) \|$`, "m");
+  // A cell is like "C, D1 to D9".
+  const ranges = row.exec(rulePage("raft-rules.md"))![1]!.split(", ");
+  const listed = ranges.flatMap((range) => {
+    const [from = 1, to = Infinity] = (range.match(/\d+/g) ?? []).map(Number);
+    return all.filter((id) => id[0] === range[0] && +id.slice(1) >= from && +id.slice(1) <= to);
+  });
+  expect(listed.toSorted()).toEqual(idsIn(rulePage(name)).toSorted());
+});
+
 test("docs/README.md lists every page of the manual", () => {
   const index = readFileSync(join(root, "docs/README.md"), "utf8");
   const manual = pages.flatMap((name) => /^docs\/(.+\/.+)$/.exec(name)?.[1] ?? []);
@@ -109,6 +154,10 @@ function filesOf(folder: string): string[] {
   return readdirSync(join(root, folder), { recursive: true, encoding: "utf8" })
     .map((name) => join(folder, name))
     .filter((name) => !name.startsWith(join("test", "fixtures")));
+}
+
+function rulePage(name: string): string {
+  return readFileSync(join(root, "docs/internals", name), "utf8");
 }
 
 function leadsSomewhere(page: string, link: string): boolean {

@@ -1,5 +1,5 @@
 /**
- * The search for a relay that all late batches of a batcher share (docs/internals/raft-rules.md, N9). If the leader hangs, the
+ * The search for a relay that all late batches of a batcher share (docs/internals/edge-rules.md, N9). If the leader hangs, the
  * search and those batches take all connections. So it follows the first leader checks, and ends before the election.
  */
 import { Deadline } from "../edge/deadline.ts";

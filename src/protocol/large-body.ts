@@ -1,4 +1,4 @@
-/** Lets the caller of a replica see whether a large response is still arriving (docs/internals/raft-rules.md, W6). */
+/** Lets the caller of a replica see whether a large response is still arriving (docs/internals/edge-rules.md, W6). */
 
 /** The size of a large body in bytes. The platform sends no Content-Length between objects. */
 export const bodyBytesHeader = "KV-Body-Bytes";

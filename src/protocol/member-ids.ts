@@ -1,5 +1,5 @@
 /**
- * Chooses the ids of new members, so that no earlier call has placed their objects (docs/internals/raft-rules.md, B7).
+ * Chooses the ids of new members, so that no earlier call has placed their objects (docs/internals/edge-rules.md, B7).
  *
  * The first call to an object fixes its region, and edges call the _entry replicas_, 1 to `REPLICAS`, even for a missing
  * namespace. So a first member that needs another region gets a _placed id_, which implies its region, and an added member

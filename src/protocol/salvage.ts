@@ -1,4 +1,4 @@
-/** A _salvage_ is what a damaged replica can still read of its keys (docs/internals/raft-rules.md, J6). */
+/** A _salvage_ is what a damaged replica can still read of its keys (docs/internals/replica-rules.md, J6). */
 import type { KeyRange } from "../kv/key-range.ts";
 
 /** The id of the view that a damaged replica always has open. */

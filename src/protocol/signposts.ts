@@ -1,6 +1,6 @@
 /**
  * A _signpost_ is an object with a fixed name and region that is never a member. It stores a referral to the voters of its
- * namespace, for edges that the entry replicas cannot help (docs/internals/raft-rules.md, H7 and H8).
+ * namespace, for edges that the entry replicas cannot help (docs/internals/replica-rules.md, H7 and H8).
  */
 import type { Member } from "../raft/types.ts";
 import { jurisdictionOf } from "./limits.ts";

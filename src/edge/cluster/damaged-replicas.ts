@@ -16,7 +16,7 @@ import type { DescribedMember } from "./describe-members.ts";
 const patientStatusMs = 2000;
 
 /**
- * Fetches the status of all members, and lets each one with an expired finding end its check (docs/internals/raft-rules.md, J3).
+ * Fetches the status of all members, and lets each one with an expired finding end its check (docs/internals/replica-rules.md, J3).
  *
  * @throws Problem if a check continues after the deadline, or if the group is missing.
  */

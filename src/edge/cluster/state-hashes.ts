@@ -1,5 +1,5 @@
 /**
- * Compares the state hashes that replicas report (docs/internals/raft-rules.md, I2). The comparison blames no replica,
+ * Compares the state hashes that replicas report (docs/internals/replica-rules.md, I2). The comparison blames no replica,
  * because a majority can consist of one wrong replica and those that have copied its state.
  */
 import type { CheckedReplica, CheckProgress } from "../../protocol/check.ts";

@@ -1,5 +1,5 @@
 /**
- * Proves without a call that nothing has happened in a group (docs/internals/raft-rules.md, H9). It asks the voters for their
+ * Proves without a call that nothing has happened in a group (docs/internals/replica-rules.md, H9). It asks the voters for their
  * positions on sockets, where a message costs a twentieth of a call. Only agreement proves anything. In all other cases, the
  * caller makes its usual calls.
  *

@@ -1,5 +1,5 @@
 /**
- * Sets an alarm again that the platform has refused (docs/internals/raft-rules.md, D11). A refusal can leave the instance
+ * Sets an alarm again that the platform has refused (docs/internals/replica-rules.md, D11). A refusal can leave the instance
  * running, which then relies on an alarm that does not exist. An abort would not help: if the refusals last, each
  * restart fails reads and ends watches.
  */

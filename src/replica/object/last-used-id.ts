@@ -1,4 +1,4 @@
-/** The highest id whose object a lost group or a failed creation of this name may have placed (docs/internals/raft-rules.md, B7). */
+/** The highest id whose object a lost group or a failed creation of this name may have placed (docs/internals/edge-rules.md, B7). */
 import type { SqlDatabase } from "../ports.ts";
 import { readMeta, writeMeta } from "./meta.ts";
 

@@ -1,5 +1,5 @@
 /**
- * Finishes what an outage leaves undone in a quiescent group (docs/internals/raft-rules.md, H1 to H4). Such a
+ * Finishes what an outage leaves undone in a quiescent group (docs/internals/replica-rules.md, H1 to H4). Such a
  * group has no timers, so a replica that returns would otherwise stay behind until the next
  * request.
  *

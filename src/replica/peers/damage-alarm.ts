@@ -1,5 +1,5 @@
 /**
- * Lets a damaged replica wake its group (docs/internals/raft-rules.md, J4). A quiescent leader calls nobody, so it would
+ * Lets a damaged replica wake its group (docs/internals/replica-rules.md, J4). A quiescent leader calls nobody, so it would
  * learn of the damage only at the next write.
  */
 import { logErrorOf } from "../../protocol/error-log.ts";

@@ -1,6 +1,6 @@
 /**
  * Finds the members that were removed since this replica last led, or since the bootstrap, so that
- * `AbsentReplicas` can inform them (docs/internals/raft-rules.md, H3). A new leader cannot know which of them
+ * `AbsentReplicas` can inform them (docs/internals/replica-rules.md, H3). A new leader cannot know which of them
  * an earlier leader has informed, so it informs them all once.
  *
  * The meta row "seen_members" has the members and the next id as of the last comparison. Ids are

@@ -1,5 +1,5 @@
 /**
- * Limits the successive replacements of damaged members (docs/internals/raft-rules.md, J5). A bug may damage each new member too,
+ * Limits the successive replacements of damaged members (docs/internals/replica-rules.md, J5). A bug may damage each new member too,
  * and each replacement copies the whole state. Peer requests carry the count, because the leader may be replaced next.
  */
 import type { DamageFinding, PeerRequest, Replacements } from "../../protocol/peer.ts";

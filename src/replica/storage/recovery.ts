@@ -1,6 +1,6 @@
 /**
  * Replaces the storage of a damaged replica by a copy of its salvage, as the only voter of the next epoch
- * (docs/internals/raft-rules.md, J7). The copy takes the way of a snapshot, so it gets its own index and key sum, and the damaged
+ * (docs/internals/replica-rules.md, J7). The copy takes the way of a snapshot, so it gets its own index and key sum, and the damaged
  * state stays until `install`.
  */
 import { uploadPartBytes } from "../../kv/command.ts";

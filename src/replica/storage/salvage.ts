@@ -1,6 +1,6 @@
 /**
  * Reads the present keys of a damaged replica: its last checkpoint and all later entries of its log, without the parts that
- * are unreadable (docs/internals/raft-rules.md, J6).
+ * are unreadable (docs/internals/replica-rules.md, J6).
  *
  * The entries are applied only in memory, so the stored data stays as it is, and each instance reads the same keys. Only
  * recovery.ts allows writes.

@@ -1,5 +1,5 @@
 /**
- * Imitates the order of calls in a creation and in a read (docs/internals/raft-rules.md, B1 to B5). The real `Survey`,
+ * Imitates the order of calls in a creation and in a read (docs/internals/edge-rules.md, B1 to B5). The real `Survey`,
  * `toRecord` and `founders` judge the responses.
  *
  * A step is the moment at which an object handles a call. The edge can take its next step any time later or never, which covers

@@ -1,5 +1,5 @@
 /**
- * Imitates the replicas (docs/internals/raft-rules.md, B3 and M13).
+ * Imitates the replicas (docs/internals/edge-rules.md, B3; raft-rules.md, M13).
  *
  * Raft is reduced to what it guarantees while disks last: a disk supports at most one _history_, and the first write of a
  * history is acknowledged once a member counts a majority for it. Any member without a history can begin one.

@@ -1,4 +1,4 @@
-/** How a new isolate finds a group whose first replicas were removed: docs/internals/raft-rules.md, H7. */
+/** How a new isolate finds a group whose first replicas were removed: docs/internals/replica-rules.md, H7. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";

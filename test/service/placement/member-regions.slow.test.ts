@@ -1,4 +1,4 @@
-/** Members are in the regions that the store reports: docs/internals/raft-rules.md, B7. `world.run` checks that too. */
+/** Members are in the regions that the store reports: docs/internals/edge-rules.md, B7. `world.run` checks that too. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { Namespaces } from "../../../src/client/namespaces.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";

@@ -1,5 +1,5 @@
 /**
- * Bounded reads under random writes and faults (docs/internals/raft-rules.md, K1 to K8). SEED=17 repeats one walk, and SEEDS=100
+ * Bounded reads under random writes and faults (docs/internals/edge-rules.md, K1 to K8). SEED=17 repeats one walk, and SEEDS=100
  * runs that many. By default, the seeds follow from the committed source: each change of `src` gets new ones.
  */
 import { afterEach, expect, test, vi } from "vitest";

@@ -1,4 +1,4 @@
-/** Bounded reads from the memory of the edge: docs/internals/raft-rules.md, K1 to K8. */
+/** Bounded reads from the memory of the edge: docs/internals/edge-rules.md, K1 to K8. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import type { Region } from "../../../src/edge/group/regions.ts";
 import { roundTripMs } from "../../../src/edge/group/regions.ts";

@@ -1,4 +1,4 @@
-/** Values that expire while their group is quiescent and its replicas are evicted: docs/internals/raft-rules.md, X. */
+/** Values that expire while their group is quiescent and its replicas are evicted: docs/internals/replica-rules.md, X1 to X7. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { startingMs } from "../../../src/protocol/cold-starts.ts";
 import type { Region } from "../../../src/edge/group/regions.ts";

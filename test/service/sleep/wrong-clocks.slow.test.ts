@@ -1,4 +1,4 @@
-/** One replica of an evicted group has a wrong clock, and the edges have the right one: docs/internals/raft-rules.md, X6. */
+/** One replica of an evicted group has a wrong clock, and the edges have the right one: docs/internals/replica-rules.md, X6. */
 import { describe, expect, test } from "vitest";
 import { coldStartMs, commitMs, firstBackoffMs } from "../../world/durations.ts";
 import { inWorld } from "../../world/in-world.ts";

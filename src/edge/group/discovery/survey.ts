@@ -1,5 +1,5 @@
 /**
- * Tells from the statuses of replicas whether a namespace has a group (docs/internals/raft-rules.md, B5 and B6).
+ * Tells from the statuses of replicas whether a namespace has a group (docs/internals/edge-rules.md, B5 and B6).
  *
  * One replica that knows a group, or did until it was removed, proves that the group exists. Only the statuses of all
  * members show that there is none. A majority alone may include a replica that has lost its storage, so the caller then

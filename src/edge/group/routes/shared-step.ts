@@ -1,5 +1,5 @@
 /**
- * Lets one request of an isolate take a step that many need, such as the creation of a namespace (docs/internals/raft-rules.md, W10).
+ * Lets one request of an isolate take a step that many need, such as the creation of a namespace (docs/internals/edge-rules.md, W10).
  *
  * These steps take several calls. Requests that arrive through a binding share six connections, so the writes of a `Promise.all`
  * would wait behind hundreds of such calls. The waiting requests get no result from the step: they only read what the isolate has

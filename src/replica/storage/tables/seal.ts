@@ -3,7 +3,7 @@
  *
  * A row of its own would be billed, and release 0.7 cannot write a table with another column. So the seal follows the JSON
  * in the column `retention`, as whitespace: each of JSON's four whitespace characters is a digit. Release 0.7 parses
- * the column as before, and drops the seal whenever it writes or sends the row (docs/internals/raft-rules.md, V3).
+ * the column as before, and drops the seal whenever it writes or sends the row (docs/internals/replica-rules.md, V3).
  *
  * Only an erasure by release 0.7 changes a row and keeps its seal: it rewrites `changes`, with the shortest header
  * of an array. Sealed changes have the longest header, and their checksum applies only while they have it.
