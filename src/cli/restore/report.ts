@@ -96,7 +96,8 @@ export class Report {
     if (uncertain.length > 0) {
       lines.push(`One more write, of ${formatKeys(uncertain.length)}, may or may not be applied.`);
     }
-    if (resume !== undefined) lines.push(`To continue, run: ${resume}`);
+    if (resume !== undefined)
+      lines.push(`To continue${isFull ? " once the namespace has room" : ""}, run: ${resume}`);
     if (undo !== undefined) lines.push(`To undo it, run: ${undo}`);
     else if (mayHaveWritten && !canUndo)
       lines.push("Without the history, only a backup can undo it.");

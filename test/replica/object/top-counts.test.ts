@@ -67,6 +67,16 @@ test("The deletion of a prefix counts for each deleted key", () => {
   expect(keysOf(top)).toEqual({ writes: { "user/…": 40, "cart/…": 7 } });
 });
 
+test("A caller's key is that of most of its requests, and otherwise a recent one", () => {
+  const keyAfter = (keys: string): string | undefined => {
+    const top = new TopCounts();
+    for (const key of keys) count(top, get(key));
+    return top.read("one")[0]!.reads.callers[0]!.key;
+  };
+  expect(keyAfter("baaaacd")).toBe("a");
+  expect(keyAfter("abcdefg")).toBe("g");
+});
+
 test("The replay of a conflict is no write", () => {
   const top = new TopCounts();
   count(top, put("a"), { type: "replayed", result: { type: "mismatch" } });
