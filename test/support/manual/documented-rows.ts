@@ -6,7 +6,13 @@ import { requestHeaders } from "../../../src/edge/openapi/headers.ts";
 const apiPages = ["http-api.md", "administration.md", "api-reference.md"];
 
 /** Pages in which only the tables and lists with a name have tests. */
-const otherPages = ["cli.md", "guarantees.md", "limits.md", "../internals/client.md"];
+const otherPages = [
+  "cli.md",
+  "guarantees.md",
+  "limits.md",
+  "../guides/concepts.md",
+  "../internals/client.md",
+];
 
 /** Parameters that most operations accept. Each has one row, instead of one for each path. */
 const commonParameters = ["consistency", "max_staleness", "timeout"];
