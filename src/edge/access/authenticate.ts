@@ -1,4 +1,5 @@
 import type { Context, Next } from "hono";
+import { auth as readBasic } from "hono/utils/basic-auth";
 import { messageOf, takeTurnAmong } from "../../protocol/error-log.ts";
 import type { EdgeBindings, EdgeEnv } from "../env.ts";
 import { Problem } from "../problem.ts";
@@ -136,17 +137,25 @@ interface Credential {
  */
 function readCredential({ req }: Context<EdgeEnv>): Credential | null {
   const header = req.header("Authorization");
-  if (header !== undefined) {
-    const [, token] = /^Bearer +(\S+) *$/i.exec(header) ?? [];
-    if (token === undefined) throw unauthorized("Authorization must have the form: Bearer TOKEN");
-    return { token, isInUrl: false };
-  }
+  if (header !== undefined) return { token: tokenInHeader(header, req.raw), isInUrl: false };
   if (!isWatchPath(req.path)) return null;
   const protocols = req.header("Sec-WebSocket-Protocol")?.split(",") ?? [];
   const carrier = protocols.map((each) => each.trim()).find(isTokenProtocol);
   if (carrier !== undefined) return { token: carrier.slice("bearer.".length), isInUrl: false };
   const inQuery = new URL(req.url).searchParams.get("token");
   return inQuery === null ? null : { token: inQuery, isInUrl: true };
+}
+
+function tokenInHeader(header: string, request: Request): string {
+  const [, token] = /^Bearer +(\S+) *$/i.exec(header) ?? [];
+  if (token !== undefined) return token;
+  if (!/^Basic /i.test(header))
+    throw unauthorized("Authorization must have the form: Bearer TOKEN");
+  // After the challenge of a proxy, a browser adds the password to the requests of other sites too.
+  if (request.headers.has("Origin")) throw unauthorized("a request with Origin needs Bearer TOKEN");
+  const password = readBasic(request)?.password;
+  if (password) return password;
+  throw unauthorized("Basic authentication needs the token as its password: curl -u any:TOKEN");
 }
 
 /** True if a subprotocol that a client offers is the carrier of its token. */

@@ -65,7 +65,7 @@ const securitySchemes = {
     scheme: "bearer",
     description:
       "A root token, or one from POST /v1/tokens. Each operation lists the permissions that it needs: `read` for the keys of the request, " +
-      "`read:all` for all keys, `root` for a root token. A store without access control needs none.",
+      "`read:all` for all keys, `root` for a root token. Outside browsers, the token can also be the password of Basic authentication. A store without access control needs none.",
   },
 } as const;
 

@@ -74,7 +74,13 @@ const scoped = (name: string, scope: Scope): Kind => ({
 
 const kindsByName: readonly Kind[] = [
   { name: "no token", authorize: async () => null },
-  { name: "a password", authorize: async () => `Basic ${btoa(`root:${rootToken}`)}` },
+  { name: "a wrong password", authorize: async () => `Basic ${btoa(`${rootToken}:root`)}` },
+  {
+    name: "a token as the password",
+    authorize: async (store) =>
+      `Basic ${btoa(`ann:${(await createWith(store, { can: ["read", "monitor"], namespaces: ["*"] })).token}`)}`,
+    scope: { can: ["read", "monitor"], namespaces: ["*"] },
+  },
   { name: "a malformed token", authorize: async () => "Bearer a.b.c" },
   {
     name: "a token with another signature",
