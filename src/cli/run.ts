@@ -44,6 +44,21 @@ const longRunning: ReadonlySet<string> = new Set([
   "watch",
 ]);
 
+const commandGroups: Record<string, readonly ((program: Command, context: Context) => void)[]> = {
+  Project: [addInitCommand, addDevCommand, addDemoCommand, addDeployCommand, addVerifyCommand],
+  Key: [addValueCommands, addListCommand, addHistoryCommand, addTransactionCommands],
+  Coordination: [addWatchCommand, addLockCommand, addLeaseCommands, addQueueCommands],
+  Data: [
+    addExportCommand,
+    addImportCommand,
+    addRestoreCommand,
+    addBackupCommands,
+    addMigrateCommand,
+  ],
+  Administration: [addNamespaceCommands, addTokenCommands, addClusterCommands],
+  Other: [addHelpCommand],
+};
+
 /** Runs the command line, and returns its exit code. */
 export async function run(args: readonly string[], io: Io): Promise<number> {
   const program = new Command("quorumkv");
@@ -74,32 +89,12 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
       return checkNamespaceOption(command, context);
     })
     .exitOverride();
-  for (const add of [
-    addInitCommand,
-    addDevCommand,
-    addDemoCommand,
-    addValueCommands,
-    addListCommand,
-    addHistoryCommand,
-    addTransactionCommands,
-    addWatchCommand,
-    addLockCommand,
-    addLeaseCommands,
-    addQueueCommands,
-    addExportCommand,
-    addImportCommand,
-    addRestoreCommand,
-    addBackupCommands,
-    addMigrateCommand,
-    addNamespaceCommands,
-    addTokenCommands,
-    addClusterCommands,
-    addDeployCommand,
-    addVerifyCommand,
-    addHelpCommand,
-  ]) {
-    add(program, context);
+  for (const [group, adders] of Object.entries(commandGroups)) {
+    program.commandsGroup(`${group} commands:`);
+    for (const add of adders) add(program, context);
   }
+  // Subcommands keep the earlier `help`, which is in no group.
+  program.helpCommand("help [command...]", "explain a command");
   program
     .command("completion")
     .summary("print a script for completion in a shell")

@@ -113,7 +113,9 @@ const page = (status: number): Response =>
 
 test("the table has every command that uses a store", async () => {
   const namesIn = async (...group: readonly string[]): Promise<readonly string[]> => {
-    const help = (await new CliUnderTest().output([...group, "--help"])).split("\nCommands:\n")[1];
+    const help = /\n(?:\w+ c|C)ommands:\n[^]*/.exec(
+      await new CliUnderTest().output([...group, "--help"]),
+    )?.[0];
     const names = (help?.match(/(?<=^  )\w[\w-]*/gm) ?? []).filter((name) => name !== "help");
     if (names.length === 0) return [group.join(" ")];
     return (await Promise.all(names.map((name) => namesIn(...group, name)))).flat();
