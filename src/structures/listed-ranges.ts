@@ -19,9 +19,11 @@ export interface RangePage {
 /** The writes of an attempt: null for a deletion, and undefined for an increment. */
 type OwnWrites = ReadonlyMap<string, { readonly value: string } | null | undefined>;
 
-export const listsTooLarge = (limit: string): QuorumKVError =>
+const listFewer = "list fewer records (limit: 1 shows whether any exists)";
+
+export const listsTooLarge = (limit: string, advice = listFewer): QuorumKVError =>
   new QuorumKVError(
-    `a transaction can ${limit}: list fewer records (limit: 1 shows whether any exists), keep a counter, or list with the client after reading a guard key`,
+    `a transaction can ${limit}: ${advice}, keep a counter, or list with the client after reading a guard key`,
     { code: "transaction_too_large" },
   );
 
@@ -116,9 +118,10 @@ export class ListedRanges {
       listed?.end === added.listed?.end &&
       listed?.count === added.listed?.count;
     if (!this.conditions.some(covers)) this.conditions.push(added);
-    if (!rangesFit(this.conditions))
-      throw listsTooLarge(
-        `list and count at most ${maxRanges} ranges with ${maxListedKeys} keys in all`,
-      );
+    if (rangesFit(this.conditions)) return;
+    if (this.conditions.filter(({ listed }) => listed).length <= maxRanges)
+      throw listsTooLarge(`list and count at most ${maxListedKeys} keys in all`);
+    const limit = `list and count at most ${maxRanges} ranges, and each page of a list is one`;
+    throw listsTooLarge(limit, "use a larger limit or fewer queries");
   }
 }
