@@ -119,6 +119,8 @@ export interface ProblemFields {
   readonly history_bytes?: Integer;
   /** `forbidden`: the missing permission. */
   readonly right?: string;
+  /** `forbidden`: the prefixes of the token, if none of them covers the keys of the request. */
+  readonly prefixes?: readonly string[];
   /** A failed import: the number of keys that were imported. */
   readonly imported?: Integer;
   /** `wrong_piece`: the piece to send next. */

@@ -67,7 +67,7 @@ const membersOf: Partial<Record<ProblemCode, readonly (readonly string[])[]>> = 
   too_many_keys: [["operation"]],
   bad_body: [[], ["imported"]],
   bad_key: [[], ["imported"]],
-  forbidden: [[], ["right"]],
+  forbidden: [[], ["right"], ["right", "prefixes"]],
   response_discarded: [["succeeded", "revision"]],
   restore_in_progress: [["imported"]],
   restore_lost: [["imported"]],

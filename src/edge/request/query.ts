@@ -9,6 +9,8 @@ import { Problem } from "../problem.ts";
 import { invalidValue } from "./invalid-value.ts";
 import { type ParameterForm, type ParameterName, parameters, trueValues } from "./parameters.ts";
 
+export const listHint = "; for all keys with a prefix, use /v1/ns/NAMESPACE/keys?prefix=PREFIX";
+
 /**
  * Reads the parameters of a request, and checks their form against the API's description. Rejects
  * parameters other than `names`: a misspelt one would silently leave the default.
@@ -24,10 +26,9 @@ export function readQuery<Name extends ParameterName>(
   const given = pairs.map(([name]) => name);
   const unknown = given.filter((name) => !names.includes(name as Name));
   if (unknown.length > 0) {
-    throw new Problem(
-      "bad_parameter",
-      `unknown parameter ${unknown.join(", ")}; known are ${names.join(", ")}`,
-    );
+    const detail = `unknown parameter ${unknown.join(", ")}; known are ${names.join(", ")}`;
+    // Consul's parameter for lists.
+    throw new Problem("bad_parameter", unknown.includes("recurse") ? detail + listHint : detail);
   }
   const repeated = given.find(
     (name, i) => given.indexOf(name) < i && !repeatable.includes(name as Name),

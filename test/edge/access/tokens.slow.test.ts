@@ -319,3 +319,12 @@ test("Errors are logged with the id of the token, and without the query", async 
   expect(line).not.toContain(token);
   expect(line).not.toContain("wait=0");
 });
+
+test("a token without ttl lasts one day", async () => {
+  const body = JSON.stringify({ namespaces: ["a"], can: ["read"] });
+  const beforeMs = Date.now();
+  const response = await new GuardedStore().fetch("POST", "/v1/tokens", { body });
+  const { expires } = (await response.json()) as { expires: number };
+  expect(expires - 86_400).toBeGreaterThanOrEqual(beforeMs / 1000);
+  expect(expires - 86_400).toBeLessThanOrEqual(Date.now() / 1000 + 1);
+});

@@ -66,7 +66,7 @@ test.each([
   ["transact", "op required", '"delete_prefix"'],
   ["transact", "metadata", "any JSON"],
   ["createNamespace", "replicas", "1 | 3 | 5 | 7"],
-  ["createToken", "ttl required", "string | number"],
+  ["createToken", "ttl", "string | number"],
   ["handOver", "region required", "string"],
 ])("%s has the field %s of the type %s", (id, name, type) => {
   expect(fieldsIn(id)).toContainEqual([name, type, expect.any(String)]);
