@@ -17,9 +17,6 @@ const otherPages = [
 /** Parameters that most operations accept. Each has one row, instead of one for each path. */
 const commonParameters = ["consistency", "max_staleness", "timeout"];
 
-/** Parts without testable rows. */
-const untested = new Set(["terms"]);
-
 /**
  * The rows of all tables and lists about the HTTP API, as `table: id`. A comment before each names it. The
  * id of a row is its first comment or, without one, its first code, so that other text can be reworded. In a
@@ -28,7 +25,7 @@ const untested = new Set(["terms"]);
 export function documentedRows(): string[] {
   const rows = [...apiPages, ...otherPages].flatMap((page) =>
     partsOf(readFileSync(join(import.meta.dirname, "../../../docs/reference", page), "utf8"))
-      .filter(({ name }) => (name === null ? apiPages.includes(page) : !untested.has(name)))
+      .filter(({ name }) => name !== null || apiPages.includes(page))
       .flatMap(({ name, rows: texts }) => texts.map((text) => describeRow(name, text))),
   );
   // The methods of a path share parameters.
