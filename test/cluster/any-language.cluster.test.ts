@@ -8,6 +8,7 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { authorize } from "../../src/cluster/vars.ts";
+import { Problem } from "../../src/edge/problem.ts";
 import { createNamespaces, retryingFetch } from "../support/clients/retrying-fetch.ts";
 import { eventually, maxWaitMs } from "../support/eventually.ts";
 import { read } from "../support/imports.ts";
@@ -100,6 +101,10 @@ const losses: ((response: ServerResponse, status: number, type: string) => unkno
       .writeHead(status, { "Content-Type": type, "Content-Length": 99, Connection: "close" })
       .end("{"),
   (response) => response.writeHead(502, { "Content-Type": "text/html" }).end("<html>"),
+  (response) =>
+    response
+      .writeHead(500, { "Content-Type": "application/problem+json" })
+      .end(JSON.stringify(new Problem("outcome_unknown", "").describe("/"))),
 ];
 
 /**
