@@ -11,7 +11,7 @@ import { statusTimeoutMs } from "../group/discovery/members.ts";
 import { backupCoverageKey, entryKeyOf } from "../group/discovery/registry-keys.ts";
 import { recheckAlone } from "../metrics/recheck.ts";
 import { listEntries, listGroups } from "../namespaces/registry/list.ts";
-import { readNote, type StoredNote } from "../namespaces/registry/notes.ts";
+import { readNote, type StoredNote } from "../namespaces/registry/requests.ts";
 import { Problem } from "../problem.ts";
 import { type Consistency, linearizable } from "../request/consistency.ts";
 import { type Examination, examineNamespace } from "./examine.ts";

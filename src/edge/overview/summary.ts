@@ -14,7 +14,7 @@ import { Deadline } from "../deadline.ts";
 import type { EdgeBindings } from "../env.ts";
 import { entryKeyOf, summaryKeyOf } from "../group/discovery/registry-keys.ts";
 import { entryRange } from "../namespaces/registry/entries.ts";
-import { saveNote } from "../namespaces/registry/notes.ts";
+import { saveNote } from "../namespaces/registry/requests.ts";
 import { Problem } from "../problem.ts";
 import { maxPageNamespaces, StoreScan } from "./scan.ts";
 import { addToTally, combineTallies, emptyTally, type Tally } from "./tally.ts";

@@ -3,8 +3,7 @@ import type { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "../../group/calls/client.ts";
 import { entryKeyOf, leftRegionsKey } from "../../group/discovery/registry-keys.ts";
 import { type RegistryEntry, toEntry } from "./entries.ts";
-import { readNote, saveNote, toNote } from "./notes.ts";
-import { getMany } from "./requests.ts";
+import { getMany, readNote, saveNote, toNote } from "./requests.ts";
 
 export const readLeftRegions = async (
   registry: ReplicaGroupClient,

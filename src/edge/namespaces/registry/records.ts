@@ -10,8 +10,16 @@ import {
   recordKeyOf,
 } from "../../group/discovery/registry-keys.ts";
 import { type RegistryEntry, toEntry, toPut } from "./entries.ts";
-import { type StoredNote, toNote } from "./notes.ts";
-import { foundBy, getMany, hasRevision, send, toJsonPut, transact } from "./requests.ts";
+import {
+  foundBy,
+  getMany,
+  hasRevision,
+  send,
+  type StoredNote,
+  toJsonPut,
+  toNote,
+  transact,
+} from "./requests.ts";
 
 /** A bootstrap record with the revision of its key. */
 export interface StoredRecord extends BootstrapRecord {

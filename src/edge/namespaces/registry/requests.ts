@@ -1,4 +1,4 @@
-/** Sends the reads and writes of the other files in this folder to the registry. */
+/** Reads and writes the keys of the registry. The other files in this folder know what they mean. */
 import type { KeyCondition } from "../../../kv/condition.ts";
 import type { OperationResult, TransactionResult, VersionedValue } from "../../../kv/result.ts";
 import type { TransactionSpec } from "../../../kv/transaction.ts";
@@ -97,4 +97,50 @@ export async function orUnavailable<Result>(
     const detail = `the registry of namespaces is not available; nothing was changed; see /v1/ns/${namespace}/cluster`;
     throw new Problem("unavailable", detail);
   }
+}
+
+/** A JSON value that another part of the Worker keeps in the registry, such as the position of the backups. */
+export interface StoredNote<Value> {
+  readonly value: Value;
+  readonly revision: number;
+}
+
+export async function readNote<Value>(
+  registry: ReplicaGroupClient,
+  key: string,
+  deadline: Deadline,
+  consistency = linearizable,
+): Promise<StoredNote<Value> | null> {
+  const draft = { type: "get", key, metadataOnly: false } as const;
+  const { result } = await send(registry, draft, deadline, consistency);
+  return result.type === "value" ? toNote(result) : null;
+}
+
+export const toNote = <Value>({ value, modRevision }: VersionedValue): StoredNote<Value> => ({
+  value: JSON.parse(new TextDecoder().decode(value!)) as Value,
+  revision: modRevision,
+});
+
+/**
+ * @param value null deletes the note.
+ * @param expected the note as it was read, or null if there was none: nothing is saved if it has changed since.
+ * @param ttlMs left out for a note that does not expire.
+ * @returns false if it has changed.
+ */
+export async function saveNote(
+  registry: ReplicaGroupClient,
+  key: string,
+  value: object | null,
+  deadline: Deadline,
+  expected?: StoredNote<unknown> | null,
+  ttlMs?: number,
+): Promise<boolean> {
+  const expiring = ttlMs === undefined ? {} : ({ expiry: { type: "ttl", ttlMs } } as const);
+  const draft =
+    value === null ? ({ type: "delete", key } as const) : { ...toJsonPut(key, value), ...expiring };
+  const condition = expected
+    ? ({ type: "revision", revision: expected.revision } as const)
+    : ({ type: "absent" } as const);
+  const conditional = expected === undefined ? draft : { ...draft, condition };
+  return (await execute(registry, conditional, { deadline })).result.type !== "mismatch";
 }
