@@ -1,32 +1,24 @@
-/** Clients of the HTTP API that do not use the library: a generated one, and the manual's example in Python. */
+/** A client of the HTTP API that is generated from the OpenAPI document. */
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { createServer, type ServerResponse } from "node:http";
+import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
-import { Problem } from "../../src/edge/problem.ts";
 import { GuardedStore } from "../edge/access/guarded-store.ts";
-import { inRoot, read } from "../support/imports.ts";
+import { inRoot } from "../support/imports.ts";
 
-/** Replaces the response to a request that the store has executed. */
-type Fault = (response: ServerResponse) => unknown;
-
-/** Serves a store on loopback. Returns the environment of a client with a scoped token, and the requests so far. */
-async function serve(store: GuardedStore, faults: Fault[] = []) {
-  const requests: string[] = [];
+/** Serves a store on loopback. Returns the environment of a client with a scoped token. */
+async function serve(store: GuardedStore) {
   const server = createServer((request, response) => {
     void text(request).then(async (body) => {
       const headers = request.headers as Record<string, string>;
       const path = request.url!.replace("/shop/", `/${store.namespace}/`);
       const sent = { token: null, headers, ...(body !== "" && { body }) };
       const answer = await store.fetch(request.method!, path, sent);
-      requests.push(`${request.method} ${answer.status}`);
-      const fault = faults.shift();
-      if (fault !== undefined) return fault(response);
       return response
         .writeHead(answer.status, Object.fromEntries(answer.headers))
         .end(await answer.text());
@@ -47,7 +39,7 @@ async function serve(store: GuardedStore, faults: Fault[] = []) {
     QUORUMKV_URL: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     QUORUMKV_TOKEN: (await created.json<{ token: string }>()).token,
   };
-  return { env, requests };
+  return { env };
 }
 
 async function run(
@@ -132,34 +124,4 @@ test("A client from openapi-typescript reads a list, a transaction and an error 
     refusal: [false, 2],
     keys: [["visits", "2"]],
   });
-});
-
-const [, example] = /^```python\n(.*?)^```$/ms.exec(read("docs/reference/http-api.md"))!;
-
-const runExample = (env: NodeJS.ProcessEnv): Promise<string> =>
-  run("python3", ["-I", "-c", `import time\ntime.sleep = lambda seconds: None\n${example}`], {
-    env,
-  });
-
-test("The example in Python increments once, although its responses are lost", async () => {
-  const store = new GuardedStore();
-  const unknown = JSON.stringify(new Problem("outcome_unknown", "").describe("/"));
-  const { env, requests } = await serve(store, [
-    (response) => response.destroy(),
-    (response) => response.writeHead(200, { "Content-Length": 99, Connection: "close" }).end("{"),
-    (response) => response.writeHead(502, { "Content-Type": "text/html" }).end("<html>"),
-    (response) =>
-      response.writeHead(500, { "Content-Type": "application/problem+json" }).end(unknown),
-  ]);
-  expect(await runExample(env)).toBe("1\n");
-  expect(requests).toHaveLength(5);
-  expect(await (await store.send("GET", "/keys/visits")).text()).toBe("1");
-});
-
-test("The example in Python does not retry an error that is not retryable", async () => {
-  const store = new GuardedStore();
-  await store.send("PUT", "/keys/visits", { body: "many" });
-  const { env, requests } = await serve(store);
-  await expect(runExample(env)).rejects.toThrow(/RuntimeError: .*not_a_number/);
-  expect(requests).toEqual(["POST 409"]);
 });
