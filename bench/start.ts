@@ -1,7 +1,7 @@
 /**
  * Measures the CPU time of cold starts on workerd, for projects as wrangler bundles them. It needs Linux, and uses the
  * package in dist, so run `npm run build` first.
- * `node bench/start.ts [rounds] [folder of another built checkout, to compare]`. A run without arguments writes its
+ * `npm run bench -- start [rounds] [folder of another built checkout, to compare]`. A run without arguments writes its
  * table to docs/reference/performance.md.
  */
 import { mkdtempSync, rmSync } from "node:fs";

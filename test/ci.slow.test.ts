@@ -52,8 +52,15 @@ test.each([".ci/run", ".ci/soak"])("%s runs no project twice", (script) => {
   expect(projectsOf(script)).toEqual([...new Set(projectsOf(script))]);
 });
 
+const benchmarks = captures(read("bench/main.ts"), /\[\s*"(\w+)",\s*\[/g);
+
+test.each(benchmarks)("The benchmark %s prints its help", async (name) => {
+  const command = [inRoot("bench/main.ts"), name, "--help"];
+  const { stdout } = await promisify(execFile)(process.execPath, command);
+  expect(stdout).toContain(name === "throughput" ? "npm run bench" : `npm run bench -- ${name}`);
+});
+
 test(".ci/soak runs every benchmark", () => {
-  const benchmarks = captures(read("bench/main.ts"), /\[\s*"(\w+)",\s*\[/g);
   expect(captures(read(".ci/soak"), /^ +benchmark (\S+)/gm)).toEqual(benchmarks);
 });
 

@@ -1,6 +1,6 @@
 /**
- * Measures the processor time of objects and edges, each in a process of its own: `npm run
- * bench -- deployed`. The leader's CPU time limits the throughput of a namespace. Prints
+ * Measures the CPU time of objects and edges, each in a process of its own:
+ * `npm run bench -- deployed`. The leader's CPU time limits the throughput of a namespace. Prints
  * the medians of all rounds.
  *
  * `--rounds N` (3), `--seconds S` per load (2).
