@@ -10,16 +10,8 @@ import {
   recordKeyOf,
 } from "../../group/discovery/registry-keys.ts";
 import { type RegistryEntry, toEntry, toPut } from "./entries.ts";
-import {
-  foundBy,
-  getMany,
-  hasRevision,
-  send,
-  type StoredNote,
-  toJsonPut,
-  toNote,
-  transact,
-} from "./requests.ts";
+import type { StoredNote } from "./requests.ts";
+import { foundBy, getMany, hasRevision, send, toJsonPut, toNote, transact } from "./requests.ts";
 
 /** A bootstrap record with the revision of its key. */
 export interface StoredRecord extends BootstrapRecord {
