@@ -7,6 +7,8 @@ export interface RegionOutage {
   readonly replicas: number;
   readonly silent: number;
   readonly lagging: number;
+  /** True if most replicas do not respond. Otherwise the region is slow or cut off. */
+  readonly isDown: boolean;
 }
 
 type Replica = NamespaceStatus["replicas"][number];
@@ -41,12 +43,18 @@ export function findRegionOutages(statuses: readonly NamespaceStatus[]): readonl
     const lagging = own.filter(({ lags }) => lags).length;
     const isDown = silent >= minFailed && 2 * silent > own.length;
     const isCutOff = lagging >= minFailed && lagging > own.filter(({ keepsUp }) => keepsUp).length;
-    return isDown || isCutOff ? [{ region, replicas: own.length, silent, lagging }] : [];
+    return isDown || isCutOff ? [{ region, replicas: own.length, silent, lagging, isDown }] : [];
   });
 }
 
-export const describeOutage = ({ region, replicas, silent, lagging }: RegionOutage): string =>
-  silent >= lagging
+export const describeOutage = ({
+  region,
+  replicas,
+  silent,
+  lagging,
+  isDown,
+}: RegionOutage): string =>
+  isDown
     ? `Region ${region}: ${silent} of its ${replicas} replicas do not respond.`
     : `Region ${region}: ${lagging} of its ${replicas} replicas respond, but lag behind. The region may be slow, or cut off from the others.`;
 
@@ -63,5 +71,9 @@ export const isExplainedBy = (
 ): boolean =>
   replicas.some(hasFailed) &&
   doMostWork(replicas) &&
-  replicas.every((each) => !hasFailed(each) || outages.some((o) => o.region === each.region)) &&
+  replicas.every(
+    (each) =>
+      !hasFailed(each) ||
+      outages.some((o) => o.region === each.region && (o.isDown || each.reachable)),
+  ) &&
   attention.every(({ reason }) => symptoms.has(reason));

@@ -1,5 +1,9 @@
 import { expect, test } from "vitest";
-import { findRegionOutages, isExplainedBy } from "../../src/protocol/region-outages.ts";
+import {
+  describeOutage,
+  findRegionOutages,
+  isExplainedBy,
+} from "../../src/protocol/region-outages.ts";
 import type { AttentionReason, NamespaceStatus } from "../../src/protocol/store-status.ts";
 
 /** @param states a letter for each of the regions A, B, …: `.` works, `s` is silent, `l` lags, `n` is a new learner. */
@@ -46,4 +50,10 @@ test("An outage explains only namespaces that have no other problem", () => {
     namespace("..."),
   ];
   expect(statuses.filter((each) => isExplainedBy(outages, each))).toEqual(statuses.slice(0, 2));
+});
+
+test("A region that only lags does not explain its silent replicas", () => {
+  const outages = findRegionOutages([...times(3, "..l"), ...times(9, "..s"), ...times(50, "...")]);
+  expect(outages.map(describeOutage)).toEqual([expect.stringContaining("3 of its 62 replicas")]);
+  expect(isExplainedBy(outages, namespace("..s"))).toBe(false);
 });

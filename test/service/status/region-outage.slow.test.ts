@@ -21,7 +21,9 @@ test("A region that does not respond is one problem, and hides no other", () =>
     const json = JSON.parse((await store.cli("cluster status --all --json")).stdout);
     expect(json.unhealthy).toHaveLength(9);
     expect(json.totals.attention).toMatchObject({ no_majority: 1, no_tolerance: 7 });
-    expect(json.regions).toEqual([{ region: "weur", replicas: 9, silent: 9, lagging: 0 }]);
+    expect(json.regions).toEqual([
+      { region: "weur", replicas: 9, silent: 9, lagging: 0, isDown: true },
+    ]);
   }));
 
 test.each(["weur", "enam"])("%s is one problem if it responds, but is cut off", (region) =>
