@@ -152,7 +152,9 @@ function tokenInHeader(header: string, request: Request): string {
   if (!/^Basic /i.test(header))
     throw unauthorized("Authorization must have the form: Bearer TOKEN");
   // After the challenge of a proxy, a browser adds the password to the requests of other sites too.
-  if (request.headers.has("Origin")) throw unauthorized("a request with Origin needs Bearer TOKEN");
+  const { headers } = request;
+  if (headers.has("Origin") || headers.get("Sec-Fetch-Site")?.endsWith("-site"))
+    throw unauthorized("a request of a web page needs Bearer TOKEN");
   const password = readBasic(request)?.password;
   if (password) return password;
   throw unauthorized("Basic authentication needs the token as its password: curl -u any:TOKEN");

@@ -33,6 +33,7 @@ test.each<[string, Record<string, string>]>([
   ["malformed base64", { Authorization: `Basic ann:${rootToken}` }],
   ["base64 of an impossible length", { Authorization: "Basic YTpiY" }],
   ["a page", { Authorization: basic(`ann:${rootToken}`), Origin: "https://other.example" }],
+  ["a script tag", { Authorization: basic(`ann:${rootToken}`), "Sec-Fetch-Site": "cross-site" }],
 ])("the refusal of %s has no Basic challenge and no credential", async (_, headers) => {
   const response = await get(headers);
   expect(response.status).toBe(401);
