@@ -1,6 +1,7 @@
 /** Guesses that other requests overtake. */
 import { afterEach, expect, test, vi } from "vitest";
 import { fromBytes } from "../../../src/protocol/codec.ts";
+import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { Network } from "../../world/network.ts";
 import { World } from "../../world/world.ts";
@@ -50,3 +51,33 @@ test("[O2] A lost guess is retried although writes with ticks have overtaken it"
     expect(await Promise.all(statuses)).toEqual(Array(12).fill(201));
   });
 });
+
+test.each(["loss", "lost-responses"] as const)(
+  "[W2] A question that fails after its guess was refused begins no search beside the hedges (%s)",
+  async (kind) => {
+    const regions = ["enam", "wnam", "weur", "eeur", "apac-se"] as const;
+    const world = new World({ regions, vars: { SLEEP_AFTER_MS: "1000" } });
+    await world.run(async () => {
+      const body = JSON.stringify({ regions: regions.toReversed() });
+      await world.succeed("enam", "PUT", "", { body });
+      await world.succeed("enam", "PUT", "/keys/a");
+      await world.pause(60_000);
+      // The guess goes to the voter in apac-se, which names the leader in weur. The question goes to that leader.
+      await world.succeed("enam", "POST", "/cluster/leader", { body: '{"replica":"500"}' });
+      await world.pause(1000);
+      world.degrade({ from: "apac-se", to: "weur", kind, degree: 1 });
+      // An active group with all its replicas in memory.
+      for (let i = 0; i < 3; i++) {
+        await world.pause(400);
+        await world.succeed("enam", "PUT", "/keys/b");
+      }
+      // Only a search checks the entry replicas, which are no members.
+      let searchCalls = 0;
+      world.observeCalls(({ to, path }) => {
+        if (path === replicaPaths.checkLeader && /^shop\/\d$/.test(to)) searchCalls++;
+      });
+      const { status } = await world.ask("apac-se", "PUT", "/keys/a");
+      expect({ status, searchCalls }).toEqual({ status: 200, searchCalls: 0 });
+    });
+  },
+);
