@@ -46,7 +46,16 @@ const failureSeeds = 3;
 
 const count = (value: number): string => value.toLocaleString("en-US");
 
-const rate = (load: TrafficLoad, title: string, perSecond: number, slowdown: number): Row => ({
+/** The percentage of requests that must succeed within 1 s: with time to spare at the replicas, and with none. */
+const timelyGoals = { withReserve: 99.9, saturated: 85 } as const;
+
+const rate = (
+  load: TrafficLoad,
+  title: string,
+  perSecond: number,
+  slowdown: number,
+  replicas: keyof typeof timelyGoals = "withReserve",
+): Row => ({
   id: `rate-${load}${slowdown > 1 ? "-slow" : ""}`,
   title: `${count(perSecond / slowdown)} ${title}`,
   slowdown,
@@ -55,11 +64,12 @@ const rate = (load: TrafficLoad, title: string, perSecond: number, slowdown: num
       // Batchers need some seconds to find out that they are slow.
       { perSecond: perSecond / 2, seconds: conditions.slowdown > 1 ? 3 : 1 },
       { perSecond, seconds: conditions.slowdown > 1 ? 4 : 2.5 },
-      { perSecond, seconds: 2 },
+      // The queue of a slow leader grows and shrinks over several seconds.
+      { perSecond, seconds: conditions.slowdown > 1 ? 10 : 2 },
     ];
     const { timelyShare, dollars } = (await run(scaled(load, phases, conditions))).phases.at(-1)!;
     return [
-      figure("succeed within 1 s", 100 * timelyShare, "%", "at least", 99.9),
+      figure("succeed within 1 s", 100 * timelyShare, "%", "at least", timelyGoals[replicas]),
       figure("a million cost", dollars, "$", "at most", 0.6),
     ];
   },
@@ -198,10 +208,10 @@ const quiet: Row = {
 
 export const rateRows: readonly Row[] = [
   rate("mixed", "requests a second, a tenth of them puts", 10_000, 1),
-  rate("mixed", "requests a second, a tenth of them puts", 10_000, heavySlowdown),
+  rate("mixed", "requests a second, a tenth of them puts", 10_000, heavySlowdown, "saturated"),
   rate("puts", "puts a second", 3000, 1),
   rate("limits", "rate limits a second", 3000, 1),
-  rate("cached", "cached reads a second", 20_000, 1),
+  rate("cached", "cached reads a second", 20_000, 1, "saturated"),
 ];
 
 export const rows: readonly Row[] = [

@@ -115,7 +115,8 @@ const check = (load: TrafficLoad, title: string): Row => ({
     };
     const [root, scoped] = await Promise.all([measure(0), measure(1)]);
     return [
-      figure("rise of the price", scoped.dollars - root.dollars, "$", "at most", 0.2),
+      // Most requests need a check of their own, for which the manual states about $0.30.
+      figure("rise of the price", scoped.dollars - root.dollars, "$", "at most", 0.35),
       figure(
         "rise of the median",
         (scoped.p50Ms ?? NaN) - (root.p50Ms ?? NaN),
