@@ -104,7 +104,8 @@ async function readRecords(
     readElements(elements, report, each);
   const keeping = (each: Convert): Convert => {
     if (isBulkFile) return each;
-    return keepingExportKeys(layout === "lines" ? keepingExportLines(each) : each);
+    const isLine = layout === "lines";
+    return keepingExportKeys(isLine ? keepingExportLines(each) : each, isLine);
   };
   if (stated !== undefined) {
     const isDump = stated === "consul" || stated === "etcd";

@@ -1,6 +1,7 @@
 import { quoteValue } from "../../protocol/json/quote.ts";
 import { offerFormat } from "../formats.ts";
 import { InvalidFile, withPlace } from "../invalid-file.ts";
+import type { JsonObject } from "./elements.ts";
 import { convertPair, convertPlainPair, keepingExportKeys } from "./json.ts";
 import { describeSyntaxError } from "./stray-text.ts";
 import type { FileLine } from "../text/lines.ts";
@@ -39,7 +40,7 @@ function convertField(field: string, report: ImportSummary, isStated: boolean): 
   const key = parse(`[${name}]`) as string;
   if (value === null) return null;
   if (typeof value === "string") return convertPair({ key, value }, "", report);
-  if (typeof value !== "object" || !("value" in value)) {
+  if (typeof value !== "object" || !("value" in value || "value_b64" in value)) {
     throw new InvalidFile(`${quoteValue(key)} must be text, not ${quoteValue(value)}`);
   }
   if (!isStated && "key" in value && value.key !== key) {
@@ -48,13 +49,10 @@ function convertField(field: string, report: ImportSummary, isStated: boolean): 
         `to use the names of the fields, add ${offerFormat("object")}`,
     );
   }
-  if (value.value === null) return null;
+  const element: JsonObject = { ...value, key };
+  if ((element["value"] ?? element["value_b64"] ?? null) === null) return null;
   // With metadata, or an expiry.
-  return keepingExportKeys(isStated ? convertPair : convertPlainPair)(
-    { ...value, key },
-    text,
-    report,
-  );
+  return keepingExportKeys(isStated ? convertPair : convertPlainPair)(element, text, report);
 }
 
 function parse(array: string): unknown {

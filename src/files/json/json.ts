@@ -1,4 +1,5 @@
 import { parseExactJson } from "../../protocol/json/text.ts";
+import { leaseIdPattern } from "../../protocol/limits.ts";
 import {
   type Fields,
   findMeanings,
@@ -74,16 +75,26 @@ export const keepingExportLines =
     return isKept ? text : convert(element, text, report);
   };
 
-/** Leaves the fields of a key as they are if only an export has such fields. */
+/** The id of a lease with the time of its grant, like `10.mjkq1x2a`. */
+const datedLeasePattern = /^\d+(?:-\d+)?\.[\da-z]{8,9}$/;
+
+/**
+ * Leaves the fields of a key as they are if only an export has such fields.
+ *
+ * @param isLine true in JSON Lines, where any id counts as a lease: old exports have ids like `42`, and no `lease_ttl`.
+ */
 export const keepingExportKeys =
-  (convert: Convert): Convert =>
+  (convert: Convert, isLine = false): Convert =>
   (element, text, report) => {
-    const { key } = element;
-    const isOfExport = typeof element["lease"] === "string" || "metadata_json" in element;
+    const { key, lease, lease_ttl: ttl, metadata_json: json } = element;
+    const pattern = isLine || typeof ttl === "number" ? leaseIdPattern : datedLeasePattern;
+    const hasLease = typeof lease === "string" && pattern.test(lease);
+    const isOfExport = hasLease || (typeof json === "string" && json !== "");
     if (typeof key !== "string" || !isOfExport) return convert(element, text, report);
     report.addKey(key);
     // The text can have several lines, and lacks the key if that is the name of its field.
-    return JSON.stringify({ ...(parseExactJson(text) as JsonObject), key });
+    const fields = Object.entries({ ...(parseExactJson(text) as JsonObject), key });
+    return JSON.stringify(Object.fromEntries(fields.filter(([, value]) => value !== null)));
   };
 
 export function readFields(element: JsonObject, text: string, report: ImportSummary): Fields {
