@@ -28,6 +28,8 @@ export interface Io {
   readonly stderr: Output;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly fetch: (url: string, init?: RequestInit) => Promise<Response>;
+  /** Makes a signal that the command has caught end the program, after the command's last message. */
+  readonly raiseAtEnd?: (signal: NodeJS.Signals) => void;
 }
 
 /** Controls a terminal, or changes the order in which it shows text. */

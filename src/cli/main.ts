@@ -13,6 +13,7 @@ try {
 }
 // Everything else is loaded after the check, since it may fail in an older Node.js.
 const { run } = await import("./run.ts");
+const { endBySignal } = await import("./temporary/interruption.ts");
 
 const toOutput = (stream: NodeJS.WriteStream): Output => ({
   isTerminal: stream.isTTY,
@@ -42,6 +43,7 @@ process.stdout.on("error", ({ code }: NodeJS.ErrnoException) => {
 process.stderr.on("error", () => {});
 const stderr = toOutput(process.stderr);
 
+let endingSignal: NodeJS.Signals | undefined;
 process.exitCode = await run(process.argv.slice(2), {
   // Opened only when it is read, since a child process may need it.
   stdin: {
@@ -54,6 +56,6 @@ process.exitCode = await run(process.argv.slice(2), {
   stderr: { ...stderr, write: (data) => stderr.write(data).catch(() => {}) },
   env: process.env,
   fetch: (url, init) => fetch(url, init),
+  raiseAtEnd: (signal) => (endingSignal = signal),
 });
-// A command that a signal has interrupted may still wait for its input, or for a response.
-if (process.exitCode > 128) process.exit();
+if (endingSignal !== undefined) endBySignal(endingSignal);

@@ -2,12 +2,18 @@
 import type { Connection } from "../../client/connection.ts";
 import { isRetryable, QuorumKVError } from "../../client/error.ts";
 import type { StoreRequest } from "../../client/request.ts";
-import { ignore, until } from "../../client/time.ts";
+import { ignore, pause, until } from "../../client/time.ts";
 import type { ImportResult } from "../../files/report/summary.ts";
 import type { Context } from "../context.ts";
 
 /** The time in which a failed request is repeated, in ms: an import is long, and hard to continue. */
 export const retryMs = 120_000;
+
+/** The store lets another restore begin after a minute without a request of the present one. */
+const reservationMs = { renewal: 30_000, lapse: 55_000 };
+
+const lapsedMessage =
+  "no key was replaced, because the store responded too slowly to keep other restores out during the safety backup: try again";
 
 /** The first line of an export of no particular namespace. */
 export const header = '{"format":"quorumkv-export","version":1,"namespace":"","revision":0}';
@@ -27,57 +33,96 @@ export interface Piece {
 export interface RestoreControl {
   /** Cancels the restore. */
   readonly signal: AbortSignal;
-  /** Awaited after any other restore has ended, and before the request that replaces the keys. */
-  readonly beforeLastPiece?: () => Promise<void>;
+  /** Awaited before the request that replaces the keys, and again if another restore may have come in between. */
+  readonly backUp?: () => Promise<void>;
+  /** Called with true when that request is sent, and with false if another restore has held it up. */
+  readonly onReplacing?: (isSent: boolean) => void;
 }
 
 export async function sendPieces(
   context: Context,
   namespace: string,
   pieces: AsyncIterable<Piece> | Iterable<Piece>,
-  { signal, beforeLastPiece }: RestoreControl,
+  { signal, backUp, onReplacing }: RestoreControl,
 ): Promise<ImportResult> {
   const query = { replace: true, restore: crypto.randomUUID(), piece: 1 };
   const request = { method: "POST", path: "/import", query, isWrite: true } as const;
   let isWaiting = false;
   let isReserved = false;
+  let reservedAtMs = -Infinity;
+  /** True if the reservation has had a gap since the backup began. */
+  let hasLapsed = false;
+  /** Aborts the last piece if it would wait, because the backup would lack the keys of the other restore. */
+  let replacing: AbortController | null = null;
+  let wasHeldUp = false;
   /** The last piece that only stages keys. The store cannot discard a restore in the middle of a piece. */
   let staging: Promise<unknown> = Promise.resolve();
   const connection = context.connect(namespace, retryMs, ({ status, headers }) => {
     // Among the conflicts of an import, only `restore_in_progress` has this header.
     const seconds = status === 409 ? headers.get("Retry-After") : null;
     isWaiting = seconds !== null;
-    if (isWaiting && !signal.aborted)
+    if (isWaiting && replacing !== null) replacing.abort();
+    else if (isWaiting && !signal.aborted)
       void context.tell(`waiting ${seconds} s for another restore, which runs or was interrupted`);
   });
 
-  /** Begins the restore without keys, so that its only piece need not wait. That piece reports lasting errors. */
+  /**
+   * Begins or renews a restore of one piece without keys, so that the piece need not wait. That piece reports lasting errors.
+   * A later piece needs no reservation: it fails if another restore has come in between.
+   */
   async function reserve(): Promise<void> {
+    signal.throwIfAborted();
+    if (query.piece > 1 || Date.now() - reservedAtMs < reservationMs.renewal) return;
     // The request would create a missing namespace without the settings of the export.
-    if (context.presence.exists(namespace) !== true) return;
+    if (!wasHeldUp && context.presence.exists(namespace) !== true) return;
     isReserved = true;
     await connection
       .send({ ...request, body: header, isIdempotent: true, signal })
       .catch((error: unknown) => {
-        if (signal.aborted || isRetryable(error)) throw error;
+        if (signal.aborted || wasHeldUp || isRetryable(error)) throw error;
       });
+    hasLapsed ||= Date.now() - reservedAtMs > reservationMs.lapse;
+    reservedAtMs = Date.now();
+  }
+
+  /** Returns false if another restore may have replaced the keys during the backup. */
+  async function backUpReserved(): Promise<boolean> {
+    await reserve();
+    hasLapsed = false;
+    const ended = new AbortController();
+    const backup = backUp!().finally(() => ended.abort());
+    backup.catch(ignore);
+    while (!ended.signal.aborted) await pause(1000, ended.signal).catch(ignore).then(reserve);
+    await backup;
+    return !hasLapsed;
+  }
+
+  function send(piece: Piece, abort?: AbortSignal): Promise<ImportResult> {
+    signal.throwIfAborted();
+    if (piece.isLast) onReplacing?.(true);
+    return piece.send(connection, { query, signal: abort }).catch((error: unknown) => {
+      throw query.piece === 1 ? error : afterFirstPiece(error);
+    });
+  }
+
+  async function replace(piece: Piece): Promise<ImportResult> {
+    for (let attempt = 1; !(await backUpReserved()); attempt++)
+      if (attempt === 3) throw new Error(lapsedMessage);
+    replacing = new AbortController();
+    try {
+      return await send(piece, AbortSignal.any([signal, replacing.signal]));
+    } catch (error) {
+      if (!replacing.signal.aborted) throw error;
+      [replacing, wasHeldUp, reservedAtMs] = [null, true, -Infinity];
+      onReplacing?.(false);
+      return replace(piece);
+    }
   }
 
   async function sendAll(): Promise<ImportResult> {
     for await (const piece of pieces) {
-      if (piece.isLast && beforeLastPiece !== undefined) {
-        if (query.piece === 1) await reserve();
-        signal.throwIfAborted();
-        await beforeLastPiece();
-      }
-      signal.throwIfAborted();
-      const sent = piece
-        .send(connection, { query, ...(piece.isLast && { signal }) })
-        .catch((error: unknown) => {
-          throw query.piece === 1 ? error : afterFirstPiece(error);
-        });
-      if (piece.isLast) return sent;
-      await (staging = sent.then(() => query.piece++));
+      if (piece.isLast) return backUp === undefined ? send(piece, signal) : replace(piece);
+      await (staging = send(piece).then(() => query.piece++));
     }
     throw new Error("the last piece is missing");
   }

@@ -13,7 +13,7 @@ const repetitionMs = 1000;
  * @param onInterrupt called at the first signal.
  */
 export async function withInterruption<Result>(
-  onInterrupt: () => void,
+  onInterrupt: (name: NodeJS.Signals) => void,
   run: (signal: AbortSignal) => Promise<Result>,
 ): Promise<Result> {
   const interruption = new AbortController();
@@ -23,7 +23,7 @@ export async function withInterruption<Result>(
     interruption.abort(
       new Failure("interrupted", 128 + constants.signals[name], `interrupted by ${name}`),
     );
-    onInterrupt();
+    onInterrupt(name);
   };
   const ignore = (): void => {
     for (const name of endingSignals) process.off(name, interrupt);
@@ -44,12 +44,9 @@ export async function withCleanUpAtSignal(
   const end = (name: NodeJS.Signals): void => {
     try {
       cleanUp();
-      ignore();
-      // A shell ends its script only if the signal itself has ended the program.
-      process.kill(process.pid, name);
     } finally {
-      // The first process of a container survives that signal.
-      process.exit(128 + constants.signals[name]);
+      ignore();
+      endBySignal(name);
     }
   };
   const ignore = (): void => {
@@ -57,4 +54,14 @@ export async function withCleanUpAtSignal(
   };
   for (const name of endingSignals) process.on(name, end);
   await run().finally(ignore);
+}
+
+/** A shell ends its script only if the signal itself has ended the program. */
+export function endBySignal(name: NodeJS.Signals): void {
+  try {
+    process.kill(process.pid, name);
+  } finally {
+    // The first process of a container survives that signal.
+    process.exit(128 + constants.signals[name]);
+  }
 }
