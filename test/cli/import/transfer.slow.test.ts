@@ -97,6 +97,16 @@ describe("An export", () => {
     expect(readFileSync(join(own, "log"), "utf8")).toBe(`earlier\n${whole}`);
   });
 
+  test.runIf(process.platform === "linux")("reaches the output of another process", async () => {
+    const file = join(folder, "other.log");
+    const log = openSync(file, "w");
+    const child = spawn("cat", { stdio: ["pipe", log, "ignore"] });
+    onTestFinished(() => void child.kill("SIGKILL"));
+    closeSync(log);
+    expect(await cli.output(["export", "-o", `/proc/${child.pid}/fd/1`])).toBe("");
+    expect(readFileSync(file, "utf8")).toBe(await cli.output(["export"]));
+  });
+
   type Line = { readonly key: string };
   const indent = (value: unknown): string => JSON.stringify(value, null, 2);
 
@@ -109,6 +119,7 @@ describe("An export", () => {
   ])("keeps all fields of its keys in %s", async (_, arrange) => {
     const kept = [
       { key: "a", value: "1", metadata_json: "[12345678901234567890]", expires: 1_900_000_000.5 },
+      { key: "a2", value_b64: "/wE=", metadata_json: "[1.0]" },
       {
         key: "b",
         value: "2",
@@ -120,7 +131,7 @@ describe("An export", () => {
     const leased = { key: "lock", value: "1", lease: "abc", lease_ttl: 10 };
     const [whole, copy] = [new CliUnderTest(), new CliUnderTest()];
     const lines = [{ format: "quorumkv-export", version: 1, namespace: "a", revision: 1 }, ...kept];
-    const text = [...lines, { done: true, count: 2, revision: 1 }].map((x) => JSON.stringify(x));
+    const text = [...lines, { done: true, count: 3, revision: 1 }].map((x) => JSON.stringify(x));
     await whole.output(["import"], { stdin: [text.join("\n")] });
     await copy.output(["import"], { stdin: [arrange([...kept, leased])] });
     const keysOf = async (store: CliUnderTest) =>
@@ -183,6 +194,22 @@ describe("An export", () => {
 });
 
 describe("import", () => {
+  test("with --replace ends by the signal that cancels it, so that a script ends too", async () => {
+    const file = join(folder, "cancelled.ndjson");
+    writeFileSync(file, await new CliUnderTest().output(["export"]));
+    const server = createServer((request, response) => {
+      if (request.url!.includes("piece=1")) child.kill("SIGINT");
+      else response.writeHead(200, storeHeaders).end('{"count":0,"revision":1}');
+    });
+    const url = `http://127.0.0.1:${await listen(server)}`;
+    const main = join(import.meta.dirname, "../../../src/cli/main.ts");
+    const child = spawn(process.execPath, [main, "--url", url, "import", "--replace", file]);
+    onTestFinished(() => void child.kill("SIGKILL"));
+    const stderr = child.stderr.toArray();
+    expect(await once(child, "exit")).toEqual([null, "SIGINT"]);
+    expect((await stderr).join("")).toContain("interrupted by SIGINT");
+  });
+
   const csv = 'key,value\na,"1,2"\n"b ""x""","two\r\nlines"\nc,\n';
   const content = { a: "1,2", 'b "x"': "two\r\nlines", c: "" };
   const utf16 = (text: string) => Buffer.from(text, "utf16le");
