@@ -16,8 +16,12 @@ const retriesWarning =
 
 const fullAdvice =
   "Do not shorten the history yet: that would delete the values to restore. Stop the writers, and run these commands with the admin permission. " +
-  "They save the earlier and the newer state in files, delete the whole history to make room, and import the earlier values. " +
-  "Unlike a restore, the import deletes no newer keys, and skips keys with a lease. If it finds no room yet, wait or delete unneeded keys, and continue with the import:";
+  "They save the earlier and the present state in files, delete the whole history to make room, and import the earlier values. " +
+  "Unlike a restore, the import deletes no newer keys, and skips keys that had a lease. If it finds no room yet, wait or delete unneeded keys, and continue with the import:";
+
+const onlyMissingWarning =
+  "Warning: the first import below also overwrites existing keys. The second gives them their present values back: until it succeeds, they have the earlier ones. " +
+  "It skips a key that now has a lease, such as a lock: if the first import overwrites that key, it loses its lease and keeps the earlier value.";
 
 /** Tells the user what a restore would do or has done, and how to continue or undo it. */
 export class Report {
@@ -101,6 +105,7 @@ export class Report {
     if (undo !== undefined) lines.push(`To undo it, run: ${undo}`);
     else if (mayHaveWritten && !canUndo)
       lines.push("Without the history, only a backup can undo it.");
+    if (isFull && this.#plan.scope.onlyMissing) lines.push(onlyMissingWarning);
     if (isFull) lines.push(fullAdvice, `  ${this.#commandsWhenFull().join(" &&\n  ")}`);
     if (this.#context.json) {
       const fields = { done: false, unknown: uncertain.length, continue: resume, undo };
@@ -119,13 +124,16 @@ export class Report {
     const whole = `${namespace}-${revision}.ndjson`;
     const earlier = prefix === undefined ? whole : `${namespace}-${revision}-prefix.ndjson`;
     const newer = `${namespace}-after-${revision}.ndjson`;
+    const undo = `${namespace}-undo-${current.revision}.ndjson`;
     const save = (file: string, ...args: readonly string[]): string =>
       run("export", "-n", namespace, ...args, "-o", file);
     return [
       // The history of the other keys is deleted too.
       save(whole, `--revision ${revision}`),
       ...(earlier === whole ? [] : [save(earlier, `--revision ${revision}`, ...range)]),
-      save(newer, ...(onlyMissing ? [] : [`--revision ${current.revision}`]), ...range),
+      // The restore may have overwritten some keys already.
+      ...(onlyMissing ? [] : [save(undo, `--revision ${current.revision}`, ...range)]),
+      save(newer, ...range),
       ...["none", `${keep}s`].map((time) => run("ns create", namespace, "--history", time)),
       // An import overwrites existing keys, so the second one gives them their values back.
       ...(onlyMissing ? [earlier, newer] : [earlier]).map((file) =>

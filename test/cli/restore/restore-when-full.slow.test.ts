@@ -1,5 +1,5 @@
 /** The way out of a full namespace loses no data. */
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, onTestFinished, test } from "vitest";
@@ -48,10 +48,15 @@ describe("In a namespace that its history has filled,", () => {
   /** Runs each command of a text as a shell would in the folder. */
   async function runCommands({ world }: Store, text: string, folder: string): Promise<void> {
     for (const [, line] of text.matchAll(/^ *quorumkv (.*?)(?: &&)?$/gm)) {
-      const args = line!
-        .match(/"[^"]*"|\S+/g)!
-        .map((arg) => (arg.endsWith(".ndjson") ? join(folder, arg) : arg.replaceAll('"', "")));
-      expect(await runInWorld(world, args), line).toMatchObject({ code: 0 });
+      const [, command, file = ""] = /^(.*?)(?: (\S+\.ndjson))?$/.exec(line!)!;
+      const args = command!.match(/"[^"]*"|\S+/g)!.map((arg) => arg.replaceAll('"', ""));
+      // The simulated clock would run on while the CLI waits for a real file.
+      const stdin = args[0] === "import" ? [readFileSync(join(folder, file), "utf8")] : [];
+      const { code, stdout, stderr } = await runInWorld(world, file ? [...args, "-"] : args, {
+        stdin,
+      });
+      expect(code, `${line}: ${stderr}`).toBe(0);
+      if (args.at(-1) === "-o") writeFileSync(join(folder, file), stdout);
     }
   }
 
@@ -72,6 +77,27 @@ describe("In a namespace that its history has filled,", () => {
       );
     });
     expect(values).toBe(expected);
+  });
+
+  test("those commands save the states before the restore and after its failure", async () => {
+    await afterRecovery(async (store, folder, good) => {
+      const { stderr } = await runInWorld(store.world, `restore --revision ${good} --yes`);
+      await store.kv.delete("other");
+      await runCommands(store, stderr, folder);
+      const saved = readdirSync(folder).map(
+        (file) =>
+          /"other","value":"(\w+)"/.exec(readFileSync(join(folder, file), "utf8"))?.[1] ??
+          "deleted",
+      );
+      expect(saved.toSorted()).toEqual(["deleted", "good", "later"]);
+    });
+  });
+
+  test("the error of restore --only-missing says what its imports overwrite", async () => {
+    await afterRecovery(async ({ world }, _, good) => {
+      const { stderr } = await runInWorld(world, `restore --revision ${good} --yes --only-missing`);
+      expect(stderr).toMatch(/overwrites existing keys.*until it succeeds.*now has a lease/);
+    });
   });
 
   test("the commands of the runbook bring the keys back", async () => {
