@@ -54,7 +54,11 @@ export async function sendWithEarlyResult(
   }, logErrorOf("the early result of a follower"));
   const cancel = (): void => decided.abort();
   // A follower without a group responds at once, and the creation needs that response.
-  promise.then(({ isEmpty }) => isEmpty === true || cancel(), cancel);
+  promise.then(
+    ({ isEmpty }) => isEmpty === true || cancel(),
+    // While the voters are unknown, the follower's failure may show that most entry replicas are lost (H8).
+    () => group.known.voters.length === 0 || cancel(),
+  );
   return promise;
 }
 
