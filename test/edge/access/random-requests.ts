@@ -376,6 +376,7 @@ export class RandomRequests {
         needs: admin,
         orNeeds: ["monitor", everyKey],
       },
+      { method: "GET", path: "/cluster/top", needs: admin },
       { method: "GET", path: "/cluster/members", needs: admin },
       // There is no replica 9, so these change nothing.
       { method: "DELETE", path: "/cluster/members/9", needs: admin },
