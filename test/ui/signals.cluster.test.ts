@@ -1,5 +1,5 @@
 // @module-tag long
-/** What the dashboard tells an operator during an incident, in Chromium. */
+/** The signals of the dashboard during an incident, in Chromium. */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { hasCode } from "../../src/client/error.ts";
 import { topBlindSpots } from "../../src/protocol/top.ts";

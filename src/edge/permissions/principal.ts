@@ -30,7 +30,7 @@ export interface Principal {
   readonly grant: string | null;
 }
 
-/** What identifies the sender of a request, even if its token is refused. */
+/** The identity of a request's sender. It is known even if the token is refused. */
 export type Caller = Pick<Principal, "id" | "name" | "credential"> &
   Partial<Pick<Principal, "scope">>;
 
