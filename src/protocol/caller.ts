@@ -26,16 +26,27 @@ export const withCaller = <T extends object>(request: T, caller: Caller | undefi
 
 export const callerOf = (request: WithOrigin): Caller | undefined => request[origin]?.caller;
 
-/** Records that a request is sent to a replica, and returns its caller for that call; null for a request of the store itself. */
-export function noteSent(request: WithOrigin, replica: string): Caller | null {
-  const found = request[origin];
-  if (found === undefined) return null;
-  const { caller } = found;
-  const [id, tokenName, isUnchecked, earlier] = caller;
-  if (!earlier.includes(replica))
-    found.caller = [id, tokenName, isUnchecked, [...earlier, replica]];
-  return caller;
+/** Null stands for a request of the store itself, and true for the same caller as before, which saves the leader its decoding. */
+export type CallerInBatch = Caller | null | true;
+
+/** Records that requests are sent to a replica, and returns their callers for that call. */
+export function noteSent(requests: readonly WithOrigin[], replica: string): CallerInBatch[] {
+  let previous: Caller | undefined;
+  return requests.map((request) => {
+    const found = request[origin];
+    if (found === undefined) return null;
+    const { caller } = found;
+    const [id, tokenName, isUnchecked, earlier] = caller;
+    if (!earlier.includes(replica))
+      found.caller = [id, tokenName, isUnchecked, [...earlier, replica]];
+    const isRepeated = previous?.every((field, i) => field === caller[i]) === true;
+    previous = caller;
+    return isRepeated || caller;
+  });
 }
+
+/** The earlier replicas of a new request. Callers count as the same only if they share this array. */
+export const noReplicas: readonly string[] = [];
 
 /** Shortens a key or the id of a caller. `join` makes a copy, whereas a slice would keep the whole name in memory. */
 export const shorten = (name: string): string =>
