@@ -1,4 +1,6 @@
 import { mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import files from "node:fs/promises";
+import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
@@ -6,12 +8,15 @@ import type { Context } from "../../../src/cli/context.ts";
 import { writeOutput } from "../../../src/cli/terminal/output.ts";
 
 // Linux refuses to follow another user's link in /tmp (fs.protected_symlinks), but lets everybody read it.
-vi.mock("node:fs/promises", async (original) => ({
-  ...(await original<object>()),
-  stat: () => Promise.reject(Object.assign(new Error("EACCES"), { code: "EACCES" })),
-}));
-
 test("--output follows no link that the kernel refuses to follow", async () => {
+  // `vi.mock` would miss a module that an earlier test file has loaded.
+  const refusal = Object.assign(new Error("EACCES"), { code: "EACCES" });
+  const stat = vi.spyOn(files, "stat").mockRejectedValue(refusal);
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    stat.mockRestore();
+    syncBuiltinESMExports();
+  });
   const folder = mkdtempSync(join(tmpdir(), "quorumkv-link-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   symlinkSync("target", join(folder, "link"));
