@@ -33,7 +33,7 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
     await page.getByText("This key has no value").waitFor();
     expect(await kv.get("a")).toBeNull();
-    await page.getByText(/until .*, 14 bytes/).waitFor();
+    await page.getByText(/replaced at .*, 14 bytes/).waitFor();
     await page.getByRole("button", { name: "Edit and restore" }).first().click();
     await page.getByRole("button", { name: "Create" }).click();
     await page.getByText(/^Saved as revision/).waitFor();
