@@ -26,6 +26,8 @@ const intendedDifferences = [
   "test/client/lists.test.ts: More keys than a request can read show one revision unless another client writes",
   "test/client/timeout.test.ts: With a URL the requests of a call share its time",
   "test/client/timeout.test.ts: With a binding the requests of a call share its time",
+  // This test reads the commands below one heading of `--help`, which now groups them, as the changelog says.
+  "test/cli/foreign-responses.slow.test.ts: the table has every command that uses a store",
 ];
 
 /** The titles of intended differences that would hang until their timeout, as patterns. They do not run. */
@@ -38,6 +40,7 @@ const presentHelpers = [];
 const moves = {
   "GeographySimulation as World": "World",
   GeographySimulation: "World",
+  "src/edge/position-check.ts": "src/edge/watch/position-check.ts",
 };
 
 const [target, ...filters] = process.argv.slice(2);
