@@ -35,13 +35,13 @@ const withLaterExpiry = <T extends { readonly expiry?: Expiry }>(value: T, byMs:
     ? { ...value, expiry: { type: "at", expiresMs: value.expiry.expiresMs + byMs } }
     : value;
 
-/** True if a command has an absolute expiry time. */
-export const hasAbsoluteExpiry = (command: ClientCommand): boolean =>
+/** True if a command has an absolute expiry time, or one that is no later than `byMs`. */
+export const hasAbsoluteExpiry = (command: ClientCommand, byMs = Infinity): boolean =>
   command.type === "transaction"
-    ? [...command.then, ...command.else].some(expiresAtTime)
+    ? [...command.then, ...command.else].some((each) => expiresBy(each, byMs))
     : command.type === "stageKeys"
-      ? command.keys.some(({ expiresMs }) => expiresMs !== undefined)
-      : expiresAtTime(command);
+      ? command.keys.some(({ expiresMs }) => expiresMs !== undefined && expiresMs <= byMs)
+      : expiresBy(command, byMs);
 
-const expiresAtTime = (write: ClientCommand | TransactionOperation): boolean =>
-  "expiry" in write && write.expiry?.type === "at";
+const expiresBy = (write: ClientCommand | TransactionOperation, byMs: number): boolean =>
+  "expiry" in write && write.expiry?.type === "at" && write.expiry.expiresMs <= byMs;
