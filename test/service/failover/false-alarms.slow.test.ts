@@ -48,14 +48,28 @@ const keys = [
 const creation =
   /^CREATE (TABLE|UNIQUE INDEX) (IF NOT EXISTS )?(meta|raft|log|membership|parts|machine|blocks|block_of|long_values) |^INSERT (OR IGNORE )?INTO raft/;
 
+/**
+ * A removed replica deletes its state with these statements, after its log. After a failure, releases up to 0.11 continue
+ * without the log, and rightly report damage. creation/full-disk.slow.test.ts shows that an upgrade completes such a removal.
+ */
+const removal = /^DELETE FROM (blocks|long_values|parts|machine)$/;
+const abortsFailedRemoval = (build: Build): boolean => build === "present" || build === "0.12";
+
 /** Lets one in `oneIn` writes fail, and fewer reads. */
-function failStatements(random: Random, oneIn: number, sparesCreation: boolean): void {
+function failStatements(
+  store: Deployment,
+  random: Random,
+  oneIn: number,
+  sparesCreation: boolean,
+): void {
   // A spy would keep the values of all statements.
   Disk.prototype.exec = function (this: Disk, query, ...values) {
     const isSpared = sparesCreation && (creation.test(query) || values[0] === "schema_version");
     const isOfWorld = / LIKE |WHERE name = 'meta'/.test(query);
     const rate = /^\s*SELECT/.test(query) ? 5 * oneIn : oneIn;
     if (isSpared || isOfWorld || random.between(1, rate) > 1)
+      return exec.call(this, query, ...values);
+    if (removal.test(query) && !abortsFailedRemoval(store.edge))
       return exec.call(this, query, ...values);
     const error = limits[random.between(0, limits.length - 1)]!();
     injected.add(error);
@@ -105,7 +119,7 @@ async function search(store: Deployment, seed: number, builds: readonly Build[])
     () => store.deploy(pick(builds)),
   ];
 
-  failStatements(random, pick([15, 40, 150]), builds.length > 1);
+  failStatements(store, random, pick([15, 40, 150]), builds.length > 1);
   for (let step = 0; step < 60; step++)
     await Promise.all([pick(steps)(), step % 3 === 0 && pick(steps)()]);
   Disk.prototype.exec = exec;
