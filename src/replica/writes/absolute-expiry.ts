@@ -43,5 +43,9 @@ export const hasAbsoluteExpiry = (command: ClientCommand, byMs = Infinity): bool
       ? command.keys.some(({ expiresMs }) => expiresMs !== undefined && expiresMs <= byMs)
       : expiresBy(command, byMs);
 
+/** True if a command completes a restore. It names none of the restored keys, which may have expired since they were staged. */
+export const endsRestore = (command: ClientCommand): boolean =>
+  command.type === "endPiece" && command.total !== null;
+
 const expiresBy = (write: ClientCommand | TransactionOperation, byMs: number): boolean =>
   "expiry" in write && write.expiry?.type === "at" && write.expiry.expiresMs <= byMs;
