@@ -2,7 +2,7 @@ import { describe, expect, test } from "vitest";
 import type { ClientCommand, Command } from "../../../src/kv/command.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { asIndex, asTerm } from "../../../src/raft/types.ts";
-import { append, DriverHarness, put } from "../../support/replica/driver-harness.ts";
+import { append, DriverHarness, promiseState, put } from "../../support/replica/driver-harness.ts";
 
 const until = (expiresMs: number, key: string): ClientCommand => ({
   ...put(key),
@@ -143,4 +143,14 @@ test("The first write of a new leader prolongs a lock whose tick, the first of i
   const bench = await inheriting([lock], 6000);
   await write(bench, put("other"));
   expect(bench.storage.state.table.get("job")).not.toBeNull();
+});
+
+test("[X1] A range does not wait for a new leader's own tick", async () => {
+  const bench = new DriverHarness();
+  await bench.lead({ commit: false });
+  void bench.driver.writes.write([until(60_000, "a")]);
+  const deleting = bench.driver.writes.write([rangeDeletion]);
+  await bench.settle();
+  bench.accept("2", bench.driver.raft.log.last.index);
+  expect(await promiseState(deleting)).toMatchObject([{ deleted: 0 }]);
 });
