@@ -34,3 +34,9 @@ export class GzipStream extends TransformStream<Uint8Array, Uint8Array> {
     });
   }
 }
+
+/** True while another thread opens, reads, writes or closes a file, as for the CLI. */
+export const isFileBusy = (): boolean =>
+  process
+    .getActiveResourcesInfo()
+    .some((name) => name.startsWith("FSReq") || name.endsWith("CloseReq"));

@@ -1,4 +1,5 @@
 /** The simulated platform itself: the costs, limits and faults on which the other tests rely. */
+import { readFile } from "node:fs/promises";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { replicaOrigin, replicaPaths } from "../../src/protocol/replica-call.ts";
 import { Replica } from "../../src/replica/replica.ts";
@@ -170,3 +171,10 @@ describe("A test that times out", () => {
     expect(steps).toBe(before);
   });
 });
+
+test("The clock stands still while the work waits for a real file", () =>
+  inWorld({}, async () => {
+    const startMs = Date.now();
+    for (let i = 0; i < 20; i++) await readFile(import.meta.filename);
+    expect(Date.now()).toBe(startMs);
+  }));
