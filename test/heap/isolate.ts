@@ -38,11 +38,12 @@ export class Isolate {
   static async start(
     script: string,
     vars: Readonly<Record<string, string>>,
-    { onTestFinished }: TestContext,
+    { onTestFailed, onTestFinished }: TestContext,
   ): Promise<Isolate> {
     const folder = mkdtempSync(join(diskFolder(), "quorumkv-heap-"));
     const [port, inspectorPort] = (await reservePorts(2)) as [number, number];
     const workerd = new Workerd({ folder, port, inspectorPort, script, vars });
+    onTestFailed(() => console.error(`The output of workerd ends with:\n${workerd.log}`));
     onTestFinished(async () => {
       await workerd.kill();
       rmSync(folder, { recursive: true, force: true });

@@ -280,6 +280,8 @@ export const loads = {
   "missing namespaces": {
     requestsPerRound: 3,
     async round(store, n) {
+      // workerd keeps nine files open for each name until it evicts the objects. With this pause, it needs about 10,000.
+      await sleep(400);
       const keys = `/v1/ns/missing-${n}/keys`;
       await store.send(`GET ${keys}/a`, [404]);
       await store.send(`GET ${keys}/a?consistency=bounded&max_staleness=1s`, [404]);
