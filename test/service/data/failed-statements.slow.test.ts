@@ -58,8 +58,9 @@ test.each(["all replicas", "the senders"])(
 
 test("a failed statement after the response of a peer is handled", () =>
   inWorld({ vars }, async (world) => {
+    // Only a replica that is awake at the cut begins elections, and so notices the loss of contact.
+    await world.succeed("enam", "PUT", "/keys/a", { body: "1" });
     for (const peer of ["1", "2"]) world.cut(peer, "3");
-    await world.ask("weur", "GET", "/cluster");
     await world.pause(120_000);
     const failed = failWritesOf("lost_contact");
     world.mend();
