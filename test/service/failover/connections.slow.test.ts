@@ -1,7 +1,7 @@
 /** A request has six connections, which it shares with its application. */
 import { expect, test } from "vitest";
+import type { ClientBatchResult } from "../../../src/protocol/client.ts";
 import { startingMs } from "../../../src/protocol/cold-starts.ts";
-import { defaultTimeoutMs } from "../../../src/protocol/limits.ts";
 import {
   commitMs,
   contactTimeoutMs,
@@ -12,6 +12,7 @@ import {
 import { regions } from "../../world/scenario-run.ts";
 import { Tenants } from "../../world/tenants.ts";
 import { World } from "../../world/world.ts";
+import { importLines, linesOf } from "../data/bulk-keys.ts";
 
 test.each([
   [3, "silent", "and evicted"],
@@ -138,30 +139,31 @@ test.each([null, "silent"] as const)(
     ),
 );
 
-function timeLossyImport(seed: number): Promise<number> {
-  const world = new World({ regions: regions.slice(0, 3), seed });
+test("[W4] The hanging attempts of an import's finished batches give way to the next ones", () => {
+  const world = new World({ regions: regions.slice(0, 3) });
+  const lostBatches = 4;
   return world.run(async () => {
     for (const from of ["enam", "weur", "weur"] as const)
       await world.succeed(from, "PUT", "/keys/a", { body: "1" });
-    for (let n = 0; n < 20; n++) {
-      const then = Array.from({ length: 128 }, (_, i) => ({
-        op: "put",
-        key: `k${n}/${i}`,
-        value: "v",
-      }));
-      await world.succeed("enam", "POST", "/txn", { body: JSON.stringify({ then }) });
-    }
-    const body = (await world.succeed("enam", "GET", "/export")).text;
-    world.degrade({ from: "weur", to: "enam", callers: "edges", kind: "loss", degree: 0.3 });
-    return (await world.succeed("weur", "POST", "/import", { body })).ms;
+    const endsByRevision = new Map<number, number>();
+    world.observeCalls(({ from, response }) => {
+      const result = (response as Partial<ClientBatchResult> | null)?.results?.[0];
+      if (from !== "weur" || result?.type !== "transaction") return;
+      if (endsByRevision.has(result.revision)) return;
+      endsByRevision.set(result.revision, Date.now());
+      if (endsByRevision.size > lostBatches) return;
+      // The first attempt of the next batch is lost on any path.
+      for (const id of ["1", "2", "3"]) world.links.set(`weur shop/${id}`, "request");
+      world.agenda.after(50, () => world.links.clear());
+    });
+    await importLines(world, linesOf(2560, 1), { from: "weur" });
+    const ends = [...endsByRevision.values()];
+    const batchMs = writeMs("weur", "enam", "wnam");
+    const times = ends.slice(1, lostBatches + 1).map((ms, n) => ms - ends[n]!);
+    // A batch escapes the loss if a follower has returned the result of the previous one early.
+    expect(times.filter((ms) => ms > batchMs).length).toBeGreaterThan(1);
+    expect(Math.max(...times)).toBeLessThan(contactTimeoutMs + batchMs);
   });
-}
-
-// Chance decides which calls are lost, and about one import in sixteen takes 5 s even with free connections.
-test("[W4] The hanging attempts of an import's finished batches give way to the next ones", async () => {
-  const times: number[] = [];
-  for (const seed of [1, 2, 3]) times.push(await timeLossyImport(seed));
-  expect(times.reduce((sum, ms) => sum + ms) / times.length).toBeLessThan(defaultTimeoutMs);
 });
 
 test("[W4] A distant Worker creates a store with five chosen regions although cold starts take 700 ms", () => {
