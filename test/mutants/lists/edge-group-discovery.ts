@@ -246,4 +246,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/creation/late-member.slow.test.ts",
     named: "is left out is led from",
   },
+  {
+    name: "relay-waits-for-silence",
+    what: "a request without hedges tries a relay only once a leader check is silent too",
+    in: "LeaderSearch.ruleOut",
+    find: "if (isLate)",
+    replace: "if (false)",
+    caughtBy: "test/service/failover/relay.slow.test.ts",
+    named: "as soon as its attempt is late",
+  },
 ];

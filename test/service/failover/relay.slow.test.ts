@@ -6,15 +6,16 @@ import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { contactTimeoutMs, hedgePauseMs, tripMs, writeMs } from "../../world/durations.ts";
 import { inWorld } from "../../world/in-world.ts";
 import { type LinkFault, Network } from "../../world/network.ts";
-import { World } from "../../world/world.ts";
+import { World, type WorldOptions } from "../../world/world.ts";
 
 function cutOff(
   fault: LinkFault,
   sleepMs: string,
   work: (world: World) => Promise<void>,
+  more: Partial<WorldOptions> = {},
 ): Promise<void> {
   const regions = ["enam", "wnam", "weur"] as const;
-  const world = new World({ regions, vars: { SLEEP_AFTER_MS: sleepMs } });
+  const world = new World({ regions, vars: { SLEEP_AFTER_MS: sleepMs }, ...more });
   return world.run(async () => {
     for (const from of ["enam", "eeur"] as const)
       await world.succeed(from, "PUT", "/keys/n", { body: "0" });
@@ -216,10 +217,16 @@ test("[F2] A scrape looks for no relay, since it may have to visit many namespac
     expect(await relayed(world, () => world.succeed("eeur", "GET", "/metrics"))).toBe(0);
   }));
 
+// The relay and the leader start one after the other. With starts of 200 ms, chance decides whether 2 s are enough.
 test("[F1] A request without hedges tries a relay as soon as its attempt is late", () =>
-  cutOff("request", "1000", async (world) => {
-    await world.succeed("eeur", "GET", "/export?timeout=2s");
-  }));
+  cutOff(
+    "request",
+    "1000",
+    async (world) => {
+      await world.succeed("eeur", "GET", "/export?timeout=2s");
+    },
+    { coldStartMs: 100 },
+  ));
 
 test("[F1] A candidate that cannot win does not hide the leader that a majority follows", () =>
   cutOff("error", "0", async (world) => {
