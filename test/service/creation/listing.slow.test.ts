@@ -72,6 +72,8 @@ test("A deletion unlists a namespace whose creation has lacked only its last ste
 test("A deletion unlists a deleted name a minute after its creation has failed", () =>
   inStore(async (world) => {
     await remove(world);
+    // The deletion's last call to the registry can outlast its response.
+    await world.pause(500);
     void callWith(world, "ns/shop").then(() => strike(world, "shop", "dead"));
     expect((await world.ask("enam", "PUT", "/keys/a")).status).toBe(503);
     strike(world, "shop", null);

@@ -122,6 +122,8 @@ test("A transaction whose responses are lost for its whole timeout is retried, a
     const { text, ms } = await importLines(world, linesOf(900, 200));
     expect(ms).toBeGreaterThan(5800);
     expect(JSON.parse(text)).toMatchObject({ imported: 900, revision: revision + 4 });
+    // A follower can return the last result before the call to the leader ends.
+    await world.pause(1000);
     expect(sizes()).toEqual([128, 640, 128, 4]);
   }));
 
