@@ -11,11 +11,20 @@ const plan = {
   largePercent: 0,
 };
 
+const events = [
+  "replayed locks",
+  "retries that found their lock gone",
+  "renewals with an id",
+  "puts at a named replica",
+];
+
 test("In a walk, a retry reports a lock or renews a lease only while it is held", async () => {
-  const { findings, counts } = await new Walk(1, null, "auto", plan).run();
-  expect(findings).toEqual([]);
-  expect(counts["replayed locks"]).toBeGreaterThan(0);
-  expect(counts["retries that found their lock gone"]).toBeGreaterThan(0);
-  expect(counts["renewals with an id"]).toBeGreaterThan(0);
-  expect(counts["puts at a named replica"]).toBeGreaterThan(0);
+  let missing = events;
+  // Chance decides which events a walk has.
+  for (let seed = 1; seed <= 4 && missing.length > 0; seed++) {
+    const { findings, counts } = await new Walk(seed, null, "auto", plan).run();
+    expect(findings).toEqual([]);
+    missing = missing.filter((event) => !(counts[event]! > 0));
+  }
+  expect(missing).toEqual([]);
 }, 120_000);
