@@ -145,34 +145,40 @@ test.each([
   }),
 );
 
-test("On objects that are four times slower, a build and gets of many keys fail no call of another client", () =>
-  withStore(async (store) => {
-    const { world } = store;
-    await fill(store, 2000);
-    const names = await store.names("users/");
-    world.setCapacity({ slowdown: 4 });
-    // No isolate sees two requests of a round, so none can pace them.
-    let requests = 0;
-    const fetch = (url: string, init?: RequestInit): Promise<Response> =>
-      world.binding("enam", { isolate: 3 + (requests++ % 30) }).fetch(url, init);
-    const kv = store.open({ fetch });
-    const progress = { isOver: false };
-    const bulk = Promise.all([users(kv).buildIndexes(), kv.get(names)]).finally(
-      () => (progress.isOver = true),
-    );
-    const others: Promise<{ status: number }>[] = [];
-    while (!progress.isOver) {
-      others.push(
-        world.ask("enam", "PUT", "/keys/small", { body: "x", isolate: 1 }),
-        world.ask("enam", "GET", "/keys/a", { isolate: 2 }),
-      );
-      await world.pause(50);
-    }
-    expect((await bulk)[0]).toEqual(done);
-    const responses = await Promise.all(others);
+test.each([1, 2, 3, 4])(
+  "On objects that are four times slower, a build and gets of many keys fail no call of another client (seed %i)",
+  (seed) =>
+    withStore(
+      async (store) => {
+        const { world } = store;
+        await fill(store, 2000);
+        const names = await store.names("users/");
+        world.setCapacity({ slowdown: 4 });
+        // No isolate sees two requests of a round, so none can pace them.
+        let requests = 0;
+        const fetch = (url: string, init?: RequestInit): Promise<Response> =>
+          world.binding("enam", { isolate: 3 + (requests++ % 30) }).fetch(url, init);
+        const kv = store.open({ fetch });
+        const progress = { isOver: false };
+        const bulk = Promise.all([users(kv).buildIndexes(), kv.get(names)]).finally(
+          () => (progress.isOver = true),
+        );
+        const others: Promise<{ status: number }>[] = [];
+        while (!progress.isOver) {
+          others.push(
+            world.ask("enam", "PUT", "/keys/small", { body: "x", isolate: 1 }),
+            world.ask("enam", "GET", "/keys/a", { isolate: 2 }),
+          );
+          await world.pause(50);
+        }
+        expect((await bulk)[0]).toEqual(done);
+        const responses = await Promise.all(others);
 
-    expect(responses.map(({ status }) => status).filter((status) => status >= 300)).toEqual([]);
-  }));
+        expect(responses.map(({ status }) => status).filter((status) => status >= 300)).toEqual([]);
+      },
+      { seed },
+    ),
+);
 
 test("Through a binding, a build leaves connections to the application, and survives a hanging leader", () =>
   withStore(async (store) => {

@@ -18,7 +18,7 @@ import { isEntry } from "./layout.ts";
 import { type Listed, trustList, withEntryKeys } from "./listed.ts";
 import { maxLimit } from "./query.ts";
 import { type Findings, noFindings, removeOrphans, type Repair, repairRecords } from "./repair.ts";
-import { type Batch, bytesOf, halvesOf, nextRound, roundBytes } from "./round.ts";
+import { type Batch, bytesOf, halvesOf, nextRound, roundBytes, writeRoundMs } from "./round.ts";
 
 type Step<Key> = (tx: Attempt, keys: Key[]) => Promise<Findings>;
 
@@ -166,7 +166,7 @@ export class Pass<Value> {
         round.map((batch, i) => this.#runBatch(batch.keys, step, i === 0)),
       );
       const bytes = round.reduce((sum, batch) => sum + bytesOf(batch), 0);
-      this.#roundBytes = nextRoundSize(bytes, startMs, roundBytes.max);
+      this.#roundBytes = nextRoundSize(bytes, startMs, roundBytes.max, writeRoundMs);
       for (const [i, result] of results.entries()) {
         if (result.status === "fulfilled") round[i]!.found = result.value;
         else if (round.length === 1 || !isRetryable(result.reason)) throw result.reason;

@@ -5,6 +5,9 @@ import type { Findings } from "./repair.ts";
 /** The bytes of a round. The first one must pass a slow link in time, before anything is known about the link. */
 export const roundBytes = { first: 128_000, max: 1_000_000 };
 
+/** The time that a round should take. With longer rounds, a slow leader counts as overloaded, and refuses other clients' writes. */
+export const writeRoundMs = 750;
+
 export interface Batch<Key> {
   readonly keys: Key[];
   /** Undefined before the batch has run, and null if it must be split. */

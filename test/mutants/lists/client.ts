@@ -333,6 +333,15 @@ export const mutants: readonly Mutant[] = [
     named: "third late lock",
   },
   {
+    name: "rounds-crowd-out-others",
+    what: "the rounds of a build take so long that the writes of other clients are refused",
+    in: "nextRoundSize",
+    find: "size * targetMs",
+    replace: "size * roundMs",
+    caughtBy: "test/structures/build-rounds.slow.test.ts",
+    named: "four times slower",
+  },
+  {
     name: "round-ignores-time",
     what: "a get sends several requests at once over a slow link",
     in: "nextRoundSize",
