@@ -24,6 +24,13 @@ describe("simulated worlds", () => {
     expect(one.length).toBeGreaterThan(100);
   });
 
+  test("[Q13] let a follower store its vote when a settled group first falls asleep", async () => {
+    const lines: string[] = [];
+    const plan = runPlanOf(4440833, { ms: 729, without: ["evictEveryMs", "skewMs"] });
+    expect((await run(plan, (line) => lines.push(line))).violation).toBeNull();
+    expect(lines.join("\n")).toMatch(/ sleep\n +persist #\d+ term \d+ vote \d+\n/);
+  });
+
   test("restore all globals", async () => {
     const before = globalsNow();
     await run(runPlanOf(firstSeed));

@@ -111,8 +111,9 @@ export class Simulation {
   #faults: FaultProfile;
   readonly #calls: Random;
   readonly #pauses: Random;
-  /** The writes that have begun or ended the rest of a leader. */
+  /** The writes that have begun or ended the rest of a leader, and the vote that a follower stores at its first rest in a term (Q13). */
   restWrites = 0;
+  readonly #restVotes = new Set<string>();
   /** Called after each step of a core. */
   onStep: (step: Step) => void = () => {};
   #violation: Error | null = null;
@@ -462,10 +463,21 @@ export class Simulation {
     this.watcher.sent(message);
   }
 
+  #isRestWrite({ output: { persist }, before, replica: { id, raft } }: Step): boolean {
+    if (persist === null) return false;
+    if (persist.quiescenceRecord !== null) return true;
+    const fallsAsleep = raft.isQuiescent && raft.role === "follower" && raft.term === before.term;
+    const name = `${id} ${raft.term}`;
+    if (!fallsAsleep || persist.hardState?.vote !== raft.leader || this.#restVotes.has(name))
+      return false;
+    this.#restVotes.add(name);
+    return true;
+  }
+
   stepped(step: Step): void {
     this.trace.step(this.scheduler.nowMs, step);
     this.onStep(step);
-    if ((step.output.persist?.quiescenceRecord ?? null) !== null) this.restWrites++;
+    if (this.#isRestWrite(step)) this.restWrites++;
     this.judge(() => {
       this.invariants.stepped(step);
       this.proposals.stepped(step);
