@@ -158,6 +158,14 @@ test("The operator is warned once, at 80 % of the limit", async () => {
   expect(warnings()).toEqual(["nearly full: 800"]);
 });
 
+test("A small storage that fills within a second refuses the next write", async () => {
+  const { bench, write } = await replicaWith();
+  expect(await write(putOf("a", 1))).not.toEqual(full);
+  bench.storage.usedBytes = 1000;
+  bench.nowMs += 1;
+  expect(await write(putOf("b", 1))).toEqual(full);
+});
+
 test("A refused write lets a tick delete history that is too old, without the slack", async () => {
   const { bench, write } = await replicaWith({ keepMs: 60_000 });
   const { driver } = bench;

@@ -503,8 +503,6 @@ describe("A full namespace", () => {
       const { status } = await world.ask("enam", "POST", "/txn", { headers, body });
       maxBytes = Math.max(maxBytes, ...world.replicas().map(({ disk }) => disk.databaseSize));
       if (status === 507) return maxBytes;
-      // Below 80 % of the limit, the leader reads its size only once a second.
-      await world.pause(200);
     }
     throw new Error("no write was refused");
   }
