@@ -1,5 +1,7 @@
 /** An edge that cannot reach a healthy leader, but reaches a follower. */
 import { describe, expect, test, vi } from "vitest";
+import type { Region } from "../../../src/edge/group/regions.ts";
+import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { relayBusyStatus } from "../../../src/protocol/relay.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
@@ -219,14 +221,84 @@ test("[F2] A scrape looks for no relay, since it may have to visit many namespac
 
 // The relay and the leader start one after the other. With starts of 200 ms, chance decides whether 2 s are enough.
 test("[F1] A request without hedges tries a relay as soon as its attempt is late", () =>
-  cutOff(
-    "request",
-    "1000",
-    async (world) => {
-      await world.succeed("eeur", "GET", "/export?timeout=2s");
-    },
-    { coldStartMs: 100 },
-  ));
+  cutOff("request", "0", async (world) => {
+    await world.succeed("eeur", "DELETE", "/keys?prefix=n&timeout=1400ms");
+  }));
+
+describe("[F2] An export", () => {
+  const exportFrom = (world: World, from: Region = "eeur", timeout = "2s") =>
+    world.succeed(from, "GET", `/export?timeout=${timeout}`);
+
+  /** Returns the calls that have opened a view, or have failed to. */
+  function recordViews(world: World): unknown[] {
+    const calls: unknown[] = [];
+    world.observeCalls(({ request, response }) => {
+      if ((request as ClientBatch | null)?.requests?.[0]?.type === "openView") calls.push(response);
+    });
+    return calls;
+  }
+
+  describe.each(cases)("with a fault of each %s and SLEEP_AFTER_MS=%s", (fault, sleepMs) => {
+    test.each(["knows the leader", "is new"])("begins within 2 s if its edge %s", (edge) =>
+      cutOff(
+        fault,
+        sleepMs,
+        async (world) => {
+          if (edge === "is new") world.forget();
+          expect((await exportFrom(world)).text).toContain('"key":"n"');
+          expect(await world.describe(world.replica("1"))).toMatchObject({
+            role: "leader",
+            term: 1,
+          });
+        },
+        { coldStartMs: 400 },
+      ),
+    );
+  });
+
+  test("finds a relay among five sleeping replicas, from another continent", () =>
+    cutOff(
+      "request",
+      "1000",
+      async (world) => {
+        world.links.set("oc shop/1", "request");
+        expect((await exportFrom(world, "oc", "5s")).ms).toBeLessThan(4000);
+      },
+      { regions: ["enam", "wnam", "weur", "eeur", "apac"], coldStartMs: 700 },
+    ));
+
+  test("takes the second relay if the first one cannot reach the leader", () =>
+    cutOff("request", "1000", async (world) => {
+      world.cut("1", "3");
+      expect((await exportFrom(world)).text).toContain('"key":"n"');
+    }));
+
+  test("opens one view and relays nothing, if the replicas only start slowly", () =>
+    cutOff(
+      "request",
+      "1000",
+      async (world) => {
+        const views = recordViews(world);
+        await exportFrom(world, "enam");
+        expect(views).toHaveLength(1);
+        await world.pause(30_000);
+        expect(await relayed(world, () => exportFrom(world, "enam"))).toBe(0);
+      },
+      { coldStartMs: 900 },
+    ));
+
+  test("starts the followers beside their sleeping leader", () =>
+    cutOff(
+      "request",
+      "1000",
+      async (world) => {
+        const stream = { headers: { Accept: "application/x-ndjson" } };
+        const { ms } = await world.succeed("enam", "GET", "/keys?timeout=5s", stream);
+        expect(ms).toBeLessThan(2 * 900);
+      },
+      { coldStartMs: 900 },
+    ));
+});
 
 test("[F1] A candidate that cannot win does not hide the leader that a majority follows", () =>
   cutOff("error", "0", async (world) => {

@@ -141,6 +141,11 @@ export class ReplicaHealth {
     return this.#of(id).relay?.id ?? null;
   }
 
+  /** True if calls to `id` now take a relay, and not the path `earlier`. */
+  hasNewRelay(id: string, earlier: string | null): boolean {
+    return (this.relayTo(id) ?? earlier) !== earlier;
+  }
+
   /** Returns true if the caller must now test the direct path to a relayed replica. */
   takeDirectTrial(id: string): boolean {
     const { relay } = this.#of(id);
