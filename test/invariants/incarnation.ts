@@ -39,6 +39,7 @@ export interface Incarnation {
 export interface StateBeforeStep {
   readonly role: Role;
   readonly term: Term;
+  readonly vote: NodeId | null;
   readonly leader: NodeId | null;
   readonly commitIndex: LogIndex;
   readonly appliedIndex: LogIndex;
@@ -51,6 +52,7 @@ export interface StateBeforeStep {
 export const beforeStep = ({
   role,
   term,
+  vote,
   leader,
   log,
   appliedIndex,
@@ -59,6 +61,7 @@ export const beforeStep = ({
 }: Raft): StateBeforeStep => ({
   role,
   term,
+  vote,
   leader,
   commitIndex: log.commitIndex,
   appliedIndex,

@@ -113,7 +113,6 @@ export class Simulation {
   readonly #pauses: Random;
   /** The writes that have begun or ended the rest of a leader, and the vote that a follower stores at its first rest in a term (Q13). */
   restWrites = 0;
-  readonly #restVotes = new Set<string>();
   /** Called after each step of a core. */
   onStep: (step: Step) => void = () => {};
   #violation: Error | null = null;
@@ -463,21 +462,10 @@ export class Simulation {
     this.watcher.sent(message);
   }
 
-  #isRestWrite({ output: { persist }, before, replica: { id, raft } }: Step): boolean {
-    if (persist === null) return false;
-    if (persist.quiescenceRecord !== null) return true;
-    const fallsAsleep = raft.isQuiescent && raft.role === "follower" && raft.term === before.term;
-    const name = `${id} ${raft.term}`;
-    if (!fallsAsleep || persist.hardState?.vote !== raft.leader || this.#restVotes.has(name))
-      return false;
-    this.#restVotes.add(name);
-    return true;
-  }
-
   stepped(step: Step): void {
     this.trace.step(this.scheduler.nowMs, step);
     this.onStep(step);
-    if (this.#isRestWrite(step)) this.restWrites++;
+    if (isRestWrite(step)) this.restWrites++;
     this.judge(() => {
       this.invariants.stepped(step);
       this.proposals.stepped(step);
@@ -566,3 +554,13 @@ export class Simulation {
  * so it is no violation, and nothing more can be checked.
  */
 export class UnrecoverableRun extends Error {}
+
+/** See `Simulation.restWrites`. */
+function isRestWrite({ output: { persist }, before, replica: { raft } }: Step): boolean {
+  if (persist === null) return false;
+  const { batch: _batch, commitIndex: _commitIndex, hardState, entries, ...others } = persist;
+  if (others.quiescenceRecord !== null) return true;
+  const isAlone = entries.length === 0 && Object.values(others).every((each) => each === null);
+  const isFirstVote = before.vote === null && hardState?.term === before.term;
+  return isAlone && isFirstVote && raft.isQuiescent && hardState.vote === raft.leader;
+}
