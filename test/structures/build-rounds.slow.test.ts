@@ -41,6 +41,26 @@ test("A new index for 400 records takes at most 9 round trips, and one request f
     expect(await entries(store)).toBe(400);
   }));
 
+test.each(["eeur", "oc"] as const)(
+  "A client in %s runs several batches in each round too",
+  (from) =>
+    withStore(async (store) => {
+      await fill(store, 2000);
+      let [open, rounds] = [0, 0];
+      const kv = store.open({
+        from,
+        intercept({ body }, send) {
+          if (!isCommit(body)) return send();
+          if (open++ === 0) rounds++;
+          return send().finally(() => open--);
+        },
+      });
+      expect(await users(kv).buildIndexes()).toEqual(done);
+      // The records make 32 batches.
+      expect(rounds).toBeLessThanOrEqual(8);
+    }),
+);
+
 test("Ten times the records take at most twelve times as long", { tags: "long" }, async () => {
   const time = (count: number) =>
     withStore(async (store) => {
