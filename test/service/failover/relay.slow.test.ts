@@ -273,6 +273,22 @@ describe("[F2] An export", () => {
       expect((await exportFrom(world)).text).toContain('"key":"n"');
     }));
 
+  test("opens one view through a relay, also beside others and at a slow leader", () =>
+    cutOff(
+      "request",
+      "0",
+      async (world) => {
+        await world.succeed("oc", "PUT", "/keys/n", { body: "0" });
+        world.links.set("oc shop/1", "request");
+        world.degrade({ from: "enam", to: "*", callers: "objects", kind: "latency", degree: 300 });
+        const views = recordViews(world);
+        const exports = await Promise.all([1, 2, 3, 4].map(() => exportFrom(world, "oc", "5s")));
+        for (const { text } of exports) expect(text).toContain('"done":true');
+        expect(views.filter((each) => JSON.stringify(each).includes("viewOpened"))).toHaveLength(4);
+      },
+      { connections: 6 },
+    ));
+
   test("opens one view and relays nothing, if the replicas only start slowly", () =>
     cutOff(
       "request",

@@ -47,7 +47,7 @@ class Events {
   inMemoryMs = -Infinity;
   lastStart = { calledMs: 0, respondedMs: 0 };
   warmedUpMs = -Infinity;
-  relay: { readonly id: string; triedMs: number } | null = null;
+  relay: { readonly id: string; readonly foundMs: number; triedMs: number } | null = null;
 }
 
 const isWithin = (ms: number, atMs: number): boolean => Date.now() - atMs < ms;
@@ -141,11 +141,6 @@ export class ReplicaHealth {
     return this.#of(id).relay?.id ?? null;
   }
 
-  /** True if calls to `id` now take a relay, and not the path `earlier`. */
-  hasNewRelay(id: string, earlier: string | null): boolean {
-    return (this.relayTo(id) ?? earlier) !== earlier;
-  }
-
   /** Returns true if the caller must now test the direct path to a relayed replica. */
   takeDirectTrial(id: string): boolean {
     const { relay } = this.#of(id);
@@ -185,11 +180,17 @@ export class ReplicaHealth {
     Object.assign(this.#of(id), changes).respondedMs = Date.now();
   }
 
-  /** Records a response through a relay. It counts unless a direct call has succeeded since `startMs`. */
+  /** Records a response through a relay. It counts unless a direct call has succeeded since `startMs`, or another relay was faster. */
   noteRelayed(id: string, relay: string, startMs: number): void {
-    if (this.hasRespondedSince(id, startMs) || this.relayTo(id) === relay) return;
+    const known = this.#of(id).relay;
+    if (this.hasRespondedSince(id, startMs) || known?.id === relay) return;
+    if (known !== null && known.foundMs > startMs) return;
     const changes = { waitingSinceMs: Infinity, unreachableMs: -Infinity };
-    Object.assign(this.#of(id), changes).relay = { id: relay, triedMs: Date.now() };
+    Object.assign(this.#of(id), changes).relay = {
+      id: relay,
+      foundMs: Date.now(),
+      triedMs: Date.now(),
+    };
   }
 
   /** Forgets the path on which a call has failed. A relay that another request has found meanwhile stays. */

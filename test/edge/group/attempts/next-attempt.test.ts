@@ -28,6 +28,7 @@ const stepAt = (nowMs: number, facts = {}) =>
     response,
     takeover: null,
     hedging: null,
+    pinging: null,
     nowMs,
     ...facts,
   });
@@ -229,5 +230,17 @@ describe("[G10] A write to a sleeping leader", () => {
     [900, 1450, false],
   ])("that must elect by %i ms of %i has time: %s", (fittingMs, timeoutMs, hasTime) => {
     expect(hasTimeForTakeover({ calledMs: 0, fittingMs }, timeoutMs)).toBe(hasTime);
+  });
+});
+
+describe("[F2] A late attempt without hedges", () => {
+  test("leaves half of the remaining time to the next target", () => {
+    expect(firstAction({ endMs: 800 })).toBe("400 nextTarget");
+  });
+
+  test("of a read gets a relayed ping, and ends as soon as a relay is known", () => {
+    expect(firstAction({ pinging: { via: "2", hasNewRelay: false } })).toBe("250 ping 2");
+    expect(firstAction({ pinging: { via: "3", hasNewRelay: true } })).toBe("250 nextTarget");
+    expect(firstAction({ pinging: { via: null, hasNewRelay: false } })).toBe("1000 nextTarget");
   });
 });

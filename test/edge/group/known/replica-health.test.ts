@@ -15,6 +15,7 @@ function after(events: string): ReplicaHealth {
     silent: () => health.noteFailure("1", startMs, true),
     responds: () => health.noteResponse("1"),
     relayed: () => health.noteRelayed("1", "2", startMs),
+    relayedBy3: () => health.noteRelayed("1", "3", startMs),
     overtaken: () => health.noteOvertaken("1"),
     shed: () => health.noteShed("1"),
   };
@@ -25,6 +26,8 @@ function after(events: string): ReplicaHealth {
 test.each([
   // events, unreachable, asked last, relay
   ["call 20 responds", false, false, null],
+  ["call 20 relayed 20 relayedBy3", false, false, "2"],
+  ["call 20 relayed 20 call 20 relayedBy3", false, false, "3"],
   ["call 20 fails", false, false, null],
   ["call 20 fails 400 call 20 fails", false, false, null],
   ["call 20 fails 460 call 20 fails", true, true, null],
