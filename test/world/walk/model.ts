@@ -26,7 +26,12 @@ export interface Row {
 
 export type Rows = ReadonlyMap<string, Row>;
 
-export type Lifetime = { ttlMs: number } | { expiresMs: number } | { lease: string } | null;
+/** `isGranted` is true for a lock, whose lease the write itself creates. */
+export type Lifetime =
+  | { ttlMs: number }
+  | { expiresMs: number }
+  | { lease: string; isGranted?: boolean }
+  | null;
 
 /** The condition that the keys from `key` to before `end` are still those that a list has shown. */
 export interface ListedRange {

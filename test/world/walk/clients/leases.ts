@@ -143,7 +143,7 @@ export class Leases {
     { key, ttlMs, waitMs, fault, isKeyed = false }: LockRequest,
   ): Promise<{ call: Call; lock: Lock | null }> {
     const { dice } = this.#scene;
-    const lifetime = { lease: "?" };
+    const lifetime = { lease: "?", isGranted: true };
     const put = {
       op: "put",
       key,

@@ -47,6 +47,13 @@ function mayIntervene(
   return calls.some((call) => mayBeApplied(call) && call.began < ended && mayBeLate(call));
 }
 
+/** Each execution of a lock has its own lease, and a response names only one of them. */
+function forgetGrantedLeases({ then }: Transaction): void {
+  for (const each of then)
+    if (each.op === "put" && each.lifetime && "lease" in each.lifetime && each.lifetime.isGranted)
+      each.lifetime.lease = "?";
+}
+
 /** Merges the attempts of a write. They must have the same answer, unless the manual allows a retry to be a new write. */
 export function toWrites(history: History, { txn, attempts }: SentWrite): Write[] {
   const calls = attempts.map(({ call }) => call);
@@ -69,8 +76,10 @@ export function toWrites(history: History, { txn, attempts }: SentWrite): Write[
     isRestored ||
     calls.some(foundNoNamespace) ||
     mayIntervene(history, history.deletions, first, ended)
-  )
+  ) {
+    if (unknown.length > 0) forgetGrantedLeases(txn);
     return [...answers.values(), ...unknown];
+  }
   if (answers.size > 1)
     history.find(
       "retry",
