@@ -52,8 +52,8 @@ export const mutants: readonly Mutant[] = [
     in: "ReplicaHealth.forgetRelay",
     find: "this.relayTo(id) === failed",
     replace: "true",
-    caughtBy: "test/service/failover/relay.slow.test.ts",
-    named: "leaves the relay",
+    caughtBy: "test/edge/group/known/replica-health.test.ts",
+    named: "the relay that was found meanwhile",
   },
   {
     name: "reservation-forgets-timeout",

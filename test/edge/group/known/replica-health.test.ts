@@ -76,3 +76,16 @@ test.each([
     false,
   ]);
 });
+
+test.each([
+  [null, "2"],
+  ["3", "2"],
+  ["2", null],
+])(
+  "[F1] After a late call on the path %s, the relay that was found meanwhile is %s",
+  (path, relay) => {
+    const health = after("call 300 relayed");
+    health.forgetRelay("1", path);
+    expect(health.relayTo("1")).toBe(relay);
+  },
+);
