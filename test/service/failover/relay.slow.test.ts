@@ -199,18 +199,19 @@ test("[W2] A read of the retention gets hedges, since only the leader may serve 
   }));
 
 test("[F1] A late direct call leaves the relay that another request has found", () =>
-  cutOff("response", "0", async (world) => {
-    // An export gets no hedges.
-    const late = world.succeed("eeur", "GET", "/export?timeout=4s");
+  cutOff("request", "0", async (world) => {
+    // The deletion of a range gets no hedges.
+    const late = world.succeed("eeur", "DELETE", "/keys?prefix=x&timeout=4s");
     await world.pause(300);
     await world.succeed("eeur", "GET", "/history");
-    await world.pause(500);
-    let direct = 0;
-    world.observeCalls(
-      ({ from, to }) => void (direct += Number(from === "eeur" && to === "shop/1")),
-    );
+    // An observer would miss the calls that the link loses.
+    using calls = vi.spyOn(Network.prototype, "call");
     await late;
-    expect(direct).toBe(0);
+    const called = calls.mock.calls
+      .filter(([from]) => from.instance === null)
+      .map(([, to]) => to.name);
+    expect(called).toContain("shop/3");
+    expect(called).not.toContain("shop/1");
   }));
 
 test("[F2] A scrape looks for no relay, since it may have to visit many namespaces", () =>
