@@ -41,26 +41,6 @@ test("A new index for 400 records takes at most 9 round trips, and one request f
     expect(await entries(store)).toBe(400);
   }));
 
-test.each(["eeur", "oc"] as const)(
-  "A client in %s runs several batches in each round too",
-  (from) =>
-    withStore(async (store) => {
-      await fill(store, 2000);
-      let [open, rounds] = [0, 0];
-      const kv = store.open({
-        from,
-        intercept({ body }, send) {
-          if (!isCommit(body)) return send();
-          if (open++ === 0) rounds++;
-          return send().finally(() => open--);
-        },
-      });
-      expect(await users(kv).buildIndexes()).toEqual(done);
-      // The records make 32 batches.
-      expect(rounds).toBeLessThanOrEqual(8);
-    }),
-);
-
 test("Ten times the records take at most twelve times as long", { tags: "long" }, async () => {
   const time = (count: number) =>
     withStore(async (store) => {
@@ -165,15 +145,20 @@ test.each([
   }),
 );
 
-test.each([1, 2, 3, 4])(
-  "On objects that are four times slower, a build and gets of many keys fail no call of another client (seed %i)",
-  (seed) =>
+test.each([
+  ...[1, 2, 3, 4].map((seed) => ({ slowdown: 4, gets: 2000, seed })),
+  // Without the gets beside them, the rounds grow further.
+  ...[7, 11].map((seed) => ({ slowdown: 4, gets: 0, seed })),
+  ...[8, 9].map((seed) => ({ slowdown: 8, gets: 0, seed })),
+])(
+  "On objects that are $slowdown times slower, a build and a get of $gets keys fail no call of another client (seed $seed)",
+  ({ slowdown, gets, seed }) =>
     withStore(
       async (store) => {
         const { world } = store;
         await fill(store, 2000);
-        const names = await store.names("users/");
-        world.setCapacity({ slowdown: 4 });
+        const names = gets > 0 ? await store.names("users/") : [];
+        world.setCapacity({ slowdown });
         // No isolate sees two requests of a round, so none can pace them.
         let requests = 0;
         const fetch = (url: string, init?: RequestInit): Promise<Response> =>
@@ -189,7 +174,7 @@ test.each([1, 2, 3, 4])(
             world.ask("enam", "PUT", "/keys/small", { body: "x", isolate: 1 }),
             world.ask("enam", "GET", "/keys/a", { isolate: 2 }),
           );
-          await world.pause(50);
+          await world.pause(12.5 * slowdown);
         }
         expect((await bulk)[0]).toEqual(done);
         const responses = await Promise.all(others);

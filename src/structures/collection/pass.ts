@@ -166,11 +166,7 @@ export class Pass<Value> {
         round.map((batch, i) => this.#runBatch(batch.keys, step, i === 0)),
       );
       const bytes = round.reduce((sum, batch) => sum + bytesOf(batch), 0);
-      // The round trips of a distant client alone can take `writeRoundMs`. So rounds up to the first size get the longer time of reads.
-      this.#roundBytes = Math.max(
-        nextRoundSize(bytes, startMs, roundBytes.max, writeRoundMs),
-        nextRoundSize(bytes, startMs, roundBytes.first),
-      );
+      this.#roundBytes = nextRoundSize(bytes, startMs, roundBytes.max, writeRoundMs);
       for (const [i, result] of results.entries()) {
         if (result.status === "fulfilled") round[i]!.found = result.value;
         else if (round.length === 1 || !isRetryable(result.reason)) throw result.reason;

@@ -339,7 +339,7 @@ export const mutants: readonly Mutant[] = [
     find: "size * targetMs",
     replace: "size * roundMs",
     caughtBy: "test/structures/build-rounds.slow.test.ts",
-    named: "four times slower",
+    named: "4 times slower",
   },
   {
     name: "round-ignores-time",
