@@ -14,21 +14,12 @@ import {
 } from "node:fs";
 import { join, relative, resolve } from "node:path";
 
-/** Release 0.12. */
-const commit = "6c652be6";
+/** Release 0.13. */
+const commit = "ec958c1d";
 const folders = ["test/client/", "test/cli/"];
 
 /** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
-const intendedDifferences = [
-  // Merged gets add about 1 kB. The limit is an alarm for accidents, and no application depends on it.
-  "test/client/size.test.ts: The client has at most 20 kB with gzip, and imports nothing",
-  // These count on a get of many keys sending its requests one by one. It now sends several at once, as the changelog says.
-  "test/client/lists.test.ts: More keys than a request can read show one revision unless another client writes",
-  "test/client/timeout.test.ts: With a URL the requests of a call share its time",
-  "test/client/timeout.test.ts: With a binding the requests of a call share its time",
-  // This test reads the commands below one heading of `--help`, which now groups them, as the changelog says.
-  "test/cli/foreign-responses.slow.test.ts: the table has every command that uses a store",
-];
+const intendedDifferences = [];
 
 /** The titles of intended differences that would hang until their timeout, as patterns. They do not run. */
 const skipped = [];
@@ -37,11 +28,7 @@ const skipped = [];
 const presentHelpers = [];
 
 /** The paths and names that these tests may import, and that have moved since. */
-const moves = {
-  "GeographySimulation as World": "World",
-  GeographySimulation: "World",
-  "src/edge/position-check.ts": "src/edge/watch/position-check.ts",
-};
+const moves = {};
 
 const [target, ...filters] = process.argv.slice(2);
 mkdirSync(target);

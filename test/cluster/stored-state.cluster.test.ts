@@ -269,6 +269,7 @@ function defineTests(release: (typeof releases)[number]): void {
       "0.10": "4102444801.897",
       "0.11": "4102444801.056",
       "0.12": "4102444800.321",
+      "0.13": "4102444800.366",
     }[release];
     expect(await names()).toContain(`{"name":"${namespace}","created":${created}`);
     const tag = (await client.get("a")).headers.get("ETag")!;

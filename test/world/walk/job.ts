@@ -21,11 +21,7 @@ interface Job {
 async function run({ seed, batchers, replicas, mixed }: Job): Promise<void> {
   const fixed = {
     ...(replicas !== undefined && { regions: drawRegions(seed, Number(replicas)) }),
-    ...(mixed && {
-      worker: (await import("./mixed-worker.ts")).mixedWorker(seed),
-      // A Worker of release 0.12 replays a lock or a renewal although it has ended.
-      keyedLeasePercent: 0,
-    }),
+    ...(mixed && { worker: (await import("./mixed-worker.ts")).mixedWorker(seed) }),
   };
   process.send!(await new Walk(seed, tracer, batchers, fixed).run());
 }
