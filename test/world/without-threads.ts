@@ -1,4 +1,5 @@
 /** Node hashes, signs and compresses in other threads, for which the virtual time does not wait. These replacements use none. */
+import { createHook } from "node:async_hooks";
 import { createHash, createHmac } from "node:crypto";
 import { gzipSync } from "node:zlib";
 
@@ -35,8 +36,18 @@ export class GzipStream extends TransformStream<Uint8Array, Uint8Array> {
   }
 }
 
-/** True while another thread opens, reads, writes or closes a file, as for the CLI. */
-export const isFileBusy = (): boolean =>
-  process
-    .getActiveResourcesInfo()
-    .some((name) => name.startsWith("FSReq") || name.endsWith("CloseReq"));
+/**
+ * Tracks the requests with which other threads open, read, write or close files, as for the CLI.
+ * `process.getActiveResourcesInfo` would miss `readFile` and `writeFile`, which run as one job.
+ */
+export function watchFiles(): { isBusy(): boolean; stop(): void } {
+  const pending = new Set<number>();
+  const hook = createHook({
+    trackPromises: false,
+    init(id, type) {
+      if (type.startsWith("FSREQ") || type === "FILEHANDLECLOSEREQ") pending.add(id);
+    },
+    before: (id) => void pending.delete(id),
+  }).enable();
+  return { isBusy: () => pending.size > 0, stop: () => void hook.disable() };
+}

@@ -1,5 +1,7 @@
 /** The simulated platform itself: the costs, limits and faults on which the other tests rely. */
-import { readFile } from "node:fs/promises";
+import { createReadStream } from "node:fs";
+import { open, readFile, writeFile } from "node:fs/promises";
+import { devNull } from "node:os";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { replicaOrigin, replicaPaths } from "../../src/protocol/replica-call.ts";
 import { Replica } from "../../src/replica/replica.ts";
@@ -172,9 +174,15 @@ describe("A test that times out", () => {
   });
 });
 
-test("The clock stands still while the work waits for a real file", () =>
+test.each([
+  ["readFile", () => readFile(import.meta.filename)],
+  ["writeFile", () => writeFile(devNull, "text")],
+  ["a stream", () => createReadStream(import.meta.filename).toArray()],
+  ["a handle", async () => (await open(import.meta.filename)).close()],
+])("The clock stands still while the work waits for a real file: %s", (_, useFile) =>
   inWorld({}, async () => {
     const startMs = Date.now();
-    for (let i = 0; i < 20; i++) await readFile(import.meta.filename);
+    for (let i = 0; i < 20; i++) await useFile();
     expect(Date.now()).toBe(startMs);
-  }));
+  }),
+);
