@@ -1,4 +1,6 @@
 /** A limit of the platform is no damage, and leaves nothing behind that looks like damage. */
+import { execFileSync } from "node:child_process";
+import { deserialize } from "node:v8";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { fromBytes, storedDecoder, toBytes } from "../../../src/protocol/codec.ts";
 import { fromStored, fromStoredJson, isDamage } from "../../../src/replica/object/damage.ts";
@@ -80,9 +82,16 @@ describe("[V4] The creation of the tables", () => {
 describe("[V4] A decoder", () => {
   const overflow = (): never => overflow();
 
+  /** Node ends a worker thread that fails to allocate a buffer, so the main thread of another process tries it. */
+  function allocateHugeBuffer(): never {
+    const program = `try { new ArrayBuffer(Number.MAX_SAFE_INTEGER); }
+      catch (error) { process.stdout.write(v8.serialize(error)); }`;
+    throw deserialize(execFileSync(process.execPath, ["--eval", program]));
+  }
+
   // The engine's own errors, since only their wording tells them from those of wrong data.
   test.each([
-    ["buffer", () => new ArrayBuffer(Number.MAX_SAFE_INTEGER)],
+    ["buffer", allocateHugeBuffer],
     ["string", () => "x".repeat(2 ** 31)],
     ["stack frame", overflow],
   ])("that gets no memory for a %s has found no damage", (_, allocate) => {
