@@ -11,9 +11,8 @@ const installer = [inRoot(".ci/ensure-installed.mjs"), "--force"];
 if (spawnSync(process.execPath, installer, { stdio: ["ignore", 2, 2] }).status !== 0)
   process.exit(1);
 
-// The Node of this process may be too old for the CLI.
 const args = [inRoot("dist/cli.js"), ...process.argv.slice(2)];
-const cli = spawn(inRoot("node_modules/node/bin/node"), args, { stdio: "inherit" });
+const cli = spawn(process.execPath, args, { stdio: "inherit" });
 // The terminal sends Ctrl-C to the CLI too, which may need time to stop.
 process.on("SIGINT", () => {});
 process.on("SIGTERM", () => cli.kill());

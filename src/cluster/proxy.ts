@@ -31,7 +31,7 @@ class ProxiedConnection {
   constructor(client: Socket, port: number) {
     this.#client = client;
     this.#port = port;
-    client.on("data", (chunk) => this.#send(chunk));
+    client.on("data", (chunk: Buffer) => this.#send(chunk));
     client.on("drain", () => this.#runtime?.resume());
     // workerd aborts a request at once only after a reset.
     client.on("close", () => this.#runtime?.resetAndDestroy());
@@ -53,7 +53,7 @@ class ProxiedConnection {
   #connect(): Socket {
     const runtime = connect({ port: this.#port, host: "127.0.0.1", noDelay: true });
     const isCurrent = (): boolean => this.#runtime === runtime;
-    runtime.on("data", (chunk) => {
+    runtime.on("data", (chunk: Buffer) => {
       this.#lastUseMs = Date.now();
       this.#responses.onResponse(chunk);
       if (!this.#client.write(chunk)) runtime.pause();

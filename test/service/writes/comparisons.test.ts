@@ -43,7 +43,7 @@ test("Invalid comparisons are refused with the reason", () =>
     const refused: readonly (readonly [object, string])[] = [
       [{ version: {} }, "at least one of lt, lte, gt and gte"],
       [{ version: { less: 1 } }, "unknown field less"],
-      [{ value: { gt: 1.5 } }, "gt must be of type int"],
+      [{ value: { gt: 1.5 } }, "if.0.value.gt: must be of type int, not 1.5"],
       [{ value: { gt: "1" } }, "if.0.value"],
       [{ version: 1, revision: 1 }, "exactly one of"],
     ];
