@@ -61,7 +61,7 @@ async function offer(subject: Subject, load: Load, rate: number): Promise<OpenMe
 
 async function leadership({ origin, prefix }: Subject): Promise<string> {
   const response = await fetch(`${origin}${prefix.replace(/keys\/$/, "cluster")}`);
-  const { leader, term } = (await response.json()) as { leader: string | null; term: number };
+  const { leader, term } = await response.json<{ leader: string | null; term: number }>();
   return `${leader ?? "nobody"} in term ${term}`;
 }
 

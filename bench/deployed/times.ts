@@ -41,6 +41,6 @@ export async function timesOf(store: SeparateStore, load: Load): Promise<Times> 
 async function leaderOf({ origin, prefix }: SeparateStore): Promise<number> {
   if (prefix === "/") return 0;
   const response = await fetch(`${origin}${prefix.replace(/keys\/$/, "cluster")}`);
-  const { leader } = (await response.json()) as { leader: string | null };
+  const { leader } = await response.json<{ leader: string | null }>();
   return Number(leader) - 1;
 }

@@ -101,7 +101,7 @@ export async function statusOf(url: string): Promise<Status | null> {
       body: "{}",
       signal: AbortSignal.timeout(1000),
     });
-    return response.ok ? ((await response.json()) as Status) : null;
+    return response.ok ? await response.json<Status>() : null;
   } catch {
     return null;
   }

@@ -23,7 +23,7 @@ async function stored({ store, fetch }: ClientUnderTest, key: string): Promise<o
 async function createLease({ store, fetch }: ClientUnderTest): Promise<string> {
   const url = `http://store.test/v1/ns/${store.namespace}/leases?ttl=1h`;
   const response = await fetch(url, { method: "POST" });
-  const { lease } = (await response.json()) as { readonly lease: string };
+  const { lease } = await response.json<{ readonly lease: string }>();
   return lease;
 }
 

@@ -33,7 +33,7 @@ async function watchToken(ttl: string): Promise<{ readonly token: string; readon
   const init = { method: "POST", headers: root, body: JSON.stringify(scope) };
   const response = await retryingFetch(`${cluster.url}/v1/tokens`, init);
   expect(response.status).toBe(201);
-  return (await response.json()) as { token: string; id: string };
+  return response.json<{ token: string; id: string }>();
 }
 
 /** Opens a watch as a browser does, and records its messages and its end. */

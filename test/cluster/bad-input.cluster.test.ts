@@ -52,7 +52,7 @@ for (const [method, path, body, code] of badRequests) {
       ...(body === null ? {} : { body: body as RequestInit["body"] & {} }),
     });
     expect(response.headers.get("content-type")).toBe("application/problem+json");
-    const problem = (await response.json()) as ProblemResponse;
+    const problem = await response.json<ProblemResponse>();
     expect(problem).toMatchObject({ code, status: response.status, outcome: "not_applied" });
     expect(response.status).toBeGreaterThanOrEqual(400);
     expect(response.status).toBeLessThan(500);

@@ -23,7 +23,7 @@ const as = (token: string) => ({ headers: { Authorization: `Bearer ${token}` } }
 const setMode = (body: string) => fetch(`${url}/state`, { method: "PUT", body });
 
 async function waitForCount(name: string, count: number): Promise<void> {
-  const read = async () => ((await (await fetch(`${url}/state`)).json()) as never)[name];
+  const read = async () => (await (await fetch(`${url}/state`)).json<never>())[name];
   await expect.poll(read, { interval: 10 }).toBeGreaterThanOrEqual(count);
 }
 
@@ -80,6 +80,6 @@ test("A client that disconnects during a shared check of its token causes no war
     body,
     ...as(rootToken),
   });
-  const { token } = (await response.json()) as { token: string };
+  const { token } = await response.json<{ token: string }>();
   expect(await warningsAfterDisconnect("slow", token)).toEqual([]);
 });

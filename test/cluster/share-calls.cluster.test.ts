@@ -16,7 +16,7 @@ const clients = 100;
 /** The number of calls that the leader has received. */
 async function callsOfLeader(): Promise<number> {
   const response = await retryingFetch(`${cluster.url}/v1/ns/shop/cluster`);
-  const { leader, replicas } = (await response.json()) as ClusterStatus;
+  const { leader, replicas } = await response.json<ClusterStatus>();
   return replicas.find(({ id }) => id === leader)!.counts!.requests;
 }
 

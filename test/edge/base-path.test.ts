@@ -41,7 +41,7 @@ test("Links and examples include the base path", async () => {
     for (const link of new Set(links)) expect((await send("GET", link)).status, link).toBe(200);
     expect(page).not.toMatch(/localhost\/(?!api\/kv)/);
   }
-  const document = (await (await send("GET", "/api/kv/openapi.json")).json()) as object;
+  const document = await (await send("GET", "/api/kv/openapi.json")).json<object>();
   expect(document).toMatchObject({ servers: [{ url: "/api/kv" }] });
 });
 
@@ -51,7 +51,7 @@ test("Errors name the full path", async () => {
     type: "/api/kv/problems/bad-namespace",
     instance: "/api/kv/v1/ns/-/keys/a",
   });
-  const { detail } = (await (await send("GET", "/api/kv/nothing")).json()) as { detail: string };
+  const { detail } = await (await send("GET", "/api/kv/nothing")).json<{ detail: string }>();
   expect(detail).toBe(
     "there is no path /api/kv/nothing; http://localhost/api/kv/docs lists all paths",
   );

@@ -27,7 +27,7 @@ test("a token that is limited to other keys is shown its prefixes", async () => 
 test.each(["PUT", "DELETE"])("%s of a lost lock says so", async (method) => {
   const store = new GuardedStore();
   const acquired = await store.send("POST", "/locks/job?ttl=1h");
-  const { token } = (await acquired.json()) as { token: number };
+  const { token } = await acquired.json<{ token: number }>();
   await store.send("DELETE", `/locks/job?token=${token}`);
   await store.send("POST", "/locks/job?ttl=1h");
   const detail = await detailOf(store.send(method, `/locks/job?token=${token}`));

@@ -201,7 +201,7 @@ test.each([
 ] as const)("a client that waits for a lock and %s does not block it", async (_, how) => {
   const url = `${workerd.url}/v1/ns/shop/locks/${how}`;
   const lock = (query: string) => fetch(`${url}?ttl=1h&${query}`, { method: "POST", body: "here" });
-  const { token } = (await (await lock("wait=1s")).json()) as { token: number };
+  const { token } = await (await lock("wait=1s")).json<{ token: number }>();
   await Promise.all([1, 2, 3].map(() => waitAndLeave(how, how)));
   // On a busy machine, their first attempts may still be under way.
   expect((await lock("wait=0")).status).toBe(409);

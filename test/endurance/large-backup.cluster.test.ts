@@ -167,7 +167,7 @@ interface Usage {
 async function countCalls(): Promise<number> {
   const response = await fetch(`${replica.url}/v1/ns/large/cluster`);
   // The first command creates the namespace.
-  const { replicas = [] } = (await response.json()) as Partial<ClusterStatus>;
+  const { replicas = [] } = await response.json<Partial<ClusterStatus>>();
   return replicas[0]?.counts?.requests ?? 0;
 }
 

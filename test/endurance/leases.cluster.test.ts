@@ -22,7 +22,7 @@ const send = (method: string, path: string): Promise<Response> =>
 /** Grants a lease with a key, and renews it until `stop()`, which returns the statuses of all renewals. */
 async function keepAlive(key: string): Promise<{ readonly stop: () => Promise<number[]> }> {
   const granted = await send("POST", `/leases?ttl=${ttlMs / 1000}s`);
-  const { lease } = (await granted.json()) as { readonly lease: string };
+  const { lease } = await granted.json<{ readonly lease: string }>();
   expect((await send("PUT", `/keys/${key}?lease=${lease}`)).status).toBe(201);
   const stopped = new AbortController();
   const statuses: number[] = [];

@@ -79,7 +79,7 @@ describe("The example catalog", { tags: "long" }, () => {
   async function killLeader(url: string): Promise<void> {
     const headers = { Authorization: `Bearer ${parseEnv(read(".dev.vars"))["KV_ROOT_TOKEN"]}` };
     const members = await fetch(`${url}/kv/v1/ns/tenant-demo/cluster/members`, { headers });
-    const { leader } = (await members.json()) as { leader: string };
+    const { leader } = await members.json<{ leader: string }>();
     const kill = await fetch(`${url}/kv/_local/replicas/${leader}/kill`, {
       method: "POST",
       headers,

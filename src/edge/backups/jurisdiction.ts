@@ -95,7 +95,7 @@ type WriterResult =
 
 /** Handles a call to the object that writes backups. Only this Worker can send it, so it needs no token. */
 export async function handleWriterCall(request: Request, env: EdgeBindings): Promise<Response> {
-  const { namespace, part, limits } = (await request.json()) as WriterCall;
+  const { namespace, part, limits } = await request.json<WriterCall>();
   try {
     const group = new ReplicaGroupClient(env, namespace, { creator: refuseCreation });
     const step = await writeHere(group, bucketOrThrow(env, namespace), part, limits);

@@ -99,7 +99,7 @@ test("A replica with another state is a violation", async () => {
 
 /** @param url the URL of a namespace. */
 async function changeLeader(url: string): Promise<void> {
-  const { leader } = (await (await retryingFetch(`${url}/cluster`)).json()) as { leader: string };
+  const { leader } = await (await retryingFetch(`${url}/cluster`)).json<{ leader: string }>();
   const body = JSON.stringify({ replica: leader === "2" ? "3" : "2" });
   const response = await retryingFetch(`${url}/cluster/leader`, { method: "POST", body });
   expect(response.status, await response.text()).toBe(200);

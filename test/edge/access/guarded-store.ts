@@ -84,7 +84,7 @@ export class GuardedStore {
     const body = JSON.stringify({ ttl: "10m", ...request });
     const response = await this.fetch("POST", "/v1/tokens", { body });
     if (response.status !== 201) throw new Error(await response.text());
-    return (await response.json()) as { token: string; id: string };
+    return response.json<{ token: string; id: string }>();
   }
 
   /** Creates a token for the namespace of the store. */

@@ -10,7 +10,7 @@ interface Lease {
 
 const leaseIn = async (response: Response): Promise<Lease> => {
   expect(response.status).toBe(200);
-  return (await response.json()) as Lease;
+  return response.json<Lease>();
 };
 
 /** Puts a key with a lease, and returns the revision: the token of a lock. */

@@ -58,7 +58,7 @@ async function pagesOf(send: Send, query: string, first: string | null = null) {
   let cursor = first;
   do {
     const response = await send("GET", `/v1/ns?${query}${cursor ? `&cursor=${cursor}` : ""}`);
-    const page = (await response.json()) as Page;
+    const page = await response.json<Page>();
     pages.push(page.namespaces.map(({ name }) => name));
     ({ cursor } = page);
   } while (cursor !== null);
@@ -133,11 +133,13 @@ test("Pages of any size list each visible namespace once, in order", async () =>
   expect(await pagesOf(send, "prefix=b-2")).toEqual([["b-2", "b-21"]]);
   expect(await pagesOf(send, "prefix=e")).toEqual([[]]);
   // The cursor of another client grants nothing.
-  const { cursor } = (await (await store.fetch("GET", "/v1/ns?limit=1")).json()) as Page;
+  const { cursor } = await (await store.fetch("GET", "/v1/ns?limit=1")).json<Page>();
   expect(await pagesOf(send, "limit=100", cursor)).toEqual([visible.slice(1)]);
-  const { result } = (await (await send("GET", workersKvPath)).json()) as {
+  const { result } = await (
+    await send("GET", workersKvPath)
+  ).json<{
     result: { id: string }[];
-  };
+  }>();
   expect(result.map(({ id }) => id)).toEqual(visible);
 });
 

@@ -132,7 +132,7 @@ class Walk {
       this.#otherTokens.push(await store.tokenFor(["read", "write"]));
       if (keepsHistory) await store.send("PUT", "/history?keep=1h");
       const granted = await store.send("POST", "/leases?ttl=10h");
-      const { lease } = (await granted.json()) as { readonly lease: string };
+      const { lease } = await granted.json<{ readonly lease: string }>();
       this.#lease = lease;
       // The release of a lock would end its lease if that had no other keys.
       await store.send("PUT", `/keys/other?lease=${this.#lease}`, { body: "1" });

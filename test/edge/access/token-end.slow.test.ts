@@ -177,7 +177,7 @@ test("A write whose token has expired does not add its namespace to the list", a
 test("A client whose token expires while it waits does not get the lock", async () => {
   const store = new GuardedStore();
   const held = await store.send("POST", "/locks/job?ttl=1h");
-  const { token: holder } = (await held.json()) as { readonly token: number };
+  const { token: holder } = await held.json<{ readonly token: number }>();
   const scope = { namespaces: [store.namespace], can: ["write"], ttl: "1s" } as const;
   const { token } = await store.createToken(scope);
   store.calls.length = 0;

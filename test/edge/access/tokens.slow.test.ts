@@ -324,7 +324,7 @@ test("a token without ttl lasts one day", async () => {
   const body = JSON.stringify({ namespaces: ["a"], can: ["read"] });
   const beforeMs = Date.now();
   const response = await new GuardedStore().fetch("POST", "/v1/tokens", { body });
-  const { expires } = (await response.json()) as { expires: number };
+  const { expires } = await response.json<{ expires: number }>();
   expect(expires - 86_400).toBeGreaterThanOrEqual(beforeMs / 1000);
   expect(expires - 86_400).toBeLessThanOrEqual(Date.now() / 1000 + 1);
 });

@@ -58,7 +58,7 @@ async function clusterOf(edge: EdgeUnderTest): Promise<ClusterBody> {
   const response = await edge.send("GET", "/cluster");
   expect(response.status).toBe(200);
   expect(response.headers.get("Content-Type")).toBe("application/json");
-  return (await response.json()) as ClusterBody;
+  return response.json<ClusterBody>();
 }
 
 test("the status of a cluster contains the status of each replica", async () => {

@@ -59,9 +59,9 @@ function setUp(reactions: Record<string, Reaction>, more: Partial<ReplicaStatus>
 /** Returns the status, and the stage and size of each replica. */
 async function compact({ edge }: Scene, query = ""): Promise<string> {
   const response = await edge.send("POST", `/compact${query}`);
-  const { replicas } = (await response.json()) as {
+  const { replicas } = await response.json<{
     replicas: { stage: string; storageBytes: number | null }[];
-  };
+  }>();
   const stages = replicas.map(({ stage, storageBytes }) => `${stage} ${storageBytes}`);
   return `${response.status}: ${stages.join(", ")}`;
 }

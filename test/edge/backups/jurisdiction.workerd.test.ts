@@ -24,7 +24,7 @@ test("An object beside the replicas writes a backup, and is no replica", async (
     method: "POST",
     body: JSON.stringify({ namespace, part, limits: writeLimits }),
   });
-  const { step } = (await response.json()) as { step: { manifest: { id: string } } };
+  const { step } = await response.json<{ step: { manifest: { id: string } } }>();
   expect(step).toMatchObject({ type: "complete", manifest: { namespace } });
   const { BACKUPS } = env as typeof env & { readonly BACKUPS: R2Bucket };
   expect(await BACKUPS.head(`${namespace}/${step.manifest.id}.json`)).not.toBeNull();

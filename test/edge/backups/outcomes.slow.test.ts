@@ -25,9 +25,11 @@ test.each([
     const path = method === "POST" ? "/backups" : `/backups/${id}`;
     const response = await store.send(method, path, { headers });
     expect(await response.json()).toMatchObject({ code: "unavailable", outcome: "unknown" });
-    const { backups } = (await (await store.send("GET", "/backups")).json()) as {
+    const { backups } = await (
+      await store.send("GET", "/backups")
+    ).json<{
       backups: object[];
-    };
+    }>();
     expect(backups).toHaveLength(left);
   },
 );

@@ -35,7 +35,7 @@ test("Each file is a piece, and all keys are replaced with the last", async () =
   const { store, id, lines } = await changed();
   const before = await keysOf(store);
   const manifest = await store.send("GET", `/backups/${id}`);
-  const { files } = (await manifest.json()) as { files: object[] };
+  const { files } = await manifest.json<{ files: object[] }>();
   expect(files.length).toBeGreaterThan(1);
   for (let piece = 1; piece < files.length; piece++) {
     expect(await jsonIn(await restorePiece(store, id, piece))).toMatchObject({ piece });

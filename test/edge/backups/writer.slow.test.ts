@@ -22,7 +22,7 @@ test("The files are an export, with values, metadata, expiry and leases", async 
   const store = new BackupsUnderTest();
   await store.put("a", "text", { "Content-Type": "text/plain", "KV-Metadata": '{"n":1}' });
   await store.put("b?ttl=1h", Uint8Array.of(0, 255, 7));
-  const lease = (await (await store.send("POST", "/leases?ttl=1h")).json()) as { lease: string };
+  const lease = await (await store.send("POST", "/leases?ttl=1h")).json<{ lease: string }>();
   await store.put(`c?lease=${lease.lease}`, "leased");
   // Stored in parts. A page refers to many such values, which together would exceed the memory of a Worker.
   await store.put("large", new Uint8Array(1_050_000).fill(7));
@@ -81,7 +81,7 @@ test("A client can ask for each part of a large backup", async () => {
   );
   const begun = await store.send("POST", "/backups", { headers: { Prefer: "respond-async" } });
   expect(begun.status).toBe(202);
-  const { id, count } = (await begun.json()) as { id: string; count: number };
+  const { id, count } = await begun.json<{ id: string; count: number }>();
   expect(count).toBeGreaterThan(0);
   expect(await latest(store)).toBeNull();
   const completed = await store.send("POST", `/backups/${id}`);

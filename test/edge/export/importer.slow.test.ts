@@ -83,7 +83,7 @@ describe("an import", () => {
       "?replace&timeout=100",
     );
     expect(response.status).toBe(503);
-    const problem = (await response.json()) as object;
+    const problem = await response.json<object>();
     expect(problem).toMatchObject({ code: "no_leader", outcome: "not_applied", imported: 0 });
     expect(problem).not.toMatchObject({ detail: expect.stringContaining("deleted") });
   });

@@ -131,6 +131,6 @@ test("First writes from several regions at once found one group, and all take ef
   });
   expect((await Promise.all(writes)).map(({ status }) => status)).toEqual([201, 201, 201, 201]);
   expect(objects.initialMembers.length).toBeLessThanOrEqual(1);
-  const list = (await (await objects.send("GET", `/${name}/keys`)).json()) as { keys: unknown[] };
+  const list = await (await objects.send("GET", `/${name}/keys`)).json<{ keys: unknown[] }>();
   expect(list.keys).toHaveLength(4);
 });

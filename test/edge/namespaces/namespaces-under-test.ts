@@ -106,7 +106,7 @@ export class NamespacesUnderTest {
   ): Promise<HeaderMap> {
     const body = JSON.stringify({ namespaces, prefixes, can, ttl: "1m" });
     const response = await this.send("POST", "/../tokens", body, rootHeaders);
-    const { token } = (await response.json()) as { token: string };
+    const { token } = await response.json<{ token: string }>();
     return { Authorization: `Bearer ${token}` };
   }
 

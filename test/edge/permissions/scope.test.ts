@@ -21,10 +21,10 @@ test("The renewal of a lock keeps no keys that the token cannot write", async ()
   const renewalOf = async (key: string, revision: unknown): Promise<number> =>
     (await store.send("PUT", `/locks/${key}?token=${String(revision)}`, { token })).status;
   const locked = await store.send("POST", "/locks/cart%2Fy?ttl=60s", { token });
-  const lock = (await locked.json()) as { readonly token: number };
+  const lock = await locked.json<{ readonly token: number }>();
   expect(await renewalOf("cart%2Fy", lock.token)).toBe(200);
   const granted = await store.send("POST", "/leases?ttl=60s");
-  const { lease } = (await granted.json()) as { lease: string };
+  const { lease } = await granted.json<{ lease: string }>();
   await store.send("PUT", `/keys/orders%2Fx?lease=${lease}`, { body: "1" });
   const { headers } = await store.send("PUT", `/keys/cart%2Fx?lease=${lease}`, { body: "1" });
   expect(await renewalOf("cart%2Fx", headers.get("KV-Revision"))).toBe(412);

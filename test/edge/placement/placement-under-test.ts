@@ -110,7 +110,7 @@ export class PlacementUnderTest {
   }
 
   async readMode(): Promise<unknown> {
-    const { placement } = (await (await this.fetch("GET", "")).json()) as { placement: unknown };
+    const { placement } = await (await this.fetch("GET", "")).json<{ placement: unknown }>();
     return placement;
   }
 

@@ -63,7 +63,7 @@ async function describeGroup(
   expect(response.status).toBe(200);
   // Any other call could wake a replica.
   expect(calls).toEqual([]);
-  return (await response.json()) as Described;
+  return response.json<Described>();
 }
 
 /** Adds a registry of namespaces to an edge. */

@@ -64,10 +64,10 @@ export async function resultIn<T = unknown>(response: Response): Promise<T> {
 }
 
 export async function envelopeIn<T = unknown>(response: Response) {
-  const body = (await response.json()) as {
+  const body = await response.json<{
     readonly result: T;
     readonly result_info?: Readonly<Record<string, unknown>>;
-  };
+  }>();
   expect(response.status, JSON.stringify(body)).toBe(200);
   expect(response.headers.get("Content-Type")).toBe("application/json");
   expect(body).toMatchObject({ success: true, errors: [], messages: [] });
@@ -76,7 +76,7 @@ export async function envelopeIn<T = unknown>(response: Response) {
 
 /** Returns the error of a response with its status. */
 export async function errorIn(response: Response): Promise<KvError & { readonly status: number }> {
-  const body = (await response.json()) as { readonly errors: readonly KvError[] };
+  const body = await response.json<{ readonly errors: readonly KvError[] }>();
   expect(response.headers.get("Content-Type")).toBe("application/json");
   expect(body).toMatchObject({ success: false, messages: [], result: null });
   expect(body.errors).toHaveLength(1);

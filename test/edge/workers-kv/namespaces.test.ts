@@ -27,7 +27,7 @@ describe("The title of a new namespace", () => {
     expect(result).toEqual({ ...expected, supports_url_encoding: true });
     expect(await resultIn(await kv.fetch("GET", `/${expected.id}`))).toEqual(result);
     expect(await resultIn(await kv.fetch("GET", ""))).toEqual([result]);
-    const native = (await (await kv.store.send("GET", "")).json()) as object;
+    const native = await (await kv.store.send("GET", "")).json<object>();
     expect(native).toMatchObject({ namespaces: [{ name: expected.id }] });
   });
 

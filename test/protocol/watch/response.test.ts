@@ -462,7 +462,7 @@ describe("A long poll", () => {
     const polling = (async () => {
       while (at < 60) {
         const response = await watch({ after: at, waitMs: 10_000 });
-        const polled = (await response.json()) as { events: { key: string }[]; revision: number };
+        const polled = await response.json<{ events: { key: string }[]; revision: number }>();
         keys.push(...polled.events.map(({ key }) => key));
         at = polled.revision;
         await settle();

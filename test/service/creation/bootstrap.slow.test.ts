@@ -43,7 +43,7 @@ const states = (world: World, ids = ["1", "2", "3"]) =>
 async function call(world: World, name: string, path: string, body: object = {}) {
   const init = { method: "POST", body: toBytes(body) };
   const response = await world.callObject(name, path, init);
-  return fromBytes(await response.arrayBuffer()) as Record<string, unknown>;
+  return fromBytes<Record<string, unknown>>(await response.arrayBuffer());
 }
 
 /** Changes a key of the registry, which no client can do. */

@@ -81,7 +81,7 @@ function ignoreReferrals(): () => void {
   spy.mockImplementation(async function (this: Replica, request) {
     if (!request.url.endsWith(replicaPaths.retire)) return fetch.call(this, request);
     const bytes = new Uint8Array(await request.arrayBuffer());
-    const { referral: _, ...rest } = fromBytes(bytes) as { readonly referral?: unknown };
+    const { referral: _, ...rest } = fromBytes<{ readonly referral?: unknown }>(bytes);
     const { url, method, headers } = request;
     return fetch.call(this, new Request(url, { method, headers, body: toBytes(rest) }));
   });

@@ -109,7 +109,7 @@ test("[M13] A bootstrap replica that has bootstrapped again leaves when its own 
         method: "POST",
         body: toBytes(body),
       });
-      return fromBytes(await response.arrayBuffer()) as Record<string, unknown>;
+      return fromBytes<Record<string, unknown>>(await response.arrayBuffer());
     };
     // No edge does this, since the registry has another record.
     const { storage } = await post(replicaPaths.reserve, {});

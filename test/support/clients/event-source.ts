@@ -157,7 +157,7 @@ export async function historyAfter(url: string, revision: number): Promise<Recei
   for (let at = revision; ;) {
     const response = await retryingFetch(`${url}${separator}from=${at}&wait=0s`);
     if (!response.ok) throw new Error(`${response.status} ${await response.text()}`);
-    const polled = (await response.json()) as { events: ReceivedEvent[]; revision: number };
+    const polled = await response.json<{ events: ReceivedEvent[]; revision: number }>();
     told.push(...polled.events);
     if (polled.events.length === 0) return told;
     at = polled.revision;

@@ -15,7 +15,7 @@ export class Inspector {
   /** @param host that of the inspector, with its port. */
   static async open(host: string, worker?: string): Promise<Inspector> {
     const response = await fetch(`http://${host}/json`);
-    const targets = (await response.json()) as { id: string; webSocketDebuggerUrl: string }[];
+    const targets = await response.json<{ id: string; webSocketDebuggerUrl: string }[]>();
     const target = targets.find(({ id }) => worker === undefined || id.includes(worker));
     const socket = new WebSocket(target!.webSocketDebuggerUrl);
     await new Promise((resolve) => socket.addEventListener("open", resolve));

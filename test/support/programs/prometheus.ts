@@ -68,10 +68,10 @@ export class Prometheus {
     const [start, end] = [this.#beganMs / 1000, Date.now() / 1000].map(String);
     const parameters = new URLSearchParams({ query, start: start!, end: end!, step: "0.5" });
     const response = await fetch(`${this.#url}/api/v1/query_range?${String(parameters)}`);
-    const { data, error } = (await response.json()) as {
+    const { data, error } = await response.json<{
       readonly data?: { readonly result: readonly Series[] };
       readonly error?: string;
-    };
+    }>();
     if (data === undefined) throw new Error(`${query}: ${error}`);
     return data.result;
   }
@@ -79,11 +79,11 @@ export class Prometheus {
   /** The names of all alerts in the rules. */
   async alertNames(): Promise<string[]> {
     const response = await fetch(`${this.#url}/api/v1/rules`);
-    const { data } = (await response.json()) as {
+    const { data } = await response.json<{
       readonly data: {
         readonly groups: readonly { readonly rules: readonly { name: string }[] }[];
       };
-    };
+    }>();
     return data.groups.flatMap(({ rules }) => rules.map(({ name }) => name));
   }
 
