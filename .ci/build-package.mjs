@@ -6,10 +6,9 @@ import process from "node:process";
 
 // Environments that omit development dependencies have no tools to build with.
 const hasTools = existsSync("node_modules/esbuild");
-// A new shell finds the Node that was just installed. The Node of this process may be too old for TypeScript.
 const isBuilt =
   hasTools &&
-  spawnSync("node src/package/build.ts", { shell: true, stdio: "inherit" }).status === 0;
+  spawnSync(process.execPath, ["src/package/build.ts"], { stdio: "inherit" }).status === 0;
 
 if (!isBuilt && process.env.npm_command === "exec") {
   // npx hides the output of this script, and a failure breaks its cache. So the CLI itself installs the packages.

@@ -1,6 +1,6 @@
 // Installs the packages of package-lock.json unless node_modules already has them. npm runs this before
-// `npm start` and `npm test`, so both work right after `git clone`. It needs no packages itself, and runs
-// on every Node version that package.json allows.
+// `npm start` and `npm test`, so both work right after `git clone`. It needs no packages itself, and must
+// load in an older Node too, to name the required version.
 import { execSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import {
@@ -34,6 +34,8 @@ const isRoot = (path) =>
 const isPreparing = process.argv.includes("--done");
 if (isPreparing && command === "exec") process.exit(0);
 
+checkNodeVersion();
+
 // npm also runs `prepare` before it packs a clone or links it into another project. The clone's packages may then be
 // missing, or those of an older commit.
 const isPacking = command === "pack" || command === "publish";
@@ -44,6 +46,18 @@ if (isPreparing && !isPacking && isRoot(project ?? ".")) {
   install();
 }
 if (cache !== undefined) repairNpxCache(join(cache, "_npx"));
+
+function checkNodeVersion() {
+  const { engines } = JSON.parse(readFileSync(new URL("package.json", root), "utf8"));
+  const [oldest] = /\d+/.exec(engines.node);
+  if (Number.parseInt(process.versions.node, 10) >= Number(oldest)) return;
+  // The packages of an earlier commit can include a Node, which `npm ci` removes. Its `prepare` then checks the user's.
+  if (process.execPath.startsWith(fileURLToPath(new URL("node_modules/", root)))) return;
+  console.error(
+    `quorumkv needs Node.js ${oldest} or later, and this is ${process.versions.node}: install it from https://nodejs.org.`,
+  );
+  process.exit(1);
+}
 
 /**
  * If the first `npx quorumkv` is interrupted, its cache keeps a link to the clone without a package.json. npx then
@@ -71,7 +85,7 @@ function readStamp() {
 function install() {
   console.log("Installing packages (npm ci) ...");
   try {
-    // Some environments omit development dependencies, which include the tools and Node itself.
+    // Some environments omit development dependencies, which include the tools.
     // This command would inherit the options of `npm pack --dry-run` and `npm install --global`.
     execSync("npm ci --include=dev --no-dry-run --no-global", {
       cwd: fileURLToPath(root),

@@ -3,11 +3,12 @@ import { execFile } from "node:child_process";
 import {
   appendFileSync,
   cpSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
+  realpathSync,
   rmSync,
-  symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
@@ -32,20 +33,19 @@ function createClone() {
   const folder = join(home, "clone");
   const script = ".ci/ensure-installed.mjs";
   cpSync(inRoot(".ci"), join(folder, ".ci"), { recursive: true });
-  const { version, type, bin } = packageJson;
+  const { version, type, bin, engines } = packageJson;
   const scripts = { prepare: packageJson.scripts.prepare, check: `node ${script}` };
-  const devDependencies = { tool: "file:tool", esbuild: "file:esbuild", node: "file:node" };
+  const devDependencies = { tool: "file:tool", esbuild: "file:esbuild" };
   const write = (path: string, text: string): void => {
     mkdirSync(dirname(join(folder, path)), { recursive: true });
     writeFileSync(join(folder, path), text);
   };
   write(
     "package.json",
-    JSON.stringify({ name: "quorumkv", version, type, bin, scripts, devDependencies }),
+    JSON.stringify({ name: "quorumkv", version, type, bin, engines, scripts, devDependencies }),
   );
   for (const tool of Object.keys(devDependencies))
     write(`${tool}/package.json`, JSON.stringify({ name: tool, version }));
-  symlinkSync(dirname(process.execPath), join(folder, "node/bin"), "junction");
   write("src/package/build.ts", build);
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("npm_"));
   const env = {
@@ -74,6 +74,22 @@ test.each(["run check", "pack", "pack --dry-run"])(
     expect(await npm("run", "check")).not.toContain("Installing packages");
   },
 );
+
+test("A Node among the outdated packages of a clone is removed, not refused", async () => {
+  const { folder, options, npm, write } = createClone();
+  await npm("install");
+  appendFileSync(join(folder, "package-lock.json"), "\n");
+  write("node_modules/node/package.json", "{}");
+  const execPath = join(realpathSync(folder), "node_modules/node/bin/node");
+  write(
+    "old-node.mjs",
+    `Object.defineProperty(process.versions, "node", { value: "24.0.0" });
+    process.execPath = ${JSON.stringify(execPath)};`,
+  );
+  const args = ["--import=./old-node.mjs", ".ci/ensure-installed.mjs"];
+  await promisify(execFile)(process.execPath, args, { ...options, shell: false });
+  expect(existsSync(join(folder, "node_modules/node"))).toBe(false);
+});
 
 async function createFreshClone() {
   const clone = createClone();

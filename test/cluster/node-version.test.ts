@@ -8,11 +8,11 @@ import { checkNodeVersion } from "../../src/cluster/node-version.ts";
 const source = (path: string): string => join(import.meta.dirname, "../../src", path);
 
 test("The versions of `engines` are accepted, and older ones refused", () => {
-  expect(packageJson.engines.node).toBe(">=22.12");
-  for (const version of ["22.12.0", "23.0.0", "24.21.0", "100.0.0"]) checkNodeVersion(version);
-  for (const version of ["18.20.8", "20.20.2", "22.0.0", "22.11.9"]) {
+  expect(packageJson.engines.node).toBe(">=26");
+  for (const version of ["26.0.0", "27.1.0", "100.0.0"]) checkNodeVersion(version);
+  for (const version of ["8.17.0", "20.20.2", "24.21.0", "25.9.0"]) {
     expect(() => checkNodeVersion(version)).toThrow(
-      `quorumkv needs Node.js 22.12 or later, and this is ${version}: install a newer one`,
+      `quorumkv needs Node.js 26 or later, and this is ${version}: install it`,
     );
   }
 });
@@ -25,9 +25,10 @@ function runInOldNode(...args: readonly string[]): string {
   return stderr.toString();
 }
 
-test("The command and startCluster name the version that they need", () => {
-  const message = "quorumkv needs Node.js 22.12 or later, and this is 20.1.0";
+test("The CLI, startCluster and a clone's installation name the version that they need", () => {
+  const message = "quorumkv needs Node.js 26 or later, and this is 20.1.0";
   expect(runInOldNode(source("cli/main.ts"), "--version")).toMatch(message);
+  expect(runInOldNode(source("../.ci/ensure-installed.mjs"))).toMatch(message);
   const program = `
     import { startCluster } from ${JSON.stringify(pathToFileURL(source("cluster/start.ts")))};
     await startCluster();`;

@@ -1,37 +1,26 @@
 // @module-tag long
-/** Each `npx quorumkv` of README.md works as the first command in a clone of the last commit, with the oldest Node that it names. */
+/** Each `npx quorumkv` of README.md works as the first command in a clone of the last commit. An older Node gets one message. */
 import { execFile } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { delimiter, join } from "node:path";
+import { delimiter, dirname, join } from "node:path";
 import { promisify } from "node:util";
-import { beforeAll, expect, onTestFinished, test } from "vitest";
+import { expect, inject, onTestFinished, test } from "vitest";
 import { startCluster } from "../../src/cluster/start.ts";
-import { read } from "../support/imports.ts";
 import { createProject, root, run, userEnv } from "./user-project.ts";
 
-let oldNodeFolder: string;
-
-beforeAll(async () => {
-  const [, oldest] = /Node (\d+) or later/.exec(read("README.md"))!;
-  const project = await createProject(`node@${oldest}`);
-  oldNodeFolder = join(project, "node_modules/.bin");
-  expect(await run(project, join(oldNodeFolder, "node"), "--version")).toContain(`v${oldest}.`);
-  return () => rmSync(project, { recursive: true });
-});
-
 /** Creates a clone without node_modules, and with an empty npm cache. */
-async function createClone() {
+async function createClone(nodeFolder = dirname(process.execPath)) {
   const home = mkdtempSync(join(tmpdir(), "quorumkv-reader-"));
   onTestFinished(() => rmSync(home, { recursive: true }));
   await run(home, "git", "clone", "--quiet", root, "clone");
   const folders = process.env["PATH"]!.split(delimiter).filter((each) => !each.startsWith(root));
-  const PATH = [oldNodeFolder, ...folders].join(delimiter);
+  const PATH = [nodeFolder, ...folders].join(delimiter);
   const env = { ...userEnv(), PATH, npm_config_cache: join(home, "cache") };
   const options = { cwd: join(home, "clone"), env };
   const quorumkv = (...args: string[]) =>
     promisify(execFile)("npx", ["quorumkv", ...args], options);
-  return { home, quorumkv };
+  return { home, options, quorumkv };
 }
 
 test("init creates a project, and the next command installs nothing", async () => {
@@ -54,4 +43,25 @@ test("verify checks a store", async () => {
   const cluster = await startCluster();
   onTestFinished(() => cluster.stop());
   expect((await quorumkv("verify", "--url", cluster.url)).stdout).toContain("linearizable");
+});
+
+test.each([20, 24])("Node %i gets the required version, and no other error", async (major) => {
+  const project = await createProject(`node@${major}`, inject("tarball"));
+  onTestFinished(() => rmSync(project, { recursive: true }));
+  const { options, quorumkv } = await createClone(join(project, "node_modules/.bin"));
+  const message = `quorumkv needs Node.js 26 or later, and this is ${major}\\.`;
+  const refusal = { code: 1, stderr: expect.stringMatching(`^${message}.*\n$`) };
+  const exec = promisify(execFile);
+  await expect(quorumkv("--version")).rejects.toMatchObject(refusal);
+  await expect(exec("npm", ["start"], options)).rejects.toMatchObject(refusal);
+
+  const inProject = { ...options, cwd: project };
+  await expect(exec("npx", ["quorumkv", "--version"], inProject)).rejects.toMatchObject(refusal);
+  for (const program of [
+    'import { startCluster } from "quorumkv/testing"; await startCluster();',
+    'import { QuorumKV } from "quorumkv"; new QuorumKV("http://127.0.0.1:1");',
+  ]) {
+    const running = exec("node", ["--input-type=module", "--eval", program], inProject);
+    await expect(running).rejects.toThrow("quorumkv needs Node.js 26 or later");
+  }
 });

@@ -68,7 +68,7 @@ const types = [
   "@cloudflare/workers-types@4",
   "@types/express-session@1",
   "@types/express@5",
-  "@types/node@24",
+  "@types/node@26",
 ];
 
 /** For some hundred packages on a busy machine. */

@@ -6,7 +6,7 @@ dashboard below \`/kv\`.
 
 | Command | Effect |
 |---|---|
-| \`npm install\` | installs the tools with their own Node.js. Under Node.js 20, the \`EBADENGINE\` warnings are harmless |
+| \`npm install\` | installs the tools, which need Node.js 26 or later |
 | \`npm run dev\` | runs the Worker on http://localhost:8787, with the dashboard at http://localhost:8787/kv/ui |
 | \`npm test\` | tests the Worker in Cloudflare's runtime |
 | \`npm run types\` | generates the types of \`wrangler.toml\`, and checks the code |
