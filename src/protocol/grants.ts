@@ -40,5 +40,5 @@ async function digest(secret: string, text: string): Promise<string> {
     "sign",
   ]);
   const bytes = new Uint8Array(await crypto.subtle.sign("HMAC", key, encoder.encode(text)));
-  return btoa(String.fromCharCode(...bytes));
+  return bytes.toBase64();
 }

@@ -75,7 +75,7 @@ export async function putNew(
   { key, data, run, metadata = {} }: NewObject,
 ): Promise<string> {
   const digest = await crypto.subtle.digest("SHA-256", data);
-  const sha256 = toHex(digest);
+  const sha256 = new Uint8Array(digest).toHex();
   const stored = await retrying(() =>
     bucket.put(key, data, {
       onlyIf: { etagDoesNotMatch: "*" },
@@ -95,6 +95,3 @@ export async function putNew(
   }
   return sha256;
 }
-
-export const toHex = (bytes: ArrayBuffer): string =>
-  Array.from(new Uint8Array(bytes), (byte) => byte.toString(16).padStart(2, "0")).join("");

@@ -1,5 +1,5 @@
 import { Problem } from "../problem.ts";
-import { retrying, toHex } from "./bucket.ts";
+import { retrying } from "./bucket.ts";
 import { fileKey, type Manifest } from "./catalog.ts";
 
 /**
@@ -22,7 +22,8 @@ export async function readFile(
     const object = await bucket.get(fileKey(namespace, id, file.name));
     return object === null ? null : object.arrayBuffer();
   });
-  const sha256 = data === null ? null : toHex(await crypto.subtle.digest("SHA-256", data));
+  const sha256 =
+    data === null ? null : new Uint8Array(await crypto.subtle.digest("SHA-256", data)).toHex();
   if (sha256 === file.sha256) return new Uint8Array(data!);
   const mistake = data === null ? "is missing" : "differs from what was stored";
   const detail = `${file.name} of the backup ${id} of ${namespace} ${mistake}: use another backup`;

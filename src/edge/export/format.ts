@@ -2,7 +2,7 @@ import * as z from "zod/mini";
 import type { NewValue, StagedKey } from "../../kv/command.ts";
 import type { ViewItem } from "../../protocol/client.ts";
 import { parseExactJson, toJsonLine } from "../../protocol/json/text.ts";
-import { toJsonValue, decodeBase64, encodeBase64Stream } from "../../protocol/json/value.ts";
+import { toJsonValue, encodeBase64Stream } from "../../protocol/json/value.ts";
 import { leaseIdPattern, maxTtlMs, minTtlMs } from "../../protocol/limits.ts";
 import { omitUndefined } from "../defined.ts";
 import { type SavedSettings, savedSettingsSchema } from "../namespaces/saved-settings.ts";
@@ -172,7 +172,7 @@ const interruptedExport =
 type ItemFields = z.infer<typeof itemSchema>;
 
 const decodeValue = ({ value, value_b64: base64 }: ItemFields): Uint8Array =>
-  value === undefined ? decodeBase64(base64!) : new TextEncoder().encode(value);
+  value === undefined ? Uint8Array.fromBase64(base64!) : new TextEncoder().encode(value);
 
 function toImportedValue(
   item: ItemFields,

@@ -1,4 +1,3 @@
-import { decodeBase64 } from "../../protocol/json/value.ts";
 import { Problem } from "../problem.ts";
 
 /** The most characters of a line besides its value. */
@@ -180,6 +179,6 @@ class Base64ValueDecoder implements ValueDecoder {
       throw new Problem("bad_body", "value_b64: must be base64");
     }
     this.#isPadded ||= text.endsWith("=");
-    return decodeBase64(text);
+    return Uint8Array.fromBase64(text);
   }
 }

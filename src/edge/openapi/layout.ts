@@ -36,7 +36,7 @@ export async function respondWithPage(
 
 async function hashSourceOf(text: string): Promise<string> {
   const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text));
-  return `'sha256-${btoa(String.fromCharCode(...new Uint8Array(digest)))}'`;
+  return `'sha256-${new Uint8Array(digest).toBase64()}'`;
 }
 
 const renderPage = ({ title, content, isReference = false }: Page, basePath: string) =>

@@ -9,7 +9,6 @@ import { nextKey } from "../../kv/key-range.ts";
 import type { NamespaceSet } from "../../protocol/namespace-set.ts";
 import type { NamespaceStatus } from "../../protocol/store-status.ts";
 import type { RegistryAccess } from "../access/group-access.ts";
-import { toHex } from "../backups/bucket.ts";
 import { Deadline } from "../deadline.ts";
 import type { EdgeBindings } from "../env.ts";
 import { entryKeyOf, summaryKeyOf } from "../group/discovery/registry-keys.ts";
@@ -91,5 +90,6 @@ const unlessOutdated = <Pass extends Tally>(pass: Pass | null | undefined): Pass
 async function nameScope(visible: NamespaceSet | null): Promise<string> {
   if (visible === null) return "all";
   const text = JSON.stringify([visible.prefixes, visible.names.toSorted()]);
-  return toHex(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text)));
+  const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text));
+  return new Uint8Array(digest).toHex();
 }

@@ -1,4 +1,4 @@
-import { decodeBase64Url, encodeBase64Url } from "hono/utils/encode";
+import { decodeBase64Url } from "hono/utils/encode";
 import type { KeyRange } from "../../kv/key-range.ts";
 import { maxKeyBytes } from "../../protocol/limits.ts";
 import { invalidValue } from "./invalid-value.ts";
@@ -6,8 +6,7 @@ import { invalidValue } from "./invalid-value.ts";
 /** Formats a cursor as an opaque text for clients. */
 export function formatCursor({ range: { from, to }, revision }: ListCursor): string {
   const text = JSON.stringify([1, from, to, ...(revision === null ? [] : [revision])]);
-  // hono keeps the padding, which would need escaping in a URL.
-  return encodeBase64Url(new TextEncoder().encode(text).buffer).replaceAll("=", "");
+  return new TextEncoder().encode(text).toBase64({ alphabet: "base64url", omitPadding: true });
 }
 
 export interface ListCursor {

@@ -1,5 +1,4 @@
 import { quoteValue } from "../../protocol/json/quote.ts";
-import { decodeBase64 } from "../../protocol/json/value.ts";
 import { offerFormat } from "../formats.ts";
 import { InvalidFile } from "../invalid-file.ts";
 
@@ -21,7 +20,7 @@ export function checkBase64(name: string, value: unknown): string {
 
 /** Returns null if the bytes are not UTF-8. */
 export function decodeKey(base64: string): string | null {
-  const bytes = decodeBase64(joinLines(base64));
+  const bytes = Uint8Array.fromBase64(joinLines(base64));
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
   } catch {
@@ -33,6 +32,6 @@ export function decodeKey(base64: string): string | null {
 export function encodesText(base64: string): boolean {
   const joined = joinLines(base64);
   const start = joined.slice(0, 1024);
-  const text = new TextDecoder().decode(decodeBase64(start), { stream: start !== joined });
+  const text = new TextDecoder().decode(Uint8Array.fromBase64(start), { stream: start !== joined });
   return !/(?![\t\n\r])\p{Cc}|\ufffd/u.test(text);
 }

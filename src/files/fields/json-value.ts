@@ -1,5 +1,3 @@
-import { decodeBase64 } from "../../protocol/json/value.ts";
-
 /** A value as a transaction or an export has it, or with its bytes in `value`. */
 export interface TypedValue {
   readonly content_type?: unknown;
@@ -13,7 +11,7 @@ const jsonType = /^\s*[^/;]+\/(?:[^;]*\+)?json\s*(?:;|$)/i;
 export function isBrokenJson({ content_type: type, value, value_b64 = "" }: TypedValue): boolean {
   if (typeof type !== "string" || !jsonType.test(type)) return false;
   try {
-    const content = value ?? decodeBase64(value_b64);
+    const content = value ?? Uint8Array.fromBase64(value_b64);
     const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
     const text = typeof content === "string" ? content : decoder.decode(content);
     JSON.parse(text.replace(/^\ufeff/, ""));

@@ -29,8 +29,7 @@ export function toTokenId(text: string): string {
 function claimsOf(token: string): Readonly<Record<string, unknown>> {
   const [, claims = ""] = token.split(".");
   try {
-    const text = atob(claims.replaceAll("-", "+").replaceAll("_", "/"));
-    const bytes = Uint8Array.from(text, (char) => char.charCodeAt(0));
+    const bytes = Uint8Array.fromBase64(claims.replaceAll("-", "+").replaceAll("_", "/"));
     return { ...(JSON.parse(new TextDecoder().decode(bytes)) as object) };
   } catch {
     return {};

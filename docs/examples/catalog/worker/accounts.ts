@@ -57,5 +57,5 @@ export async function authenticate(
 /** Compare secrets by their hashes, so that the duration of the comparison reveals nothing about them. */
 export async function sha256(text: string): Promise<string> {
   const hash = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text));
-  return Array.from(new Uint8Array(hash), (byte) => byte.toString(16).padStart(2, "0")).join("");
+  return new Uint8Array(hash).toHex();
 }

@@ -1,5 +1,5 @@
 /** The cursor carries a check from one request to the next, so that a finding outlasts the replacement of its replica. */
-import { decodeBase64Url, encodeBase64Url } from "hono/utils/encode";
+import { decodeBase64Url } from "hono/utils/encode";
 import * as z from "zod/mini";
 import { type CheckedReplica, checkResults } from "../../../protocol/check.ts";
 import { invalidValue } from "../../request/invalid-value.ts";
@@ -30,7 +30,9 @@ const schema = z.object({
 });
 
 export const formatCheckCursor = (cursor: CheckCursor): string =>
-  encodeBase64Url(new TextEncoder().encode(JSON.stringify(cursor)).buffer).replaceAll("=", "");
+  new TextEncoder()
+    .encode(JSON.stringify(cursor))
+    .toBase64({ alphabet: "base64url", omitPadding: true });
 
 /**
  * @param text undefined for a new check.
