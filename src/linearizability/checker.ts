@@ -1,6 +1,6 @@
 import { explainViolation } from "./explanation.ts";
 import { prepareKey } from "./key-history.ts";
-import { groupByKey, type Operation } from "./operation.ts";
+import type { Operation } from "./operation.ts";
 import { Search } from "./search.ts";
 import { validateHistory } from "./validation.ts";
 
@@ -37,7 +37,7 @@ export function checkLinearizability(
   { budget = defaultBudget }: { readonly budget?: number } = {},
 ): LinearizabilityResult {
   validateHistory(operations);
-  const keys = groupByKey(operations);
+  const keys = Map.groupBy(operations, ({ key }) => key);
   let explored = 0;
   let gaveUp: string | null = null;
   for (const [key, ofKey] of keys) {

@@ -71,19 +71,6 @@ export type CasInput =
  */
 export type Operation = Get | Put | Delete | Cas;
 
-/**
- * Returns the operations on each key. `Map.groupBy` is missing in Node 20, which can run the CLI.
- */
-export function groupByKey(operations: readonly Operation[]): ReadonlyMap<string, Operation[]> {
-  const groups = new Map<string, Operation[]>();
-  for (const operation of operations) {
-    const group = groups.get(operation.key);
-    if (group === undefined) groups.set(operation.key, [operation]);
-    else group.push(operation);
-  }
-  return groups;
-}
-
 /** The value that an operation writes if it takes effect; null if it writes none. */
 export function writtenValue(operation: Operation): Value | null {
   switch (operation.op) {

@@ -81,7 +81,6 @@ function createTunnelPool(url: URL, options: object, name: string): Dispatcher {
   const pool = new Pool(url.href, { ...options, headersTimeout: tunnelTimeoutMs });
   const send = pool.connect.bind(pool);
   const connect = async (request: Dispatcher.ConnectOptions): Promise<Dispatcher.ConnectData> => {
-    // The agent would reconnect without end if it saw that the proxy has closed the connection.
     const response = await send(request).catch((error: unknown) => {
       const isSilent = rootCause(error).code === "UND_ERR_HEADERS_TIMEOUT";
       throw new ProxyError(

@@ -1,4 +1,7 @@
-/** Sends requests through the proxy of `HTTPS_PROXY` or `HTTP_PROXY`, which `fetch` of Node ignores. */
+/**
+ * Sends requests through the proxy of `HTTPS_PROXY` or `HTTP_PROXY`. With Node's own support, an error would
+ * neither name the proxy nor tell whether a write was sent.
+ */
 import { unescape } from "node:querystring";
 
 import type { Io } from "../io.ts";

@@ -1,5 +1,5 @@
 import { describeOperation } from "../../linearizability/notation.ts";
-import { changedKey, groupByKey, type Operation } from "../../linearizability/operation.ts";
+import { changedKey, type Operation } from "../../linearizability/operation.ts";
 import type { Recording, WeakRead } from "./recording.ts";
 import { maxStalenessMs } from "./request.ts";
 
@@ -10,7 +10,7 @@ import { maxStalenessMs } from "./request.ts";
  * @returns null, or a description of the first read that is too old.
  */
 export function checkStaleness({ operations, weakReads }: Recording): string | null {
-  const byKey = groupByKey(operations);
+  const byKey = Map.groupBy(operations, ({ key }) => key);
   for (const read of weakReads) {
     if (read.rev === undefined) continue;
     const missed = (byKey.get(read.key) ?? []).find(

@@ -1,4 +1,4 @@
-import { changedKey, groupByKey, type Operation } from "../../linearizability/operation.ts";
+import { changedKey, type Operation } from "../../linearizability/operation.ts";
 import type { FoundValue, Recording } from "./recording.ts";
 
 /**
@@ -8,7 +8,7 @@ import type { FoundValue, Recording } from "./recording.ts";
  * @returns null, or a description of the first value that does not fit.
  */
 export function checkVersions({ operations, found }: Recording): string | null {
-  const byKey = groupByKey(operations);
+  const byKey = Map.groupBy(operations, ({ key }) => key);
   for (const value of found) {
     const problem = problemOf(value, byKey.get(value.key) ?? []);
     if (problem !== null) return problem;
