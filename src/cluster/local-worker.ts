@@ -32,8 +32,7 @@ type LocalEnv = EdgeBindings & LocalVars;
 /** Returns the environment of the edge in a region; null for the only one without delays. */
 function edgeIn(region: Region | null, env: LocalEnv): EdgeBindings {
   if (region === null) return (edgeWithoutDelays ??= envWithoutDelays(env));
-  const edge = edges.get(region) ?? envFromRegion(() => region, env);
-  edges.set(region, edge);
+  const edge = edges.getOrInsertComputed(region, () => envFromRegion(() => region, env));
   return edge;
 }
 

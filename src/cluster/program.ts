@@ -20,7 +20,7 @@ async function readLocalWorker(): Promise<string> {
     entryPoints: [path],
     bundle: true,
     format: "esm",
-    target: "es2024",
+    target: "es2025",
     external: ["cloudflare:*"],
     sourcemap: "inline",
     // Miniflare copies the code repeatedly as it starts: with the sources, a start takes a third

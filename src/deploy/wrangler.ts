@@ -1,5 +1,5 @@
 import { type ChildProcess, spawn } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -74,21 +74,17 @@ export class Wrangler {
     args: readonly string[],
     secrets: Readonly<Record<string, string>>,
   ): Promise<readonly string[] | null> {
-    const folder = mkdtempSync(join(tmpdir(), "quorumkv-deploy-"));
-    const secretsFile = join(folder, "secrets.json");
-    const outputFile = join(folder, "output.jsonl");
-    try {
-      writeFileSync(secretsFile, JSON.stringify(secrets), { mode: 0o600 });
-      await this.#run(["deploy", ...args, "--secrets-file", secretsFile], "inherit", {
-        WRANGLER_OUTPUT_FILE_PATH: outputFile,
-      });
-      const targets = readTargets(outputFile);
-      // The signal that has ended the deployment must not end the next command too.
-      if (targets === null && !this.#isInterrupted) await sleep(signalDelayMs);
-      return targets;
-    } finally {
-      rmSync(folder, { recursive: true, force: true });
-    }
+    using folder = mkdtempDisposableSync(join(tmpdir(), "quorumkv-deploy-"));
+    const secretsFile = join(folder.path, "secrets.json");
+    const outputFile = join(folder.path, "output.jsonl");
+    writeFileSync(secretsFile, JSON.stringify(secrets), { mode: 0o600 });
+    await this.#run(["deploy", ...args, "--secrets-file", secretsFile], "inherit", {
+      WRANGLER_OUTPUT_FILE_PATH: outputFile,
+    });
+    const targets = readTargets(outputFile);
+    // The signal that has ended the deployment must not end the next command too.
+    if (targets === null && !this.#isInterrupted) await sleep(signalDelayMs);
+    return targets;
   }
 
   #run(

@@ -66,10 +66,7 @@ export function prepareKey(operations: readonly Operation[]): KeyHistory {
   );
   const revisions = new KnownRevisions(possible);
   const numbers = new Map<Value, number>();
-  const numberOf = (value: Value): number => {
-    if (!numbers.has(value)) numbers.set(value, numbers.size);
-    return numbers.get(value)!;
-  };
+  const numberOf = (value: Value): number => numbers.getOrInsert(value, numbers.size);
   const steps = possible
     .map((operation) => stepOf(operation, numberOf, revisions))
     .sort((a, b) => a.call - b.call);
@@ -134,7 +131,7 @@ class KnownRevisions {
    */
   #note(value: Value | null, rev: number): void {
     if (value !== null && !this.#ofValue.has(value)) this.#ofValue.set(value, rev);
-    if (!this.#toValue.has(rev)) this.#toValue.set(rev, value);
+    this.#toValue.getOrInsert(rev, value);
   }
 }
 

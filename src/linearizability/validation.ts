@@ -30,8 +30,7 @@ export function validateHistory(operations: readonly Operation[]): void {
     }
     const value = writtenValue(operation);
     if (value === null) return;
-    if (!written.has(operation.key)) written.set(operation.key, new Map());
-    const values = written.get(operation.key)!;
+    const values = written.getOrInsertComputed(operation.key, () => new Map());
     const other = values.get(value);
     if (other !== undefined) {
       throw new InvalidHistory(

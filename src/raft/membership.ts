@@ -187,11 +187,7 @@ function memoize(
   membersIn: (configuration: Configuration) => readonly Member[],
 ): (configuration: Configuration) => readonly Member[] {
   const known = new WeakMap<Configuration, readonly Member[]>();
-  return (configuration) => {
-    const found = known.get(configuration) ?? membersIn(configuration);
-    known.set(configuration, found);
-    return found;
-  };
+  return (configuration) => known.getOrInsertComputed(configuration, membersIn);
 }
 
 const distinct = (members: readonly Member[]): readonly Member[] => [

@@ -23,7 +23,7 @@ const head = `// Written by \`npm run build:ui\` from src/ui.\n${["diff", "preac
 
 /** Oxc, the minifier of Rolldown, makes the output of esbuild about 3 % smaller after gzip. */
 function minifyAgain(script: string): string {
-  const options = { module: true, compress: { target: "es2024" } };
+  const options = { module: true, compress: { target: "es2025" } };
   const { code, errors } = minifySync("app.js", script, options);
   if (errors.length > 0)
     throw new Error(`cannot minify the dashboard: ${errors.map(({ message }) => message).join()}`);
@@ -45,11 +45,11 @@ export async function buildAssets(): Promise<UiAssets> {
     bundle: true,
     minify: true,
     format: "esm",
-    target: "es2024",
+    target: "es2025",
     // Calls of `createElement` are shorter than those of the JSX runtime, which name `children` each time.
     tsconfigRaw: {
       compilerOptions: {
-        target: "es2024",
+        target: "es2025",
         jsxFactory: "createElement",
         jsxFragmentFactory: "Fragment",
       },

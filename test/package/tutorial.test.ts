@@ -49,7 +49,7 @@ const blocks = Array.from(page.matchAll(/^(.*)\n\n```(\w+)\n([^]*?)^```$/gm), (m
 
 /** A comment after a command is its output, in which "…" stands for any text. */
 function outputPattern(comment: string): RegExp {
-  const parts = comment.split(/ ?… ?/).map((part) => part.replaceAll(/[^\w\s]/g, "\\$&"));
+  const parts = comment.split(/ ?… ?/).map((part) => RegExp.escape(part));
   return new RegExp(`^${parts.join("[^]*")}\\s*$`);
 }
 

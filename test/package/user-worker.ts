@@ -29,7 +29,7 @@ async function bundle(entry: string, alias: UserWorker["alias"] = {}) {
     bundle: true,
     write: false,
     format: "esm",
-    target: "es2024",
+    target: "es2025",
     conditions: ["workerd", "worker", "browser"],
     external: ["node:*", "cloudflare:*"],
     logLevel: "error",

@@ -28,8 +28,7 @@ export function withProxy(direct: Io["fetch"], env: Io["env"]): Io["fetch"] {
     const { protocol, hostname } = new URL(url);
     const variable = findVariable(env, protocol === "https:" ? "HTTPS_PROXY" : "HTTP_PROXY");
     if (variable === undefined || localHost.test(hostname)) return direct(url, init);
-    if (!byVariable.has(variable)) byVariable.set(variable, load(variable));
-    return (await byVariable.get(variable)!)(url, init);
+    return (await byVariable.getOrInsertComputed(variable, load))(url, init);
   };
 }
 

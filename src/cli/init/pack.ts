@@ -1,6 +1,6 @@
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
-import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from "node:fs/promises";
+import { mkdir, mkdtempDisposable, readdir, readFile, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { extname, join } from "node:path";
 import { promisify } from "node:util";
@@ -21,12 +21,8 @@ export const packInto = (folder: string): Promise<string> =>
   withInterruption(
     () => {},
     async (signal) => {
-      const copy = await mkdtemp(join(tmpdir(), "quorumkv-pack-"));
-      try {
-        await pack(copy, folder, signal);
-      } finally {
-        await rm(copy, { recursive: true, force: true });
-      }
+      await using copy = await mkdtempDisposable(join(tmpdir(), "quorumkv-pack-"));
+      await pack(copy.path, folder, signal);
       return `${packageJson.name}-${packageJson.version}.tgz`;
     },
   );

@@ -67,8 +67,7 @@ class AppliedHashes {
     }
     for (const { id, lastApplied, stateHash } of replicas) {
       if (lastApplied === null || stateHash === null) continue;
-      const hashes = this.#byEntry.get(lastApplied) ?? new Map<string, string>();
-      this.#byEntry.set(lastApplied, hashes.set(id, stateHash));
+      this.#byEntry.getOrInsert(lastApplied, new Map()).set(id, stateHash);
     }
     for (const [entry, hashes] of this.#byEntry) {
       const comparison = compareAt(entry, hashes, replicas.length);

@@ -388,8 +388,7 @@ function sumBy(requests: RequestCounts, toLabels: (kind: ReturnType<typeof parse
   for (const [kind, durations] of requests) {
     const labels = toLabels(parseKind(kind));
     const name = Object.values(labels).join(" ");
-    const sum = sums.get(name) ?? [labels, createHistogram()];
-    sums.set(name, sum);
+    const sum = sums.getOrInsertComputed(name, () => [labels, createHistogram()]);
     addHistogram(sum[1], durations);
   }
   return [...sums.values()];

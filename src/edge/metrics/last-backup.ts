@@ -30,8 +30,7 @@ export async function fetchLastBackup(
 ): Promise<LastBackup | null> {
   const bucket = bucketOf(env, namespace);
   if (bucket === null || namespace === systemNamespace) return null;
-  const known = isolateBackups.get(bucket) ?? new Map<string, KnownBackup>();
-  isolateBackups.set(bucket, known);
+  const known = isolateBackups.getOrInsertComputed(bucket, () => new Map());
   const recent = known.get(namespace);
   if (recent !== undefined && Date.now() - recent.atMs < validMs) return recent.backup;
   const listing = latestBackup(env, namespace).then((found) => {

@@ -190,8 +190,7 @@ function findReachable(
         const regions = placement.with(i, region);
         const name = nameOf(regions);
         if (found.has(name)) continue;
-        const next = known.get(name) ?? time(regions);
-        known.set(name, next);
+        const next = known.getOrInsertComputed(name, () => time(regions));
         if (next.ms > ms) continue;
         found.add(name);
         const step = first ?? { ...next, replaced, region };

@@ -19,7 +19,7 @@ async function bundle(mutant: Mutant | null, entry: string): Promise<string> {
     entryPoints: [join(root, entry)],
     bundle: true,
     format: "esm",
-    target: "es2024",
+    target: "es2025",
     external: ["cloudflare:*"],
     write: false,
     plugins: mutant === null ? [] : [mutation(mutant)],

@@ -25,8 +25,8 @@ const ambient = `
   }`;
 
 const options = {
-  target: "es2024",
-  lib: ["es2024", "esnext.disposable"],
+  target: "es2025",
+  lib: ["es2026", "esnext.disposable"],
   module: "esnext",
   moduleResolution: "bundler",
   types: ["@cloudflare/workers-types", "node"],

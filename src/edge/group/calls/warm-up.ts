@@ -28,8 +28,7 @@ export async function askWhoLeads(
   deadline: Deadline,
 ): Promise<ClientBatchResult> {
   const { connections } = group.request;
-  const open =
-    openQuestions.get(connections) ?? openQuestions.set(connections, new Map()).get(connections)!;
+  const open = openQuestions.getOrInsertComputed(connections, () => new Map());
   const name = `${group.namespace}/${id}`;
   const startMs = Date.now();
   const earlier = open.get(name);

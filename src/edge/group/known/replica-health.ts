@@ -231,6 +231,6 @@ export class ReplicaHealth {
   }
 
   #of(id: string): Events {
-    return this.#replicas.get(id) ?? this.#replicas.set(id, new Events()).get(id)!;
+    return this.#replicas.getOrInsertComputed(id, () => new Events());
   }
 }

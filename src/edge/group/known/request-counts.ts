@@ -53,8 +53,7 @@ export class UnreportedRequests {
   }
 
   #durationsOf(kind: string): MutableHistogram {
-    const durations = this.#requests.get(kind) ?? createHistogram();
-    this.#requests.set(kind, durations);
+    const durations = this.#requests.getOrInsertComputed(kind, () => createHistogram());
     return durations;
   }
 
