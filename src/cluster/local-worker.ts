@@ -32,8 +32,7 @@ type LocalEnv = EdgeBindings & LocalVars;
 /** Returns the environment of the edge in a region; null for the only one without delays. */
 function edgeIn(region: Region | null, env: LocalEnv): EdgeBindings {
   if (region === null) return (edgeWithoutDelays ??= envWithoutDelays(env));
-  const edge = edges.getOrInsertComputed(region, () => envFromRegion(() => region, env));
-  return edge;
+  return edges.getOrInsertComputed(region, () => envFromRegion(() => region, env));
 }
 
 /** As in the deployed Worker. Large backups use it. */
