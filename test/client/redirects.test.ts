@@ -54,6 +54,7 @@ test("A write that a redirect turns into a read has not succeeded", async () => 
   ]) {
     await expect(write(), String(write)).rejects.toMatchObject({
       code: "bad_response",
+      outcome: "unknown",
     });
   }
   expect(await kv.get("a")).toBe("1");
