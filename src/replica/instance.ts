@@ -22,14 +22,12 @@ import { isolateRestarts } from "./object/restart-limit.ts";
 import type { ObjectStorage } from "./ports.ts";
 import type { ReplicaRuntime } from "./runtime.ts";
 import type { MonotonicClock } from "./time/clock.ts";
-import type { WatcherSet } from "./watch/isolation.ts";
 
 export interface InstancePorts {
   readonly objectId: string;
   readonly settings: Settings;
   readonly clock: MonotonicClock;
   readonly objectStorage: ObjectStorage;
-  readonly watches: WatcherSet;
   /** Returns null unless the replica is a member. Only a member boots, and has an alarm. */
   readonly runtime: () => ReplicaRuntime | null;
   /** See `AlarmRetries.isRetrying`. */
@@ -162,7 +160,6 @@ export class Instance {
       type: "alarm",
       isForExpiry: driver.hasQuiescentExpiry,
       isOnlyForSlowTasks: this.#isOnlyForSlowTasks(runtime, alarmMs),
-      hasWatchers: this.#ports.watches.hasUnmonitored,
       isLeader: driver.raft.role === "leader",
     });
   }

@@ -64,8 +64,6 @@ export type BootEvent =
       readonly isOnlyForSlowTasks: boolean;
       /** True if an expiry is due that this replica can handle without its timers. */
       readonly isForExpiry: boolean;
-      /** True if the replica has watches that no edge monitors. */
-      readonly hasWatchers: boolean;
       readonly isLeader: boolean;
     };
 
@@ -95,8 +93,6 @@ export function decideBoot({ phase, mayWrite }: InstanceState, event: BootEvent)
     case "alarm":
       // The tick, or the request for it, also shows whether watches are cut off from the group.
       if (event.isForExpiry) return event.isLeader ? "bootQuiescent" : "serve";
-      // Otherwise only the timers of a running replica show that.
-      if (event.hasWatchers) return "boot";
       if (event.isOnlyForSlowTasks) return "serve";
       // A new instance leads only if its group is quiescent, so its alarm was no heartbeat.
       return event.isLeader ? "bootQuiescent" : "boot";

@@ -18,7 +18,6 @@ const alarm = (facts = {}): BootEvent => ({
   type: "alarm",
   isOnlyForSlowTasks: false,
   isForExpiry: false,
-  hasWatchers: false,
   isLeader: false,
   ...facts,
 });
@@ -44,28 +43,11 @@ const table = [
   ["a quiescent write", peer(true, true), "bootQuiescent", "refuse"],
   ["a heartbeat", peer(true, false), "boot", "refuse"],
   ["an alarm for a slow task", alarm({ isOnlyForSlowTasks: true }), "serve", "refuse"],
-  [
-    "an alarm for a slow task, with a watch",
-    alarm({ isOnlyForSlowTasks: true, hasWatchers: true }),
-    "boot",
-    "refuse",
-  ],
-  [
-    "an alarm for a follower's watch",
-    alarm({ isForExpiry: true, hasWatchers: true }),
-    "serve",
-    "refuse",
-  ],
+  ["an alarm for a follower's watch", alarm({ isForExpiry: true }), "serve", "refuse"],
   [
     "an alarm for a leader's watch",
-    alarm({ isForExpiry: true, hasWatchers: true, isLeader: true }),
+    alarm({ isForExpiry: true, isLeader: true }),
     "bootQuiescent",
-    "refuse",
-  ],
-  [
-    "an alarm for a leader's check of its watch",
-    alarm({ hasWatchers: true, isLeader: true }),
-    "boot",
     "refuse",
   ],
   ["an early alarm of a leader", alarm({ isLeader: true }), "bootQuiescent", "refuse"],

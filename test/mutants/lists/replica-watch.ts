@@ -83,16 +83,6 @@ export const mutants: readonly Mutant[] = [
     named: "A rebuild from the voter",
   },
   {
-    name: "monitored-watch-wakes",
-    what: "an idle stream wakes its group every ten minutes",
-    in: "remember",
-    file: "src/replica/watch/sockets.ts",
-    find: "progress.isMonitored !== true",
-    replace: "true",
-    caughtBy: "test/service/watches/positions.slow.test.ts",
-    named: "causes no call",
-  },
-  {
     name: "progress-request-ignored",
     what: "a healthy watch of a quiet key ends after a write to another key",
     in: "WatchSockets.receive",
