@@ -68,7 +68,7 @@ export class ObservedState {
         this.#transacted(draft, result.results, result.succeeded);
         return;
       case "locked":
-        if (draft.type === "lock" || draft.type === "acquireLock") {
+        if (draft.type === "acquireLock") {
           this.#put(draft.key, draft.value, result.revision, true);
           this.lock = { key: draft.key, token: result.revision };
         }

@@ -339,7 +339,6 @@ export class RequestGenerator {
   #lock(key: string): RequestDraft {
     const { value, contentType } = this.#newValue();
     const attributes = { key, value, contentType, ttlMs: this.#ttlMs() };
-    if (this.#oneIn(3)) return { type: "lock", ...attributes };
     const holder = this.#among([null, this.#parts.name, this.#parts.name]);
     return { type: "acquireLock", ...attributes, lock: lockNameOf(key), holder };
   }
@@ -353,7 +352,7 @@ export class RequestGenerator {
         : observed.lock;
     const keepsOtherKeys = this.#oneIn(2);
     return this.#among<RequestDraft>([
-      { type: "unlock", key, token },
+      { type: "releaseLock", key, token, lock: lockNameOf(key), keepsOtherKeys },
       { type: "renewLock", key, token, keepsOtherKeys },
       { type: "renewLock", key, token, keepsOtherKeys },
       { type: "releaseLock", key, token, lock: lockNameOf(key), keepsOtherKeys },

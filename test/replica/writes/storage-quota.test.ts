@@ -40,7 +40,15 @@ describe("A full storage", () => {
     ["a put of a longer value", putOf("old", 101)],
     [
       "a new lock",
-      { type: "lock", key: "l", value: new Uint8Array(1), contentType: null, ttlMs: 1000 },
+      {
+        type: "acquireLock",
+        lock: "n",
+        holder: null,
+        key: "l",
+        value: new Uint8Array(1),
+        contentType: null,
+        ttlMs: 1000,
+      },
     ],
     ["a new lease", { type: "grant", ttlMs: 1000 }],
     ["a part of a large value", { type: "stage", upload: "u", part: 0, data: new Uint8Array(9) }],
@@ -86,9 +94,17 @@ describe("A full storage", () => {
       "mismatch",
     ],
     [
-      "a lock that is held",
-      { type: "lock", key: "old", value: new Uint8Array(500), contentType: null, ttlMs: 1000 },
-      "mismatch",
+      "a lock on a key that exists",
+      {
+        type: "acquireLock",
+        lock: "n",
+        holder: null,
+        key: "old",
+        value: new Uint8Array(500),
+        contentType: null,
+        ttlMs: 1000,
+      },
+      "refused",
     ],
     [
       "a transaction that deletes as much as it adds",

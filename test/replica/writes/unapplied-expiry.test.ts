@@ -133,7 +133,9 @@ describe("[X1] A write does not find an expired value that is not applied yet", 
 test("The first write of a new leader prolongs a lock whose tick, the first of its namespace, is not applied yet", async () => {
   const content = { value: new Uint8Array(1), contentType: null };
   const lock: Command = {
-    type: "lock",
+    type: "acquireLock",
+    lock: "n",
+    holder: null,
     requestId: "l",
     floor: 0,
     key: "job",

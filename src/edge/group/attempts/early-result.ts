@@ -71,7 +71,7 @@ const resultIn = (response: ClientResult): CommandResult | null =>
  * some commands change which requests the leader refuses.
  */
 const needsLeader = (command: ClientCommand): boolean =>
-  command.type === "acquireLock" || command.type === "lock" || affectsAdmission(command);
+  command.type === "acquireLock" || affectsAdmission(command);
 
 /**
  * Returns the follower to ask for early results of writes to `leader`: one so near to the client that its
