@@ -19,7 +19,6 @@ export type StoreCode =
   | "compacted"
   | "forbidden"
   | "future_revision"
-  | "idempotency_key_in_flight"
   | "idempotency_key_reused"
   | "internal_error"
   | "key_not_found"
@@ -81,8 +80,8 @@ type StructureCode =
   | "too_many_index_entries"
   | "transaction_too_large";
 
-/** Every error code that this version knows. A newer store can send others. */
-export type ErrorCode = StoreCode | ClientCode | StructureCode;
+/** Every error code that this version knows. A newer store can send others. No store sends the last one, but applications name it. */
+export type ErrorCode = StoreCode | ClientCode | StructureCode | "idempotency_key_in_flight";
 
 /** Any text. Unlike `string`, this type lets editors suggest the known codes. */
 export type AnyCode = ErrorCode | (string & {});

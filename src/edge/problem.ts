@@ -51,7 +51,6 @@ export const problemKinds = {
   route_not_found: { status: 404, title: "Path not found", retryable: false },
   method_not_allowed: { status: 405, title: "Method not allowed", retryable: false },
   membership_conflict: { status: 409, title: "Membership conflict", retryable: false },
-  idempotency_key_in_flight: { status: 409, title: "Request in progress", retryable: true },
   lock_held: { status: 409, title: "Lock held", retryable: true },
   not_a_lock: { status: 409, title: "Not a lock", retryable: false },
   not_a_number: { status: 409, title: "Not a number", retryable: false },

@@ -35,7 +35,6 @@ const codes: Readonly<Record<ProblemCode, readonly [status: number, retryable: b
   route_not_found: [404, false],
   method_not_allowed: [405, false],
   membership_conflict: [409, false],
-  idempotency_key_in_flight: [409, true],
   lock_held: [409, true],
   not_a_number: [409, false],
   not_a_lock: [409, false],

@@ -48,12 +48,7 @@ function impliedErrors(operation: ApiOperation): Codes {
     [headers.includes("KV-Metadata"), ["bad_metadata"]],
     [
       headers.includes("Idempotency-Key"),
-      [
-        "bad_idempotency_key",
-        "idempotency_key_in_flight",
-        "idempotency_key_reused",
-        "retry_after_restore",
-      ],
+      ["bad_idempotency_key", "idempotency_key_reused", "retry_after_restore"],
     ],
     [body !== undefined, ["bad_body"]],
     [body === "bytes", ["bad_content_type", "value_too_large", "storage_full"]],

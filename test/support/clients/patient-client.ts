@@ -10,7 +10,7 @@ type Sent = Parameters<StoreClient["send"]>;
 
 /** An `internal_error` is retryable too, but it is a bug that must fail the test. */
 const isTransient = ({ status, body }: StoreResponse): boolean =>
-  status === 503 || (status >= 400 && /outcome_unknown|idempotency_key_in_flight/.test(body));
+  status === 503 || (status >= 400 && body.includes("outcome_unknown"));
 
 const isNotApplied = ({ body }: StoreResponse): boolean => body.includes('"outcome":"not_applied"');
 

@@ -111,9 +111,7 @@ interface DescribedApi {
   readonly components: {
     readonly headers?: object;
     readonly schemas: {
-      /** Up to release 0.8, the codes are a part of `Problem`. */
-      readonly ProblemCode?: Enumeration;
-      readonly Problem: { readonly properties: { readonly code: Enumeration } };
+      readonly ProblemCode: Enumeration;
     };
   };
 }
@@ -161,9 +159,7 @@ export function featuresOf(document: object): ApiFeatures {
   }
   offers.push(
     ...Object.keys(components.headers ?? {}).map((header) => `response header ${header}`),
-    ...(components.schemas.ProblemCode ?? components.schemas.Problem.properties.code).enum.map(
-      (code) => `error ${code}`,
-    ),
+    ...components.schemas.ProblemCode.enum.map((code) => `error ${code}`),
   );
   return { offers, requires };
 }

@@ -134,8 +134,8 @@ const failures: Readonly<Record<string, Case>> = {
   },
   "an older leader has a pending request with the same Idempotency-Key": {
     replicas: "1 is at it",
-    asked: "1",
-    put: "409 idempotency_key_in_flight not_applied",
+    asked: "1 1 …",
+    put: "503 no_leader not_applied",
     get: served.get,
     effects: 0,
   },
@@ -155,7 +155,7 @@ const failures: Readonly<Record<string, Case>> = {
   },
   "an attempt is lost, and the next leader has the request pending": {
     replicas: "1 is dead / 2 is at it",
-    asked: "1 2",
+    asked: "1 2 2 …",
     put: unknown,
     get: served.get,
     effects: 0,

@@ -11,7 +11,7 @@ const cases: readonly [readonly FakeBehavior[], string, string][] = [
   [["follows 3"], "307", "307"],
   [["follows"], "503 no_leader not_applied", "503 no_leader not_applied"],
   [["drops"], "503 overloaded not_applied", "503 overloaded not_applied"],
-  [["is at it"], "409 idempotency_key_in_flight not_applied", "404 key_not_found not_applied"],
+  [["is at it"], "503 no_leader not_applied", "404 key_not_found not_applied"],
   [["is dead"], "500 outcome_unknown unknown", "503 unavailable not_applied"],
   [["hangs"], "500 outcome_unknown unknown", "503 unavailable not_applied"],
   [["is unsure"], "500 outcome_unknown unknown", "503 no_leader not_applied"],
