@@ -1,22 +1,22 @@
 /**
  * The response of `GET /v1/ns/{ns}/cluster`, which the Worker, the CLI, the dashboard and the local cluster share.
- * docs/reference/administration.md describes its main fields. Stores of earlier releases leave out the optional ones.
+ * docs/reference/administration.md describes its main fields.
  */
 import type { ReplicaLoad } from "./load.ts";
 import type { MemberStatus, UsageCounts } from "./management.ts";
 
 export interface ClusterStatus {
   readonly namespace: string;
-  /** The release of quorumkv in the Worker that has responded, like `0.11.0`. Release 0.10 and earlier leave it out. */
-  readonly release?: string;
+  /** The release of quorumkv in the Worker that has responded, like `1.2.3`. */
+  readonly release: string;
   /** While the namespace sleeps, the replica that leads again when it wakes. */
   readonly leader: string | null;
   readonly term: number | null;
   readonly asleep: boolean;
   readonly replicas: readonly ClusterReplica[];
   /** The number of batchers in use, by region; null if no replica reports its load. */
-  readonly batchers?: Readonly<Record<string, number>> | null;
-  readonly warnings?: readonly ClusterWarning[];
+  readonly batchers: Readonly<Record<string, number>> | null;
+  readonly warnings: readonly ClusterWarning[];
 }
 
 /** A member of the group. The fields from `term` to `load` are null if it does not respond. */
@@ -25,10 +25,10 @@ export interface ClusterReplica {
   readonly region: string;
   readonly regionUncertain?: true;
   readonly reachable: boolean;
-  /** The release of quorumkv that the replica runs. Left out for 0.10 and earlier, and if `role` is null or `none`. */
+  /** The release of quorumkv that the replica runs. Left out if `role` is null or `none`. */
   readonly release?: string;
   /** Null if no replica responds. */
-  readonly membership?: MemberStatus["role"] | null;
+  readonly membership: MemberStatus["role"] | null;
   /** Null if the replica does not respond; `none` if it has no data of the namespace. */
   readonly role: string | null;
   readonly term: number | null;
@@ -49,7 +49,7 @@ export interface ClusterReplica {
   readonly damage?: string;
   /** The operations of the replica since its last start. */
   readonly counts: UsageCounts | null;
-  readonly load?: ReplicaLoad | null;
+  readonly load: ReplicaLoad | null;
   /** The members that the replica has timed as a leader since its last start. Left out if it does not respond. */
   readonly roundTrips?: readonly RoundTrip[];
   /** Present if a call to the replica has failed in the last minute. `time` is Unix time. */

@@ -32,6 +32,7 @@ const group = (...replicas: readonly ReplicaStatus[]): ClusterStatus => ({
   term: 2,
   asleep: false,
   replicas,
+  warnings: [],
 });
 const healthy = group(replica("1"), replica("2"), replica("3"));
 

@@ -13,9 +13,8 @@ import type { MigrationTarget } from "./target.ts";
 export async function resume(target: MigrationTarget, state: MigrationState): Promise<boolean> {
   const created = await target.readCreation();
   const { revision } = await target.kv.txn().commit();
-  const isSame = created !== undefined && created === state.created;
   // Without a namespace, nothing was written before.
-  if (!(isSame || state.created === null) || revision! < state.lastRevision) {
+  if (!(state.created === created || state.created === null) || revision! < state.lastRevision) {
     state.beginAgain(created);
     return false;
   }

@@ -548,12 +548,7 @@ class NewStore {
   readonly state = join(folder, `state-${count++}.json`);
   readonly #cli = new CliUnderTest();
   readonly source = new WorkersKVMock(async (url, init) =>
-    this.isSecretive && url.endsWith(`/ns/${this.namespace}`)
-      ? Response.json(
-          { code: "forbidden", outcome: "not_applied", detail: "refused" },
-          { status: 403 },
-        )
-      : app.fetch(new Request(url, init), this.#objects.env, lifetime),
+    app.fetch(new Request(url, init), this.#objects.env, lifetime),
   );
   #objects = new NamespacesUnderTest();
 
@@ -585,9 +580,6 @@ class NewStore {
     const { stdout } = await this.run("ls", "--values");
     return stdout.trimEnd().replaceAll("\t", " ").replaceAll("\n", ", ");
   }
-
-  /** True for a store of release 0.2, in which the token has no right to see the settings. */
-  isSecretive = false;
 
   /** Changes the state to that of a migration by release 0.2. */
   removeCreation(): void {
@@ -667,15 +659,5 @@ describe("migrate into a namespace that may not be that of the last run", () => 
     expect(await store.values()).toBe("a 1, b 1, c 1, d 1");
     expect((await store.migrate("--overwrite")).code).toBe(0);
     expect(await store.values()).toBe("a 2, b 1, c 1, d 1");
-  });
-
-  test("begins again if the store does not tell when the namespace was created", async () => {
-    const store = new NewStore();
-    store.isSecretive = true;
-    await store.copy("a");
-    store.source.items.set("b", { value: "1" });
-    store.source.items.delete("a");
-    expect(await store.migrate()).toMatchObject({ code: 0, stderr: beginsAgain });
-    expect(await store.values()).toBe("a 1, b 1");
   });
 });

@@ -79,7 +79,7 @@ export function Replicas({ namespace }: { readonly namespace: string }): VNode {
         </p>
       )}
       {batchers === "" ? null : <p class="muted">Batchers in use: {batchers}</p>}
-      {status?.warnings?.map(({ detail }) => (
+      {status?.warnings.map(({ detail }) => (
         <p key={detail} class={isOutage ? "muted" : "notice warning"}>
           <span>Warning: {withCommands(detail)}</span>
         </p>
