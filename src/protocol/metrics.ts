@@ -34,10 +34,7 @@ export function addHistogram(sum: MutableHistogram, added: Histogram): void {
  */
 export type RequestCounts = readonly (readonly [kind: string, durations: Histogram])[];
 
-/**
- * Replaces POST in the kind of a read-only transaction. Release 0.10 ignores further words in a kind, so with a fifth
- * word it would export two series with equal labels.
- */
+/** Replaces POST in the kind of a read-only transaction. */
 export const txnReadMethod = "QUERY";
 
 /** Successful requests of the clients in a region. */

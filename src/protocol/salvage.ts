@@ -16,7 +16,7 @@ export interface LogPosition {
   readonly term: number;
   readonly lastLogTerm: number;
   readonly lastLogIndex: number;
-  /** The revision of the last checkpoint, read without its checksum. Left out by release 0.9. */
+  /** The revision of the last checkpoint, read without its checksum. */
   readonly revision?: number;
   /** Set if the replica has lost the end of its log, so it may have acknowledged later entries. */
   readonly isLogCut?: true;
@@ -24,7 +24,7 @@ export interface LogPosition {
   readonly outgoing?: readonly string[];
 }
 
-/** The state of a salvage after a page of its keys. Release 0.9 leaves out the optional fields. */
+/** The state of a salvage after a page of its keys. */
 export interface SalvageProgress {
   readonly revision: number;
   /** The ranges in which keys may be missing, outdated, or back after their deletion. */

@@ -150,7 +150,7 @@ export interface AuditRecord {
    * lower number are outdated.
    */
   readonly changes: number;
-  /** Set for a copied state until a verdict confirms it. Release 0.7 ignores it. */
+  /** Set for a copied state until a verdict confirms it. */
   readonly copy?: CopiedState;
 }
 

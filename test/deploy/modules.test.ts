@@ -32,7 +32,6 @@ test.each([
   ["clone", 'base_dir = "own/dist/worker"'],
   ["clone", ""],
   [`app/${ofPnpm}`, ""],
-  // Release 0.7 advised this path.
   [`app/${ofPnpm}`, `base_dir = "${ofPnpm}/dist/worker"`],
 ])("A package in %s passes with %j", (installed, config) => {
   expect(describeWrongModules(createProject(installed, config), undefined)).toBeNull();

@@ -154,7 +154,7 @@ describe("REPLICA_URLS and REPLICA_SECRET", () => {
 
   test.each([
     ["a new secret and the previous one", `${secret}, ${other}`, [secret, other]],
-    ["a secret of release 0.2 with a comma", `${secret},x`, [`${secret},x`]],
+    ["a secret with a comma", `${secret},x`, [`${secret},x`]],
   ])("can have %s", (_, given, secrets) => {
     const settings = parseSettings({ ...vars, REPLICA_SECRET: given });
     expect(settings.gatewaySecrets).toEqual(secrets);

@@ -162,7 +162,7 @@ describe("a leader with a large message in flight", () => {
 });
 
 test.each([true, false])(
-  "[L8] A proposal repeats the probe to a voter of release 0.9 only in a takeover (%s)",
+  "[L8] A proposal repeats the probe to a voter whose log is unknown only in a takeover (%s)",
   (isTakeover) => {
     const n1 = new LoneReplica("n1", { ...timers, term: 1, log: [1] });
     n1.step({ type: "campaign", ...(isTakeover && { isTakeover }) });

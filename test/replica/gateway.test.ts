@@ -46,7 +46,7 @@ test("A Worker with another secret is refused", async () => {
   expect((await call(newer, older)).status).toBe(401);
 });
 
-test("A Worker of release 0.2, which knows one secret, gets the previous one", async () => {
+test("A Worker that knows one secret gets the previous one", async () => {
   const { headers } = await call(both, older);
   expect(headers.get("Authorization")).toBe(`Bearer ${older}`);
 });

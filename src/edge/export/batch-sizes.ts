@@ -11,7 +11,7 @@ export type Put = Extract<TransactionOperation, { readonly type: "put" }>;
 /** The maximum size of the values of one transaction, in bytes. */
 const maxValueBytes = 512 * 1024;
 
-/** Only the edge limits a client's transaction to 128 operations, so replicas of earlier releases accept more. */
+/** Only the edge limits a client's transaction to 128 operations, so replicas accept more. */
 const minKeys = maxTransactionOperations;
 const maxKeys = 5 * minKeys;
 

@@ -76,7 +76,7 @@ const headerSchema = z.strictObject({
   revision: z.int(),
   /** A backup has all settings, and another export only `created`. */
   settings: z.optional(savedSettingsSchema),
-  /** Marks an export of a prefix, or of a damaged replica. Release 0.7 refuses the unknown field, and so replaces no namespace either. */
+  /** Marks an export of a prefix, or of a damaged replica. */
   partial: z.optional(z.literal(true)),
 });
 

@@ -4,7 +4,7 @@
  *
  * The name alone is not enough, because another store can have a namespace of the same name. So exports and
  * backups also have the time at which the registry has recorded the creation. That time is among the
- * `settings`, where releases 0.3 and 0.4 ignore unknown fields.
+ * `settings`.
  */
 import { systemNamespace } from "../../protocol/limits.ts";
 import { Deadline } from "../deadline.ts";

@@ -24,7 +24,7 @@ import { requestSocket } from "./socket-call.ts";
 /** Opening the sockets takes calls, so a younger request, such as a long poll, opens none. In ms. */
 const minAgeMs = 60_000;
 
-/** The pause after a socket was refused or lost, in ms. Replicas of release 0.9 or earlier refuse all. */
+/** The pause after a socket was refused or lost, in ms. */
 const retryMs = { refused: 600_000, lost: 30_000 };
 
 /** All voters are asked at least this often, in ms, since only the survivor of a rebuild may know of it. */
@@ -139,7 +139,6 @@ export class PositionCheck {
   }
 
   async #open(id: string): Promise<void> {
-    // Earlier releases refuse this path without a boot, and their gateways forward it.
     const call = { id, path: replicaPaths.client, request: "position", priority };
     const response = await requestSocket(this.#group, call).catch(() => null);
     const socket = response?.webSocket ?? null;

@@ -280,7 +280,7 @@ export const mutants: readonly Mutant[] = [
     find: "|| input.isTakeover === true",
     replace: "",
     caughtBy: "test/raft/large-messages.test.ts",
-    named: "voter of release 0.9",
+    named: "voter whose log is unknown",
   },
   {
     name: "read-commits-in-any-term",

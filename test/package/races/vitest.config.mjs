@@ -1,4 +1,4 @@
-/** The configuration that `quorumkv init` of release 0.4 has written into its projects. */
+/** A minimal configuration of a project that contains the store. */
 import { cloudflareTest } from "@cloudflare/vitest-plugin";
 import { defineConfig } from "vitest/config";
 
