@@ -1044,7 +1044,6 @@ const elsewhere: Readonly<Record<string, string>> = {
   "errors: forbidden": "test/edge/access/routes.slow.test.ts",
   "errors: rate_limited": "test/edge/access/tokens.slow.test.ts",
   "errors: unauthorized": "test/edge/access/tokens.slow.test.ts",
-  // Only the leaders of older releases cause it.
   "errors: internal_error": "test/edge/app.test.ts",
   "errors: not_ready": "test/edge/cluster/transfer-leadership.slow.test.ts",
   "errors: overloaded": "test/edge/group/attempts/outcomes.test.ts",

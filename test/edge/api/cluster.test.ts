@@ -167,7 +167,7 @@ describe("the status of a sleeping namespace", () => {
     ["two states differ", [evicted("1", "2", { stateHash: "b" }), evicted("2", "2"), null]],
     ["a state has diverged", [evicted("1", "2", { diverged: true }), evicted("2", "2"), null]],
     ["two replicas voted for themselves", [evicted("1", "1"), evicted("2", "2"), null]],
-    ["its votes are unknown, as in release 0.2", [evicted("1", null), evicted("2", null), null]],
+    ["its votes are unknown", [evicted("1", null), evicted("2", null), null]],
   ] as const)("wakes it if %s", async (_, replicas) => {
     const { asleep, woken } = await sleepingCluster(...replicas);
     expect(asleep).toBe(false);

@@ -19,7 +19,7 @@ interface Cluster {
   readonly warnings: readonly { code: string; replicas: string[]; detail: string }[];
 }
 
-/** Returns the status and the metrics of the load, in a group that replica 1 leads. Null stands for a replica of release 0.4. */
+/** Returns the status and the metrics of the load, in a group that replica 1 leads. Null stands for a replica that reports no load. */
 async function observe(...loads: (Partial<ReplicaLoad> | null)[]) {
   const edge = new EdgeUnderTest();
   loads.forEach((load, i) => {
@@ -34,7 +34,7 @@ async function observe(...loads: (Partial<ReplicaLoad> | null)[]) {
   return { ...cluster, metrics };
 }
 
-test("Replicas of release 0.4 have an unknown load, not a load of 0", async () => {
+test("A load that is not reported is unknown, not 0", async () => {
   const old = await observe(null, null, null);
   expect(old.replicas.map(({ load }) => load)).toEqual([null, null, null]);
   expect(old).toMatchObject({ batchers: null, warnings: [], metrics: [] });

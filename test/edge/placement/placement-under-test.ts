@@ -35,7 +35,7 @@ export class PlacementUnderTest {
   }));
   leader = "1";
   nextId = 4;
-  /** By the replica that has counted them; undefined for one of release 0.2. */
+  /** By the replica that has counted them; undefined for one that has sent no counts. */
   readonly clients = new Map<string, CountsByRegion | undefined>();
   storageBytes = 1000;
   /** True while all replicas are evicted from memory, so that none knows its role. A status request wakes them. */

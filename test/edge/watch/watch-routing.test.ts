@@ -229,7 +229,7 @@ test("A watch that begins now does not miss what is written while it is being op
   expect(group.starts).toEqual([9]);
 });
 
-test("Full replicas of an earlier release also cause a long Retry-After", async () => {
+test("Full replicas whose status shows no watches also cause a long Retry-After", async () => {
   const group = new WatchedGroup({ 1: "is full", 2: "is full", 3: "is unreachable" });
   const { value } = await inVirtualTime(() => group.watch(7));
   expect(Number(value.headers.get("Retry-After"))).toBeGreaterThanOrEqual(30);

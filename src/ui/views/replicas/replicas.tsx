@@ -61,7 +61,7 @@ export function Replicas({ namespace }: { readonly namespace: string }): VNode {
     <main id="content" class="column">
       <div class="title">
         <h1>Replicas</h1>
-        {status?.release && <p class="hint">Worker release {status.release}</p>}
+        {status && <p class="hint">Worker release {status.release}</p>}
         {isEditing && status !== null ? (
           <button type="button" class="primary" onClick={() => setChange({ type: "add" })}>
             Add a replica

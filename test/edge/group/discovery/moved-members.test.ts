@@ -47,7 +47,7 @@ test("Edges learn the members from the response of any member", async () => {
 test.each([
   ["an older configuration", { epoch: 2, members: membersNamed("3 4 5"), membersIndex: 20 }],
   ["a replica of an earlier epoch", { members: membersNamed("1 2 3"), membersIndex: 90 }],
-  ["a replica of release 0.2", { epoch: 2 }],
+  ["a replica that names no members", { epoch: 2 }],
 ])("Edges keep the newest members after a response of %s", async (_, late) => {
   const edge = edgeAfterMoves();
   edge.group.show("4", { epoch: 2, members: membersNamed("4 5 6"), membersIndex: 30 });

@@ -11,7 +11,7 @@ type Replicas = Readonly<
 const voters = [["1", "2", "3"]];
 const asleep = { term: 5, last: 7, voters };
 const leader = { act: "leads", last: null } as const;
-/** Of release 0.1, or of a missing namespace. */
+/** The leader of a missing namespace. */
 const leaderWithoutClaim = { ...leader, voters: null } as const;
 const five = { voters: [["1", "2", "4", "5", "6"]] };
 const ahead = { last: 8 };
@@ -72,7 +72,7 @@ test.each<[string, string, Replicas]>([
 
 test.each<[string, string, Replicas]>([
   ["the leader", "leader 2", { 1: "follows 2", 2: leader, 3: "follows 2" }],
-  ["a leader of release 0.1", "leader 3", { 1: "follows 3", 2: "is dead", 3: leaderWithoutClaim }],
+  ["a leader without a claim", "leader 3", { 1: "follows 3", 2: "is dead", 3: leaderWithoutClaim }],
   [
     "a leader that it did not know",
     "leader 4",
