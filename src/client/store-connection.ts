@@ -4,28 +4,28 @@ import {
   type BoundOptions,
   Connection,
   type ConnectionOptions,
-  isBinding,
 } from "./connection.ts";
-import { invalidCall } from "./error.ts";
-import { checkOptions } from "./options.ts";
-import { toSource } from "./quorumkv.ts";
+import { checkNames, checkOptions } from "./options.ts";
+import { settingsOf, toSource } from "./quorumkv.ts";
 
 export type StoreSource = string | URL | ConnectionOptions | Binding;
 export type StoreOptions = Omit<ConnectionOptions, "url"> & BoundOptions;
 
 /** Returns a connection to the whole store. */
-export function connectToStore(given: StoreSource, options: StoreOptions): Connection {
+export function connectToStore(
+  name: "Namespaces" | "Tokens",
+  given: StoreSource,
+  options: StoreOptions,
+): Connection {
   const source = toSource(given, options);
   const connection = new Connection(source, null, options);
-  if (isBinding(source)) checkOptions(connection, "QuorumKV", options);
-  else checkOptions(connection, "QuorumKV", source, " url fetch");
+  checkOptions(connection, name, ...settingsOf(source, options));
   return connection;
 }
 
 /** @param own the options of the method besides `timeout` and `signal`. */
-export function refuseUnknown(method: string, options: object, own: readonly string[]): void {
-  const names = [...own, "timeout", "signal"];
-  if (typeof options === "object" && Object.keys(options).every((name) => names.includes(name)))
-    return;
-  throw invalidCall("bad_parameter", `${method} accepts only the options ${names.join(", ")}`);
-}
+export const checkCall = <Options>(
+  method: string,
+  options: Options,
+  ...own: string[]
+): NonNullable<Options> => checkNames(method, options, [...own, "timeout", "signal"]);

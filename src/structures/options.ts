@@ -5,9 +5,12 @@ import {
   QuorumKVError,
   type LevelOptions,
 } from "../client/index.ts";
+import { checkNames } from "../client/options.ts";
 import { toMs } from "../client/time.ts";
 import { tagOf } from "./kinds.ts";
 import { warnOnce } from "./warnings.ts";
+
+export { checkNames };
 
 /** Seconds, or a text with a unit, like `500ms`. */
 export type Duration = number | string;
@@ -31,14 +34,6 @@ export function checkObject(what: string, given: unknown, fields: string): void 
 /** Drops the index that `map` and `forEach` pass to a method with one argument. */
 export const withoutIndex = (options: CallOptions): CallOptions =>
   typeof options === "number" ? {} : options;
-
-/** @throws QuorumKVError for an unknown option: a misspelled `ttl` must not store a record for ever. */
-export function checkNames(method: string, options: object, names: readonly string[]): void {
-  checkObject(`the options of ${method}`, options, names.join(", "));
-  const unknown = Object.keys(options ?? {}).find((name) => !names.includes(name));
-  if (unknown === undefined) return;
-  throw badParameter(`${method} has no option "${unknown}": use one of ${names.join(", ")}`);
-}
 
 export function checkFunction(what: string, given: unknown): void {
   if (typeof given !== "function") throw badParameter(`${what} must be a function`);

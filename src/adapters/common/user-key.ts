@@ -51,7 +51,7 @@ export async function* listUserKeys(
 ): AsyncGenerator<string, void, undefined> {
   const originalOf = (name: string, metadata?: Original): string | undefined =>
     name.startsWith(prefix + hashPrefix) ? metadata?.key : undefined;
-  for await (const { name, metadata } of kv.keys<Original>({ prefix: prefix + start })) {
+  for await (const { name, metadata } of kv.keys<Original>({ prefix: prefix + start || null })) {
     if (originalOf(name, metadata) === undefined) yield name.slice(prefix.length);
   }
   for await (const { name, metadata } of kv.keys<Original>({ prefix: prefix + hashPrefix })) {

@@ -35,6 +35,8 @@ export function checkOptions(method: string, options: object, names: readonly st
 
 export function toGetOptions(options?: GetOptions | null): GetOptions {
   if (typeof options === "string") return options;
+  // `keys.map(get)` passes an index.
+  if (typeof options === "number") return {};
   checkOptions("get of asKVNamespace", options ?? {}, readNames);
   const given = Object.entries(options ?? {});
   return Object.fromEntries(given.filter(([name]) => readNames.includes(name)));

@@ -8,7 +8,7 @@ import type { ListedEntry, Listing } from "./entries.ts";
 
 export async function streamEntries(
   kv: QuorumKV,
-  range: Readonly<Record<"prefix" | "start" | "end", string | undefined>>,
+  range: Readonly<Record<"prefix" | "start" | "end", string | null>>,
   limits: Limits,
 ): Promise<Pick<Listing, "entries" | "revision">> {
   const connection = connectionOf(kv);
