@@ -35,6 +35,24 @@ export function checkObject(what: string, given: unknown, fields: string): void 
 export const withoutIndex = (options: CallOptions): CallOptions =>
   typeof options === "number" ? {} : options;
 
+/**
+ * Copies the query of a collection, without the parts of its range that are null.
+ *
+ * @throws QuorumKVError for a part that is undefined, and would select more records.
+ */
+export function copyQuery<Query extends object>(method: string, query: Query): Query {
+  checkObject(`the query of ${method}`, query, "index, where");
+  const copy = { ...query } as Record<string, unknown>;
+  for (const name of ["index", "from", "to"]) {
+    if (name in copy && copy[name] === undefined)
+      throw badParameter(
+        `the option ${name} of ${method} cannot be undefined: pass a value, or null for none`,
+      );
+    if (copy[name] === null) delete copy[name];
+  }
+  return copy as Query;
+}
+
 export function checkFunction(what: string, given: unknown): void {
   if (typeof given !== "function") throw badParameter(`${what} must be a function`);
 }
