@@ -18,7 +18,7 @@ export async function readEntries(
     const result = results[i]!;
     let entry: StoredEntry | null = result.op === "get" ? result.entry : null;
     // The value did not fit into the response.
-    if (entry !== null && entry.value === null) entry = await kv.entry(name, "arrayBuffer");
+    if (entry?.omitted) entry = await kv.entry(name, "arrayBuffer");
     if (entry !== null) found.set(name, entry);
   }
   return found;

@@ -27,7 +27,7 @@ export class DueJobs {
 
   /** Records the changes after a revision, until the watch fails or the signal aborts. */
   async follow(kv: QuorumKV, prefix: string, from: number, signal: AbortSignal): Promise<void> {
-    for await (const { type, key } of kv.watch({ prefix, from, signal })) {
+    for await (const { type, key } of kv.watch({ prefix, from, readOmitted: false, signal })) {
       const receipt = parseReceipt(key.slice(prefix.length));
       if (!receipt) continue;
       if (type !== "put") this.#known.delete(receipt.text);
