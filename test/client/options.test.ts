@@ -47,7 +47,7 @@ describe.each(unset)("%s", (value) => {
 test.each([undefined, null])("%s stands for the default of options", async (value) => {
   const missing = value as never;
   const { kv, requests } = new ClientUnderTest({ token: missing, retryMs: missing });
-  const options = { lease: missing, idempotencyKey: missing, contentType: missing };
+  const options = { lease: missing, idempotencyKey: null, contentType: missing };
   for (const text of ["1", "2"]) await kv.put("a", text, options);
   const sent = requests.map(({ headers }) => [...headers.values()].join("\n"));
   expect(sent.join("\n")).not.toContain(String(value));

@@ -4,18 +4,12 @@ import type { Transaction } from "../../src/client/transaction.ts";
 import { ClientUnderTest } from "./client-under-test.ts";
 
 function open() {
-  const warnings: string[] = [];
-  const { kv, faults } = new ClientUnderTest({ retryMs: 0, warn: (text) => warnings.push(text) });
+  const { kv, faults } = new ClientUnderTest({ retryMs: 0 });
   const txn: Transaction = kv.txn();
-  return { kv, txn, faults, warnings };
+  return { kv, txn, faults };
 }
 
-const refusal = {
-  code: "bad_parameter",
-  outcome: "not_applied",
-  message: expect.stringContaining("repeat an increment"),
-};
-const warning = expect.stringContaining("after commit()");
+const refusal = { code: "bad_parameter", message: expect.stringContaining("could write twice") };
 const ifOpen = { key: "open", exists: true };
 
 test.each<[string, (txn: Transaction) => unknown]>([
@@ -23,30 +17,34 @@ test.each<[string, (txn: Transaction) => unknown]>([
   ["put", (txn) => txn.put("a", "1")],
   ["check", (txn) => txn.check({ key: "n", exists: true })],
   ["otherwise", (txn) => txn.otherwise()],
-])("After a committed increment, %s warns, and each later commit throws", async (_, add) => {
-  const { kv, txn, warnings } = open();
-  await txn.increment("n").commit();
-  add(txn);
-  expect(warnings).toEqual([warning]);
-  await expect(txn.commit()).rejects.toMatchObject(refusal);
-  await expect(txn.commit()).rejects.toMatchObject(refusal);
-  expect(await kv.get("n")).toBe("1");
+])("After a commit, %s throws", async (_, add) => {
+  const { txn } = open();
+  await txn.get("n").commit();
+  expect(() => add(txn)).toThrow("call txn() for each batch");
 });
 
-test("Other operations are sent again, with one warning for each batch", async () => {
-  const { txn, warnings } = open();
-  await txn.put("a", "1").increment("n", 0).commit();
-  await txn.put("b", "1").delete("c").commit();
-  expect((await txn.increment("n").commit()).results).toHaveLength(5);
-  expect((await txn.commit()).results[4]).toMatchObject({ value: 2 });
-  expect(warnings).toEqual([warning, warning]);
+test("A second commit does not undo the write of another client", async () => {
+  const { kv, txn } = open();
+  await txn.put("a", "1").commit();
+  await kv.put("a", "2");
+  await expect(txn.commit()).rejects.toMatchObject({ ...refusal, outcome: "applied" });
+  expect(await kv.get("a")).toBe("2");
 });
 
-test("An unchanged transaction can be committed again, also concurrently", async () => {
-  const { kv, txn, warnings } = open();
-  await txn.increment("n").commit();
-  await Promise.all([txn.commit(), txn.commit()]);
-  expect([await kv.get("n"), warnings]).toEqual(["3", []]);
+test("Reads can be committed again, also concurrently", async () => {
+  const { kv, txn } = open();
+  await txn.get("a").commit();
+  await kv.put("a", "1");
+  for (const { results } of await Promise.all([txn.commit(), txn.commit()]))
+    expect(results).toMatchObject([{ entry: { value: "1" } }]);
+});
+
+test("With an idempotency key, a further commit is a retry", async () => {
+  const { kv, faults } = open();
+  const txn = kv.txn({ idempotencyKey: "order-1" }).increment("n");
+  faults.push("loseResponse");
+  await expect(txn.commit()).rejects.toMatchObject({ outcome: "unknown" });
+  for (const _ of [1, 2]) expect((await txn.commit()).results[0].value).toBe(1);
 });
 
 test.each<[string, (txn: Transaction) => Transaction]>([
@@ -58,11 +56,11 @@ test.each<[string, (txn: Transaction) => Transaction]>([
   ],
   ["a refused operation", (txn) => txn.increment("n").increment("open", -1, { min: 0 })],
 ])("An increment that did not run because of %s can be sent again", async (_, fill) => {
-  const { kv, txn, warnings } = open();
+  const { kv, txn } = open();
   await Promise.allSettled([fill(txn).commit()]);
   await kv.put("open", "1");
-  await txn.get("a").commit();
-  expect([await kv.get("n"), warnings]).toEqual(["1", [warning]]);
+  await txn.commit();
+  expect(await kv.get("n")).toBe("1");
 });
 
 test.each<[string, (opened: ReturnType<typeof open>) => Promise<unknown>]>([
@@ -82,33 +80,17 @@ test.each<[string, (opened: ReturnType<typeof open>) => Promise<unknown>]>([
       await expect(txn.commit()).rejects.toMatchObject({ outcome: "applied" });
     },
   ],
-  [
-    "before a commit whose condition failed",
-    async ({ txn }) => {
-      await txn.check({ key: "n", exists: false }).increment("n").commit();
-      await txn.commit();
-    },
-  ],
 ])("An increment that ran %s is not repeated", async (_, commit) => {
   const opened = open();
   await commit(opened);
-  await expect(opened.txn.get("n").commit()).rejects.toMatchObject(refusal);
+  await expect(opened.txn.commit()).rejects.toMatchObject(refusal);
   expect(await opened.kv.get("n")).toBe("1");
 });
 
 test("An increment in flight is not repeated", async () => {
   const { kv, txn } = open();
   const first = txn.increment("n").commit();
-  await expect(txn.increment("n").commit()).rejects.toMatchObject(refusal);
+  await expect(txn.commit()).rejects.toMatchObject({ ...refusal, outcome: "unknown" });
   await first;
-  expect(await kv.get("n")).toBe("1");
-});
-
-test("An increment that is added during a commit is not part of that commit", async () => {
-  const { kv, txn } = open();
-  const first = txn.put("a", "1").commit();
-  txn.increment("n");
-  await first;
-  await txn.commit();
   expect(await kv.get("n")).toBe("1");
 });

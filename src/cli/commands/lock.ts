@@ -39,9 +39,11 @@ export function addLockCommand(program: Command, context: Context): void {
       try {
         await noteIfFirstWrite(context);
         context.exitCode = await runWithLock(lock, toMs(options.ttl), command);
-      } finally {
-        await release(context, lock);
+      } catch (error) {
+        await release(context, () => lock.release());
+        throw error;
       }
+      await release(context, () => lock[Symbol.asyncDispose]());
     });
 }
 
@@ -86,11 +88,13 @@ function lockLost({ signal }: Lock, effect: string): Failure {
   return new Failure("lock_lost", exitCodes.conflict, `${effect}: ${reason}`);
 }
 
-/** The command is done, so a failure is no error: the lock ends by itself. */
-async function release(context: Context, lock: Lock): Promise<void> {
+/** The command is done, so an outage is no error: the lock ends by itself. */
+async function release(context: Context, end: () => Promise<void>): Promise<void> {
   try {
-    await lock.release();
+    await end();
   } catch (error) {
+    if (hasCode(error, "precondition_failed", "namespace_not_found"))
+      throw new Failure("lock_lost", exitCodes.conflict, "the lock was lost while the command ran");
     const reason = (error as Error).message;
     await context.tell(`the lock was not released, and expires after its TTL: ${reason}`);
   }

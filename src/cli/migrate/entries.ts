@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 import type { QuorumKV } from "../../client/quorumkv.ts";
 import type { Entry } from "../../client/value.ts";
 
-export type StoredEntry = Entry<string | Uint8Array | ArrayBuffer | null>;
+export type StoredEntry = Entry<string | Uint8Array | ArrayBuffer>;
 
 /** Reads up to 100 keys of the store. Those without a value are left out. */
 export async function readEntries(
@@ -16,9 +16,9 @@ export async function readEntries(
   const { results } = await transaction.commit();
   for (const [i, name] of names.entries()) {
     const result = results[i]!;
-    let entry: StoredEntry | null = result.op === "get" ? result.entry : null;
+    const listed = result.op === "get" ? result.entry : null;
     // The value did not fit into the response.
-    if (entry?.omitted) entry = await kv.entry(name, "arrayBuffer");
+    const entry = listed?.omitted ? await kv.entry(name, "arrayBuffer") : listed;
     if (entry !== null) found.set(name, entry);
   }
   return found;

@@ -134,7 +134,8 @@ export class Report {
       // The restore may have overwritten some keys already.
       ...(onlyMissing ? [] : [save(undo, `--revision ${current.revision}`, ...range)]),
       save(newer, ...range),
-      ...["none", `${keep}s`].map((time) => run("ns create", namespace, "--history", time)),
+      run("ns create", namespace, "--history", "none", "--yes"),
+      run("ns create", namespace, "--history", `${keep}s`),
       // An import overwrites existing keys, so the second one gives them their values back.
       ...(onlyMissing ? [earlier, newer] : [earlier]).map((file) =>
         run("import", "-n", namespace, file),

@@ -139,7 +139,7 @@ test.each([
   "import --replace",
   "restore --revision 1 --yes",
   "ns delete NS --yes",
-  "ns create NS --history none",
+  "ns create NS --history none --yes",
   "backup delete 1",
   "queue delete mails --all",
   "cluster remove 1",
