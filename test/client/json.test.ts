@@ -30,13 +30,18 @@ test.each<[Condition, boolean]>([
   expect((await kv.txn().check(condition).put("done", "1").commit()).succeeded).toBe(holds);
 });
 
-test.each([{ ge: 1 }, { $gt: 1 }, { eq: 1 }, { gt: undefined }, { gt: Number.NaN }, { lt: 1.5 }])(
+test.each([{ ge: 1 }, { $gt: 1 }, { eq: 1 }, { gt: undefined }, { lt: 1.5 }])(
   "The wrong comparison %j is an error, and not a condition that fails",
   async (value) => {
     const transaction = new ClientUnderTest().kv.txn().check({ key: "n", value }).delete("n");
     await expect(transaction.commit()).rejects.toMatchObject({ code: "bad_body" });
   },
 );
+
+test("A comparison with NaN is an error", () => {
+  const condition = { key: "n", value: { gt: Number.NaN } };
+  expect(() => new ClientUnderTest().kv.txn().check(condition)).toThrow('NaN at "gt"');
+});
 
 test("Each get of a transaction has its own type, in either branch", async () => {
   const { kv } = new ClientUnderTest();
@@ -82,10 +87,13 @@ test("A watch parses JSON, and names a key whose value is none", async () => {
   await kv.put("b", "text");
   const watch = kv.watch<{ n: number }>({ from, type: "json" });
   const { value: event } = await watch.next();
-  expectTypeOf(event!.value).toEqualTypeOf<{ n: number } | null | undefined>();
+  expectTypeOf(event!.value).toEqualTypeOf<{ n: number } | undefined>();
   expect(event).toMatchObject({ key: "a", value: { n: 1 } });
   expect((await watch.next()).value).toEqual({ type: "delete", key: "a", revision: from + 2 });
-  expect((await watch.next()).value).toMatchObject({ key: "long", value: null });
+  expect((await watch.next()).value).toMatchObject({
+    key: "long",
+    value: { text: "x".repeat(70_000) },
+  });
   const error = { code: "bad_value", message: expect.stringContaining('(key "b")') };
   await expect(watch.next()).rejects.toMatchObject(error);
 });

@@ -70,7 +70,7 @@ test("An empty idempotency key is an error, since retries would not be recognise
     const calls = [
       kv.put("a", "1", { idempotencyKey }),
       kv.delete("a", { idempotencyKey }),
-      kv.txn({ idempotencyKey }).increment("a").commit(),
+      (async () => kv.txn({ idempotencyKey }).increment("a").commit())(),
     ];
     for (const call of calls) {
       await expect(call).rejects.toMatchObject({ code: "bad_idempotency_key" });

@@ -141,7 +141,7 @@ describe("Values", () => {
       false,
     ]);
     const found: string[] = [];
-    for await (const { name } of kv.keys({ prefix: "f/", limit: 2 })) found.push(name);
+    for await (const { name } of kv.keys({ prefix: "f/", pageSize: 2 })) found.push(name);
     expect(found).toEqual(names);
     expect(await kv.deletePrefix("f/")).toBe(3);
     expect(await kv.has("f/1")).toBe(false);
@@ -186,25 +186,25 @@ describe("Conditions", () => {
     expect((await errorOf(kv.put("b", "new", { ifRevision }))).code).toBe("bad_condition");
     expect((await errorOf(kv.delete("b", { ifRevision }))).code).toBe("bad_condition");
     const missing = { key: "b", revision: undefined } as never;
-    expect(() => kv.txn().check(missing)).toThrow('the check of "b" needs a revision');
+    expect(() => kv.txn().check(missing)).toThrow('the check of "b" needs a value for revision');
     expect(await kv.get("b")).toBe("old");
   });
 
   test("of a deletion are never undefined", async () => {
     await kv.put("e", "old");
-    expect(await errorOf(kv.delete("e", { ifRevision: undefined }))).toMatchObject({
+    expect(await errorOf(kv.delete("e", { ifRevision: undefined as never }))).toMatchObject({
       code: "bad_condition",
       message: expect.stringContaining("ifRevision must be a revision or 0, not undefined"),
     });
     const ifUnchanged = await kv.entry("e");
-    expect((await kv.delete("e", { ifUnchanged, ifRevision: undefined })).deleted).toBe(true);
+    expect((await kv.delete("e", { ifUnchanged })).deleted).toBe(true);
   });
 
   test.each(["revision", "createRevision", "version", "exists", "value"])(
     "of a transaction have no undefined %s beside other fields",
     (name) => {
       const condition = { key: "f", exists: true, version: 1, [name]: undefined };
-      expect(() => kv.txn().check(condition)).toThrow(`${name} is undefined in the check of "f"`);
+      expect(() => kv.txn().check(condition)).toThrow(`the check of "f" needs a value for ${name}`);
     },
   );
 
@@ -250,16 +250,7 @@ describe("Conditions", () => {
   test("exclude each other", async () => {
     const options = { ifUnchanged: null, ifRevision: 0 };
     expect((await errorOf(kv.put("none", "x", options))).code).toBe("bad_condition");
-    expect(
-      (
-        await errorOf(
-          kv
-            .txn(options as object)
-            .put("none", "x")
-            .commit(),
-        )
-      ).code,
-    ).toBe("bad_condition");
+    expect(() => kv.txn(options as object)).toThrow('txn has no option "ifUnchanged"');
     expect(await kv.get("none")).toBeNull();
   });
 

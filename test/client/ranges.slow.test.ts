@@ -61,7 +61,7 @@ test.each([time, time.toISOString(), time.getTime() / 1000, "90s ago"])(
       expect([...(await kv.get(["a", "b"], { at })).values()]).toEqual(["old", "old"]);
       expect([await kv.has("b", { at }), await kv.count({ at })]).toEqual([true, 2]);
       const values: string[] = [];
-      for await (const { value } of kv.entries({ at, limit: 1 })) values.push(value);
+      for await (const { value } of kv.entries({ at, pageSize: 1 })) values.push(value);
       expect(values).toEqual(["old", "old"]);
     }
   },

@@ -29,11 +29,12 @@ describe("A value that JSON would change", () => {
   test.for(Object.keys(writes))("is refused at any depth: %s", (name) =>
     withStore(async ({ kv }) => {
       const code = name.startsWith("metadata") ? "bad_metadata" : "bad_value";
+      const { revision } = await kv.list();
       for (const part of parts) {
         const write = async () => writes[name]!(kv, { lines: [{ part }] });
         await expect(write, String(part)).rejects.toMatchObject({ code });
       }
-      expect(await kv.count()).toBe(0);
+      expect((await kv.list()).revision).toBe(revision);
       await writes[name]!(kv, { none: null, unset: undefined, text: "NaN", large: [1e308] });
     }),
   );

@@ -1,7 +1,7 @@
 // @module-tag long
 /** Runs `runtimes/checks.mjs` in each runtime that docs/reference/client.md lists. That folder is also a Next.js application. */
 import { spawn } from "node:child_process";
-import { cpSync, rmSync } from "node:fs";
+import { cpSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { build } from "esbuild";
@@ -19,6 +19,7 @@ const packages = [
   "bun@1",
   "deno@2",
   "happy-dom@20",
+  "jest@30",
   "jsdom@31",
   "next@16",
   "react-dom@19",
@@ -75,6 +76,17 @@ test.each(["jsdom", "happy-dom"])("Vitest with %s", async (name) => {
   const command = ["node_modules/.bin/vitest", "run", `--environment=${name}`, "--testTimeout=0"];
   const output = await run(project, "env", `STORE=${await asJson()}`, ...command);
   expect(output).toMatch(/Tests +1 passed/);
+});
+
+test("CommonJS, in Node and in Jest with the flag of the manual", async () => {
+  const read = `new (require("quorumkv").QuorumKV)(${await asJson()}).get("a")`;
+  writeFileSync(join(project, "main.cjs"), `${read}.then((value) => console.log(String(value)));`);
+  expect(await run(project, process.execPath, "main.cjs")).toBe("null\n");
+  const program = `test("get", async () => expect(await ${read}).toBeNull(), ${setupMs});`;
+  writeFileSync(join(project, "get.jest.cjs"), program);
+  const jest = ["node_modules/.bin/jest", "--runInBand", "--testRegex=get.jest.cjs"];
+  await expect(run(project, "env", ...jest)).rejects.toThrow("Must use import to load ES Module");
+  await run(project, "env", "NODE_OPTIONS=--experimental-vm-modules", ...jest);
 });
 
 test("a Worker", async () => {

@@ -68,7 +68,7 @@ const withBackups = (work: (store: Store) => Promise<void>): Promise<void> =>
   );
 
 const namesOf = async (kv: QuorumKV, prefix: string): Promise<string[]> =>
-  (await Array.fromAsync(kv.keys({ prefix }))).map(({ name }) => name);
+  (await Array.fromAsync(kv.keys({ prefix: prefix || null }))).map(({ name }) => name);
 
 /** Each record is in both indexes, no entry is left over, and each job has one receipt and its data. */
 async function expectConsistent(kv: QuorumKV): Promise<void> {

@@ -68,7 +68,9 @@ export class Store {
   }
 
   async names(prefix: string): Promise<string[]> {
-    return (await Array.fromAsync(this.kv.keys({ prefix }))).map(({ name }) => name);
+    return (await Array.fromAsync(this.kv.keys({ prefix: prefix || null }))).map(
+      ({ name }) => name,
+    );
   }
 }
 

@@ -90,7 +90,7 @@ function describeLimit(bound: string, limit: number | bigint, origin: string): s
 }
 
 function describeUnion(issue: z.core.$ZodIssueInvalidUnion): string {
-  if ("options" in issue) return `must be one of ${issue.options.join(", ")}`;
+  if ("options" in issue && issue.options) return `must be one of ${issue.options.join(", ")}`;
   const errors: readonly (readonly z.core.$ZodIssue[])[] = issue.errors;
   const types = errors.flatMap(([first]) =>
     first?.code === "invalid_type" && first.path.length === 0 ? [first.expected] : [],

@@ -1,4 +1,4 @@
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
@@ -79,6 +79,18 @@ test("does not start the command if the lock has ended before", async () => {
     code: 4,
     stderr: expect.stringMatching(/^quorumkv: the command was not started: the lock could not be/),
   });
+});
+
+test("fails with 4 if the lock is gone when the command ends, although no renewal has shown it", async () => {
+  const cli = new CliUnderTest();
+  await useNamespace(cli);
+  const flag = join(folder, "deleted");
+  const script = "setInterval(() => fs.existsSync(process.argv[1]) && process.exit(0), 5)";
+  const running = cli.run(["lock", "job", "--ttl", "1h", "--", ...node(script, flag)]);
+  await expect.poll(async () => (await cli.run(["get", "job"])).code).toBe(0);
+  await cli.output(["del", "job"]);
+  writeFileSync(flag, "");
+  expect(await running).toMatchObject({ code: 4, stderr: expect.stringContaining("was lost") });
 });
 
 test("ends the command and its children when the lock is lost, before others get it", async () => {
