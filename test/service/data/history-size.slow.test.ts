@@ -85,7 +85,7 @@ test("The error and the status name a command after which writes work again", ()
       const { stderr } = await runInWorld(world, ["cluster", "status", "-n", "shop"]);
       expect(stderr).toMatch(advice);
       expect(stderr).toMatch(/MB of each replica is history/);
-      await runInWorld(world, ["ns", "create", "shop", "--history", "1s"]);
+      await runInWorld(world, ["ns", "create", "shop", "--history", "1s", "--yes"]);
       await world.pause(10_000);
       await kv.put("flags/checkout", "off");
       expect((await statusOf(store)).warnings).toEqual([]);
