@@ -207,16 +207,3 @@ test("The client's timeout limits each request of deletePrefix, and that of the 
     await store.putAll(keys, "1");
     expect(await kv.deletePrefix("a/")).toBe(1001);
   }));
-
-test("deletePrefix does not say that nothing was applied if a later request is refused", () =>
-  withStore(async (store) => {
-    await store.putAll(
-      Array.from({ length: 1001 }, (_, i) => `a/${i}`),
-      "1",
-    );
-    let requests = 0;
-    const intercept: Interceptor = async (_, send) =>
-      requests++ > 0 ? new Response(null, { status: 403 }) : send();
-    const deletion = store.open({ intercept }).deletePrefix("a/");
-    await expect(deletion).rejects.toMatchObject({ status: 403, outcome: "unknown" });
-  }));

@@ -88,7 +88,11 @@ test("fails with 4 if the lock is gone when the command ends, although no renewa
   const script = "setInterval(() => fs.existsSync(process.argv[1]) && process.exit(0), 5)";
   const running = cli.run(["lock", "job", "--ttl", "1h", "--", ...node(script, flag)]);
   await expect.poll(async () => (await cli.run(["get", "job"])).code).toBe(0);
-  await cli.output(["del", "job"]);
+  const { fetch, store } = cli;
+  const kv = new QuorumKV({ url: "http://store.test", namespace: store.namespace, fetch });
+  const token = (await kv.entry("job"))!.createRevision;
+  const lock = `http://store.test/v1/ns/${store.namespace}/locks/job?token=${token}`;
+  expect((await fetch(lock, { method: "DELETE" })).ok).toBe(true);
   writeFileSync(flag, "");
   expect(await running).toMatchObject({ code: 4, stderr: expect.stringContaining("was lost") });
 });
