@@ -84,7 +84,9 @@ afterAll(async () => {
 
 test("namespaces, values and tokens", async () => {
   expect(await output("ns", "create", "shop", "--history", "1h")).toMatch(/^history +3600 s$/m);
-  expect(await output("ns", "create", "shop", "--history", "none", "--yes")).toMatch(/^history +none$/m);
+  expect(await output("ns", "create", "shop", "--history", "none", "--yes")).toMatch(
+    /^history +none$/m,
+  );
   await output("put", "cart/1", "käse");
   expect(await output("get", "cart/1")).toBe("käse");
   expect((await run("get", "none")).code).toBe(3);

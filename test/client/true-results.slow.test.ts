@@ -66,7 +66,7 @@ test("All writes treat half of an emoji alike", () =>
     const seen = await transact(kv, (tx) => (tx.put("d", text, { metadata: text }), tx.get("d")));
     expect(seen).toBe(stored);
     const entries = await Array.fromAsync(kv.entries());
-    expect(entries).toMatchObject([..."abcd"].map(() => ({ value: stored, metadata: text })));
+    expect(entries).toMatchObject(Array(4).fill({ value: stored, metadata: text }));
     for (const call of [kv.put(text, ""), kv.deletePrefix(text), kv.count({ prefix: text })])
       await expect(call).rejects.toMatchObject({ status: 0 });
   }));
