@@ -5,9 +5,12 @@ import {
   QuorumKVError,
   type LevelOptions,
 } from "../client/index.ts";
+import { checkNames } from "../client/options.ts";
 import { toMs } from "../client/time.ts";
 import { tagOf } from "./kinds.ts";
 import { warnOnce } from "./warnings.ts";
+
+export { checkNames };
 
 /** Seconds, or a text with a unit, like `500ms`. */
 export type Duration = number | string;
@@ -32,12 +35,22 @@ export function checkObject(what: string, given: unknown, fields: string): void 
 export const withoutIndex = (options: CallOptions): CallOptions =>
   typeof options === "number" ? {} : options;
 
-/** @throws QuorumKVError for an unknown option: a misspelled `ttl` must not store a record for ever. */
-export function checkNames(method: string, options: object, names: readonly string[]): void {
-  checkObject(`the options of ${method}`, options, names.join(", "));
-  const unknown = Object.keys(options ?? {}).find((name) => !names.includes(name));
-  if (unknown === undefined) return;
-  throw badParameter(`${method} has no option "${unknown}": use one of ${names.join(", ")}`);
+/**
+ * Copies the query of a collection, without the parts of its range that are null.
+ *
+ * @throws QuorumKVError for a part that is undefined, and would select more records.
+ */
+export function copyQuery<Query extends object>(method: string, query: Query): Query {
+  checkObject(`the query of ${method}`, query, "index, where");
+  const copy = { ...query } as Record<string, unknown>;
+  for (const name of ["index", "from", "to"]) {
+    if (name in copy && copy[name] === undefined)
+      throw badParameter(
+        `the option ${name} of ${method} cannot be undefined: pass a value, or null for none`,
+      );
+    if (copy[name] === null) delete copy[name];
+  }
+  return copy as Query;
 }
 
 export function checkFunction(what: string, given: unknown): void {
