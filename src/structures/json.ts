@@ -24,8 +24,16 @@ export function toJson(subject: string, value: unknown): string {
   }
 }
 
+/** Returns the same text for equal JSON values, whatever the order of their fields. */
+export const toSortedJson = (json: unknown): string =>
+  JSON.stringify(json, (_name, part: unknown) =>
+    isObject(part) && !Array.isArray(part)
+      ? Object.fromEntries(Object.entries(part).sort(([a], [b]) => (a < b ? -1 : 1)))
+      : part,
+  );
+
 /** Receives the error for an object that `toJSON` converts without a loss, such as a date that returns as text. */
-export type OnConversion = (error: QuorumKVError) => void;
+type OnConversion = (error: QuorumKVError) => void;
 
 export const refuse: OnConversion = (error) => {
   throw error;
