@@ -94,7 +94,7 @@ export class RunningJob<Data> {
     this.#register();
     this.#startTimer();
     try {
-      const handled = jobs.toJob(this.#claim).then((job) => {
+      const handled = jobs.toJob(this.#claim, limits).then((job) => {
         this.#job = job;
         // The timer may not have fired yet, for example if other handlers have blocked the thread.
         jobs.checkHold(this.#hold);
