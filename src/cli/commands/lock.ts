@@ -7,10 +7,11 @@ import { maxTimerMs } from "../../client/timeouts.ts";
 import { ChildCommand } from "../child/command.ts";
 import type { Context } from "../context.ts";
 import { exitCodes, Failure, usageError } from "../failure.ts";
+import { checkIndexes, ignoreIndexesOption, type IndexOptions } from "../namespace/collections.ts";
 import { noteIfFirstWrite } from "../namespace/missing-namespace.ts";
 import { parseDuration } from "../arguments/parse.ts";
 
-interface LockOptions {
+interface LockOptions extends IndexOptions {
   readonly ttl: string;
   readonly wait?: string;
   readonly holder?: string;
@@ -31,10 +32,13 @@ export function addLockCommand(program: Command, context: Context): void {
       parseDuration,
     )
     .option("--holder <text>", "value of the key while the lock is held, to name the holder")
-    .action(async (key: string, command: readonly string[], options: LockOptions) => {
+    .option(...ignoreIndexesOption)
+    .action(async (key: string, command: readonly string[], given: LockOptions) => {
+      const { ignoreIndexes, ...options } = given;
       if (command.length === 0 || !context.args.includes("--")) {
         throw usageError("write the command after --, as in: quorumkv lock KEY -- COMMAND");
       }
+      await checkIndexes(context, { written: [key] }, ignoreIndexes);
       const lock = await context.kv.lock(key, options).catch(reportEarlyLoss);
       try {
         await noteIfFirstWrite(context);

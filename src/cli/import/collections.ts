@@ -1,40 +1,38 @@
-import {
-  collectionOf,
-  collectionOfStates,
-  maxLookups,
-} from "../../structures/collection/inspect.ts";
-import { findIndexed, warnOfIndexes } from "../namespace/collections.ts";
+/** Keeps an import from breaking the indexes of a collection that exists already. */
+import { hasCode } from "../../client/error.ts";
 import type { Context } from "../context.ts";
+import { BatchedIndexCheck } from "../namespace/collections.ts";
 import type { ImportLine } from "./lines.ts";
 
-/** Notes the collections that the keys of a file can belong to. */
-export class ImportedCollections {
-  readonly #names = new Set<string>();
-  /** The collections whose indexes are in the file. */
-  readonly #whole = new Set<string>();
+/** The most lines and characters that wait for their check. */
+const maxWaiting = { lines: 10_000, characters: 8 * 1024 * 1024 };
 
-  async *observe(lines: AsyncIterable<ImportLine>): AsyncGenerator<ImportLine> {
-    for await (const line of lines) {
-      // Parsing each value would slow the import. In a collection's name, JSON writers escape only slashes.
-      const key = /"key"\s*:\s*"([^"]*)/.exec(line.text)?.[1]?.replaceAll("\\/", "/") ?? "";
-      note(this.#names, collectionOf(key));
-      note(this.#whole, collectionOfStates(key));
-      yield line;
-    }
+/** Yields each line once its key has passed the check. */
+export async function* withIndexCheck(
+  context: Context,
+  lines: AsyncIterable<ImportLine>,
+  ignoreIndexes: boolean,
+): AsyncGenerator<ImportLine> {
+  const isEmpty = await context.kv.list({ limit: 1 }).then(
+    ({ keys }) => keys.length === 0,
+    (error: unknown) => (hasCode(error, "forbidden") ? false : Promise.reject(error)),
+  );
+  if (isEmpty) return yield* lines;
+  const indexes = new BatchedIndexCheck(context, ignoreIndexes);
+  const waiting: ImportLine[] = [];
+  let characters = 0;
+  for await (const line of lines) {
+    waiting.push(line);
+    characters += line.text.length;
+    if (waiting.length < maxWaiting.lines && characters < maxWaiting.characters) continue;
+    await indexes.check(waiting.map(keyOf));
+    yield* waiting.splice(0);
+    characters = 0;
   }
-
-  /** Call it after the import. A collection that the import has created with its indexes needs no repair. */
-  async warn(context: Context, isImported: boolean): Promise<void> {
-    const names = [...new Set([...this.#whole, ...this.#names])];
-    for (const { name, isFirstVersion } of await findIndexed(context, names, "linearizable")) {
-      const isCreated = isImported && isFirstVersion && this.#whole.has(name);
-      if (!isCreated) await warnOfIndexes(context, "import", name);
-    }
-  }
+  await indexes.check(waiting.map(keyOf));
+  yield* waiting;
 }
 
-function note(names: Set<string>, name: string | undefined): void {
-  // A copy, because a substring would keep its whole line in memory.
-  if (name !== undefined && names.size < maxLookups && !names.has(name))
-    names.add(structuredClone(name));
-}
+/** Parsing each value would slow the import. In a collection's name, JSON writers escape only slashes. */
+const keyOf = ({ text }: ImportLine): string =>
+  /"key"\s*:\s*"([^"]*)/.exec(text)?.[1]?.replaceAll("\\/", "/") ?? "";

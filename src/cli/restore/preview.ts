@@ -1,7 +1,7 @@
 import type { Context } from "../context.ts";
 import { formatKeys } from "../terminal/format.ts";
 import { escapeControls } from "../io.ts";
-import { RestoredCollections } from "../namespace/collections.ts";
+import { collectionsWrittenBy } from "../../structures/collection/inspect.ts";
 import { type Counts, type Effect, noCounts } from "./counts.ts";
 import type { Plan, Reason, Step } from "./plan.ts";
 
@@ -15,24 +15,29 @@ export const reasons: Readonly<Record<Reason, string>> = {
   extended: "only its expiration was extended",
 };
 
-/** Prints the steps of a plan, and returns their numbers. */
-export async function showPlan(context: Context, plan: Plan, isDryRun: boolean): Promise<Counts> {
+/** Prints the steps of a plan. Returns their numbers, and the possible collections of the keys that `--only-missing` brings back. */
+export async function showPlan(
+  context: Context,
+  plan: Plan,
+  isDryRun: boolean,
+): Promise<{ readonly planned: Counts; readonly collections: readonly string[] }> {
   const isShortened = context.io.stdout.isTerminal && !isDryRun && !context.json;
   const counts = noCounts();
-  const collections = plan.scope.onlyMissing ? new RestoredCollections() : null;
+  const collections = new Set<string>();
   let hidden = 0;
   let leased = 0;
   let extended = 0;
   for await (const step of plan.steps()) {
     counts[step.action]++;
-    if (step.action === "create") collections?.note(step.name);
+    if (step.action === "create" && plan.scope.onlyMissing)
+      for (const name of collectionsWrittenBy([step.name])) collections.add(name);
     if (step.reason === "leased") leased++;
     if (step.reason === "extended") extended++;
     if (isShortened && counts[step.action] > maxShownKeys) hidden++;
     else await printStep(context, step.action, step);
   }
-  await collections?.warn(context);
-  if (context.json) return counts;
+  const result = { planned: counts, collections: [...collections] };
+  if (context.json) return result;
   if (hidden > 0) await context.tell(`and ${hidden} more; --dry-run lists all keys`);
   if (leased > 0) {
     await context.tell(
@@ -44,7 +49,7 @@ export async function showPlan(context: Context, plan: Plan, isDryRun: boolean):
       `skipping ${formatKeys(extended)} whose expiration was only extended; --include-extended restores them too`,
     );
   }
-  return counts;
+  return result;
 }
 
 export function printStep(context: Context, action: Effect, { name, reason }: Step): Promise<void> {

@@ -28,9 +28,11 @@ export class Report {
   readonly #context: Context;
   readonly #plan: Plan;
   readonly #urlOptions: readonly string[];
+  readonly #ignoreIndexes: boolean;
 
   /** @param urlOptions lead the printed commands to the same store. */
-  constructor(context: Context, plan: Plan, urlOptions: readonly string[]) {
+  constructor(context: Context, plan: Plan, urlOptions: readonly string[], ignoreIndexes: boolean) {
+    this.#ignoreIndexes = ignoreIndexes;
     this.#context = context;
     this.#plan = plan;
     this.#urlOptions = urlOptions;
@@ -137,7 +139,7 @@ export class Report {
       ...["none", `${keep}s`].map((time) => run("ns create", namespace, "--history", time)),
       // An import overwrites existing keys, so the second one gives them their values back.
       ...(onlyMissing ? [earlier, newer] : [earlier]).map((file) =>
-        run("import", "-n", namespace, file),
+        run("import", "-n", namespace, "--ignore-indexes", file),
       ),
     ];
   }
@@ -179,6 +181,7 @@ export class Report {
       ...(onlyMissing ? ["--only-missing"] : []),
       ...(includeLeased ? ["--include-leased"] : []),
       ...(includeExtended || needsExtended ? ["--include-extended"] : []),
+      ...(this.#ignoreIndexes ? ["--ignore-indexes"] : []),
     ].join(" ");
   }
 }

@@ -29,6 +29,18 @@ export const collectionsOf = (keys: readonly string[]): string[] => [
   ...new Set(keys.flatMap((key) => collectionOf(key) ?? [])),
 ];
 
+/** Returns the collection among whose index entries or index states a key lies, or some keys of a prefix. */
+export function collectionOfIndexKey(key: string): string | undefined {
+  const [, name, rest = ""] = /^([\w-]+(?:\/[\w-]+)*):(.*)$/s.exec(key) ?? [];
+  const isPrefix = ["unique/", "index/", "indexes"].some((each) => each.startsWith(rest));
+  return isPrefix ? name : name && collectionOf(key);
+}
+
+/** Returns the collections whose indexes a write of some keys or prefixes can break. */
+export const collectionsWrittenBy = (keys: readonly string[]): string[] => [
+  ...new Set(keys.flatMap((key) => collectionOf(key) ?? collectionOfIndexKey(key) ?? [])),
+];
+
 /** Returns the name in a key `NAME:indexes`. */
 export const collectionOfStates = (key: string): string | undefined =>
   /^([\w-]+(?:\/[\w-]+)*):indexes$/.exec(key)?.[1];

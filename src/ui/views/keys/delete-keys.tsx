@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
-import { collectionsOf } from "../../../structures/collection/inspect.ts";
+import { collectionsWrittenBy } from "../../../structures/collection/inspect.ts";
 import { formatTotal } from "../../model/total.ts";
 import { useApp } from "../../parts/context.ts";
 import { ConfirmDialog } from "../../parts/dialog.tsx";
@@ -59,7 +59,7 @@ function DeleteDialog({ connection, prefix, onBatch, onClose }: DeleteDialogProp
         This deletes <strong>{keys}</strong> with the prefix <KeyText text={prefix} /> for all
         clients, up to 1,000 at a time. <UndoHint connection={connection} />
       </p>
-      <IndexWarning connection={connection} names={collectionsOf([prefix])} />
+      <IndexWarning connection={connection} names={collectionsWrittenBy([prefix])} />
     </ConfirmDialog>
   );
 }

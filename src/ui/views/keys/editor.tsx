@@ -1,7 +1,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useId, useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
-import { collectionsOf } from "../../../structures/collection/inspect.ts";
+import { collectionsWrittenBy } from "../../../structures/collection/inspect.ts";
 import { indentJson } from "../../model/content.ts";
 import { formatBytes, formatTime } from "../../model/format.ts";
 import { locateJsonError } from "../../model/json.ts";
@@ -101,7 +101,7 @@ export function Editor(props: EditorProps): VNode {
           </label>
           <ExpiryField draft={draft} change={change} />
         </div>
-        <IndexWarning connection={connection} names={collectionsOf([name])} />
+        <IndexWarning connection={connection} names={collectionsWrittenBy([name])} />
         <Failure error={saving.error} />
         <div class="actions">
           <button type="button" onClick={onCancel}>

@@ -2,7 +2,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { type StatedFormat, statedFormats } from "../../../files/formats.ts";
 import { describeDifferences } from "../../../files/report/summary.ts";
-import { collectionsOf } from "../../../structures/collection/inspect.ts";
+import { collectionsWrittenBy } from "../../../structures/collection/inspect.ts";
 import { formatCount, toSentence } from "../../model/format.ts";
 import { useApp } from "../../parts/context.ts";
 import { ConfirmDialog } from "../../parts/dialog.tsx";
@@ -75,7 +75,7 @@ function ImportDialog({ namespace, file, onDone, onClose }: ImportDialogProps): 
     data !== null && data.imported > data.keys.length,
   );
   const touched = new Set([
-    ...collectionsOf(data?.keys.map(({ key }) => key) ?? []),
+    ...collectionsWrittenBy(data?.keys.map(({ key }) => key) ?? []),
     ...(others ?? []),
   ]);
   const losses = useLosses(namespace, "the file");

@@ -22,7 +22,7 @@ function useIndexed({ connection, names, revision }: NoticeProps): StoredCollect
   return (data ?? []).filter(({ name, indexes }) => indexes.size > 0 && names.includes(name));
 }
 
-/** Warns before a write that bypasses the indexes of a collection. */
+/** Blocks the form of a write that bypasses the indexes of a collection, until the user accepts that. */
 export function IndexWarning(props: NoticeProps): VNode | null {
   const names = useIndexed(props).map(({ name }) => name);
   return names.length === 0 ? null : (
@@ -33,6 +33,9 @@ export function IndexWarning(props: NoticeProps): VNode | null {
         unique values can be duplicated.
       </p>
       <Repair />
+      <label class="check">
+        <input type="checkbox" required /> Ignore the indexes
+      </label>
     </div>
   );
 }

@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
-import { collectionsOf } from "../../../structures/collection/inspect.ts";
+import { collectionsWrittenBy } from "../../../structures/collection/inspect.ts";
 import { toVisibleText } from "../../model/characters.ts";
 import { decodeText } from "../../model/content.ts";
 import { formatBytes } from "../../model/format.ts";
@@ -252,7 +252,7 @@ function DeleteDialog({ connection, name, value, onDone, onClose }: DeleteDialog
         <KeyText text={name} /> with its {formatBytes(value.size)} is deleted for all clients, if
         revision {value.revision} is still its value. <UndoHint connection={connection} />
       </p>
-      <IndexWarning connection={connection} names={collectionsOf([name])} />
+      <IndexWarning connection={connection} names={collectionsWrittenBy([name])} />
     </ConfirmDialog>
   );
 }
