@@ -9,7 +9,6 @@ import { limit } from "./world.ts";
 
 const Booking = z.object({ room: z.string(), start: z.number(), end: z.number() });
 const bookings = collection("bookings", Booking, {
-  strict: true,
   index: { room: ({ room, start }) => [room, start] },
 });
 const room = "attic";

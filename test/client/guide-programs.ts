@@ -9,7 +9,6 @@ import { z } from "zod";
 
 const Product = z.object({ slug: z.string(), category: z.string() });
 const products = collection("products", Product, {
-  strict: true,
   unique: { slug: (product) => product.slug },
   index: { category: (product) => product.category },
 });

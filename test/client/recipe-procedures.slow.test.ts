@@ -92,11 +92,14 @@ describe("An idempotency key", () => {
   test("of transact is shared by all callers", () =>
     deployed(async (store) => {
       const call = (props: object, user: string) =>
-        transact(store.open(props), () => user, { idempotencyKey: "a" });
-      expect([await call(allPermissions, "ann"), await call(readAndWrite, "bob")]).toEqual([
+        transact(store.open(props), () => user, { idempotencyKey: "a", input: user });
+      expect([await call(allPermissions, "ann"), await call(readAndWrite, "ann")]).toEqual([
         "ann",
         "ann",
       ]);
+      await expect(call(readAndWrite, "bob")).rejects.toMatchObject({
+        code: "idempotency_key_reused",
+      });
     }));
 });
 

@@ -7,7 +7,6 @@ import { collection, transact } from "../../src/structures/collection.ts";
 import { leaderOf } from "../support/clusters/cluster-status.ts";
 
 const members = collection("members", z.string(), {
-  strict: true,
   index: { team: (team) => team },
 });
 const red = { index: "team", where: "red" } as const;

@@ -79,6 +79,6 @@ export const usage = `
     await users(kv).list({ index: "scroe" });
     // @ts-expect-error: there is no such field.
     collection("users", User, { unique: { email: (user) => user.mail } });
-    // @ts-expect-error: a list in a transaction needs strict.
-    await transact(kv, (tx) => users(tx).list());
+    // @ts-expect-error: an idempotency key needs the input.
+    await transact(kv, (tx) => users(tx).list(), { idempotencyKey: "a" });
   }`;

@@ -181,7 +181,7 @@ const listers = (store: Store): Record<string, Lister> =>
     }),
   ]);
 
-test("Without strict, the bounds of a later page can move, also after a page of a release", () =>
+test("A list continues after a page of a release, and the release after a page of this code", () =>
   withStore(async (store) => {
     await fill(store, 3);
     const all = listers(store);
@@ -190,8 +190,9 @@ test("Without strict, the bounds of a later page can move, also after a page of 
         const query = { ...red, reverse, from: -1, to: 10, limit: 2 };
         const rest = reverse ? "p0=0" : "p2=2";
         const { cursor } = await list(query);
-        for (const moved of [{}, { to: 11 }, { from: -2 }])
-          expect(shown(await all["new"]!({ ...query, ...moved, cursor })), name).toBe(rest);
+        expect(shown(await all["new"]!({ ...query, cursor })), name).toBe(rest);
+        const moved = reverse ? { from: -2 } : { to: 11 };
+        expect(await codeOf(all["new"]!({ ...query, ...moved, cursor })), name).toBe("bad_cursor");
         expect(shown(await list({ ...query, ...(await cursorOf(all["new"]!, query)) }))).toBe(rest);
       }
     }
@@ -201,7 +202,7 @@ const cursorOf = async (list: Lister, query: Query<"team">) => ({
   cursor: (await list({ ...query, limit: 1 + Number("from" in query) })).cursor,
 });
 
-test("Without strict, a cursor of another collection, index, where or direction is refused", () =>
+test("A cursor of another collection, index, where or direction is refused", () =>
   withStore(async (store) => {
     await fill(store, 3);
     const index = { ...indexes.index, other: indexes.index.team };
@@ -214,13 +215,12 @@ test("Without strict, a cursor of another collection, index, where or direction 
             { index: "other" as const },
             { where: "blue" },
             { where: ["red", 1] },
-            { where: [] },
             { reverse: !("reverse" in query) },
           ].map((other) =>
             collection("players", Player, { index })(store.kv).list({ ...next, ...other }),
           ),
         ];
-        expect(await Promise.all(calls.map(codeOf)), name).toEqual(Array(6).fill("bad_cursor"));
+        expect(await Promise.all(calls.map(codeOf)), name).toEqual(Array(5).fill("bad_cursor"));
       }
     }
     const { cursor } = await players(store.kv).list({ ...red, reverse: true, limit: 1 });

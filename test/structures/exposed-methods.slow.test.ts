@@ -73,7 +73,7 @@ const objects: [name: string, get: (kv: QuorumKV) => unknown, methods: string][]
   ["the tx of transact", (kv) => argumentsOf((run) => transact(kv, run)), ofTx],
   [
     "the tx of transact with an idempotency key",
-    (kv) => argumentsOf((run) => transact(kv, run, { idempotencyKey: "once" })),
+    (kv) => argumentsOf((run) => transact(kv, run, { idempotencyKey: "once", input: null })),
     ofTx,
   ],
   [

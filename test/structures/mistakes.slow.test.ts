@@ -10,7 +10,7 @@ const Order = z.object({ user: z.string(), at: z.coerce.date(), tags: z.array(z.
 type Order = z.infer<typeof Order>;
 const order = (user: string, day = 1): Order => ({ user, at: new Date(2027, 0, day), tags: ["a"] });
 const index = { user: (o: Order) => [o.user, o.at] as const };
-const orders = collection("orders", Order, { strict: true, index });
+const orders = collection("orders", Order, { index });
 const accounts = collection("accounts", z.object({ n: z.number(), note: z.string().optional() }));
 
 const mistakes = Object.entries({
@@ -22,24 +22,24 @@ const mistakes = Object.entries({
 }) as [string, { query?: object; unique?: never }][];
 
 test.each(mistakes)(
-  "A strict collection throws, and another one warns once: %s",
+  "A collection throws, with and without `strict: true`: %s",
   (text, { query, unique = {} }) =>
-    withStore(async (store) => {
-      const warnings: string[] = [];
-      const kv = store.open({ warn: (message) => warnings.push(message) });
-      const use = async (strict: boolean) => {
-        const all = collection(`c-${strict}`, Order, { strict: strict as false, index, unique })(
-          kv,
-        );
+    withStore(async ({ kv }) => {
+      const use = async (name: string, options: { strict?: true }) => {
+        const all = collection(name, Order, { ...options, index, unique })(kv);
         await all.put("a", order("ann"));
         await all.list({ index: "user", ...query });
       };
-      await expect(use(true)).rejects.toThrow(text);
-      await use(false);
-      await use(false);
-      expect(warnings).toEqual([expect.stringContaining(text)]);
+      await expect(use("a", {})).rejects.toThrow(text);
+      await expect(use("b", { strict: true })).rejects.toThrow(text);
     }),
 );
+
+test("A definition is refused with `strict: false`, or with a timeout that is meant in ms", () => {
+  expect(() => collection("a", Order, { strict: false as never })).toThrow("remove the option");
+  expect(() => queue("a", Order, { timeout: 30_000 })).toThrow('write "30000ms" or "30000s"');
+  for (const timeout of [30, 1800, 18_000, "30000s"]) queue("a", Order, { timeout });
+});
 
 test("Dates are parts, and a new isolate refuses a text in their place", () =>
   withStore(async ({ kv }) => {
@@ -130,7 +130,7 @@ test("A transaction commits beside an unused read, and explains a conflict with 
 
 test("A value that JSON would change is refused with its path", () =>
   withStore(async (store) => {
-    const records = collection("any", z.unknown(), { strict: true })(store.kv);
+    const records = collection("any", z.unknown())(store.kv);
     const jobs = queue("jobs", z.unknown())(store.kv);
     const parts = [
       new Map(),
@@ -151,6 +151,7 @@ test("A value that JSON would change is refused with its path", () =>
       await expect(jobs.enqueue({ a: [part] })).rejects.toMatchObject(error);
     }
     await expect(records.put("a", { a: [new Date()] })).rejects.toMatchObject(error);
+    await expect(jobs.enqueue({ a: [new Date()] })).rejects.toMatchObject(error);
     await expect(transact(store.kv, (tx) => tx.put("k", { a: [NaN] }))).rejects.toMatchObject(
       error,
     );
@@ -166,7 +167,7 @@ test.each([
   "The error for a value that JSON would change names both types: %s and %s",
   (written, read, part) =>
     withStore(async ({ kv }) => {
-      const records = collection("any", z.unknown(), { strict: true })(kv);
+      const records = collection("any", z.unknown())(kv);
       await expect(records.put("a", { part })).rejects.toThrow(
         `(${written}) would be read back as another value (${read})`,
       );
@@ -293,7 +294,7 @@ test("`insert` creates a record once, and `getMany` reads several", () =>
 
 test("Transactions with one idempotency key commit once in 24 hours, and share their result", () =>
   withStore(async (store) => {
-    const options = { idempotencyKey: "payment 1" };
+    const options = { idempotencyKey: "payment 1", input: "pay" };
     const pay = () =>
       transact(
         store.open(),

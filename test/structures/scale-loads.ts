@@ -80,7 +80,6 @@ export const drainRate = (
   }, deployed);
 
 const users = collection("users", z.string(), {
-  strict: true,
   unique: { email: (email) => email },
 });
 

@@ -27,8 +27,8 @@ export async function compileSteps(
 }
 
 /** Returns a function that runs a script for a definition, and returns the errors that it prints. */
-async function compileScript(heading: string) {
-  const program = await toProgram(examplesIn(sectionOf(heading)));
+async function compileScript(heading: string, edit = (code: string): string => code) {
+  const program = await toProgram(examplesIn(sectionOf(heading)).map(edit));
   return async (users: Definitions[string], kv: QuorumKV): Promise<string[]> => {
     const printed: string[] = [];
     await run(program, { users, kv, console: { error: (line: string) => printed.push(line) } });
@@ -37,4 +37,8 @@ async function compileScript(heading: string) {
 }
 
 export const build = await compileScript("Build the indexes");
-export const convert = await compileScript("Convert the records");
+export const convert = await compileScript("Convert the records", (code) =>
+  // The old fields of all procedures.
+  code.replace('["note"]', '["note", "admin", "name"]'),
+);
+export const checkDefinition = await compileScript("Check a definition before you deploy it");

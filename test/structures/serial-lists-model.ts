@@ -13,9 +13,8 @@ const Item = Note.extend({ tag: z.string(), n: z.number() });
 type Item = z.infer<typeof Item>;
 type Value = z.infer<typeof Note> & Partial<Item>;
 
-export const notes = collection("notes", Note, { strict: true });
+export const notes = collection("notes", Note);
 export const items = collection("items", Item, {
-  strict: true,
   index: { tag: ({ tag, n }) => [tag, n], text: ({ tag }) => tag },
   unique: { pair: ({ tag, n }) => [tag, n] },
 });

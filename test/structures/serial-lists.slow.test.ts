@@ -151,10 +151,10 @@ class Search {
     const [run, fromRevision] = [this.#newFunction(name, mayWrite), this.history.latest];
     const idempotencyKey = mayWrite && this.#draws.oneIn(4) ? name : undefined;
     const call = (): Promise<Call["outcome"]> =>
-      transact(kv, (tx) => run(tx, fromRevision), { timeout: "6s", idempotencyKey }).then(
-        () => "applied",
-        outcomeOf,
-      );
+      transact(kv, (tx) => run(tx, fromRevision), {
+        timeout: "6s",
+        ...(idempotencyKey && { idempotencyKey, input: name }),
+      }).then(() => "applied", outcomeOf);
     const outcomes = await Promise.all(idempotencyKey ? [call(), call()] : [call()]);
     const outcome = (["applied", "unknown"] as const).find((each) => outcomes.includes(each));
     if (mayWrite) this.outcomes.set(name, outcome ?? "not_applied");

@@ -27,7 +27,7 @@ test("The concurrent duplicate of a slow transaction returns the first result", 
           tx.increment("paid", amount);
           return amount;
         },
-        { idempotencyKey: "payment", timeout },
+        { idempotencyKey: "payment", input: "pay", timeout },
       );
     const amounts = await Promise.all([10, 25].map(pay));
     expect(amounts).toEqual(Array(2).fill(await store.kv.get("paid", "json")));

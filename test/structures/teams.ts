@@ -5,14 +5,12 @@ import { collection, transact, type Tx } from "../../src/structures/collection.t
 
 export const Member = z.object({ team: z.string(), rank: z.number() });
 export const members = collection("members", Member, {
-  strict: true,
   index: { team: (member) => [member.team, member.rank] },
 });
 export const players = collection("players", z.string(), {
-  strict: true,
   index: { team: (team) => team },
 });
-export const notes = collection("notes", z.string(), { strict: true });
+export const notes = collection("notes", z.string());
 export const red = { index: "team", where: "red" } as const;
 export const add = (store: QuorumKV | Tx, id: string, rank = 0, team = "red") =>
   members(store).put(id, { team, rank });

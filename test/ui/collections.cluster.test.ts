@@ -83,10 +83,14 @@ describe.skipIf(browserPath === null)("With collections, the dashboard", () => {
     await see(`${warning} users.`);
     await page.getByRole("textbox", { name: "Value" }).fill('{"email":"xuser8@example.com"}');
     await click("Save");
+    expect(await dashboard.kv.get("users/u8")).not.toContain("xuser8");
+    await page.getByLabel("Ignore the indexes").check();
+    await click("Save");
     await see("The index entry may be stale");
     await click("Delete");
     await see(`${warning} users.`);
     await see("This namespace keeps no history");
+    await page.getByRole("dialog").getByLabel("Ignore the indexes").check();
     await click("Delete");
     await page.locator(".record").waitFor({ state: "detached" });
     expect(dashboard.problems).toEqual([]);

@@ -1,6 +1,6 @@
-/** The warnings of commands that bypass the indexes of a collection. */
+/** Commands refuse to bypass the indexes of a collection, unless they are told to. */
 import { execFileSync } from "node:child_process";
-import { beforeEach, expect, test, vi } from "vitest";
+import { beforeEach, expect, test } from "vitest";
 import { z } from "zod";
 import { QuorumKV } from "../../../src/client/index.ts";
 import { collection } from "../../../src/structures/collection.ts";
@@ -9,7 +9,7 @@ import { commandAfter, RestoreUnderTest } from "../restore/restore-under-test.ts
 
 const User = z.object({ email: z.string() });
 const users = collection("shop/users", User, { unique: { email: (user) => user.email } });
-const warning = /warning: .* the collection shop\/users .*buildIndexes\(\).*#repair-the-indexes\n/g;
+const warning = /warning: .* the collection shop\/users, .*buildIndexes\(\).*#repair-the-indexes\n/g;
 const warnings = ({ stderr }: { stderr: string }): number => stderr.match(warning)?.length ?? 0;
 const fileOf = (keys: string[]) => ({
   stdin: [JSON.stringify(keys.map((key) => ({ key, value: "{}" })))],
@@ -28,71 +28,72 @@ beforeEach(async () => {
   cli.requests.length = 0;
 });
 
+/** Expects that a command changes nothing without `--ignore-indexes`, and warns once with it. */
+async function expectRefusal(args: string[], options = {}): Promise<void> {
+  const before = await cli.contents();
+  const refused = await cli.run(args, options);
+  expect([refused.code, refused.stderr]).toEqual([4, expect.stringContaining("--ignore-indexes")]);
+  expect(await cli.contents()).toBe(before);
+  const forced = await cli.run([...args, "--ignore-indexes"], options);
+  expect([forced.code, warnings(forced)]).toEqual([0, 1]);
+  expect(await cli.contents()).not.toBe(before);
+}
+
 test.each([
   "put shop/users/a {}",
   "put shop/users/new {}",
-  "del shop/users/a shop/users/b notes/a",
-  "del --prefix shop/users/",
+  "put shop/users:indexes {}",
+  "del shop/users:indexes",
   "del --prefix shop/users:unique/email/",
+  "del --prefix shop/users:u",
+  "del --prefix shop/users:",
   "touch shop/users/a --ttl 1h",
-  "touch shop/users/a --ttl none",
-])("%s warns once, with one more request", async (line) => {
-  const result = await cli.run(line.split(" "));
-  expect([result.code, result.stdout, warnings(result), lookups()]).toEqual([0, "", 1, 1]);
-});
+  "increment shop/users/new",
+  'txn {"then":[{"op":"put","key":"shop/users/a","value":""},{"op":"delete","key":"shop/users/b"}]}',
+  'txn {"then":[{"op":"delete_prefix","prefix":"shop/users:"}]}',
+  'txn {"if":[{"key":"x","exists":true}],"then":[],"else":[{"op":"put","key":"shop/users/a","value":""}]}',
+])("%s needs --ignore-indexes", (line) => expectRefusal(line.split(" ")));
 
-test.each([
-  ["increment shop/users/new", 1],
-  ['txn {"then":[{"op":"touch","key":"shop/users/a"},{"op":"delete","key":"shop/users/b"}]}', 1],
-  ['txn {"then":[{"op":"delete_prefix","prefix":"shop/users/"}]}', 1],
-  [
-    'txn {"then":[{"op":"get","key":"shop/users/a"}],"else":[{"op":"delete","key":"shop/users/a"}]}',
-    0,
-  ],
-  [
-    'txn {"if":[{"key":"x","exists":true}],"then":[],"else":[{"op":"delete","key":"shop/users/a"}]}',
-    1,
-  ],
-])("%s warns if it has written a record", async (line, count) => {
-  const result = await cli.run(line.split(" "));
-  expect([result.code, warnings(result), lookups()]).toEqual([0, count, count]);
+test("A lock on a record is refused", async () => {
+  expect((await cli.run(["lock", "shop/users/a", "--", "true"])).code).toBe(4);
 });
 
 test.each([
   ["put plain 1", 0],
-  ["del shop/users/absent", 0],
+  ["put shop/users:count 1", 0],
   ["put notes/a 1", 1],
   ["put db/a 1", 1],
   ["put sql/a 1", 1],
-  ["del --prefix shop/users", 1],
+  ["del shop/users/a shop/users/b notes/a", 0],
+  ["del --prefix shop/users/", 0],
+  ["del --prefix shop/users", 0],
+  ['txn {"then":[{"op":"get","key":"shop/users/a"},{"op":"delete","key":"shop/users/a"}]}', 0],
 ])("%s harms no index", async (line, requests) => {
   const { code, stderr } = await cli.run(line.split(" "));
   expect([code, stderr.includes("collection"), lookups()]).toEqual([0, false, requests]);
 });
 
-test.each<[string, (signal: AbortSignal) => Promise<Response>]>([
-  ["is forbidden", async () => Response.json({ code: "forbidden" }, { status: 403 })],
-  ["fails", () => Promise.reject(new Error("reset"))],
-  [
-    "hangs",
-    (signal) =>
-      new Promise((_, reject) => {
-        signal.addEventListener("abort", () => reject(new Error("aborted")));
-      }),
-  ],
-])("A lookup that %s is not retried, and changes no result", async (_, respond) => {
-  const lookup = vi.fn(respond);
-  const result = await cli.run(["put", "shop/users/a", "{}", "--json"], {
-    fetch: (url, init) => (url.includes("/get") ? lookup(init!.signal!) : cli.fetch(url, init)),
-  });
-  expect(result).toMatchObject({ code: 0, stderr: "" });
-  expect(JSON.parse(result.stdout)).toMatchObject({ name: "shop/users/a", created: false });
-  expect(lookup).toHaveBeenCalledOnce();
-});
+test.each([
+  ["is forbidden", 403, "forbidden", true],
+  ["fails", 400, "bad_parameter", false],
+])(
+  "If the lookup %s, the write takes place only for a lack of permission",
+  async (_, status, code, isWritten) => {
+    const result = await cli.run(["put", "shop/users/new", "{}"], {
+      fetch: async (url, init) =>
+        url.includes("/get") ? Response.json({ code }, { status }) : cli.fetch(url, init),
+    });
+    expect([result.code === 0, (await kv.get("shop/users/new")) !== null]).toEqual([
+      isWritten,
+      isWritten,
+    ]);
+  },
+);
 
-test("An import warns unless it creates or replaces the whole collection", async () => {
+test("An import is refused unless it creates or replaces the whole collection", async () => {
   const file = { stdin: [await cli.output(["export"])] };
   const copy = await RestoreUnderTest.open();
+  await copy.putAll({ other: "" });
   const results = [
     await copy.run(["import"], file),
     await copy.run(["import", "--dry-run"], file),
@@ -100,16 +101,16 @@ test("An import warns unless it creates or replaces the whole collection", async
     await copy.run(["import"], file),
     await copy.run(["import", "--replace", "--dry-run"], file),
   ];
-  expect(results.map(({ code }) => code)).toEqual([0, 0, 0, 0, 0]);
-  expect(results.map(warnings)).toEqual([0, 1, 1, 1, 0]);
+  expect(results.map(({ code }) => code)).toEqual([0, 0, 4, 4, 0]);
+  expect(results.map(warnings)).toEqual([0, 1, 0, 0, 0]);
 });
 
-test("An import of many folders needs four more requests", async () => {
-  const keys = Array.from({ length: 900 }, (_, i) => (i === 500 ? "shop/users/c" : `f${i}/a`));
-  expect([warnings(await cli.run(["import"], fileOf(keys))), lookups()]).toEqual([1, 4]);
+test("An import finds a collection behind many folders", async () => {
+  const keys = Array.from({ length: 900 }, (_, i) => (i === 800 ? "shop/users/c" : `f${i}/a`));
+  await expectRefusal(["import"], fileOf(keys));
 });
 
-test("A restore of some records warns before it writes, and its undo is exact", async () => {
+test("A restore of some records needs --ignore-indexes, and its undo is exact", async () => {
   const revision = await cli.revision();
   await users(kv).delete("a");
   await users(kv).put("heir", { email: "a@example.com" });
@@ -118,21 +119,27 @@ test("A restore of some records warns before it writes, and its undo is exact", 
   expect(warnings(await preview("shop/users/"))).toBe(1);
   expect(warnings(await preview("shop/users/b"))).toBe(0);
   expect(warnings(await preview("shop/users"))).toBe(0);
-  const restored = await cli.restore(revision, ["--prefix", "shop/users/a"]);
+  expect((await cli.restore(revision, ["--prefix", "shop/users/a"])).code).toBe(4);
+  const restored = await cli.restore(revision, ["--prefix", "shop/users/a", "--ignore-indexes"]);
   expect([restored.stdout, warnings(restored)]).toEqual(["create\tshop/users/a\n", 1]);
   expect((await users(kv).find("email", "a@example.com"))?.id).toBe("heir");
   await cli.output([...commandAfter("to undo this", restored), "--yes"]);
   expect(await cli.contents()).toBe(before);
 });
 
-test.each(["", "shop/users", "shop/users/"])(
-  "The undo of del --prefix %j warns",
-  async (prefix) => {
-    const undo = commandAfter("to undo this", await cli.run(["del", "--prefix", prefix, "--yes"]));
-    const restored = await cli.run([...undo, "--yes"]);
-    expect([warnings(restored), restored.stderr.includes("notes")]).toEqual([1, false]);
-  },
-);
+const undoDeletion = async (prefix: string): Promise<string[]> => [
+  ...commandAfter("to undo this", await cli.run(["del", "--prefix", prefix, "--yes"])),
+  "--yes",
+];
+
+test("The undo of a deletion of a whole collection restores its indexes too", async () => {
+  await cli.output(await undoDeletion("shop/users"));
+  expect((await users(kv).find("email", "a@example.com"))?.id).toBe("a");
+});
+
+test("The undo of a deletion of only the records needs --ignore-indexes", async () => {
+  await expectRefusal(await undoDeletion("shop/users/"));
+});
 
 test("The manual's commands rename a collection, with its index and expiry", async () => {
   const define = (name: string) =>

@@ -51,7 +51,6 @@ test("products of version 1 keep their price, before and after the rewrite", asy
   const { kv } = openTenant(tenant.id);
   const ProductV1 = z.object({ sku: z.string(), name: z.string(), price: z.number() });
   const productsV1 = collection("products", ProductV1, {
-    strict: true,
     unique: { sku: ({ sku }) => sku },
   });
   await productsV1(kv).put("mug", { sku: "MUG", name: "Mug", price: 19.99 });

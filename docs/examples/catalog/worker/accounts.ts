@@ -19,7 +19,7 @@ export const Settings = z.strictObject({
 export type Settings = z.infer<typeof Settings>;
 
 const Account = z.object({ ...Settings.shape, keyHash: z.string().nullable() });
-const accounts = collection("accounts", Account, { strict: true });
+const accounts = collection("accounts", Account);
 
 export async function saveSettings(
   shared: QuorumKV,

@@ -9,7 +9,6 @@ import type { Tenant } from "./store.ts";
 import { enqueueWebhook } from "./webhooks.ts";
 
 export const products = collection("products", StoredProduct, {
-  strict: true,
   unique: { sku: (product) => product.sku },
 });
 
@@ -71,7 +70,7 @@ export async function rewriteProducts({ kv }: Tenant): Promise<string[]> {
   const failures: string[] = [];
   let cursor: string | null = null;
   do {
-    const page = await products(kv).rewrite({ cursor });
+    const page = await products(kv).rewrite({ cursor, remove: ["price"] });
     for (const { id, error } of page.failed) failures.push(`${id}: ${error.message}`);
     cursor = page.cursor;
   } while (cursor !== null);
