@@ -46,6 +46,15 @@ test.each([1, 2])(
     }),
 );
 
+test("An outdated receipt commits nothing, although its job still has data", () =>
+  withStore(async ({ kv }) => {
+    await payouts(kv).enqueue(10);
+    const { receipt } = (await payouts(kv).claim())!;
+    await payouts(kv).fail(receipt, "the bank is closed");
+    expect(await payouts(kv).ack(receipt, (tx) => tx.increment("paid"))).toBe(false);
+    expect(await kv.get("paid")).toBeNull();
+  }));
+
 test("`once` lasts for the delay of its job, and `onceFor` more", () =>
   withStore(async ({ kv, world }) => {
     const reminders = queue("reminders", z.string(), { onceFor: "1m" })(kv);
@@ -63,7 +72,15 @@ test.each<[string, z.ZodType]>([
   ["a random id", z.object({ id })],
   ["the time", z.object({ at: z.number().default(() => Date.now()) })],
   ["an id in each element", z.object({ lines: z.array(z.object({ id })) })],
-  ["an id for an invalid value", z.object({ note: z.string().min(1).catch(() => crypto.randomUUID()) })],
+  [
+    "an id for an invalid value",
+    z.object({
+      note: z
+        .string()
+        .min(1)
+        .catch(() => crypto.randomUUID()),
+    }),
+  ],
 ])("All attempts of a job see the same data if its schema has gained %s", (_, schema) =>
   withStore(async ({ kv, world }) => {
     const old = { note: "", lines: [{ sku: "tea" }, { sku: "tea" }], other: 1 };
@@ -102,7 +119,10 @@ test.each([
       const kv = store.open({
         intercept: async ({ body }, send) =>
           body.includes('\\"field\\"')
-            ? Response.json({ code: "storage_full" }, { status: 507 })
+            ? Response.json(
+                { code: "storage_full", detail: "", outcome: "not_applied" },
+                { status: 507 },
+              )
             : send(),
       });
       const counts = await queue("jobs", z.object({ field }))(kv).drain(() => {}, { onError() {} });

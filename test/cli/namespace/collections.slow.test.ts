@@ -9,7 +9,8 @@ import { commandAfter, RestoreUnderTest } from "../restore/restore-under-test.ts
 
 const User = z.object({ email: z.string() });
 const users = collection("shop/users", User, { unique: { email: (user) => user.email } });
-const warning = /warning: .* the collection shop\/users, .*buildIndexes\(\).*#repair-the-indexes\n/g;
+const warning =
+  /warning: .* the collection shop\/users, .*buildIndexes\(\).*#repair-the-indexes\n/g;
 const warnings = ({ stderr }: { stderr: string }): number => stderr.match(warning)?.length ?? 0;
 const fileOf = (keys: string[]) => ({
   stdin: [JSON.stringify(keys.map((key) => ({ key, value: "{}" })))],
@@ -81,7 +82,9 @@ test.each([
   async (_, status, code, isWritten) => {
     const result = await cli.run(["put", "shop/users/new", "{}"], {
       fetch: async (url, init) =>
-        url.includes("/get") ? Response.json({ code }, { status }) : cli.fetch(url, init),
+        url.includes("/get")
+          ? Response.json({ code, detail: "", outcome: "not_applied" }, { status })
+          : cli.fetch(url, init),
     });
     expect([result.code === 0, (await kv.get("shop/users/new")) !== null]).toEqual([
       isWritten,

@@ -33,12 +33,20 @@ export function IndexWarning(props: NoticeProps): VNode | null {
         unique values can be duplicated.
       </p>
       <Repair />
-      <label class="check">
-        <input type="checkbox" required /> Ignore the indexes
-      </label>
+      <Consent />
     </div>
   );
 }
+
+/** Like `IndexWarning`, for a form that has its own notice. */
+export const IgnoreIndexes = (props: NoticeProps): VNode | null =>
+  useIndexed(props).length === 0 ? null : <Consent />;
+
+const Consent = (): VNode => (
+  <label class="check">
+    <input type="checkbox" required /> Ignore the indexes
+  </label>
+);
 
 export function IncompleteIndexes(props: NoticeProps): VNode | null {
   const incomplete = useIndexed(props).flatMap(({ name, indexes }) =>

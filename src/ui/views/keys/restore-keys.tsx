@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
+import { collectionsWrittenBy } from "../../../structures/collection/inspect.ts";
 import { formatCount } from "../../model/format.ts";
 import { useApp } from "../../parts/context.ts";
 import { ConfirmDialog } from "../../parts/dialog.tsx";
@@ -8,7 +9,7 @@ import { useLoad } from "../../parts/hooks.ts";
 import { KeyText } from "../../parts/text.tsx";
 import { loadHistory } from "../../store/keys.ts";
 import { restoreMissing } from "../../store/restore.ts";
-import { Repair } from "./index-notices.tsx";
+import { IgnoreIndexes, Repair } from "./index-notices.tsx";
 
 interface RestoreKeysProps {
   readonly connection: Connection;
@@ -78,6 +79,7 @@ function RestoreDialog(props: RestoreKeysProps & { readonly onClose: () => void 
           and unique values can be duplicated.
         </p>
         <Repair />
+        <IgnoreIndexes connection={connection} names={collectionsWrittenBy([prefix])} />
       </div>
     </ConfirmDialog>
   );
