@@ -1,5 +1,4 @@
 /** Keeps an import from breaking the indexes of a collection that exists already. */
-import { hasCode } from "../../client/error.ts";
 import type { Context } from "../context.ts";
 import { BatchedIndexCheck } from "../namespace/collections.ts";
 import type { ImportLine } from "./lines.ts";
@@ -13,11 +12,6 @@ export async function* withIndexCheck(
   lines: AsyncIterable<ImportLine>,
   ignoreIndexes: boolean,
 ): AsyncGenerator<ImportLine> {
-  const isEmpty = await context.kv.list({ limit: 1 }).then(
-    ({ keys }) => keys.length === 0,
-    (error: unknown) => (hasCode(error, "forbidden") ? false : Promise.reject(error)),
-  );
-  if (isEmpty) return yield* lines;
   const indexes = new BatchedIndexCheck(context, ignoreIndexes);
   const waiting: ImportLine[] = [];
   let characters = 0;
