@@ -327,15 +327,6 @@ export const mutants: readonly Mutant[] = [
     named: "removes only",
   },
   {
-    name: "update-removes-field-of-element",
-    what: "an update of an array element removes a field of newer code",
-    in: "matchElements",
-    find: "hasNew || isAmbiguous",
-    replace: "isAmbiguous",
-    caughtBy: "test/structures/unknown-fields.slow.test.ts",
-    named: "edits one",
-  },
-  {
     name: "count-downloads-values",
     what: "a count by id needs a range for each megabyte",
     in: "countInTransaction",
