@@ -13,18 +13,29 @@ export async function* withIndexCheck(
   ignoreIndexes: boolean,
 ): AsyncGenerator<ImportLine> {
   const indexes = new BatchedIndexCheck(context, ignoreIndexes);
+  for await (const group of groupsOf(lines)) {
+    await indexes.check(group.map(keyOf));
+    yield* group;
+  }
+}
+
+/** Also yields the lines before a mistake in the file. */
+async function* groupsOf(lines: AsyncIterable<ImportLine>): AsyncGenerator<ImportLine[]> {
   const waiting: ImportLine[] = [];
   let characters = 0;
-  for await (const line of lines) {
-    waiting.push(line);
-    characters += line.text.length;
-    if (waiting.length < maxWaiting.lines && characters < maxWaiting.characters) continue;
-    await indexes.check(waiting.map(keyOf));
-    yield* waiting.splice(0);
-    characters = 0;
+  try {
+    for await (const line of lines) {
+      waiting.push(line);
+      characters += line.text.length;
+      if (waiting.length < maxWaiting.lines && characters < maxWaiting.characters) continue;
+      yield waiting.splice(0);
+      characters = 0;
+    }
+  } catch (error) {
+    yield waiting;
+    throw error;
   }
-  await indexes.check(waiting.map(keyOf));
-  yield* waiting;
+  yield waiting;
 }
 
 /** Parsing each value would slow the import. In a collection's name, JSON writers escape only slashes. */
