@@ -22,7 +22,7 @@ function useIndexed({ connection, names, revision }: NoticeProps): StoredCollect
   return (data ?? []).filter(({ name, indexes }) => indexes.size > 0 && names.includes(name));
 }
 
-/** Warns before a write that bypasses the indexes of a collection. */
+/** Blocks the form of a write that bypasses the indexes of a collection, until the user accepts that. */
 export function IndexWarning(props: NoticeProps): VNode | null {
   const names = useIndexed(props).map(({ name }) => name);
   return names.length === 0 ? null : (
@@ -33,9 +33,20 @@ export function IndexWarning(props: NoticeProps): VNode | null {
         unique values can be duplicated.
       </p>
       <Repair />
+      <Consent />
     </div>
   );
 }
+
+/** Like `IndexWarning`, for a form that has its own notice. */
+export const IgnoreIndexes = (props: NoticeProps): VNode | null =>
+  useIndexed(props).length === 0 ? null : <Consent />;
+
+const Consent = (): VNode => (
+  <label class="check">
+    <input type="checkbox" required /> Ignore the indexes
+  </label>
+);
 
 export function IncompleteIndexes(props: NoticeProps): VNode | null {
   const incomplete = useIndexed(props).flatMap(({ name, indexes }) =>
