@@ -35,17 +35,12 @@ const withLaterExpiry = <T extends { readonly expiry?: Expiry }>(value: T, byMs:
     ? { ...value, expiry: { type: "at", expiresMs: value.expiry.expiresMs + byMs } }
     : value;
 
-/** True if a command has an absolute expiry time, or one that is no later than `byMs`. */
-export const hasAbsoluteExpiry = (command: ClientCommand, byMs = Infinity): boolean =>
+export const hasAbsoluteExpiry = (command: ClientCommand): boolean =>
   command.type === "transaction"
-    ? [...command.then, ...command.else].some((each) => expiresBy(each, byMs))
+    ? [...command.then, ...command.else].some(expiresAtTime)
     : command.type === "stageKeys"
-      ? command.keys.some(({ expiresMs }) => expiresMs !== undefined && expiresMs <= byMs)
-      : expiresBy(command, byMs);
+      ? command.keys.some(({ expiresMs }) => expiresMs !== undefined)
+      : expiresAtTime(command);
 
-/** True if a command completes a restore. It names none of the restored keys, which may have expired since they were staged. */
-export const endsRestore = (command: ClientCommand): boolean =>
-  command.type === "endPiece" && command.total !== null;
-
-const expiresBy = (write: ClientCommand | TransactionOperation, byMs: number): boolean =>
-  "expiry" in write && write.expiry?.type === "at" && write.expiry.expiresMs <= byMs;
+const expiresAtTime = (write: ClientCommand | TransactionOperation): boolean =>
+  "expiry" in write && write.expiry?.type === "at";

@@ -130,6 +130,127 @@ describe("[X1] A write does not find an expired value that is not applied yet", 
   });
 });
 
+describe.each([
+  ["key", deletion("z299"), false],
+  ["range", rangeDeletion, 0],
+])("[X1] A write with a %s does not find", (_, command, deleted) => {
+  // In the order of keys, z299 is behind those that a revocation or a tick deletes.
+  const keys = [...keysOf("z0", 299), "z299"];
+  const attach = (lease: string, names: readonly string[]): ClientCommand[] =>
+    names.map((key) => ({ ...put(key), expiry: { type: "lease", lease } }));
+  const revocation = (lease: string): ClientCommand => ({
+    type: "revoke",
+    lease,
+    requestId: "revoke",
+    floor: 0,
+  });
+
+  async function withLease(names: readonly string[]): Promise<[DriverHarness, string]> {
+    const bench = await leading();
+    const [granted] = await write(bench, { type: "grant", ttlMs: 1000, requestId: "g", floor: 0 });
+    const { lease } = granted as { readonly lease: string };
+    await write(bench, ...attach(lease, names));
+    return [bench, lease];
+  }
+
+  test("a key of a lease that is revoked in the same batch", async () => {
+    const [bench, lease] = await withLease(keys);
+    const results = await write(bench, revocation(lease), command);
+    expect(results).toMatchObject([{ type: "revoked" }, { deleted }]);
+  });
+
+  test("a key of a lease whose revocation is in flight", async () => {
+    const [bench, lease] = await withLease(keys);
+    void bench.driver.writes.write([revocation(lease)]);
+    expect(await write(bench, command)).toMatchObject([{ deleted }]);
+  });
+
+  test("a key of a revoked lease whose last keys were attached just before", async () => {
+    const [bench, lease] = await withLease(keys.slice(0, 200));
+    const results = await write(
+      bench,
+      ...attach(lease, keys.slice(200)),
+      revocation(lease),
+      command,
+    );
+    expect(results.at(-1)).toMatchObject({ deleted });
+  });
+
+  test("a key of the lease of a lock that is released in the same batch", async () => {
+    const bench = await leading();
+    const lock = { key: "job", lock: "l", floor: 0 };
+    const content = { value: new Uint8Array(1), contentType: null, ttlMs: 60_000, holder: "h" };
+    const [locked] = await write(bench, {
+      type: "acquireLock",
+      ...lock,
+      ...content,
+      requestId: "a",
+    });
+    const { lease, revision: token } = locked as {
+      readonly lease: string;
+      readonly revision: number;
+    };
+    await write(bench, ...attach(lease, keys));
+    const release = { ...lock, token, keepsOtherKeys: false, requestId: "r" };
+    const results = await write(bench, { type: "releaseLock", ...release }, command);
+    expect(results).toMatchObject([{ deleted: true }, { deleted }]);
+  });
+
+  test("a key whose lease expires while its put is in flight", async () => {
+    const [bench, lease] = await withLease(keys.slice(0, -1));
+    // A longer pause would count as an outage, which prolongs the lease.
+    for (let i = 0; i < 19; i++) {
+      bench.nowMs += 50;
+      await write(bench, put(`a${i}`));
+    }
+    void bench.driver.writes.write(attach(lease, ["z299"]));
+    bench.nowMs += 50;
+    expect(await write(bench, command)).toMatchObject([{ deleted }]);
+  });
+
+  test("a value whose TTL ends while its put is in flight", async () => {
+    const bench = await leading();
+    const expiry = { type: "ttl", ttlMs: 1000 } as const;
+    void bench.driver.writes.write(keys.map((key) => ({ ...put(key), expiry })));
+    bench.nowMs += 1000;
+    expect(await write(bench, command)).toMatchObject([{ deleted }]);
+  });
+
+  test("a key of a lease whose revocation overtakes it during a sweep", async () => {
+    const [bench, lease] = await withLease([...keysOf("y", 300), ...keys]);
+    await write(bench, ...keysOf("a", 1100).map((key) => until(bench.nowMs + 10, key)));
+    bench.nowMs += 10;
+    const waiting = bench.driver.writes.write([
+      { ...rangeDeletion, range: { from: "a", to: "b" }, requestId: "first" },
+      command,
+    ]);
+    const [revoked] = await write(bench, revocation(lease));
+    const [, result] = await committed(bench, waiting);
+    expect(result).toMatchObject({ deleted });
+    expect(revoked).toMatchObject({ type: "revoked" });
+  });
+});
+
+test("[X1] The revocation of a small lease shares its entry, and other keys are found", async () => {
+  const bench = await leading();
+  const [granted] = await write(
+    bench,
+    { type: "grant", ttlMs: 1000, requestId: "g", floor: 0 },
+    put("z"),
+  );
+  const { lease } = granted as { readonly lease: string };
+  const before = bench.driver.raft.log.last.index;
+  const results = await write(
+    bench,
+    { ...put("a"), expiry: { type: "lease", lease } },
+    { type: "revoke", lease, requestId: "revoke", floor: 0 },
+    deletion("a"),
+    rangeDeletion,
+  );
+  expect(results.slice(1)).toMatchObject([{ deleted: 1 }, { deleted: false }, { deleted: 1 }]);
+  expect(bench.driver.raft.log.last.index).toBe(before + 1);
+});
+
 test("The first write of a new leader prolongs a lock whose tick, the first of its namespace, is not applied yet", async () => {
   const content = { value: new Uint8Array(1), contentType: null };
   const lock: Command = {
