@@ -217,13 +217,14 @@ describe.each([
   });
 
   test("a key of a lease whose revocation overtakes it during a sweep", async () => {
-    const [bench, lease] = await withLease([...keysOf("y", 300), ...keys]);
+    const [bench, lease] = await withLease([...keysOf("y", 1200), ...keys]);
     await write(bench, ...keysOf("a", 1100).map((key) => until(bench.nowMs + 10, key)));
     bench.nowMs += 10;
     const waiting = bench.driver.writes.write([
       { ...rangeDeletion, range: { from: "a", to: "b" }, requestId: "first" },
       command,
     ]);
+    bench.nowMs += 1;
     const [revoked] = await write(bench, revocation(lease));
     const [, result] = await committed(bench, waiting);
     expect(result).toMatchObject({ deleted });
