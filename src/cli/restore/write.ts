@@ -27,8 +27,7 @@ export async function writeSteps(
   const request = fitsInTransaction(first)
     ? toTransaction(steps, values)
     : toPut(first, values.get(first.name)!);
-  // The key makes retries safe. With it, the store also accepts an expiration that has passed since the
-  // preview: the value then expires at once.
+  // The key makes retries safe.
   const headers = { ...request.headers, "Idempotency-Key": crypto.randomUUID() };
   try {
     await connection.send({ ...request, headers, isWrite: true, isIdempotent: true });

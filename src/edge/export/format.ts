@@ -137,12 +137,14 @@ export type SeparateValue = Pick<NewValue, "value" | "large">;
  * Parses a line of an export.
  *
  * @param separate the value of the line, if the text has an empty one instead.
+ * @param graceMs the time for which a key that has expired is still written, in ms.
  * @throws Problem with the field and the mistake if the line is invalid.
  */
 export function parseExportLine(
   text: string,
   nowMs: number,
   separate: SeparateValue | null = null,
+  graceMs = 0,
 ): ExportLine {
   const json = parseLineJson(text);
   if ("format" in json) {
@@ -163,7 +165,11 @@ export function parseExportLine(
   const value = separate ?? { value: decodeValue(item) };
   // A line that JSON.parse would change has its metadata as text, but people write lines, too.
   const metadata = "metadata" in json ? (parseExactJson(text) as typeof item).metadata : undefined;
-  return { type: "item", key, value: toImportedValue({ ...item, metadata }, value, nowMs) };
+  return {
+    type: "item",
+    key,
+    value: toImportedValue({ ...item, metadata }, value, nowMs, graceMs),
+  };
 }
 
 const interruptedExport =
@@ -178,6 +184,7 @@ function toImportedValue(
   item: ItemFields,
   value: SeparateValue,
   nowMs: number,
+  graceMs: number,
 ): ExportItem["value"] {
   const contentType = item.content_type || null;
   const metadata = parseLineMetadata(item);
@@ -196,7 +203,7 @@ function toImportedValue(
     const accepted = "a time within ten years, as Unix time in seconds";
     throw invalidValue("bad_body", "expires", item.expires, accepted);
   }
-  return expiresMs <= nowMs ? "expired" : { ...value, ...attributes, expiresMs };
+  return expiresMs <= nowMs - graceMs ? "expired" : { ...value, ...attributes, expiresMs };
 }
 
 function parseLeaseTtl(seconds: number): number {

@@ -112,11 +112,18 @@ export class ExportReader {
   }
 }
 
-/** Parses the keys of a file in another format than that of exports. */
-export async function* parseItems(lines: AsyncIterable<FileLine>): AsyncGenerator<ExportItem> {
+/**
+ * Parses the keys of a file in another format than that of exports.
+ *
+ * @param graceMs see `parseExportLine`.
+ */
+export async function* parseItems(
+  lines: AsyncIterable<FileLine>,
+  graceMs = 0,
+): AsyncGenerator<ExportItem> {
   for await (const { text, place } of lines) {
     try {
-      yield parseExportLine(text as string, Date.now()) as ExportItem;
+      yield parseExportLine(text as string, Date.now(), null, graceMs) as ExportItem;
     } catch (error) {
       throw withPlace(error, place);
     }

@@ -1,6 +1,6 @@
 import type { Expiry } from "../../kv/command.ts";
 import { parseDuration } from "../../protocol/duration.ts";
-import { maxTtlMs, minTtlMs } from "../../protocol/limits.ts";
+import { maxPastExpiryMs, maxTtlMs, minTtlMs } from "../../protocol/limits.ts";
 import { invalidValue } from "./invalid-value.ts";
 import { parameters } from "./parameters.ts";
 import { Problem, type ProblemCode } from "../problem.ts";
@@ -14,22 +14,16 @@ export interface ExpiryParameters {
   readonly lease?: string | undefined;
 }
 
-/**
- * @param acceptPast whether `expires` may be in the past: a retry with an `Idempotency-Key` must
- * get the response of the first attempt.
- * @throws Problem of this code if the expiry is invalid.
- */
+/** @throws Problem of this code if the expiry is invalid. */
 export function parseExpiry(
   { ttl, expires, lease }: ExpiryParameters,
   code: ProblemCode,
-  acceptPast: boolean,
 ): Expiry | undefined {
   if ([ttl, expires, lease].filter((each) => each !== undefined).length > 1) {
     throw new Problem(code, "ttl, expires and lease exclude each other: send only one");
   }
   if (ttl !== undefined) return { type: "ttl", ttlMs: parseTtl(ttl, code) };
-  if (expires !== undefined)
-    return { type: "at", expiresMs: parseTimestamp(expires, code, acceptPast) };
+  if (expires !== undefined) return { type: "at", expiresMs: parseTimestamp(expires, code) };
   if (lease !== undefined) return { type: "lease", lease };
   return undefined;
 }
@@ -42,17 +36,12 @@ export function parseTtl(text: string, code: ProblemCode, name = "ttl"): number 
 }
 
 /** Parses the time at which a value expires. Returns ms since 1970. */
-export function parseTimestamp(
-  text: string,
-  code: ProblemCode,
-  acceptPast: boolean,
-  name = "expires",
-): number {
+export function parseTimestamp(text: string, code: ProblemCode, name = "expires"): number {
   const [, seconds, fraction = ""] = /^(\d{1,11})(?:\.(\d+))?$/.exec(text) ?? [];
   // A product with 1000 would be inexact, and some times that a response has shown would lose 1 ms.
   const expiresMs = Number(`${seconds}${fraction.slice(0, 3).padEnd(3, "0")}`);
-  const isAccepted = expiresMs > Date.now() || (acceptPast && expiresMs >= 0);
-  if (isAccepted && expiresMs <= Date.now() + maxTtlMs) return expiresMs;
+  const leftMs = expiresMs - Date.now();
+  if (leftMs >= -maxPastExpiryMs && leftMs <= maxTtlMs) return expiresMs;
   throw invalidValue(code, name, text, parameters.expires.accepted);
 }
 

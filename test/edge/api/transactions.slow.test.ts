@@ -574,12 +574,12 @@ describe("a touch", () => {
     expect(await store.valueOf("a")).toBeNull();
   });
 
-  test("with a past expiry is refused, except in a retry", async () => {
+  test("with a time that has just passed ends the value, and one with a duration is refused", async () => {
     const store = new StoreUnderTest();
     await store.put("a", "x");
-    const past = touch({ expires: startMs / 1000 - 1 });
-    expect(await lineOf(await store.transact(past))).toBe("400 bad_body");
-    expect(await lineOf(await store.transact(past, { "Idempotency-Key": "i" }))).toBe("200");
+    expect(await lineOf(await store.transact(touch({ expires: 3600 })))).toBe("400 bad_body");
+    expect(await store.valueOf("a")).toBe("x");
+    expect(await lineOf(await store.transact(touch({ expires: startMs / 1000 - 1 })))).toBe("200");
     expect(await store.valueOf("a")).toBeNull();
   });
 

@@ -108,6 +108,23 @@ describe("an expiry time", () => {
     expect(await expiresOf(store)).toBe(Math.floor(Number(expires) * 1000) / 1000);
   });
 
+  test.each([now, now - 1, now - 2 * 86_400])(
+    "%i has passed, so the put leaves the key absent",
+    async (expires) => {
+      const store = new StoreUnderTest();
+      await store.put("a", "old");
+      expect(await lineOf(await store.send("PUT", `/keys/a?expires=${expires}`))).toBe("200");
+      expect(await store.valueOf("a")).toBeNull();
+    },
+  );
+
+  test("must not be a duration with an idempotency key either", async () => {
+    const headers = { "Idempotency-Key": "i" };
+    expect(
+      await lineOf(await new StoreUnderTest().send("PUT", "/keys/a?expires=3600", { headers })),
+    ).toBe(bad);
+  });
+
   test("can be written back exactly as it was shown", async () => {
     vi.setSystemTime(Date.UTC(2030, 0, 1));
     const store = new StoreUnderTest();
@@ -121,9 +138,8 @@ describe("an expiry time", () => {
     "",
     "0",
     "-1",
-    `${now - 1}`,
-    `${now}`,
-    `${now}.0009`,
+    "3600",
+    `${now - 2 * 86_400 - 1}`,
     `${now + maxTtlS}.001`,
     `${now + maxTtlS + 1}`,
     `${startMs + 1000}`,
@@ -212,7 +228,8 @@ describe("in a transaction", () => {
         { ttl: null },
         { ttl: [1] },
         { ttl: true },
-        { expires: startS },
+        { expires: 3600 },
+        { expires: startS - 2 * 86_400 - 1 },
         { expires: startMs },
         { expires: startS + maxTtlS + 1 },
         { expires: String(startS + 1) },

@@ -42,7 +42,7 @@ describe("Many keys", () => {
       { key: "bytes", value: "AP8=", base64: true },
       { key: "all", value: "1", metadata: { by: "ann" }, expiration_ttl: 60, expiration: 1 },
       { key: "at", value: "1", expiration: startSeconds + 90 },
-      { key: "old", value: "1", expiration: startSeconds - 1 },
+      { key: "old", value: "1", expiration: 3600 },
       { key: "text", value: "last" },
     ];
     expect(await resultIn(await kv.send("PUT", "/bulk", { body }))).toEqual({

@@ -80,6 +80,7 @@ const rows: Readonly<Record<string, Row>> = {
     path: `/shop/values/b?expiration=${pastSeconds}`,
     body: "1",
     workersKv: 400,
+    here: [200, "may be up to two days in the past"],
   },
   "put a key of 513 bytes": {
     method: "PUT",
@@ -173,7 +174,7 @@ const rows: Readonly<Record<string, Row>> = {
     path: "/shop/bulk",
     body: [{ key: "b", value: "1", expiration: pastSeconds }],
     workersKv: 400,
-    here: [200, "It skips expired pairs"],
+    here: [200, "It skips pairs that expired more than two days ago"],
   },
   "delete many values": {
     method: "POST",

@@ -151,13 +151,23 @@ describe("The expiry of a value", () => {
   test.each([
     ["expiration_ttl=0", 10_034, "expiration_ttl must be from 1 s"],
     ["expiration_ttl=x", 10_034, "expiration_ttl must be from 1 s"],
-    [`expiration=${startSeconds}`, 10_033, "expiration must be a future time"],
-    ["expiration=1e10", 10_033, "expiration must be a future time"],
+    ["expiration=3600", 10_033, "expiration must be a Unix time"],
+    ["expiration=1e10", 10_033, "expiration must be a Unix time"],
   ])("%s is refused with %i", async (query, code, reason) => {
     const kv = new KvUnderTest();
     const error = await errorIn(await kv.send("PUT", `/values/a?${query}`, { body: "1" }));
     expect(error).toMatchObject({ status: 400, code, outcome: "not_applied" });
     expect(error.message).toContain(reason);
+  });
+
+  test.each([
+    ["alone", `/values/a?expiration=${startSeconds - 1}`, "2"],
+    ["in bulk", "/bulk", JSON.stringify([{ key: "a", value: "2", expiration: startSeconds - 1 }])],
+  ])("that has passed on the way of a put %s leaves the key absent", async (_, path, body) => {
+    const kv = new KvUnderTest();
+    await kv.send("PUT", "/values/a", { body: "1" });
+    expect((await kv.send("PUT", path, { body })).status).toBe(200);
+    expect((await kv.send("GET", "/values/a")).status).toBe(404);
   });
 });
 
