@@ -4,8 +4,9 @@ import { maxKeyBytes } from "../../protocol/limits.ts";
 import { invalidValue } from "./invalid-value.ts";
 
 /** Formats a cursor as an opaque text for clients. */
-export function formatCursor({ range: { from, to }, revision }: ListCursor): string {
-  const text = JSON.stringify([1, from, to, ...(revision === null ? [] : [revision])]);
+export function formatCursor({ range: { from, to }, revision, atMs }: ListCursor): string {
+  const pinned = atMs === undefined ? [revision] : [revision, null, null, atMs];
+  const text = JSON.stringify([1, from, to, ...(revision === null ? [] : pinned)]);
   // hono keeps the padding, which would need escaping in a URL.
   return encodeBase64Url(new TextEncoder().encode(text).buffer).replaceAll("=", "");
 }
@@ -15,10 +16,12 @@ export interface ListCursor {
   readonly range: KeyRange;
   /** The revision of all pages; null if each page shows the revision current at its time. */
   readonly revision: number | null;
+  /** The Unix time in ms for which the revision stands, if the list has the parameter `at`. */
+  readonly atMs?: number | undefined;
 }
 
 /**
- * Collections read this format, and add an element to it (src/structures/collection/cursor.ts).
+ * Collections read this format, and use the two elements after the revision (src/structures/collection/cursor.ts).
  *
  * @throws Problem if the text is not a cursor.
  */
@@ -27,10 +30,17 @@ export function parseCursor(cursor: string): ListCursor {
     const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(
       decodeBase64Url(cursor),
     );
-    const [version, from, to, at = null] = JSON.parse(text) as readonly unknown[];
-    const isRevision = at === null || (Number.isSafeInteger(at) && Number(at) >= 0);
-    if (version === 1 && isRangeBound(from) && (to === null || isRangeBound(to)) && isRevision) {
-      return { range: { from, to }, revision: at as number | null };
+    const [version, from, to, at = null, , , atMs] = JSON.parse(text) as readonly unknown[];
+    const isRevision = at === null || isCount(at);
+    const isTime = atMs === undefined || (at !== null && isCount(atMs) && atMs < maxTimeMs);
+    if (
+      version === 1 &&
+      isRangeBound(from) &&
+      (to === null || isRangeBound(to)) &&
+      isRevision &&
+      isTime
+    ) {
+      return { range: { from, to }, revision: at, atMs };
     }
   } catch {
     // Reported below.
@@ -38,6 +48,12 @@ export function parseCursor(cursor: string): ListCursor {
   const accepted = "a cursor exactly as received, or left out to begin again";
   throw invalidValue("bad_cursor", "cursor", cursor, accepted);
 }
+
+/** Later than any time that `at` accepts, and earlier than those that replicas refuse. */
+const maxTimeMs = 1e14;
+
+const isCount = (value: unknown): value is number =>
+  Number.isSafeInteger(value) && Number(value) >= 0;
 
 /** A bound is a key, or the text right after one, which has one byte more. */
 const isRangeBound = (value: unknown): value is string =>

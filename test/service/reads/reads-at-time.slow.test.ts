@@ -1,5 +1,7 @@
 /** The parameter `at`, which reads the state of a time. */
 import { describe, expect, test } from "vitest";
+import { QuorumKV } from "../../../src/client/index.ts";
+import { fetchInWorld, runInWorld } from "../../cli/cli-in-world.ts";
 import { inWorld } from "../../world/in-world.ts";
 import { findInRows } from "../../world/stored-text.ts";
 import type { World } from "../../world/world.ts";
@@ -46,6 +48,88 @@ async function makeHistory(world: World): Promise<[string, string][]> {
 async function expectStates(world: World, states: [string, string][], more = "") {
   for (const [at, state] of states) expect(await stateAt(world, at, more), at).toBe(state);
 }
+
+describe("A value that had expired, and was not deleted yet,", () => {
+  /** Returns the times before and after the expiry of `gone/1` and `gone/2`, which have the same revision. */
+  async function withExpired(world: World): Promise<[before: string, after: string]> {
+    for (const key of ["a", "kept/1", "z"]) await write(world, "PUT", `/keys/${key}`, "1");
+    await write(world, "PUT", "/keys/gone/1?ttl=90", "1");
+    const before = await write(world, "PUT", "/keys/gone/2?ttl=60", "1");
+    await world.pause(120_000);
+    const after = new Date(Date.now()).toISOString();
+    await world.pause(20_000);
+    await write(world, "PUT", "/keys/later", "1");
+    const revisionAt = async (at: string) =>
+      JSON.parse((await world.succeed("enam", "GET", `/history?at=${at}`)).text).revision_at;
+    expect(await revisionAt(after)).toBe(await revisionAt(before));
+    return [before, after];
+  }
+
+  test("is in no get, list, folder, count, stream or export at that time", () =>
+    withHistory(async (world) => {
+      const [before, after] = await withExpired(world);
+      const requests = [
+        ["GET", "/keys/gone/1?", {}, /^1$/],
+        ["POST", "/get?", { body: '{"keys":["gone/1"]}' }, /"found":true/],
+        ["GET", "/keys?reverse&", {}, /gone/],
+        ["GET", "/keys?delimiter=/&", {}, /gone/],
+        ["GET", "/keys?count&", {}, /"count":[45]/],
+        ["GET", "/keys?", { headers: { Accept: "application/x-ndjson" } }, /gone|"count":[45]/],
+        ["GET", "/export?", {}, /gone|"count":[45]/],
+      ] as const;
+      for (const [method, path, init, shown] of requests) {
+        const read = (at: string) => world.ask("weur", method, `${path}at=${at}`, init);
+        expect((await read(before)).text, path).toMatch(shown);
+        const { status, text } = await read(after);
+        expect([status, text], path).toEqual([
+          path.includes("gone") ? 404 : 200,
+          expect.not.stringMatching(shown),
+        ]);
+      }
+    }));
+
+  test("is on no later page, which has only the cursor", () =>
+    withHistory(async (world) => {
+      const [, after] = await withExpired(world);
+      const names: string[] = [];
+      for (let position: string | null = `at=${after}`; position !== null;) {
+        const { text } = await world.succeed("weur", "GET", `/keys?limit=1&${position}`);
+        const { keys, cursor } = JSON.parse(text);
+        names.push(keys[0].name);
+        position = cursor && `cursor=${cursor}`;
+      }
+      expect(names).toEqual(["a", "kept/1", "z"]);
+    }));
+
+  test("is in no result of the client or the CLI", () =>
+    withHistory(async (world) => {
+      const [before, after] = await withExpired(world);
+      const kv = new QuorumKV({
+        url: "http://store.test",
+        namespace: "shop",
+        fetch: fetchInWorld(world),
+      });
+      // The last two keys are in a second request.
+      const keys = [...Array.from({ length: 128 }, (_, i) => `k${i}`), "gone/1", "z"];
+      const read = async (at: string) => [...(await kv.get(keys, { at })).values()].slice(-2);
+      expect([await read(before), await read(after)]).toEqual([
+        ["1", "1"],
+        [null, "1"],
+      ]);
+      for (const [command, shown] of [
+        ["get gone/1", /1/],
+        ["ls", /gone/],
+        ["export", /gone/],
+      ] as const) {
+        expect((await runInWorld(world, `${command} --at ${before}`)).stdout).toMatch(shown);
+        const { code, stdout } = await runInWorld(world, `${command} --at ${after}`);
+        expect([code, stdout]).toEqual([
+          command.startsWith("get") ? 3 : 0,
+          expect.not.stringMatching(shown),
+        ]);
+      }
+    }));
+});
 
 describe("at", () => {
   test.each(["", "&consistency=any", "&consistency=bounded&max_staleness=1s"])(

@@ -1,5 +1,6 @@
 /** Checks that a read shows one revision, which its consistency level allows. */
 import { type Call, isOk, type Read } from "../history.ts";
+import type { Row } from "../model.ts";
 import { matches, show } from "../shown.ts";
 import { minute, second } from "../time.ts";
 import { expiredIn } from "./expiry.ts";
@@ -11,13 +12,22 @@ export function checkRead(timeline: Timeline, read: Read): void {
   const { call, level, past, result } = read;
   if (result === null) return checkRefusal(timeline, read);
   const { rows: shown } = result;
+  // A read at a time leaves out what had expired by then. The end of a lease shows only while the lease is stored.
+  const timeMs = past !== null && "atMs" in past ? past.atMs : null;
+  const mayBeHidden = ({ expiry, lease, guesses }: Row): boolean =>
+    timeMs !== null &&
+    (lease !== null || guesses !== undefined || (expiry?.least ?? Infinity) <= timeMs);
+  const mustBeHidden = ({ expiry, guesses }: Row): boolean =>
+    timeMs !== null && guesses === undefined && (expiry?.most ?? Infinity) < timeMs;
   const isShown = ({ rows }: Step): boolean => {
     if (rows === null) return true;
-    const keys = [...rows.keys()].filter(read.covers);
-    if (typeof shown === "number") return keys.length === shown;
+    const stored = [...rows.keys()].filter(read.covers);
+    const required = stored.filter((key) => !mayBeHidden(rows.get(key)!));
+    const allowed = stored.filter((key) => !mustBeHidden(rows.get(key)!));
+    if (typeof shown === "number") return required.length <= shown && shown <= allowed.length;
     return (
-      keys.length === shown.size &&
-      keys.every((key) => matches(rows.get(key), shown.get(key) ?? null))
+      required.every((key) => shown.has(key)) &&
+      [...shown].every(([key, row]) => allowed.includes(key) && matches(rows.get(key), row))
     );
   };
   const stated = past !== null && "revision" in past ? past.revision : result.revision;
