@@ -74,6 +74,8 @@ export interface HistoryTable {
    * are all still stored.
    */
   atRevision(revision: number): TableAtRevision;
+  /** Returns the last revision up to this one that has written or deleted a key, or has replaced all keys; 0 if none is stored. */
+  changedAt(key: string, revision: number): number;
 }
 
 /** The history of a namespace. Null, as a whole, if it never had one or all of it was deleted. */

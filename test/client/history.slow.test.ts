@@ -9,7 +9,7 @@ const withHistory = { vars: { DEFAULT_HISTORY: "1h", SLEEP_AFTER_MS: "1000" } };
 const valuesOf = async (kv: QuorumKV, key = "k"): Promise<string[]> =>
   (await Array.fromAsync(history(kv, key))).map(({ value }) => value);
 
-test("lists the values of a key with their times, with one request for each", () =>
+test("lists the values of a key with their times, with one request", () =>
   withStore(async (store) => {
     const { kv, world } = store;
     const seconds: number[] = [];
@@ -27,8 +27,7 @@ test("lists the values of a key with their times, with one request for each", ()
         { value: { n: 1 }, revision: 5, replaced: expect.closeTo(seconds[1]!, -1) },
       ]),
     );
-    // One is for the retention, and the others show that there is no earlier value.
-    expect(requests).toBeLessThanOrEqual(1 + 3 + 5);
+    expect(requests).toBe(1);
   }, withHistory));
 
 test("finds the values of a deleted key, and those before its new creation", () =>
@@ -45,12 +44,17 @@ test("finds the values of a deleted key, and those before its new creation", () 
     expect([await valuesOf(kv, "b"), await valuesOf(kv, "never")]).toEqual([["2", "1"], []]);
   }, withHistory));
 
-test("finds the last value of a key that a restore has removed", () =>
+test("finds the values of a key that restores have removed and replaced", () =>
   withStore(async ({ kv, world }) => {
     const { text: body } = await world.succeed("enam", "GET", "/export");
     for (const value of ["1", "2"]) await kv.put("k", value);
     await world.succeed("enam", "POST", "/import?replace", { body });
     expect(await valuesOf(kv)).toEqual(["2", "1"]);
+    await kv.put("k", "3");
+    const { text: later } = await world.succeed("enam", "GET", "/export");
+    await kv.put("k", "4");
+    await world.succeed("enam", "POST", "/import?replace", { body: later });
+    expect(await valuesOf(kv)).toEqual(["3", "4", "3", "2", "1"]);
   }, withHistory));
 
 test("ends where the history ends", () =>
@@ -83,28 +87,39 @@ test("throws without history, and for a stream", () =>
     );
   }));
 
-test("Without watch, it finds the values before a recent deletion, and reports the revisions that it skips", () =>
+test("finds short-lived values long before a deletion, for a token that can only read", () =>
   withStore(async (store) => {
     store.world.beginDeployment({ KV_ROOT_TOKEN: rootToken });
     store.world.forget();
-    const warnings: string[] = [];
-    const open = (token: string) => store.open({ token, warn: (text) => warnings.push(text) });
-    const [root, reader] = [open(rootToken), open((await createToken(store.world)).token)];
-    const writeOthers = () => Promise.all(Array.from("0123456789", (key) => root.put(key, "")));
-    for (const value of ["1", "2"]) await root.put("k", value);
-    const { revision } = await root.delete("k");
-    await writeOthers();
-    expect(await valuesOf(reader)).toEqual(["2", "1"]);
-    await writeOthers();
-    expect([await valuesOf(root), await valuesOf(root, "never")]).toEqual([["2", "1"], []]);
-    expect(warnings).toEqual([]);
-
-    await valuesOf(reader);
-    expect(warnings).toEqual([expect.stringMatching(/may lack values.*watch permission/)]);
-    const gaps: boolean[] = [];
-    await history(reader, "k", {
-      onGap: ({ from, to }) => gaps.push(from <= revision - 2 && to >= revision),
-    }).next();
-    expect([gaps, warnings.length]).toEqual([[true], 1]);
-    expect((await history(root, "k", null as never).next()).value).toMatchObject({ value: "2" });
+    const root = store.open({ token: rootToken });
+    const reader = store.open({ token: (await createToken(store.world)).token });
+    for (const value of ["admin", "user"]) {
+      await root.put("k", value);
+      await root.delete("k");
+      await Promise.all(Array.from({ length: 40 }, (_, i) => root.put(`other${i}`, "")));
+    }
+    expect(await valuesOf(reader)).toEqual(["user", "admin"]);
+    expect((await history(root, "k", null as never).next()).value).toMatchObject({ value: "user" });
   }, withHistory));
+
+test("continues on further pages, although the key changes meanwhile", () =>
+  withStore(async (store) => {
+    await Promise.all(Array.from({ length: 120 }, () => store.kv.increment("k")));
+    const values: string[] = [];
+    const requests = await store.count(async () => {
+      for await (const { value } of history(store.kv, "k"))
+        if (values.push(value) === 1) await store.kv.put("k", "new");
+    });
+    expect(values).toEqual(Array.from({ length: 120 }, (_, i) => String(120 - i)));
+    expect(requests).toBe(2 + 1);
+  }, withHistory));
+
+test("reads a large value that was written before the history began", () =>
+  withStore(async ({ kv, world }) => {
+    const large = "x".repeat(1_100_000);
+    await kv.put("k", large);
+    await kv.put("other", "");
+    await world.succeed("enam", "PUT", "/history?keep=1h");
+    await kv.put("k", "small");
+    expect((await valuesOf(kv)).map(({ length }) => length)).toEqual([5, large.length]);
+  }));

@@ -1,8 +1,7 @@
 /** The requests of the dashboard whose responses are read in parts. */
 import { describe, expect, test } from "vitest";
 import { Connection } from "../../src/client/connection.ts";
-import { addBatch, loadValue, saveValue } from "../../src/ui/store/keys.ts";
-import { findDeletion, loadEarlier } from "../../src/client/versions.ts";
+import { addBatch, loadValue, loadValues, saveValue } from "../../src/ui/store/keys.ts";
 import { type SearchProgress, searchKeys } from "../../src/ui/store/search.ts";
 import { jsonResult } from "../client/store-response.ts";
 
@@ -82,73 +81,34 @@ test("A search reports an error of the store", async () => {
   await expect(search).rejects.toThrow("no leader");
 });
 
-describe("The value before a revision", () => {
-  /** A key that had values in these ranges of revisions, each written by the first. */
-  const find = async (lives: readonly (readonly [number, number])[], before: number) => {
-    let requests = 0;
-    const fetch = async (url: string): Promise<Response> => {
-      requests++;
-      const revision = Number(new URL(url).searchParams.get("revision"));
-      const life = lives.find(([from, to]) => from <= revision && revision <= to);
-      if (life !== undefined) {
-        return new Response("x", { headers: { "KV-Revision": String(life[0]) } });
-      }
-      const problem = {
-        code: "key_not_found",
-        detail: "mock",
-        outcome: "not_applied",
-        retryable: false,
-      };
-      return Response.json(problem, { status: 404 });
-    };
-    const connection = new Connection({ url: "http://kv", fetch }, "shop");
-    const found = await loadEarlier({ before, first: 10 }, (revision) =>
-      loadValue(connection, "a", { maxBytes: 9, revision }),
-    );
-    return { revision: found?.revision ?? null, requests };
-  };
-
-  test("is found with one request if another value has replaced it", async () => {
-    expect(await find([[20, 50]], 51)).toEqual({ revision: 20, requests: 1 });
-  });
-
-  test("is the last one of a key that was deleted long ago", async () => {
-    const lives = [
-      [10, 4000],
-      [4001, 5000],
-    ] as const;
-    const { revision, requests } = await find(lives, 1_000_000);
-    expect(revision).toBe(4001);
-    expect(requests).toBeLessThan(45);
-  });
-
-  test("does not exist for a new key", async () => {
-    expect(await find([], 100)).toMatchObject({ revision: null });
-    expect(await find([], 10)).toEqual({ revision: null, requests: 0 });
-  });
-});
-
-test("The deletion of a key is found among the newest changes", async () => {
-  const fetch = async (url: string): Promise<Response> => {
-    const from = Number(new URL(url).searchParams.get("from"));
-    if (from < 100) {
-      const problem = {
-        code: "compacted",
-        detail: "mock",
-        outcome: "not_applied",
-        retryable: false,
-      };
-      return Response.json({ ...problem, compact_revision: 100 }, { status: 410 });
-    }
-    const events = [101, 103, 107].filter((revision) => revision > from).slice(0, 2);
-    return jsonResult({
-      events: events.map((revision) => ({ revision })),
-      revision: events.at(-1) ?? 200,
+test("A page of earlier values has exact metadata, and the beginning of each long value", async () => {
+  const attributes =
+    '"create_revision":1,"content_type":null,"expires":null,"lease":null,"replaced":9';
+  const values = [
+    `"revision":8,"last_revision":8,"size":1,"value":"a","metadata":{"é":12345678901234567890}`,
+    `"revision":7,"last_revision":7,"size":70000,"value":"${"b".repeat(70_000)}","metadata":null`,
+    `"revision":1,"last_revision":6,"size":2000000,"metadata":null`,
+  ];
+  const page = `{"values":[${values.map((each) => `{${each},${attributes}}`).join()}],"cursor":"c"}`;
+  const fetch = async (url: string): Promise<Response> =>
+    new Response(url.endsWith("/keys/k?revision=6") ? "c".repeat(2_000_000) : page, {
+      headers: { "KV-Revision": "9" },
     });
-  };
   const connection = new Connection({ url: "http://kv", fetch }, "shop");
-  expect(await findDeletion(connection, "a", { first: 10 })).toBe(107);
-  expect(await findDeletion(connection, "a", { first: 150 })).toBeNull();
+  const loaded = await loadValues(connection, "k", { maxBytes: 65_536, limit: 3, cursor: null });
+  expect(loaded.cursor).toBe("c");
+  expect(
+    loaded.values.map(({ bytes, isComplete, metadata }) => [
+      bytes[0],
+      bytes.length,
+      isComplete,
+      metadata,
+    ]),
+  ).toEqual([
+    [97, 1, true, '{"é":12345678901234567890}'],
+    [98, 16_384, false, null],
+    [99, 16_384, false, null],
+  ]);
 });
 
 test("A retried deletion keeps its first revision, and a new one has its own", () => {

@@ -77,6 +77,7 @@ const ownErrors: Readonly<Record<string, Codes>> = {
   putKey: largeValue,
   putKeyAtReplica: largeValue,
   getMany: keysInBody,
+  getKeyHistory: ["compacted", "future_revision", "not_ready"],
   transact: [
     ...valuesInBody,
     "precondition_failed",

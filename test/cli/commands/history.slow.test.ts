@@ -81,7 +81,7 @@ test("history says what its times mean, and its advice leads to the good value",
     await cli.putAll({ a: value });
   }
   const { stdout, stderr } = await cli.run(["history", "a"]);
-  expect(stderr).toMatch(/when that value was replaced or deleted.*just before/);
+  expect(stderr).toMatch(/when that value was replaced, deleted or expired.*just before/);
   const time = Date.parse(/(\S+)\tgood/.exec(stdout)![1]!);
   await cli.output(["restore", "--at", new Date(time - 1000).toISOString(), "--yes"]);
   expect(await cli.values()).toEqual({ a: "good" });

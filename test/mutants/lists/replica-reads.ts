@@ -2,6 +2,24 @@ import type { Mutant } from "../mutant.ts";
 
 export const mutants: readonly Mutant[] = [
   {
+    name: "history-ends-at-a-deletion",
+    what: "the history of a key lacks the values before a deletion",
+    in: "listKeyHistory",
+    find: "history.changedAt(key, last)",
+    replace: "0",
+    caughtBy: "test/client/history.slow.test.ts",
+    named: "before its new creation",
+  },
+  {
+    name: "view-at-a-time-shows-expired-values",
+    what: "an export at a time has values that had expired by then",
+    in: "ClientViews.readPage",
+    find: "!open.isHidden(row)",
+    replace: "row !== null",
+    caughtBy: "test/service/reads/reads-at-time.slow.test.ts",
+    named: "is in no get",
+  },
+  {
     name: "full-batch-drops-small-reads",
     what: "a replica drops all reads behind a large value",
     in: "BatchBudget.#hasRoomFor",

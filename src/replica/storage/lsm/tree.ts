@@ -196,6 +196,24 @@ export class LsmTree<Value> {
     return null;
   }
 
+  /** Returns the version of the value or the tombstone that a key had at a version; null if it had neither. */
+  versionAt(key: string, version: number): number | null {
+    const change = this.#memtable.changesOf(key)?.findLast((each) => each.version <= version);
+    if (change !== undefined) return change.version;
+    const wanted = toName(toKeyName(key), version);
+    for (let level = 1; level <= this.#levels.depth; level++) {
+      const found = this.#levels.find(level, wanted);
+      if (found !== null) return versionOf(found.part.nameAt(found.index));
+    }
+    const stored = this.#legacyLevel?.versions(
+      { from: key, to: `${key}\0` },
+      "descending",
+      version,
+    );
+    for (const each of stored ?? []) if (each.version <= version) return each.version;
+    return null;
+  }
+
   /**
    * Returns the version that replaced the value which a key had at another one; null if none has.
    */

@@ -203,6 +203,12 @@ export class StoredHistory implements HistoryTable {
     };
   }
 
+  changedAt(key: string, revision: number): number {
+    const restored = this.#generations.timeline.findLast(([, until]) => until <= revision);
+    const version = this.#generations.at(revision).rows.versionAt(key, revision);
+    return Math.max(version ?? 0, restored?.[1] ?? 0);
+  }
+
   /**
    * Returns the time at which the row that a key had at a revision was replaced; null if it is
    * present.

@@ -20,7 +20,7 @@ import { type Loaded, useAction, useLoad } from "../../parts/hooks.ts";
 import { Loading } from "../../parts/loading.tsx";
 import { KeyText } from "../../parts/text.tsx";
 import { followKey, type LiveChange } from "../../store/changes.ts";
-import { deleteValue, loadValue } from "../../store/keys.ts";
+import { type EarlierValue, deleteValue, loadValue } from "../../store/keys.ts";
 import { Attributes } from "./attributes.tsx";
 import { Content } from "./content.tsx";
 import { DownloadButton } from "./download.tsx";
@@ -78,8 +78,8 @@ export function Value(props: ValueProps): VNode {
     const whole = await complete(shown);
     setDraft(whole === null ? emptyDraft : draftOf(whole));
   });
-  const restoring = useAction(async (old: StoredValue) => {
-    const whole = await complete(old, old.revision);
+  const restoring = useAction(async (old: EarlierValue) => {
+    const whole = await complete(old, old.lastRevision);
     edit({ ...draftOf(whole ?? old), base: value?.revision ?? 0 });
   });
 

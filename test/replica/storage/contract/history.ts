@@ -90,6 +90,13 @@ export function describeHistory(newDisk: () => ContractDisk): void {
       for (const [revision, then] of states.entries()) {
         const at = history.atRevision(revision);
         for (const key of keys) expect(at.get(key)).toEqual(expected(key, revision));
+        for (const key of keys) {
+          const isChange = (now: Map<string, Row>, i: number): boolean =>
+            i <= revision && now.get(key) !== states[i - 1]?.get(key);
+          expect(history.changedAt(key, revision)).toBe(
+            Math.max(0, states.findLastIndex(isChange)),
+          );
+        }
         for (const [i, from] of keys.entries()) {
           for (const to of [...keys.slice(i), null]) {
             const end = to === null ? keys.length : keys.indexOf(to);
