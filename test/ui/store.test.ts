@@ -1,9 +1,8 @@
 /** The requests of the dashboard whose responses are read in parts. */
-import { describe, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { Connection } from "../../src/client/connection.ts";
 import { addBatch, loadValue, loadValues, saveValue } from "../../src/ui/store/keys.ts";
 import { type SearchProgress, searchKeys } from "../../src/ui/store/search.ts";
-import { jsonResult } from "../client/store-response.ts";
 
 const { signal } = new AbortController();
 
@@ -95,7 +94,7 @@ test("A page of earlier values has exact metadata, and the beginning of each lon
       headers: { "KV-Revision": "9" },
     });
   const connection = new Connection({ url: "http://kv", fetch }, "shop");
-  const loaded = await loadValues(connection, "k", { maxBytes: 65_536, limit: 3, cursor: null });
+  const loaded = await loadValues(connection, "k", { limit: 3, cursor: null }, 65_536);
   expect(loaded.cursor).toBe("c");
   expect(
     loaded.values.map(({ bytes, isComplete, metadata }) => [

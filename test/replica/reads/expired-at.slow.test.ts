@@ -13,7 +13,7 @@ const keyOf = (position: number): string => String(position).padStart(6, "0");
 /** Reads `size` keys at the time 1000. The group's time is 900. */
 function read(request: StateRead, size: number, rowAt: (position: number) => Partial<ScannedRow>) {
   const empty = createEmptyTables(() => {});
-  const scan: TableAtRevision["scan"] = ({ from }, _, limit) => {
+  const scan: TableAtRevision["scan"] = ({ from }, _order, limit) => {
     const first = Number(from.slice(0, 6)) + Number(from.length > 6);
     return Array.from({ length: Math.min(limit, size - first) }, (_, i) => [
       keyOf(first + i),
