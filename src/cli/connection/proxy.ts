@@ -1,4 +1,7 @@
-/** Sends requests through the proxy of `HTTPS_PROXY` or `HTTP_PROXY`, which `fetch` of Node ignores. */
+/**
+ * Sends requests through the proxy of `HTTPS_PROXY` or `HTTP_PROXY`. With Node's own support, an error would
+ * neither name the proxy nor tell whether a write was sent.
+ */
 import { unescape } from "node:querystring";
 
 import type { Io } from "../io.ts";
@@ -25,8 +28,7 @@ export function withProxy(direct: Io["fetch"], env: Io["env"]): Io["fetch"] {
     const { protocol, hostname } = new URL(url);
     const variable = findVariable(env, protocol === "https:" ? "HTTPS_PROXY" : "HTTP_PROXY");
     if (variable === undefined || localHost.test(hostname)) return direct(url, init);
-    if (!byVariable.has(variable)) byVariable.set(variable, load(variable));
-    return (await byVariable.get(variable)!)(url, init);
+    return (await byVariable.getOrInsertComputed(variable, load))(url, init);
   };
 }
 
