@@ -19,8 +19,7 @@ const hint = "; does the URL lack a base path, like /kv?";
 
 test.each([
   ["http://shop.test", 404, "Not found", hint],
-  ["http://ann:p@ss@shop.test", 404, "Not found", hint],
-  ["http://shop.test?token=secret", 200, "<html>", hint],
+  ["http://shop.test", 200, "<html>", hint],
   ["http://shop.test", 404, '{"code":"NOT_FOUND"}', hint],
   ["http://shop.test", 200, '{"namespace":"a"}', "; does a proxy replace KV-* or Server-Timing?"],
   ["http://shop.test", 502, "Bad gateway", ""],
@@ -52,10 +51,19 @@ test.each([
   },
 );
 
-test("A failed connection does not show the password of the URL", async () => {
-  const fetch = (url: string) => Promise.reject(new TypeError(`cannot fetch ${url}`));
-  const kv = new QuorumKV("http://ann:secret@shop.test", { fetch, retryMs: 0 });
-  await expect(kv.get("a")).rejects.toThrow(
-    "no response from http://shop.test: cannot fetch http://shop.test/v1/ns/default/keys/a",
+test.each([
+  "http://ann:secret@shop.test",
+  "http://:secret/@shop.test",
+  "redis://:secret@shop.test",
+  "ann:secret@shop.test",
+  "http://shop.test?token=secret",
+  "http://shop.test#secret",
+])("The URL %s is refused without showing its secret", (url) => {
+  expect(() => new QuorumKV(url)).toThrow(
+    expect.objectContaining({
+      code: "bad_url",
+      outcome: "not_applied",
+      stack: expect.not.stringContaining("secret"),
+    }),
   );
 });
