@@ -32,6 +32,10 @@ export const noValue = (): Failure =>
 export const usageError = (message: string): Failure =>
   new Failure("usage", exitCodes.usage, message);
 
+/** Removes the credentials and the query from each URL in a message that quotes the command line. */
+export const withoutSecrets = (message: string): string =>
+  message.replaceAll(/(?<=\/\/|url=)(?!\w+:\/\/)(?:\S*@)?([^\s?#']*)[^\s']*/g, "$1");
+
 /** The description of an error, and the exit code. */
 export interface Report {
   readonly exitCode: number;
@@ -53,7 +57,7 @@ export function describeError(error: unknown, options: readonly string[] = []): 
   }
   const message = error instanceof Error ? error.message : String(error);
   if (error instanceof CommanderError) {
-    const detail = message.replace(/^error: /, "");
+    const detail = withoutSecrets(message.replace(/^error: /, ""));
     return { exitCode: exitCodes.usage, message: detail, problem: { code: "usage", detail } };
   }
   const { code, exitCode } =

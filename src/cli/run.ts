@@ -31,7 +31,7 @@ import { blameMissingNamespace } from "./namespace/missing-namespace.ts";
 import { withProxy } from "./connection/proxy.ts";
 import { explainForeignCommand } from "./arguments/foreign-commands.ts";
 import { trim } from "./arguments/parse.ts";
-import { checkNamespaceOption, checkRepeatedOptions } from "./arguments/ignored.ts";
+import { checkArguments, checkNamespaceOption } from "./arguments/ignored.ts";
 
 /** The commands whose messages cannot wait for their end. */
 const longRunning: ReadonlySet<string> = new Set([
@@ -86,7 +86,6 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
       const isLongRunning = command.parent === program && longRunning.has(command.name());
       if (context.json && !io.stderr.isTerminal && !isLongRunning) context.holdMessages();
       refuseKeptOptions(command, context);
-      return checkNamespaceOption(command, context);
     })
     .exitOverride();
   for (const [group, adders] of Object.entries(commandGroups)) {
@@ -101,7 +100,8 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
     .description("Prints a script that completes commands and options in a shell.")
     .addArgument(new Argument("<shell>").choices(shells))
     .action((shell: Shell) => io.stdout.write(completionScript(program, shell)));
-  checkRepeatedOptions(program, context);
+  checkArguments(program);
+  program.hook("preAction", (_, command) => checkNamespaceOption(command));
   try {
     await program.parseAsync(args, { from: "user" });
     await tellHeld(context);

@@ -64,7 +64,7 @@ export async function openStateFolder(
         `use --replicas ${previous.replicas}, or --fresh to delete its data`,
     );
   }
-  await mkdir(folder, { recursive: true });
+  await mkdir(folder, { recursive: true, mode: 0o700 });
   const write = async (user: Omit<ClusterFile, "replicas">): Promise<void> => {
     // On a full disk, the old file must stay complete.
     await writeFile(`${file}.new`, `${JSON.stringify({ replicas, ...user })}\n`);

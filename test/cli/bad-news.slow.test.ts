@@ -418,7 +418,6 @@ test("commands warn about input that probably misses the aim", () =>
         'txn {"then":[{"op":"put","key":"a","value":"1"}]} -n sohp',
         "first write to the namespace sohp",
       ],
-      ["put a", "warning: standard input was empty, so the key now has an empty value"],
       [
         "ls --reverse --start z --end a",
         "warning: the range is empty: --start must be before --end",
@@ -477,7 +476,7 @@ test("errors of the store name commands and options", () =>
         expect.stringMatching(message),
       ]);
     }
-    expect((await run(world, "get a", { env: { QUORUMKV_TOKEN: "" } })).stderr).toBe(
+    expect((await run(world, "get a", { env: { QUORUMKV_TOKEN: undefined } })).stderr).toBe(
       "quorumkv: this store requires a token; set QUORUMKV_TOKEN\n",
     );
   }));

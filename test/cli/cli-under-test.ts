@@ -14,7 +14,7 @@ export interface Surroundings {
   readonly stdin?: readonly (string | Uint8Array | Error)[];
   /** The streams that are terminals. */
   readonly terminals?: readonly ("stdin" | "stdout" | "stderr")[];
-  readonly env?: Readonly<Record<string, string>>;
+  readonly env?: Readonly<Record<string, string | undefined>>;
   readonly fetch?: (url: string, init?: RequestInit) => Promise<Response>;
   /** Receives what is written to standard output. An error ends the command. */
   readonly onOutput?: (text: string) => void;

@@ -87,11 +87,6 @@ describe("Exit codes", () => {
   });
 });
 
-test("an empty prefix of a token can be a variable that is not set, and is mentioned", async () => {
-  const { stderr } = await cli.run(["token", "create", "--can", "read", "--prefix", ""]);
-  expect(stderr).toContain("warning: --prefix is empty, so the token is valid for all keys\n");
-});
-
 test.each([
   ["help ns create", 0, "Usage: quorumkv ns create [options] <name>", ""],
   ["-n shop help cluster status", 0, "Usage: quorumkv cluster status [options]", ""],

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { describeKeptOptions } from "../../deploy/npm-options.ts";
 import type { Context } from "../context.ts";
-import { usageError } from "../failure.ts";
+import { usageError, withoutSecrets } from "../failure.ts";
 
 /** The environment variables of options, through which a script can pass on what npm has kept. */
 const variables = { url: "QUORUMKV_URL", namespace: "QUORUMKV_NAMESPACE" } as const;
@@ -16,5 +16,5 @@ export function refuseKeptOptions(command: Command, { args, io: { env } }: Conte
   );
   const hasDryRun = command.options.some(({ long }) => long === "--dry-run");
   const mistake = describeKeptOptions(hasDryRun ? [...names, "dry-run"] : names, args, env);
-  if (mistake !== null) throw usageError(mistake);
+  if (mistake !== null) throw usageError(withoutSecrets(mistake));
 }

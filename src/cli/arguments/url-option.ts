@@ -1,4 +1,3 @@
-import { withoutCredentials } from "../../client/error.ts";
 import type { Context, StoreOptions } from "../context.ts";
 import { quoteOption } from "./shell-quote.ts";
 
@@ -8,5 +7,5 @@ import { quoteOption } from "./shell-quote.ts";
  */
 export function urlOptions(context: Context, options: StoreOptions): readonly string[] {
   const url = options.url ?? context.variable("QUORUMKV_URL");
-  return url === undefined ? [] : [quoteOption("--url", withoutCredentials(url))];
+  return url === undefined ? [] : [quoteOption("--url", url)];
 }

@@ -1,6 +1,5 @@
 import type { Context } from "../context.ts";
 import { formatKeys } from "../terminal/format.ts";
-import { escapeControls } from "../io.ts";
 import { RestoredCollections } from "../namespace/collections.ts";
 import { type Counts, type Effect, noCounts } from "./counts.ts";
 import type { Plan, Reason, Step } from "./plan.ts";
@@ -49,7 +48,10 @@ export async function showPlan(context: Context, plan: Plan, isDryRun: boolean):
 
 export function printStep(context: Context, action: Effect, { name, reason }: Step): Promise<void> {
   if (context.json) return context.printJson({ action, name, reason });
-  // Also in a pipe: a key with a line break must not look like another step.
-  const fields = [action, escapeControls(name), ...(reason === undefined ? [] : [reasons[reason]])];
+  const fields = [
+    action,
+    context.showKey(name),
+    ...(reason === undefined ? [] : [reasons[reason]]),
+  ];
   return context.print(fields.join("\t"));
 }

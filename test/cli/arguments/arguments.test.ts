@@ -8,6 +8,25 @@ onRealStores();
 test.each([
   ["queue list --all -n a", "use --prefix, not --namespace"],
   ["export --prefix=", "--prefix is empty"],
+  ["token create --can read --prefix=a --prefix=", "--prefix is empty"],
+  ["del --yes --prefix=", "use --all"],
+  ["ns list --prefix=", "--prefix is empty"],
+  ["status --all --prefix=", "--prefix is empty"],
+  ["ls --end=", "--end is empty"],
+  ["ls ", "the argument prefix is empty"],
+  ["watch ", "the argument key is empty"],
+  ["del a  b", "the argument keys is empty"],
+  ["backup restore  --yes", "the argument id is empty"],
+  ["get a --token=", "--token is empty"],
+  ["put a", "standard input is empty"],
+  ["put a --file -", "standard input is empty"],
+  ["rm --prefix a --prefix=b", "--prefix is repeated"],
+  ["put a 1 --ttl 1m --ttl 2m", "--ttl is repeated"],
+  ["-n a get -n b k", "--namespace is repeated"],
+  ["token create --can read --can write", "separate its values with commas"],
+  ["-n shop ns delete other --yes", "--namespace has no effect on ns delete"],
+  ["-n shop backup verify --all", "use --prefix, not --namespace"],
+  ["del ./a", "only as ls has printed it"],
   ["kv key put a 1 --binding KV", "quorumkv put"],
   ["kv:namespace list", "quorumkv ns list"],
   ["namespace list", "quorumkv ns list"],
@@ -19,14 +38,24 @@ test.each([
   expect([code, stderr, cli.requests]).toEqual([2, expect.stringContaining(message), []]);
 });
 
-test("a wrapper script can repeat a value, override a setting, and always pass -n", async () => {
+test.each(["QUORUMKV_URL", "QUORUMKV_TOKEN", "QUORUMKV_NAMESPACE"])(
+  "an empty %s fails before any request",
+  async (name) => {
+    const cli = new CliUnderTest();
+    const { code, stderr } = await cli.run(["del", "a"], { env: { [name]: " " } });
+    expect([code, stderr, cli.requests]).toEqual([
+      2,
+      expect.stringContaining(`${name} is empty`),
+      [],
+    ]);
+  },
+);
+
+test("a value can be empty, and a flag overrides an empty environment variable", async () => {
   const cli = new CliUnderTest();
-  await cli.output(["put", "a", "1", "--ttl", "1m", "--ttl", "2m"]);
-  expect(await cli.output(["ls", "--prefix", "a", "--prefix", "a"])).toBe("a\n");
-  expect(await cli.run(["ns", "ls", "-n", "a"])).toMatchObject({
-    code: 0,
-    stderr: expect.stringContaining("--namespace has no effect on ns list"),
-  });
+  const env = { QUORUMKV_NAMESPACE: "" };
+  await cli.output(["put", "a", "", "-n", cli.store.namespace], { env });
+  expect(await cli.output(["get", "a"])).toBe("");
 });
 
 test.each(["ls", "del", "export"])("%s warns if a star finds nothing", async (command) => {
@@ -34,35 +63,6 @@ test.each(["ls", "del", "export"])("%s warns if a star finds nothing", async (co
   await cli.output(["put", "a*", "1"]);
   expect((await cli.run([command, "--prefix", "*"])).stderr).toContain("not a wildcard");
   expect((await cli.run([command, "--prefix", "a*"])).stderr).not.toContain("wildcard");
-});
-
-test("a later value replaces that of a wrapper script", async () => {
-  const cli = new CliUnderTest();
-  await cli.output(["put", "k", "1"]);
-  expect(await cli.output(["-n", "shop", "get", "-n", cli.store.namespace, "k"])).toBe("1");
-});
-
-test("a deletion uses the last prefix, and names the dropped one", async () => {
-  const cli = new CliUnderTest();
-  for (const key of ["a", "b"]) await cli.output(["put", key, "1"]);
-  expect(await cli.run(["rm", "--prefix", "a", "--prefix=b"])).toMatchObject({
-    code: 0,
-    stderr: expect.stringContaining('--prefix takes one value, but got "a" and "b"; the last one'),
-  });
-  expect(await cli.output(["ls"])).toBe("a\n");
-});
-
-test("ns delete deletes the namespace that it names, despite a fixed -n", async () => {
-  const cli = new CliUnderTest();
-  await cli.output(["put", "a", "1"]);
-  expect(await cli.run(["-n", "shop", "ns", "delete", cli.store.namespace, "--yes"])).toMatchObject(
-    {
-      code: 0,
-      stderr: expect.stringContaining("warning: --namespace has no effect on ns delete"),
-    },
-  );
-  expect((await cli.run(["get", "a"])).code).toBe(3);
-  expect(cli.requests.join()).not.toContain("shop");
 });
 
 test.each([" ", "\n", "\r\n", "\t"])("%j around a URL or token is ignored", async (space) => {
@@ -87,25 +87,4 @@ test.each([" ", "\n", "\r\n", "\t"])("%j around a URL or token is ignored", asyn
       "Bearer secret",
     );
   }
-});
-
-test.each([
-  "status --check -n other",
-  "ls --limit 1 --limit 2",
-  "ns compact other",
-  "status --all",
-  "cluster check --all",
-  "backup verify --all",
-  "cluster allow-region weur",
-  "status --all --prefix eu --prefix us",
-  "rm k -n other",
-  "backup restore -n other",
-  "backup restore --yes --confirm other",
-  "put a 1 --if-revision 1 --if-revision 2",
-  "token create --can read --can write",
-])("-n shop %s warns, and goes on to the store", async (line) => {
-  const fetch = vi.fn(async () => Response.json({ code: "forbidden" }, { status: 403 }));
-  const { stderr } = await new CliUnderTest().run(["-n", "shop", ...line.split(" ")], { fetch });
-  expect(stderr).toMatch(/^quorumkv: warning: --/);
-  expect(fetch).toHaveBeenCalled();
 });

@@ -29,7 +29,10 @@ test("without a URL, the message explains how to start a cluster", async () => {
   const fetch = async () => {
     throw failure("ECONNREFUSED", "");
   };
-  const { stderr } = await new CliUnderTest().run(["ls"], { fetch, env: { QUORUMKV_URL: "" } });
+  const { stderr } = await new CliUnderTest().run(["ls"], {
+    fetch,
+    env: { QUORUMKV_URL: undefined },
+  });
   expect(stderr).toContain(
     "http://127.0.0.1:8787: nothing listens there. Start a local cluster with",
   );

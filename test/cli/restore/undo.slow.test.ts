@@ -1,6 +1,5 @@
 /** Undoing a deletion, and copying some keys to another store. */
 import { describe, expect, test, vi } from "vitest";
-import { urlOptions } from "../../../src/cli/arguments/url-option.ts";
 import { onRealStores, startMs } from "../../edge/store-under-test.ts";
 import { CliUnderTest } from "../cli-under-test.ts";
 import { commandAfter, numbered, RestoreUnderTest } from "./restore-under-test.ts";
@@ -110,11 +109,6 @@ test("del of several keys prints its revision and its undo command", async () =>
   await cli.output(["del", "other"]);
   await cli.output([...commandAfter("to undo this", deletion), "--yes"]);
   expect(await cli.values()).toEqual({ "o/1": "old", "o/2": "old" });
-});
-
-test("A printed command has no credentials", () => {
-  const url = "http://me:secret@store.test/kv?token=secret";
-  expect(urlOptions({} as never, { url })).toEqual(["--url http://store.test/kv"]);
 });
 
 test("An export with --prefix can be imported, but replaces no namespace", async () => {
