@@ -1,11 +1,12 @@
 /** The methods of Redis clients that stores of sessions and users need: for connect-redis and Auth.js. */
 import type { QuorumKV } from "../client/index.ts";
-import { afterKey, checkObject } from "../client/options.ts";
+import { afterKey, checkNames } from "../client/options.ts";
 import { deleteAll } from "./common/batches.ts";
 import { expireValue, type RedisExpireMode } from "./redis/expire.ts";
 import { parsePattern } from "./redis/pattern.ts";
-import { type RedisSetOptions, type RedisValue, refuseUnknown, setValue } from "./redis/set.ts";
-import { keyPrefixOf } from "./common/key-prefix.ts";
+import { type RedisSetOptions, type RedisValue, setValue } from "./redis/set.ts";
+import { checkGuards } from "./common/guards.ts";
+import { type PrefixArguments, prefixIn, type PrefixOptions } from "./common/key-prefix.ts";
 import { takeValue } from "./common/take.ts";
 import { fromUpstashText, toRedisOptions, toUpstashText } from "./redis/upstash.ts";
 import { listUserKeys, userKey } from "./common/user-key.ts";
@@ -15,7 +16,7 @@ export type { RedisSetOptions } from "./redis/set.ts";
 
 export interface RedisScanOptions {
   /** A glob pattern, like `sess:*`. */
-  readonly MATCH?: string | undefined;
+  readonly MATCH?: string;
   /** Accepted without effect. */
   readonly COUNT?: number | undefined;
   /** All values have the type `string`. */
@@ -26,7 +27,7 @@ export interface RedisScanOptions {
 type PlainSetOptions = Pick<
   RedisSetOptions,
   "expiration" | "EX" | "PX" | "EXAT" | "PXAT" | "KEEPTTL"
-> & { readonly [Name in "condition" | "NX" | "XX" | "GET"]?: undefined };
+> & { readonly [Name in "condition" | "NX" | "XX" | "GET"]?: never };
 
 /** The methods of the package `redis`. */
 export interface RedisClient {
@@ -45,8 +46,8 @@ export interface RedisClient {
 }
 
 /** @param given the prefix of all keys, which lets several applications share a namespace. */
-export function asRedis(kv: QuorumKV, ...given: [prefix?: string]): RedisClient {
-  const prefix = keyPrefixOf("the prefix of asRedis", given);
+export function asRedis(kv: QuorumKV, ...given: PrefixArguments): RedisClient {
+  const prefix = prefixIn("asRedis", given, "");
   const toKeys = (keys: readonly string[]): Promise<string[]> =>
     Promise.all(keys.map((key) => userKey(prefix, key)));
   const set = (key: string, value: RedisValue, options?: RedisSetOptions) =>
@@ -62,13 +63,14 @@ export function asRedis(kv: QuorumKV, ...given: [prefix?: string]): RedisClient 
     expire: async (key, seconds, mode) =>
       Number(await expireValue(kv, await userKey(prefix, key), seconds, mode)),
     del: async (keys, extra?: unknown, container?: unknown) => {
-      checkObject("del of a key or an array of keys", afterKey(keys, extra, container), []);
+      checkNames("del of a key or an array of keys", afterKey(keys, extra, container), []);
       return (await deleteAll(kv, await toKeys([keys].flat()))).filter(Boolean).length;
     },
     getDel: async (key) => takeValue(kv, await userKey(prefix, key)),
     scanIterator: async function* (scan) {
       const options = scan ?? {};
-      refuseUnknown("scanIterator", options, ["MATCH", "COUNT", "TYPE"]);
+      checkNames("scanIterator", options, ["MATCH", "COUNT", "TYPE"]);
+      checkGuards("scanIterator", options, ["MATCH"]);
       const { MATCH = "*", TYPE = "" } = options;
       if (!["", "string"].includes(TYPE.toLowerCase())) return;
       const pattern = parsePattern(MATCH);
@@ -91,10 +93,10 @@ export interface UpstashClient {
 }
 
 type PlainUpstashOptions = Readonly<Record<string, unknown>> & {
-  readonly [Name in "nx" | "xx" | "get"]?: undefined;
+  readonly [Name in "nx" | "xx" | "get"]?: never;
 };
 
-export interface UpstashOptions {
+export interface UpstashOptions extends PrefixOptions {
   /** `false` returns all values as text. */
   readonly automaticDeserialization?: boolean | undefined;
 }
@@ -105,13 +107,11 @@ export interface UpstashOptions {
  */
 export function asUpstash<Client = UpstashClient>(
   kv: QuorumKV,
-  ...given: [prefix?: string, settings?: UpstashOptions]
+  ...given: PrefixArguments<UpstashOptions>
 ): Client {
-  const prefix = keyPrefixOf("the prefix of asUpstash", given);
-  const settings = given[1] ?? {};
-  refuseUnknown("asUpstash", settings, ["automaticDeserialization"]);
-  const { automaticDeserialization = true } = settings;
-  const redis = asRedis(kv, prefix);
+  const prefix = prefixIn("asUpstash", given, "", ["automaticDeserialization"]);
+  const { automaticDeserialization = true } = given[1] ?? {};
+  const redis = asRedis(kv, prefix, { all: true });
   const parse = (text: string | null): unknown =>
     automaticDeserialization && text !== null ? fromUpstashText(text) : text;
   const set = async (key: string, value: unknown, options?: object): Promise<unknown> =>

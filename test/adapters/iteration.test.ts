@@ -15,17 +15,20 @@ const keysIn = (entries: AsyncIterable<unknown[]>) => Array.fromAsync(entries, (
 
 /** Returns a store as Keyv 5 prepares it. With `useKeyPrefix: false`, Keyv then passes its keys unchanged. */
 const ofKeyv5 = (client: QuorumKV, base: string, namespace = "keyv") =>
-  Object.assign(new KeyvQuorumKV({ client, base }).on(), { namespace });
+  Object.assign(new KeyvQuorumKV({ client, base, all: true }).on(), { namespace });
 
 const adapters: Record<string, (client: QuorumKV, base: string) => Promise<unknown[]>> = {
   async "Keyv 6"(client, base) {
-    const keyv = new Keyv({ store: new KeyvQuorumKV({ client, base }), namespace: "n:" });
+    const keyv = new Keyv({
+      store: new KeyvQuorumKV({ client, base, all: true }),
+      namespace: "n:",
+    });
     await keyv.setMany(keys.map((key) => ({ key, value: 1 })));
     return keysIn(keyv.iterator());
   },
   async "Keyv 6 with a namespaceSeparator"(client, base) {
     const open = (namespace: string) => {
-      const store = new KeyvQuorumKV({ client, base });
+      const store = new KeyvQuorumKV({ client, base, all: true });
       return new Keyv({
         store: new KeyvBridgeAdapter(store, { namespaceSeparator: "/" }),
         namespace,
@@ -42,12 +45,12 @@ const adapters: Record<string, (client: QuorumKV, base: string) => Promise<unkno
     return keysIn(ofKeyv5(client, base).iterator("keyv"));
   },
   async unstorage(client, base) {
-    const driver = quorumkvDriver({ client, base });
+    const driver = quorumkvDriver({ client, base, all: true });
     await driver.setItems(keys.map((key) => ({ key, value: "1" })));
     return driver.getKeys();
   },
   async Redis(client, base) {
-    const redis = asRedis(client, base);
+    const redis = asRedis(client, base, { all: true });
     for (const key of keys) await redis.set(key, "1");
     return keysIn(redis.scanIterator());
   },

@@ -7,7 +7,7 @@ import { onRealStores } from "../edge/store-under-test.ts";
 onRealStores();
 
 function open(namespace?: string, client = new ClientUnderTest().kv, base = "") {
-  const store = new KeyvQuorumKV({ client, base });
+  const store = new KeyvQuorumKV({ client, base, all: true });
   return new Keyv({
     store,
     ...(namespace === undefined ? {} : { namespace }),
@@ -121,7 +121,7 @@ describe("Caches that share a store", () => {
 });
 
 test("The store itself lists all keys of a namespace, also without a look at the values", async () => {
-  const store = new KeyvQuorumKV({ client: new ClientUnderTest().kv });
+  const store = new KeyvQuorumKV({ client: new ClientUnderTest().kv, all: true });
   const keys = ["app:1", "app:2", "app:3"];
   await store.setMany(["app2:1", ...keys].map((key) => ({ key, value: "1" })));
   const found: string[] = [];
@@ -134,7 +134,7 @@ describe("Many keys", () => {
 
   test("are written, found and deleted with few requests", async () => {
     const client = new ClientUnderTest();
-    const store = new KeyvQuorumKV({ client: client.kv });
+    const store = new KeyvQuorumKV({ client: client.kv, all: true });
     await store.setMany(keys.map((key) => ({ key, value: key, ttl: 60_000 })));
     expect(await store.getMany(keys)).toEqual(keys);
     const some = ["none", ...keys.slice(1), keys[1]!];
@@ -147,7 +147,7 @@ describe("Many keys", () => {
 
   test("can have long values, and the last one counts for a repeated key", async () => {
     const client = new ClientUnderTest();
-    const store = new KeyvQuorumKV({ client: client.kv });
+    const store = new KeyvQuorumKV({ client: client.kv, all: true });
     // Each quote takes two bytes in JSON.
     const values = [3_000_000, 400_000, 300_000, 1, 2].map((length) => '"'.repeat(length));
     const items = values.map((value, i) => ({ key: String(i), value }));
@@ -167,7 +167,7 @@ test.each([
   [90_500, 90.5],
 ])("A time to live of %s ms ends after %s s in the store", async (ttl, seconds) => {
   const { kv } = new ClientUnderTest();
-  const store = new KeyvQuorumKV({ client: kv });
+  const store = new KeyvQuorumKV({ client: kv, all: true });
   await store.set("a", "1", ttl);
   await store.setMany([{ key: "b", value: "2", ttl }]);
   const expires = seconds === undefined ? undefined : Date.now() / 1000 + seconds;
@@ -175,7 +175,7 @@ test.each([
 });
 
 test("A value with a TTL below a second is missing for has and hasMany once it has expired", async () => {
-  const store = new KeyvQuorumKV({ client: new ClientUnderTest().kv });
+  const store = new KeyvQuorumKV({ client: new ClientUnderTest().kv, all: true });
   await store.set("a", "1", 100);
   expect([await store.has("a"), await store.hasMany(["a"])]).toEqual([true, [true]]);
   vi.setSystemTime(Date.now() + 101);
@@ -185,7 +185,9 @@ test("A value with a TTL below a second is missing for has and hasMany once it h
 test("Keys that the store accepts are their own names, as in earlier releases", async () => {
   const client = new ClientUnderTest();
   const keys = ["...", "a/.b/", "x".repeat(2048), "é".repeat(1024), "\uFDD0"];
-  await new KeyvQuorumKV({ client: client.kv }).setMany(keys.map((key) => ({ key, value: "1" })));
+  await new KeyvQuorumKV({ client: client.kv, all: true }).setMany(
+    keys.map((key) => ({ key, value: "1" })),
+  );
   expect([...(await client.kv.get(keys)).values()]).toEqual(keys.map(() => "1"));
 });
 
@@ -199,7 +201,7 @@ test("The client gets only its own options", async () => {
 
 test("Values that Keyv does not convert to text are refused", async () => {
   const { kv } = new ClientUnderTest();
-  const store = new KeyvQuorumKV({ client: kv });
+  const store = new KeyvQuorumKV({ client: kv, all: true });
   const errors: string[] = [];
   const plain = new Keyv({ store, serialization: false });
   const packed = new Keyv({
@@ -241,7 +243,7 @@ class Keyv5 {
 
 describe("clear() of Keyv 5", () => {
   const storeOf = (client: ClientUnderTest, base = "") =>
-    new KeyvQuorumKV({ client: client.kv, base });
+    new KeyvQuorumKV({ client: client.kv, base, all: true });
 
   test("deletes only the keys of its own namespace and base", async () => {
     const client = new ClientUnderTest();
@@ -308,7 +310,7 @@ test("Keyv finds the values of release 0.2 under their keys", async () => {
 
 test("A token that can only write may set and delete several keys", async () => {
   const client = new ClientUnderTest();
-  const store = new KeyvQuorumKV({ client: client.kv });
+  const store = new KeyvQuorumKV({ client: client.kv, all: true });
   const refused = (): Response =>
     Response.json(
       {

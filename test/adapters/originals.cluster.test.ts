@@ -90,7 +90,11 @@ test("rateLimitBinding has the results of the rate limiting binding within a per
     const minute = Math.floor(Date.now() / 60_000);
     const step: Step<RateLimitBinding> = (binding, pick) =>
       binding.limit({ key: `${minute}/${pick(["ann", "..", keys[7]])}` });
-    const adapter = rateLimitBinding(new ClientUnderTest().kv, { limit: 3, period: 60 });
+    const adapter = rateLimitBinding(new ClientUnderTest().kv, {
+      limit: 3,
+      period: 60,
+      prefix: "limits/",
+    });
     const found = await differences(step, bindings.LIMIT, adapter, { seed: 1, calls: 16 });
     if (minute !== Math.floor(Date.now() / 60_000)) continue;
     expect(found).toEqual([]);

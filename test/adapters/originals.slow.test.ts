@@ -24,7 +24,7 @@ test.each([
   { seed: 2, base: "./cache/", options: { namespace: "pages", ttl: 5000 } },
   { seed: 3, base: "", options: { namespace: "a/../b", checkExpired: false } },
 ])("Keyv 6 has the results of its memory store with %j", async ({ seed, base, options }) => {
-  const store = new KeyvQuorumKV({ client: new ClientUnderTest().kv, base });
+  const store = new KeyvQuorumKV({ client: new ClientUnderTest().kv, base, all: true });
   const [original, adapter] = [new Keyv(options), new Keyv({ ...options, store })];
   // Without its own check, Keyv returns a value with a TTL below a second for a whole second.
   const run = { seed, calls: 100, ...(!("checkExpired" in options) && { beforeCall: passTime }) };
@@ -69,7 +69,7 @@ test.each([
   { seed: 1, options: {} },
   { seed: 2, options: { base: "../app", ttl: 20 * year } },
 ])("unstorage has the results of its memory driver with %j", async ({ seed, options }) => {
-  const driver = quorumkvDriver({ client: new ClientUnderTest().kv, ...options });
+  const driver = quorumkvDriver({ client: new ClientUnderTest().kv, ...options, all: true });
   const [original, adapter] = [createStorage(), createStorage({ driver })];
   const step: Step<Storage> = (storage, pick, index) =>
     // unstorage itself refuses dot segments.
@@ -87,8 +87,8 @@ const recorded = JSON.parse(
 test.each<[keyof typeof steps, (kv: QuorumKV) => unknown]>([
   ["redis", (kv) => asRedis(kv)],
   ["upstash", (kv) => asUpstash(kv)],
-  ["betterAuth", (kv) => quorumkvStorage(kv, "")],
-  ["fastifyBackoff", (kv) => new (fastifyStore(kv))({ exponentialBackoff: true })],
+  ["betterAuth", (kv) => quorumkvStorage(kv, "", { all: true })],
+  ["fastifyBackoff", (kv) => new (fastifyStore(kv, "limits/"))({ exponentialBackoff: true })],
 ])("%s has the results that were recorded with Redis", async (name, open) => {
   const { kv } = new ClientUnderTest();
   const ttlOf = async (key: string): Promise<number | null> => {

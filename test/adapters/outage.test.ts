@@ -36,7 +36,7 @@ const limiters: Readonly<Record<string, Open>> = {
     };
   },
   rateLimitBinding: (kv, options) => {
-    const binding = rateLimitBinding(kv, { limit: 1, period: 60, ...options });
+    const binding = rateLimitBinding(kv, { limit: 1, period: 60, prefix: "limits/", ...options });
     return async () => (await binding.limit({ key: "ann" })).success;
   },
   fastifyStore: (kv, options) => {

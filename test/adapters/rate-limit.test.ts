@@ -23,7 +23,7 @@ async function countAllowed(isAllowed: () => Promise<boolean>): Promise<number> 
 describe("The store for rate limiters", () => {
   function open(windowMs = 60_000) {
     const client = new ClientUnderTest();
-    const limits = new QuorumKVLimits(client.kv);
+    const limits = new QuorumKVLimits(client.kv, "limits/");
     limits.init({ windowMs });
     return { client, limits };
   }
@@ -134,14 +134,18 @@ describe("The store for rate limiters", () => {
   test("leaves errors to the limiter", async () => {
     const client = new ClientUnderTest({ retryMs: 0 });
     client.faults.push("loseRequest");
-    const counted = new QuorumKVLimits(client.kv).increment("ann");
+    const counted = new QuorumKVLimits(client.kv, "limits/").increment("ann");
     await expect(counted).rejects.toMatchObject({ code: "connection_failed" });
   });
 });
 
 describe("The rate limiting binding", () => {
   test("lets 5 of 20 simultaneous calls pass a limit of 5, in each period", async () => {
-    const binding: RateLimit = rateLimitBinding(new ClientUnderTest().kv, { limit: 5, period: 10 });
+    const binding: RateLimit = rateLimitBinding(new ClientUnderTest().kv, {
+      limit: 5,
+      period: 10,
+      prefix: "limits/",
+    });
     const isAllowed = async () => (await binding.limit({ key: "ann" })).success;
     expect(await countAllowed(isAllowed)).toBe(5);
     expect(await binding.limit({ key: "bob" })).toEqual({ success: true });
@@ -152,7 +156,11 @@ describe("The rate limiting binding", () => {
   });
 
   test("allows calls while the counter is below the limit, even if delta passes it", async () => {
-    const binding = rateLimitBinding(new ClientUnderTest().kv, { limit: 5, period: 10 });
+    const binding = rateLimitBinding(new ClientUnderTest().kv, {
+      limit: 5,
+      period: 10,
+      prefix: "limits/",
+    });
     const allows = async (delta: number) => (await binding.limit({ key: "ann", delta })).success;
     expect([await allows(4), await allows(3), await allows(1)]).toEqual([true, true, false]);
     await expect(binding.limit({ key: "ann", delta: -4 })).rejects.toThrow(
@@ -163,9 +171,9 @@ describe("The rate limiting binding", () => {
   test("counts separately for each limit and prefix", async () => {
     const { kv } = new ClientUnderTest();
     const all = [
-      rateLimitBinding(kv, { limit: 1, period: 10 }),
-      rateLimitBinding(kv, { limit: 1, period: 60 }),
-      rateLimitBinding(kv, { limit: 2, period: 10 }),
+      rateLimitBinding(kv, { limit: 1, period: 10, prefix: "limits/" }),
+      rateLimitBinding(kv, { limit: 1, period: 60, prefix: "limits/" }),
+      rateLimitBinding(kv, { limit: 2, period: 10, prefix: "limits/" }),
       rateLimitBinding(kv, { limit: 1, period: 10, prefix: "sign-in/" }),
     ];
     const results = await Promise.all(all.map((binding) => binding.limit({ key: "ann" })));
@@ -174,7 +182,11 @@ describe("The rate limiting binding", () => {
   });
 
   test("allows nothing with the limit 0", async () => {
-    const binding = rateLimitBinding(new ClientUnderTest().kv, { limit: 0, period: 10 });
+    const binding = rateLimitBinding(new ClientUnderTest().kv, {
+      limit: 0,
+      period: 10,
+      prefix: "limits/",
+    });
     expect(await binding.limit({ key: "ann" })).toEqual({ success: false });
   });
 
@@ -191,7 +203,7 @@ describe("The rate limiting binding", () => {
   test("leaves errors to the caller", async () => {
     const client = new ClientUnderTest({ retryMs: 0 });
     client.faults.push("loseRequest");
-    const binding = rateLimitBinding(client.kv, { limit: 5, period: 10 });
+    const binding = rateLimitBinding(client.kv, { limit: 5, period: 10, prefix: "limits/" });
     await expect(binding.limit({ key: "a" })).rejects.toMatchObject({ code: "connection_failed" });
   });
 });
@@ -205,7 +217,7 @@ describe("The store for @fastify/rate-limit", () => {
     });
 
   test("counts exactly, in windows that begin with the first request", async () => {
-    const store = new (fastifyStore(new ClientUnderTest().kv))({});
+    const store = new (fastifyStore(new ClientUnderTest().kv, "limits/"))({});
     expect(await countAllowed(async () => (await count(store, "ann")).current <= 5)).toBe(5);
     pass(59_000);
     expect(await count(store, "ann")).toEqual({ current: 21, ttl: 1000 });
@@ -214,7 +226,7 @@ describe("The store for @fastify/rate-limit", () => {
   });
 
   test("counts alone for a route with its own options", async () => {
-    const store = new (fastifyStore(new ClientUnderTest().kv))({});
+    const store = new (fastifyStore(new ClientUnderTest().kv, "limits/"))({});
     const child = store.child({ routeInfo: { method: "GET", url: "/orders" } });
     await count(store, "ann");
     expect(await count(child, "ann")).toMatchObject({ current: 1 });
@@ -224,7 +236,7 @@ describe("The store for @fastify/rate-limit", () => {
   test("counts alone for each limiter without a route, and together with the same one of other servers", async () => {
     const client = new ClientUnderTest();
     const startServer = () => {
-      const store = new (fastifyStore(client.kv.namespace(client.store.namespace)))({});
+      const store = new (fastifyStore(client.kv.namespace(client.store.namespace), "limits/"))({});
       return [100, 3, 3].map((max) => store.child({ max, timeWindow: 60_000, routeInfo: {} }));
     };
     const counts: number[] = [];
@@ -237,14 +249,14 @@ describe("The store for @fastify/rate-limit", () => {
   });
 
   test("counts together for limiters that are created for each request", async () => {
-    const store = new (fastifyStore(new ClientUnderTest().kv))({});
+    const store = new (fastifyStore(new ClientUnderTest().kv, "limits/"))({});
     const request = () => count(store.child({ max: 3, routeInfo: {} }), "ann");
     await request();
     expect(await request()).toMatchObject({ current: 2 });
   });
 
   test("counts alone for each registration with another rule", async () => {
-    const Store = fastifyStore(new ClientUnderTest().kv);
+    const Store = fastifyStore(new ClientUnderTest().kv, "limits/");
     await count(new Store({ max: 100, timeWindow: 60_000 }), "ann");
     expect(await count(new Store({ max: 3, timeWindow: 60_000 }), "ann")).toMatchObject({
       current: 1,
@@ -253,7 +265,7 @@ describe("The store for @fastify/rate-limit", () => {
 
   test("passes on errors", async () => {
     const client = new ClientUnderTest({ retryMs: 0 });
-    const Store = fastifyStore(client.kv);
+    const Store = fastifyStore(client.kv, "limits/");
     client.faults.push("loseRequest");
     await expect(count(new Store({}), "a")).rejects.toMatchObject({ code: "connection_failed" });
   });
@@ -271,7 +283,7 @@ describe("The client for RateLimiterMemcache", () => {
     });
 
   test("creates a counter once, and then adds to it", async () => {
-    const client = asMemcached(new ClientUnderTest().kv);
+    const client = asMemcached(new ClientUnderTest().kv, "limits/");
     const add: Call = (each, callback) => each.add("ann", 1, 10, callback);
     const incr: Call = (each, callback) => each.incr("ann", 2, callback);
     expect(await ask(client, incr)).toBe(false);
@@ -285,7 +297,7 @@ describe("The client for RateLimiterMemcache", () => {
 
   test("replaces and deletes counters, and passes on errors", async () => {
     const under = new ClientUnderTest({ retryMs: 0 });
-    const client = asMemcached(under.kv);
+    const client = asMemcached(under.kv, "limits/");
     const del: Call = (each, callback) => each.del("ann", callback);
     expect(await ask(client, (each, callback) => each.set("ann", 7, 0, callback))).toBe(true);
     expect(await under.kv.entry("limits/ann")).toMatchObject({ value: "7", expires: null });

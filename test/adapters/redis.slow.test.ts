@@ -162,7 +162,10 @@ describe("The calls of Upstash", () => {
   });
 
   test("return text without automaticDeserialization", async () => {
-    const redis = asUpstash(new ClientUnderTest().kv, "", { automaticDeserialization: false });
+    const redis = asUpstash(new ClientUnderTest().kv, "", {
+      all: true,
+      automaticDeserialization: false,
+    });
     await redis.set("a", "12");
     expect(await redis.get("a")).toBe("12");
   });

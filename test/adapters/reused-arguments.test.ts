@@ -43,7 +43,7 @@ describe.each<Fault | null>([null, "loseRequest"])("With the fault %s", (fault) 
     ["short", ""],
     ["long", "k".repeat(3000)],
   ])("unstorage keeps values and options of %s keys", async (_, prefix) => {
-    const driver = quorumkvDriver({ client: await open() });
+    const driver = quorumkvDriver({ client: await open(), all: true });
     await writeAll((name, bytes, metadata) =>
       Promise.all([
         driver.setItemRaw(`${prefix}raw-${name}`, bytes, { metadata }),
@@ -65,7 +65,7 @@ describe.each<Fault | null>([null, "loseRequest"])("With the fault %s", (fault) 
   });
 
   test("unstorage still refuses what JSON would lose", async () => {
-    const driver = quorumkvDriver({ client: await open() });
+    const driver = quorumkvDriver({ client: await open(), all: true });
     for (const value of [new Date(), { map: new Map() }, [Promise.resolve()], null]) {
       const written = driver.setItemRaw("a", value as never);
       await expect(written).rejects.toMatchObject({ code: "bad_value" });
@@ -75,7 +75,7 @@ describe.each<Fault | null>([null, "loseRequest"])("With the fault %s", (fault) 
   });
 
   test("Keyv keeps the items of setMany and the keys of deleteMany", async () => {
-    const store = new KeyvQuorumKV({ client: await open() });
+    const store = new KeyvQuorumKV({ client: await open(), all: true });
     const item = { key: "", value: "" };
     await writeAll((name) => store.setMany([Object.assign(item, { key: name, value: name })]));
     const keys = ["bob"];

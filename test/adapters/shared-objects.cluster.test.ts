@@ -23,7 +23,7 @@ const program = `
   }, { namespace: "shared" });
   const guarded = asKVNamespace(kv, { conflicts: "refuse" });
   const events = new QuorumKVEvents(kv, { prefix: "mcp/" });
-  const driver = quorumkvDriver({ client: kv });
+  const driver = quorumkvDriver({ client: kv, all: true });
   const never = () => new Promise(() => {});
   let eventId;
 

@@ -10,7 +10,7 @@ onRealStores();
 /** An empty storage, with the client behind it. */
 function open({ base = "" } = {}) {
   const { kv } = new ClientUnderTest();
-  const storage = createStorage({ driver: quorumkvDriver({ client: kv, base }) });
+  const storage = createStorage({ driver: quorumkvDriver({ client: kv, base, all: true }) });
   return { kv, storage };
 }
 
@@ -94,7 +94,7 @@ describe.each(["", "app", "app:"])("The driver for unstorage with the base %j", 
 
 test("The driver accepts the options of that for Workers KV, and a default time to live", async () => {
   const { kv } = new ClientUnderTest();
-  const storage = createStorage({ driver: quorumkvDriver({ client: kv, ttl: "1h" }) });
+  const storage = createStorage({ driver: quorumkvDriver({ client: kv, ttl: "1h", all: true }) });
   const nowS = Date.now() / 1000;
   await storage.setItem("a", "1", { expirationTtl: 60, metadata: { by: "ann" } });
   await storage.setItem("b", "1", { expiration: nowS + 90 });
@@ -116,7 +116,7 @@ test.each([
   ["expirationTtl, for ttl: undefined", { ttl: undefined, expirationTtl: 60 }, 60],
 ])("An item has %s", async (_name, options, seconds) => {
   const { kv } = new ClientUnderTest();
-  const storage = createStorage({ driver: quorumkvDriver({ client: kv, ttl: 3600 }) });
+  const storage = createStorage({ driver: quorumkvDriver({ client: kv, ttl: 3600, all: true }) });
   await storage.setItem("a", "1", options);
   await storage.setItemRaw("b", new Uint8Array([255]), options);
   await storage.setItems([
@@ -135,13 +135,13 @@ test.each([
   { expiration: Date.UTC(9999, 11, 31) / 1000 },
 ])("An item with %j does not expire", async (options) => {
   const { kv } = new ClientUnderTest();
-  await quorumkvDriver({ client: kv, ttl: 60 }).setItem("a", "1", options);
+  await quorumkvDriver({ client: kv, ttl: 60, all: true }).setItem("a", "1", options);
   expect(await kv.entry("a")).toMatchObject({ value: "1", expires: null });
 });
 
 test("A watch reports long keys, and ends when the storage is disposed", async () => {
   const client = new ClientUnderTest();
-  const storage = createStorage({ driver: quorumkvDriver({ client: client.kv }) });
+  const storage = createStorage({ driver: quorumkvDriver({ client: client.kv, all: true }) });
   const key = "k".repeat(3000);
   const seen: unknown[] = [];
   await storage.watch((event, name) => void seen.push([event, name === key]));
@@ -159,7 +159,7 @@ test("The client gets its own options and no others, also with a binding", async
   const options = { namespace: store.namespace, warn, retryMs: 0, base: "a", ttl: 9, driver: "x" };
   for (const source of [{ url: "http://store.test", fetch }, { binding: { fetch } }]) {
     faults.push("loseRequest");
-    const read = quorumkvDriver({ ...options, ...source }).getItem("a");
+    const read = quorumkvDriver({ ...options, ...source, all: true }).getItem("a");
     await expect(read).rejects.toMatchObject({ code: "connection_failed" });
   }
   expect(warn).not.toHaveBeenCalled();
@@ -167,13 +167,16 @@ test("The client gets its own options and no others, also with a binding", async
 
 test("A default of 0 stands for no time to live", async () => {
   const { kv } = new ClientUnderTest();
-  await createStorage({ driver: quorumkvDriver({ client: kv, ttl: 0 }) }).setItem("a", "1");
+  await createStorage({ driver: quorumkvDriver({ client: kv, ttl: 0, all: true }) }).setItem(
+    "a",
+    "1",
+  );
   expect((await kv.entry("a"))?.expires).toBeNull();
 });
 
 test("An expirationTtl of 0 is an error, as in Workers KV", async () => {
   const { kv } = new ClientUnderTest();
-  const storage = createStorage({ driver: quorumkvDriver({ client: kv }) });
+  const storage = createStorage({ driver: quorumkvDriver({ client: kv, all: true }) });
   await expect(storage.setItem("a", "1", { expirationTtl: 0 })).rejects.toThrow("ttl");
 });
 
@@ -195,7 +198,7 @@ describe("The option binding of the driver", () => {
   test("accepts a service binding", async () => {
     const client = new ClientUnderTest();
     const { namespace } = client.store;
-    const driver = quorumkvDriver({ binding: bindingTo(client), namespace });
+    const driver = quorumkvDriver({ binding: bindingTo(client), namespace, all: true });
     await createStorage({ driver }).setItem("a", "1");
     expect(await client.kv.get("a")).toBe("1");
   });
@@ -214,7 +217,7 @@ describe("The option binding of the driver", () => {
   });
 
   test("reports a missing binding at once", async () => {
-    const storage = createStorage({ driver: quorumkvDriver({ binding: "KV" }) });
+    const storage = createStorage({ driver: quorumkvDriver({ binding: "KV", all: true }) });
     await expect(storage.getItem("a")).rejects.toThrow('there is no service binding "KV": add it');
   });
 });
@@ -232,7 +235,7 @@ test.each(["a", "a:"])(
     expect(await left()).toEqual(["a:1", "ab:1", "app2:a:1", "app:ab:1"]);
     await driver.clear();
     expect(await left()).toEqual(["a:1", "ab:1", "app2:a:1"]);
-    await quorumkvDriver({ client: kv }).clear(within);
+    await quorumkvDriver({ client: kv, all: true }).clear(within);
     expect(await left()).toEqual(["ab:1", "app2:a:1"]);
   },
 );

@@ -242,7 +242,7 @@ describe("asKVNamespace", () => {
 });
 
 test("Keyv reads with maxStaleness, but clears and deletes the newest state", async () => {
-  const store = new KeyvQuorumKV({ client: kv, maxStaleness: "2s" });
+  const store = new KeyvQuorumKV({ client: kv, maxStaleness: "2s", all: true });
   const keyv = new Keyv({ store, namespace: "app", throwOnErrors: true });
   await keyv.set("a", "1");
   const read = () =>
@@ -250,11 +250,15 @@ test("Keyv reads with maxStaleness, but clears and deletes the newest state", as
   expect(await levelsOf(read)).toEqual(["bounded 2s"]);
   expect(await levelsOf(() => keyv.clear())).toEqual(["linearizable"]);
   expect(await levelsOf(() => keyv.delete("a"))).toEqual(["linearizable"]);
-  expect(() => new KeyvQuorumKV({ client: kv, maxStaleness: 0 })).toThrow("maxStaleness must be");
+  expect(() => new KeyvQuorumKV({ client: kv, maxStaleness: 0, all: true })).toThrow(
+    "maxStaleness must be",
+  );
 });
 
 test("unstorage reads with maxStaleness, but clears the newest state", async () => {
-  const storage = createStorage({ driver: quorumkvDriver({ client: kv, maxStaleness: 2 }) });
+  const storage = createStorage({
+    driver: quorumkvDriver({ client: kv, maxStaleness: 2, all: true }),
+  });
   const read = () =>
     Promise.all([
       storage.getItem("a"),
@@ -265,7 +269,9 @@ test("unstorage reads with maxStaleness, but clears the newest state", async () 
     ]);
   expect(await levelsOf(read)).toEqual(["bounded 2"]);
   expect(await levelsOf(() => storage.clear())).toEqual(["linearizable"]);
-  expect(() => quorumkvDriver({ client: kv, maxStaleness: 0 })).toThrow("maxStaleness must be");
+  expect(() => quorumkvDriver({ client: kv, maxStaleness: 0, all: true })).toThrow(
+    "maxStaleness must be",
+  );
 });
 
 test.each<[string, Use]>([
@@ -275,8 +281,8 @@ test.each<[string, Use]>([
   ["Redis get", (c) => asRedis(c).get("a")],
   ["Redis mGet", (c) => asRedis(c).mGet(["a"])],
   ["Redis scanIterator", (c) => collect(asRedis(c).scanIterator())],
-  ["rate limits", (c) => new QuorumKVLimits(c).get("a")],
-  ["memcached", (c) => new Promise((resolve) => asMemcached(c).get("a", resolve))],
+  ["rate limits", (c) => new QuorumKVLimits(c, "limits/").get("a")],
+  ["memcached", (c) => new Promise((resolve) => asMemcached(c, "limits/").get("a", resolve))],
   [
     "MCP",
     (c) =>

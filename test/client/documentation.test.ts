@@ -74,7 +74,7 @@ test.each([
     queue,
     z,
     asKVNamespace,
-    quorumkvDriver: (options: object) => quorumkvDriver({ ...options, client: kv }),
+    quorumkvDriver: (options: object) => quorumkvDriver({ ...options, client: kv, all: true }),
     KeyvQuorumKV: class extends KeyvQuorumKV {
       constructor(options: object) {
         super({ ...options, client: kv });

@@ -30,7 +30,7 @@ describe.each<[string, Write]>([
   ["put", (kv, value) => kv.put("a", value)],
   ["update", (kv, value) => kv.update("a", () => value, { type: "arrayBuffer" })],
   ["Redis", (kv, value) => asRedis(kv).set("a", value)],
-  ["unstorage", (client, value) => quorumkvDriver({ client }).setItemRaw("a", value)],
+  ["unstorage", (client, value) => quorumkvDriver({ client, all: true }).setItemRaw("a", value)],
   ["Workers KV", (kv, value) => asKVNamespace(kv).put("a", value)],
   ["guarded Workers KV", (kv, value) => asKVNamespace(kv, { conflicts: "refuse" }).put("a", value)],
 ])("%s", (_, write) => {
@@ -91,7 +91,7 @@ test("update refuses data whose content JSON would lose", async () => {
 });
 
 test("unstorage treats the value of a long key like any other", async () => {
-  const driver = quorumkvDriver({ client: new ClientUnderTest().kv });
+  const driver = quorumkvDriver({ client: new ClientUnderTest().kv, all: true });
   const key = "k".repeat(3000);
   for (const value of [Readable.from(["hi"]), foreignBytes().buffer]) {
     await driver.setItemRaw(key, value as never);

@@ -76,7 +76,7 @@ test("Adapters store what their originals store, and warn of the loss", async ()
   const { kv } = new ClientUnderTest();
   const data = { at: new Date(0), part: new Map([[1, 2]]) };
   await asKVNamespace(kv).put("a", "", { metadata: data });
-  await quorumkvDriver({ client: kv }).setItem("b", "", { metadata: data });
+  await quorumkvDriver({ client: kv, all: true }).setItem("b", "", { metadata: data });
   await asUpstash(kv).set("c", data);
   const stored = [(await kv.entry("a"))!.metadata, (await kv.entry("b"))!.metadata];
   for (const each of [...stored, await kv.get("c", "json")])

@@ -123,7 +123,7 @@ describe("With a Blob that Response does not know", () => {
   });
 
   test("unstorage stores a long key", async () => {
-    const driver = quorumkvDriver({ client: new ClientUnderTest().kv });
+    const driver = quorumkvDriver({ client: new ClientUnderTest().kv, all: true });
     const key = "k".repeat(3000);
     await driver.setItem(key, "ü");
     expect(await driver.getItem(key)).toBe("ü");

@@ -47,7 +47,7 @@ async function duringFailovers<Result>(task: (kv: QuorumKV) => Promise<Result>):
 }
 
 test("a limit counts each request once", async () => {
-  const limits = new Map(servers.map((kv) => [kv, new QuorumKVLimits(kv)]));
+  const limits = new Map(servers.map((kv) => [kv, new QuorumKVLimits(kv, "limits/")]));
   for (const store of limits.values()) store.init({ windowMs: 3_600_000 });
   const states = await duringFailovers((kv) => limits.get(kv)!.increment("ann"));
   const hits = states.map(({ totalHits }) => totalHits).toSorted((a, b) => a - b);

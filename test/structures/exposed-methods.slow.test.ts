@@ -134,7 +134,7 @@ const objects: [name: string, get: (kv: QuorumKV) => unknown, methods: string][]
   ],
   [
     "the Keyv adapter",
-    (kv) => new KeyvQuorumKV({ client: kv }),
+    (kv) => new KeyvQuorumKV({ client: kv, all: true }),
     "clear client.* delete deleteMany get getMany has hasMany iterator on set setMany",
   ],
   [
@@ -154,29 +154,33 @@ const objects: [name: string, get: (kv: QuorumKV) => unknown, methods: string][]
   ],
   [
     "the Express limiter",
-    (kv) => new limits.QuorumKVLimits(kv),
+    (kv) => new limits.QuorumKVLimits(kv, "limits/"),
     "decrement get increment init resetAll resetKey",
   ],
-  ["the Fastify limiter", (kv) => new (limits.fastifyStore(kv))({}), "child decr incr read"],
+  [
+    "the Fastify limiter",
+    (kv) => new (limits.fastifyStore(kv, "limits/"))({}),
+    "child decr incr read",
+  ],
   [
     "the arguments of the Fastify limiter's callback",
     (kv) =>
       new Promise((resolve) => {
-        new (limits.fastifyStore(kv))({}).incr("a", (...all) => resolve(all), 1000);
+        new (limits.fastifyStore(kv, "limits/"))({}).incr("a", (...all) => resolve(all), 1000);
       }),
     "",
   ],
   [
     "the rate limit binding",
-    (kv) => limits.rateLimitBinding(kv, { limit: 1, period: 10 }),
+    (kv) => limits.rateLimitBinding(kv, { limit: 1, period: 10, prefix: "limits/" }),
     "limit",
   ],
-  ["the Memcached adapter", (kv) => limits.asMemcached(kv), "add del get incr set"],
+  ["the Memcached adapter", (kv) => limits.asMemcached(kv, "limits/"), "add del get incr set"],
   ["the Redis adapter", (kv) => asRedis(kv), "del expire get getDel mGet scanIterator set"],
   ["the Upstash adapter", (kv) => asUpstash(kv), "del get getdel set"],
   [
     "the unstorage driver",
-    (kv) => quorumkvDriver({ client: kv }),
+    (kv) => quorumkvDriver({ client: kv, all: true }),
     "clear dispose getInstance getItem getItemRaw getItems getKeys getMeta hasItem options.client.* removeItem setItem setItemRaw setItems watch",
   ],
   ["the Workers KV adapter", (kv) => asKVNamespace(kv), "delete get getWithMetadata list put"],

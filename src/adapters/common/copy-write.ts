@@ -3,8 +3,7 @@
  * passed on as it is, so that the client reports it.
  */
 import type { PutOptions, ValueBody } from "../../client/index.ts";
-import { dataToJson, isBytes, isStream, toBytes } from "../../client/value.ts";
-import { toLossyJson } from "./ignored-options.ts";
+import { checkedJson, dataToJson, isBytes, isStream, toBytes } from "../../client/value.ts";
 
 /** Returns arguments for `put` that store what these would store now. A stream cannot be copied. */
 export function copyWrite<Value>(
@@ -24,12 +23,15 @@ export function copyWrite<Value>(
 }
 
 export function copyOptions<Options extends PutOptions>(options: Options): Options {
-  const metadataJson = toJson(options.metadata, (data) => toLossyJson("the metadata", data));
+  const metadataJson = toJson(options.metadata, checkedJson);
   return { ...options, ...(metadataJson && { metadata: undefined, metadataJson }) };
 }
 
 /** Returns undefined for a primitive value, which needs no copy, and for an object that is refused. */
-function toJson(value: unknown, format: (data: object) => string | null): string | undefined {
+function toJson(
+  value: unknown,
+  format: (data: object) => string | null | undefined,
+): string | undefined {
   if (typeof value !== "object" || value === null) return undefined;
   try {
     return format(value) ?? undefined;

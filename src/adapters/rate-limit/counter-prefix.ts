@@ -1,5 +1,21 @@
-/** Keeps apart the counters of different limiters that were given the same client and prefix. */
+/** Keeps apart the counters of different limiters. */
 import type { QuorumKV } from "../../client/index.ts";
+import { checkNames } from "../../client/options.ts";
+import { checkPrefix, type PrefixOptions } from "../common/key-prefix.ts";
+import type { OutageOptions } from "./outage.ts";
+
+export interface LimiterOptions extends OutageOptions, PrefixOptions {}
+
+/** Checks the arguments of a limiter, and returns its prefix. */
+export function limiterPrefix(limiter: string, prefix: unknown, options: LimiterOptions): string {
+  if (typeof prefix !== "string") {
+    throw new TypeError(
+      `${limiter} needs a prefix that no other limiter has, like "sign-in/". One limiter can keep its stored counters with "limits/"`,
+    );
+  }
+  checkNames(limiter, options, ["timeout", "failOpen", "onError", "all"]);
+  return checkPrefix(`the prefix of ${limiter}`, prefix, options);
+}
 
 /** The rule of the first limiter, by client and prefix. */
 const firstRules = new WeakMap<QuorumKV, Map<string, string>>();

@@ -17,8 +17,6 @@ export interface OutageOptions {
   readonly onError?: ((error: QuorumKVError) => void) | undefined;
 }
 
-export const outageOptionNames = ["timeout", "failOpen", "onError"] as const;
-
 /** In seconds. */
 const defaultTimeout = 1;
 

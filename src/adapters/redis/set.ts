@@ -1,9 +1,10 @@
 /** The command SET of Redis, with its options. */
 import type { QuorumKV } from "../../client/index.ts";
-import { checkObject } from "../../client/options.ts";
+import { checkNames } from "../../client/options.ts";
 import { isBytes, isStream, refuseStream, toBytes } from "../../client/value.ts";
 import { copyWrite } from "../common/copy-write.ts";
 import { type Expiry, expiryAfter, expiryAt } from "../common/expiry.ts";
+import { checkGuards } from "../common/guards.ts";
 import { locateUserKey } from "../common/user-key.ts";
 
 type ExpiryType = "EX" | "PX" | "EXAT" | "PXAT";
@@ -21,10 +22,10 @@ export interface RedisSetOptions {
   readonly PXAT?: number | undefined;
   readonly KEEPTTL?: boolean | undefined;
   /** Writes only if the key has no value, has one, has `matchValue`, or does not have it. */
-  readonly condition?: "NX" | "XX" | "IFEQ" | "IFNE" | undefined;
+  readonly condition?: "NX" | "XX" | "IFEQ" | "IFNE" | null;
   readonly matchValue?: string | number | undefined;
-  readonly NX?: boolean | undefined;
-  readonly XX?: boolean | undefined;
+  readonly NX?: boolean;
+  readonly XX?: boolean;
   /** Returns the old value. */
   readonly GET?: boolean | undefined;
 }
@@ -55,7 +56,8 @@ export async function setValue(
   value: RedisValue,
   options: RedisSetOptions,
 ): Promise<string | null> {
-  refuseUnknown("set", options, optionNames);
+  checkNames("set", options, optionNames);
+  checkGuards("set", options, ["condition", "NX", "XX"]);
   const expiry = toExpiry(options);
   const condition = toCondition(options);
   const returnsOld = Boolean(options.GET);
@@ -120,15 +122,4 @@ function toCondition({ condition, matchValue, NX, XX }: RedisSetOptions): Condit
   if (matchValue === undefined) throw new TypeError(`the condition ${type} needs a matchValue`);
   const match = String(matchValue);
   return (old) => (old === match) === (type === "IFEQ");
-}
-
-/** @throws TypeError for options that would have no effect, and QuorumKVError for options that are no object. */
-export function refuseUnknown(method: string, options: object, known: readonly string[]): void {
-  checkObject(method, options, known);
-  const given = Object.entries(options).filter(([, value]) => value !== undefined);
-  const unknown = given.map(([name]) => name).filter((name) => !known.includes(name));
-  if (unknown.length === 0) return;
-  throw new TypeError(
-    `${method} does not accept ${unknown.join(" and ")}; its options are ${known.join(", ")}`,
-  );
 }

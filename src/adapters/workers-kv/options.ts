@@ -1,10 +1,9 @@
-/** Picks the options of Workers KV. Packages pass on others, which must not get the meaning that they have for the client. */
+/** Converts the options of Workers KV, and refuses others. */
 import type { ListOptions, PutOptions } from "../../client/index.ts";
+import { checkNames } from "../../client/options.ts";
 import type { GetOptions } from "./conflicts.ts";
 import { copyOptions } from "../common/copy-write.ts";
 import { isEndless, isEndlessAt, toSeconds } from "../common/expiry.ts";
-import { warnOfIgnored } from "../common/ignored-options.ts";
-import { refuseRestrictions } from "../common/restrictions.ts";
 
 export interface KVListOptions {
   readonly limit?: number;
@@ -27,25 +26,21 @@ const readNames = [
 /** Workers KV takes times as integers of 32 bits, so it refuses a Unix time in ms. */
 const maxInteger = 2 ** 31 - 1;
 
-/** Refuses an unknown option that would restrict the call, and warns about the others. */
-export function checkOptions(method: string, options: object, names: readonly string[]): void {
-  refuseRestrictions(method, options, names);
-  warnOfIgnored(method, options, names);
-}
-
 export function toGetOptions(options?: GetOptions | null): GetOptions {
   if (typeof options === "string") return options;
   // `keys.map(get)` passes an index.
   if (typeof options === "number") return {};
-  checkOptions("get of asKVNamespace", options ?? {}, readNames);
-  const given = Object.entries(options ?? {});
-  return Object.fromEntries(given.filter(([name]) => readNames.includes(name)));
+  return { ...checkNames("get of asKVNamespace", options, readNames) };
 }
 
 export function toPutOptions(options: PutOptions): PutOptions {
+  const names = ["expirationTtl", "expiration", "metadata"];
   // The driver of unstorage converts its `ttl` to `expirationTtl`, and passes both.
-  const given = "expirationTtl" in Object(options) ? { ...options, ttl: undefined } : options;
-  checkOptions("put of asKVNamespace", given, ["expirationTtl", "expiration", "metadata"]);
+  if ("expirationTtl" in Object(options)) names.push("ttl");
+  // A listed key, or the result of `getWithMetadata`, can serve as the options of a copy.
+  if ("name" in Object(options)) names.push("name");
+  if ("cacheStatus" in Object(options)) names.push("value", "cacheStatus");
+  checkNames("put of asKVNamespace", options, names);
   const metadata = copyOptions({ metadata: options.metadata });
   const ttl = toTime(options.expirationTtl);
   const expires = toTime(options.expiration);
@@ -65,8 +60,10 @@ function toTime(given: unknown): number | undefined {
 }
 
 export function toListOptions(options: KVListOptions): ListOptions & { readonly prefix: string } {
-  checkOptions("list of asKVNamespace", options, ["prefix", "limit", "cursor"]);
   const { prefix, cursor } = options;
+  // Packages such as unstorage list all keys with a prefix that is undefined or empty, as Workers KV permits.
+  const checked = "prefix" in Object(options) && !prefix ? { ...options, prefix: null } : options;
+  checkNames("list of asKVNamespace", checked, ["prefix", "limit", "cursor"]);
   const limit = Math.trunc(options.limit ?? 0);
   return {
     prefix: String(prefix ?? ""),

@@ -125,14 +125,14 @@ export function compareWithPackages(load: Load): void {
 
     test.each([{}, { namespace: "pages", ttl: 5000 }])("Keyv 5 with %j", async (options) => {
       const { Keyv } = await load("keyv5");
-      const store = new KeyvQuorumKV({ client: new ClientUnderTest().kv });
+      const store = new KeyvQuorumKV({ client: new ClientUnderTest().kv, all: true });
       const [original, adapter] = [new Keyv(options), new Keyv({ ...options, store })];
       expect(await differences(keyvStep, original, adapter, run)).toEqual([]);
     });
 
     test.each(["express-rate-limit", "hono-rate-limiter"])("%s", async (name) => {
       const original = new (await load(name)).MemoryStore();
-      const adapter = new QuorumKVLimits(new ClientUnderTest().kv);
+      const adapter = new QuorumKVLimits(new ClientUnderTest().kv, "limits/");
       for (const store of [original, adapter]) store.init({ windowMs: 5000 });
       // Its timer runs by the real clock.
       clearInterval(original.interval);
@@ -140,7 +140,7 @@ export function compareWithPackages(load: Load): void {
     });
 
     test.each([{}, { continueExceeding: true }])("@fastify/rate-limit with %j", async (options) => {
-      const store = fastifyStore(new ClientUnderTest().kv);
+      const store = fastifyStore(new ClientUnderTest().kv, "limits/");
       const original = await startFastify(load, options);
       const adapter = await startFastify(load, { ...options, store });
       expect(await differences(fastifyStep, original, adapter, run)).toEqual([]);
@@ -152,7 +152,7 @@ export function compareWithPackages(load: Load): void {
         const { RateLimiterMemcache, RateLimiterMemory } = (await load("rate-limiter-flexible"))
           .default;
         const options = { points: 2, ...durations };
-        const storeClient = asMemcached(new ClientUnderTest().kv);
+        const storeClient = asMemcached(new ClientUnderTest().kv, "limits/");
         const original = new RateLimiterMemory(options);
         const adapter = new RateLimiterMemcache({ ...options, storeClient });
         // The timers of the original would delete its records by the real clock.

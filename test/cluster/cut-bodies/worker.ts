@@ -73,9 +73,10 @@ const writers = {
   "asKVNamespace with conflicts": ({ kv }, key, value) =>
     asKVNamespace(kv, { conflicts: "refuse" }).put(key, value),
   asRedis: ({ kv }, key, value) => asRedis(kv).set(key, value),
-  unstorage: ({ kv }, key, value) => quorumkvDriver({ client: kv }).setItemRaw(key, value),
+  unstorage: ({ kv }, key, value) =>
+    quorumkvDriver({ client: kv, all: true }).setItemRaw(key, value),
   "unstorage with a long key": ({ kv }, key, value) =>
-    quorumkvDriver({ client: kv }).setItemRaw(longKey(key), value),
+    quorumkvDriver({ client: kv, all: true }).setItemRaw(longKey(key), value),
   "a KVNamespace of workerd": ({ env }, key, value) => env.KV.put(key, value),
   "the HTTP API with a length": ({ binding }, key, value) =>
     forward(binding, "PUT", `/v1/ns/shop/keys/${key}`, value, length),
@@ -135,7 +136,7 @@ export default {
     // The store may still be at work on a request that its caller has dropped.
     if (error && writer === "a KVNamespace of workerd") await scheduler.wait(300);
     const value = await (isLong
-      ? quorumkvDriver({ client: kv }).getItem(longKey(key))
+      ? quorumkvDriver({ client: kv, all: true }).getItem(longKey(key))
       : kv.get(key));
     return Response.json({ error, value: value.slice(0, 10) });
   },

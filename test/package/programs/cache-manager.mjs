@@ -6,7 +6,9 @@ import KeyvQuorumKV from "quorumkv/keyv";
 /** A cache clears only itself, and computes a value once. */
 export default async function (kv) {
   const open = (namespace) =>
-    createCache({ stores: [new Keyv({ store: new KeyvQuorumKV({ client: kv }), namespace })] });
+    createCache({
+      stores: [new Keyv({ store: new KeyvQuorumKV({ client: kv, base: "cache/" }), namespace })],
+    });
   const [pages, users] = [open("pages"), open("users")];
   let computed = 0;
   const render = async () => `<p>${++computed}`;

@@ -6,7 +6,7 @@ import KeyvQuorumKV from "quorumkv/keyv";
 /** A second server finds the values of the first, and computes none again. */
 export default async function (kv) {
   const openServer = () => {
-    const store = new KeyvQuorumKV({ client: kv });
+    const store = new KeyvQuorumKV({ client: kv, base: "cache/" });
     return new Cacheable({ secondary: new Keyv({ store, namespace: "prices" }), ttl: "1h" });
   };
   let computed = 0;

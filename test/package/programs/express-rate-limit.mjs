@@ -7,7 +7,11 @@ import { atOnce, countOf } from "./at-once.mjs";
 /** Two servers have one limit, which holds for simultaneous requests. */
 export default async function (kv) {
   const startServer = async () => {
-    const limiter = rateLimit({ windowMs: 60_000, limit: 5, store: new QuorumKVLimits(kv) });
+    const limiter = rateLimit({
+      windowMs: 60_000,
+      limit: 5,
+      store: new QuorumKVLimits(kv, "limits/"),
+    });
     const app = express().use(limiter);
     app.get("/", (_, response) => response.send("passed"));
     const server = app.listen(0, "127.0.0.1");

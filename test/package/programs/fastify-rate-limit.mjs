@@ -8,7 +8,11 @@ import { atOnce, countOf } from "./at-once.mjs";
 export default async function (kv) {
   const startServer = async () => {
     const app = fastify();
-    await app.register(rateLimit, { max: 5, timeWindow: 60_000, store: fastifyStore(kv) });
+    await app.register(rateLimit, {
+      max: 5,
+      timeWindow: 60_000,
+      store: fastifyStore(kv, "limits/"),
+    });
     app.get("/", () => "passed");
     return app;
   };

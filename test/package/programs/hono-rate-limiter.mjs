@@ -7,8 +7,8 @@ import { atOnce, countOf } from "./at-once.mjs";
 /** A limit holds for simultaneous requests, with the store and with the binding. */
 export default async function (kv) {
   const keyGenerator = (c) => c.req.header("client");
-  const store = new QuorumKVLimits(kv);
-  const binding = rateLimitBinding(kv, { limit: 5, period: 60 });
+  const store = new QuorumKVLimits(kv, "limits/");
+  const binding = rateLimitBinding(kv, { limit: 5, period: 60, prefix: "binding/" });
   for (const options of [{ limit: 5, windowMs: 60_000, store }, { binding }]) {
     const app = new Hono()
       .use(rateLimiter({ ...options, keyGenerator }))

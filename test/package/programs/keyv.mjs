@@ -37,4 +37,18 @@ export default async function (kv) {
     assert.equal(await pages.get("home"), "<p>");
     assert.equal(await kv.get(`${version}/other`), "no cache entry");
   }
+  const openUnprefixed = (namespace, base) =>
+    new Keyv5({
+      store: new KeyvQuorumKV({ client: kv, base }),
+      namespace,
+      useKeyPrefix: false,
+      throwOnErrors: true,
+    });
+  const tokens = openUnprefixed("tokens", "a/");
+  await tokens.set("ann", "token");
+  await assert.rejects(openUnprefixed("nonces", "a/").set("ann", "nonce"), /useKeyPrefix/);
+  await openUnprefixed("nonces", "b/").set("ann", "nonce");
+  assert.equal(await tokens.get("ann"), "token");
+  await tokens.clear();
+  assert.equal(await tokens.get("ann"), undefined);
 }

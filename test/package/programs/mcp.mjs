@@ -1,32 +1,48 @@
 import assert from "node:assert/strict";
+import * as client2 from "@modelcontextprotocol/client";
 import { Client } from "@modelcontextprotocol/sdk/client/index.js";
 import { StreamableHTTPClientTransport } from "@modelcontextprotocol/sdk/client/streamableHttp.js";
 import { McpServer } from "@modelcontextprotocol/sdk/server/mcp.js";
 import { WebStandardStreamableHTTPServerTransport } from "@modelcontextprotocol/sdk/server/webStandardStreamableHttp.js";
+import * as server2 from "@modelcontextprotocol/server";
 import { QuorumKVEvents } from "quorumkv/mcp";
+
+const sdk1 = {
+  Client,
+  StreamableHTTPClientTransport,
+  McpServer,
+  WebStandardStreamableHTTPServerTransport,
+};
+const sdk2 = { ...client2, ...server2 };
 
 /** A client that loses its connection during a call gets each message once, whenever and wherever it reconnects. */
 export default async function (kv) {
-  await reconnect(kv, { isRunning: false, hasSession: false });
-  await reconnect(kv, { isRunning: true, hasSession: false });
-  await reconnect(kv, { isRunning: true, hasSession: true });
+  for (const sdk of [sdk1, sdk2]) {
+    await reconnect(kv, sdk, { isRunning: false, hasSession: false });
+    await reconnect(kv, sdk, { isRunning: true, hasSession: false });
+    await reconnect(kv, sdk, { isRunning: true, hasSession: false, sharesStore: true });
+    await reconnect(kv, sdk, { isRunning: true, hasSession: true });
+  }
 }
 
 /** Without a session, each request is for a new server, as in Workers. */
-async function reconnect(kv, { isRunning, hasSession }) {
+async function reconnect(kv, sdk, { isRunning, hasSession, sharesStore }) {
+  const openStore = () => new QuorumKVEvents(kv, { prefix: "mcp/ann/" });
+  const shared = sharesStore ? openStore() : null;
   let calls = 0;
   let reconnections = 0;
   const reconnected = Promise.withResolvers();
   const startServer = async () => {
-    const server = new McpServer({ name: "shop", version: "1.0.0" });
-    server.registerTool("order", { description: "Orders" }, async ({ _meta, sendNotification }) => {
+    const server = new sdk.McpServer({ name: "shop", version: "1.0.0" });
+    server.registerTool("order", { description: "Orders" }, async (context) => {
+      const { _meta, sendNotification, notify = sendNotification } = context.mcpReq ?? context;
       if (isRunning) await reconnected.promise;
       const params = { progressToken: _meta.progressToken, progress: 1 };
-      await sendNotification({ method: "notifications/progress", params });
+      await notify({ method: "notifications/progress", params });
       return { content: [{ type: "text", text: `order ${++calls}` }] };
     });
-    const transport = new WebStandardStreamableHTTPServerTransport({
-      eventStore: new QuorumKVEvents(kv, { prefix: "mcp/ann/" }),
+    const transport = new sdk.WebStandardStreamableHTTPServerTransport({
+      eventStore: shared ?? openStore(),
       sessionIdGenerator: hasSession ? () => "ann" : undefined,
     });
     await server.connect(transport);
@@ -54,9 +70,9 @@ async function reconnect(kv, { isRunning, hasSession }) {
     reconnectionDelayGrowFactor: 1,
     maxRetries: 3,
   };
-  const client = new Client({ name: "test", version: "1.0.0" });
+  const client = new sdk.Client({ name: "test", version: "1.0.0" });
   const url = new URL("https://mcp.example/");
-  const transport = new StreamableHTTPClientTransport(url, { fetch, reconnectionOptions });
+  const transport = new sdk.StreamableHTTPClientTransport(url, { fetch, reconnectionOptions });
   await client.connect(transport);
   const received = [];
   const { onmessage } = transport;
@@ -66,7 +82,8 @@ async function reconnect(kv, { isRunning, hasSession }) {
       onmessage(message);
     },
   });
-  const { content } = await client.callTool({ name: "order" }, undefined, { onprogress() {} });
+  const options = [...(sdk === sdk1 ? [undefined] : []), { onprogress() {} }];
+  const { content } = await client.callTool({ name: "order" }, ...options);
   assert.deepEqual(content, [{ type: "text", text: "order 1" }]);
   assert.deepEqual([received, reconnections], [["notifications/progress", "result"], 1]);
   await client.close();

@@ -5,7 +5,7 @@ import { atOnce, countOf } from "./at-once.mjs";
 
 /** Two servers have one limit, which holds for simultaneous calls. */
 export default async function (kv) {
-  const options = { storeClient: asMemcached(kv), points: 5, duration: 60 };
+  const options = { storeClient: asMemcached(kv, "limits/"), points: 5, duration: 60 };
   const limiters = [new RateLimiterMemcache(options), new RateLimiterMemcache(options)];
   const consume = (i) =>
     limiters[i % 2].consume("ann").then(

@@ -101,7 +101,7 @@ const checks = {
     equal((await driver.getMeta(longKey)).version, 1);
   },
   async keyv(kv) {
-    const store = new KeyvQuorumKV({ client: kv });
+    const store = new KeyvQuorumKV({ client: kv, base: "cache/" });
     await store.set(longKey, "1");
     equal([await store.get(longKey), await store.has(longKey)], ["1", true]);
   },
@@ -116,7 +116,7 @@ const checks = {
     }
   },
   async rateLimit(kv) {
-    const limiter = rateLimitBinding(kv, { limit: 1, period: 3600 });
+    const limiter = rateLimitBinding(kv, { limit: 1, period: 3600, prefix: "limits/" });
     for (const success of [true, false])
       equal((await limiter.limit({ key: "ann" })).success, success);
   },

@@ -8,7 +8,7 @@ export default defineConfig({
   session: {
     driver: {
       entrypoint: "quorumkv/unstorage",
-      config: { url: process.env.QUORUMKV_URL, namespace: "astro", ttl: "1d" },
+      config: { url: process.env.QUORUMKV_URL, namespace: "astro", base: "sessions", ttl: "1d" },
     },
   },
 });
