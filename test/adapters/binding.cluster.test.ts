@@ -12,7 +12,7 @@ const program = `
   import quorumkvDriver from "./src/adapters/unstorage.ts";
 
   const options = { binding: "KV", namespace: "shop", base: "app" };
-  const storage = createStorage({ driver: quorumkvDriver(options) });
+  const storage = createStorage({ driver: quorumkvDriver({ ...options, all: true }) });
 
   export default {
     async fetch() {

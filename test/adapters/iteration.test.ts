@@ -40,7 +40,7 @@ const adapters: Record<string, (client: QuorumKV, base: string) => Promise<unkno
   },
   async "Keyv 5 with useKeyPrefix: false"(client, base) {
     await client.put(`${base}order`, { expires: 1 });
-    await ofKeyv5(client, base, "other").set("c", "1");
+    await ofKeyv5(client.session(), base, "other").set("c", "1");
     await ofKeyv5(client, base).setMany(keys.map((key) => ({ key, value: "1" })));
     return keysIn(ofKeyv5(client, base).iterator("keyv"));
   },

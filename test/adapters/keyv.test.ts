@@ -291,8 +291,9 @@ describe("clear() of Keyv 5", () => {
     const client = new ClientUnderTest();
     const store = storeOf(client);
     const cache = new Keyv5(store, "keyv");
+    await store.set("keyv:1", "1");
     store.namespace = "people";
-    await Promise.all([store.set("people:1", "1"), store.set("keyv:1", "1")]);
+    await store.set("people:1", "1");
     await cache.clear();
     expect(await namesOf(client)).toEqual(["keyv:1"]);
   });

@@ -109,9 +109,6 @@ describe("The store for rate limiters", () => {
   });
 
   test.each([
-    [undefined, { windowMs: 10_000, limit: 5 }, 1],
-    [undefined, { windowMs: 60_000, limit: 9 }, 1],
-    [undefined, { windowMs: 60_000, limit: 5 }, 2],
     ["own/", { windowMs: 10_000, limit: 5 }, 1],
     ["own/", { windowMs: 60_000, limit: 9 }, 2],
   ])("with the prefix %j, a second store with %j counts to %i", async (prefix, options, hits) => {
@@ -120,7 +117,7 @@ describe("The store for rate limiters", () => {
     first.init({ windowMs: 60_000, limit: 5 });
     second.init(options);
     await first.increment("ann");
-    expect(await kv.get(`${prefix ?? "limits/"}ann`)).toBe("1");
+    expect(await kv.get(`${prefix}ann`)).toBe("1");
     const resetTime = new Date(startMs + options.windowMs);
     expect(await second.increment("ann")).toEqual({ totalHits: hits, resetTime });
   });

@@ -18,7 +18,7 @@ async function scan(lists: AsyncIterable<string[]>): Promise<string[]> {
 describe.each(["", "app/"])("The calls of Redis with the prefix %j", (prefix) => {
   const open = () => {
     const { kv } = new ClientUnderTest();
-    return { kv, redis: asRedis(kv, prefix) };
+    return { kv, redis: asRedis(kv, prefix, { all: prefix === "" }) };
   };
 
   test("store, read and delete values", async () => {
@@ -124,14 +124,14 @@ describe("The calls of Redis", () => {
   test("refuse options without an effect", async () => {
     const redis = open();
     const refused: readonly (readonly [() => Promise<unknown>, string])[] = [
-      [() => redis.set("a", "1", { ex: 9 } as never), "does not accept ex; its options are EX"],
+      [() => redis.set("a", "1", { ex: 9 } as never), 'has no option "ex"'],
       [() => redis.set("a", "1", { condition: "IFDEQ" } as never), "NX, XX, IFEQ or IFNE"],
       [() => redis.set("a", "1", { condition: "IFEQ" }), "needs a matchValue"],
       [() => redis.set("a", "1", { EX: 0 }), "ttl"],
       [() => redis.set("a", "1", { EX: Number.NaN }), "ttl must be a number"],
       [() => redis.expire("a", 1, "GE" as never), "must be NX, XX, GT or LT, not GE"],
       [() => redis.expire("a", undefined as never), "ttl must be a number, not undefined"],
-      [() => scan(redis.scanIterator({ match: "a*" } as never)), "does not accept match"],
+      [() => scan(redis.scanIterator({ match: "a*" } as never)), 'has no option "match"'],
     ];
     for (const [call, message] of refused) await expect(call()).rejects.toThrow(message);
     expect(await redis.get("a")).toBeNull();
@@ -176,7 +176,7 @@ describe("The calls of Upstash", () => {
     pass(10_000);
     expect(await redis.get("a")).toBeNull();
     await expect(async () => redis.set("a", "1", { ttl: 5 })).rejects.toThrow(
-      "does not accept ttl; its options are ex, px",
+      'has no option "ttl": it takes the options { ex, px',
     );
   });
 });

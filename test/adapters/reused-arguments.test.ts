@@ -85,7 +85,7 @@ describe.each<Fault | null>([null, "loseRequest"])("With the fault %s", (fault) 
     expect(await store.getMany(names)).toEqual(["ann", undefined, "cyd"]);
   });
 
-  test.each([undefined, "refuse"] as const)(
+  test.each([null, "refuse"] as const)(
     "Workers KV with conflicts: %s keeps a write that waits for another",
     async (conflicts) => {
       const kv = await open();

@@ -206,7 +206,7 @@ describe("The option binding of the driver", () => {
   test("finds the bindings of the development servers of Nitro and Nuxt by their name", async () => {
     const client = new ClientUnderTest();
     const options = JSON.parse(`{"binding":"KV","namespace":"${client.store.namespace}"}`);
-    const storage = createStorage({ driver: quorumkvDriver(options) });
+    const storage = createStorage({ driver: quorumkvDriver({ ...options, all: true }) });
     vi.stubGlobal("__env__", { KV: bindingTo(client) });
     try {
       await storage.setItem("a", "1");

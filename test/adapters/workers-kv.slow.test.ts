@@ -41,21 +41,19 @@ describe("asKVNamespace", () => {
     expect(client.requests.at(-1)!.url).toContain("consistency=any");
   });
 
-  test("works as the binding of unstorage, and warns once of options that Workers KV ignores", async () => {
+  test("works as the binding of unstorage, and refuses options that Workers KV ignores", async () => {
     const { kv } = new ClientUnderTest();
     const namespace = asKVNamespace(kv);
-    const warn = vi.spyOn(console, "warn").mockReturnValue();
     const storage = createStorage({ driver: bindingDriver({ binding: namespace }) });
     await storage.setItem("a", "1", { ttl: 0 });
     await storage.setItem("b", "1", { ttl: 5 });
-    for (const key of ["c", "d"]) await namespace.put(key, "1", { ttl: 5 } as object);
-    const warnings = warn.mock.calls.flat();
-    warn.mockRestore();
+    expect(await storage.getKeys()).toEqual(["a", "b"]);
+    await expect(namespace.put("c", "1", { ttl: 5 } as object)).rejects.toThrow('no option "ttl"');
+    // A listed key and a read can be the options of a copy.
+    await namespace.put("d", "1", (await namespace.list({ prefix: "b" })).keys[0]);
+    await namespace.put("e", "1", await namespace.getWithMetadata("a"));
     const expirations = (await kv.list()).keys.map(({ expiration }) => expiration);
-    expect(expirations).toEqual([undefined, startMs / 1000 + 60, undefined, undefined]);
-    expect(warnings).toEqual([
-      "quorumkv: put of asKVNamespace ignores the option ttl; its options are expirationTtl, expiration, metadata",
-    ]);
+    expect(expirations).toEqual([undefined, startMs / 1000 + 60, startMs / 1000 + 60, undefined]);
   });
 
   test("reads several keys with dot segments, and keeps them apart from their escapes", async () => {

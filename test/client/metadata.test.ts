@@ -1,5 +1,5 @@
 /** Metadata with numbers that JavaScript rounds, and with content that JSON lacks. */
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { asUpstash } from "../../src/adapters/redis.ts";
 import quorumkvDriver from "../../src/adapters/unstorage.ts";
 import { asKVNamespace } from "../../src/adapters/workers-kv.ts";
@@ -70,19 +70,17 @@ test.each([
   expect(requests).toEqual([]);
 });
 
-test("Adapters store what their originals store, and warn of the loss", async () => {
-  const warn = vi.spyOn(console, "warn").mockReturnValue();
-  onTestFinished(() => warn.mockRestore());
-  const { kv } = new ClientUnderTest();
-  const data = { at: new Date(0), part: new Map([[1, 2]]) };
-  await asKVNamespace(kv).put("a", "", { metadata: data });
-  await quorumkvDriver({ client: kv, all: true }).setItem("b", "", { metadata: data });
-  await asUpstash(kv).set("c", data);
-  const stored = [(await kv.entry("a"))!.metadata, (await kv.entry("b"))!.metadata];
-  for (const each of [...stored, await kv.get("c", "json")])
-    expect(each).toEqual({ at: data.at.toJSON(), part: {} });
-  expect(warn.mock.calls).toEqual([
-    [expect.stringMatching(/metadata loses .* not a Map/)],
-    [expect.stringMatching(/Upstash loses .* not a Map/)],
-  ]);
+test("Adapters refuse a value or metadata that JSON would change", async () => {
+  const { kv, requests } = new ClientUnderTest();
+  const driver = quorumkvDriver({ client: kv, base: "app" });
+  for (const data of [{ part: new Map([[1, 2]]) }, { list: [Number.NaN] }]) {
+    const item = { key: "b", value: "", options: { metadata: data } };
+    await expect(asKVNamespace(kv).put("a", "", { metadata: data })).rejects.toThrow(/Map|NaN/);
+    await expect(driver.setItem("b", "", item.options)).rejects.toThrow(/Map|NaN/);
+    await expect(driver.setItems([item])).rejects.toThrow(/Map|NaN/);
+    await expect(asUpstash(kv).set("c", data)).rejects.toThrow(/Map|NaN/);
+  }
+  expect(requests).toEqual([]);
+  await asUpstash(kv).set("c", { at: new Date(0) });
+  expect(await kv.get("c", "json")).toEqual({ at: new Date(0).toJSON() });
 });

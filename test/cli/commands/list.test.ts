@@ -64,10 +64,10 @@ describe("ls", () => {
     expect(key).toMatchObject({ name: "u", size: 1_200_000, value: long });
   });
 
-  test("escapes control characters of names on a terminal only", async () => {
+  test("escapes control characters of names", async () => {
     const name = "x\u001b]0;title\u0007\ny";
     await cli.output(["put", name, "1"]);
-    expect(await cli.output(["ls", "--prefix", "x"])).toBe(`${name}\n`);
+    expect(await cli.output(["ls", "--prefix", "x"])).toBe("./x%1B%5D0;title%07%0Ay\n");
     expect(await cli.output(["ls", "--prefix", "x"], { terminals: ["stdout"] })).toBe(
       "x\\u001b]0;title\\u0007\\ny\n",
     );

@@ -20,7 +20,7 @@ describe("put and get", () => {
     ["what is not text", Buffer.from([0, 255, 10, 13, 27])],
     ["a mark at the beginning", "\ufeffa"],
   ])("keep %s byte for byte", async (_, value) => {
-    await cli.output(["put", "a"], { stdin: [value] });
+    await cli.output(["put", "a", ...(value === "" ? [""] : [])], { stdin: [value] });
     const { bytes } = await cli.run(["get", "a"]);
     expect(bytes).toEqual(Buffer.from(value));
   });
