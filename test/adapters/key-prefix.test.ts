@@ -86,7 +86,15 @@ test.each<[string, () => unknown]>([
       limits.rateLimitBinding(client, { limit: 1, period: 1, prefix: "a/" }).limit({ key: unset }),
   ],
 ])("The option %s must not be undefined", async (name, call) => {
-  await expect(async () => call()).rejects.toThrow(new RegExp(`the ${name} of \\w+ is undefined`));
+  await expect(async () => call()).rejects.toThrow(
+    new RegExp(`${name} of \\w+ cannot be undefined`),
+  );
+});
+
+test.each(["", "\ud83d"])("A rate limit binding counts the key %j", async (key) => {
+  const settings = { limit: 1, period: 60, prefix: "a/" };
+  const binding = limits.rateLimitBinding(new ClientUnderTest().kv, settings);
+  for (const success of [true, false]) expect(await binding.limit({ key })).toEqual({ success });
 });
 
 describe("Keyv 5 with useKeyPrefix: false", () => {

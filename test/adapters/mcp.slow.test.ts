@@ -59,6 +59,15 @@ test("A client that continues on another server gets each later event of its str
   expect((await replay(one, ordered[24]![0])).sent).toEqual(ordered.slice(25));
 });
 
+test("A running request resumes as the standalone stream, which SDK 2 keeps open, unless it has a session", async () => {
+  const [server] = openServers().servers;
+  const head = "01234567-89ab-4cde-8f01-";
+  const first = await server.storeEvent(`${head}aaaaaaaaaaaa`, {});
+  expect((await replay(server, first)).streamId).toBe(`${head}000000000000`);
+  await server.storeEvent(`${head}bbbbbbbbbbbb`, { id: 0, result: { protocolVersion: "1" } });
+  expect((await replay(server, first)).streamId).toBe(`${head}aaaaaaaaaaaa`);
+});
+
 const patiently = { timeout: 30_000 };
 
 test.each([

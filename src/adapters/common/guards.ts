@@ -2,6 +2,8 @@
 export function checkGuards(method: string, options: unknown, guards: readonly string[]): void {
   for (const [name, value] of Object.entries(options ?? {})) {
     if (value === undefined && guards.includes(name))
-      throw new TypeError(`the ${name} of ${method} is undefined: pass a value, or leave it out`);
+      throw new TypeError(
+        `the option ${name} of ${method} cannot be undefined: pass a value, or leave it out`,
+      );
   }
 }

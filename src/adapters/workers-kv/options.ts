@@ -62,7 +62,7 @@ function toTime(given: unknown): number | undefined {
 export function toListOptions(options: KVListOptions): ListOptions & { readonly prefix: string } {
   const { prefix, cursor } = options;
   // Packages such as unstorage list all keys with a prefix that is undefined or empty, as Workers KV permits.
-  const checked = "prefix" in Object(options) && !prefix ? { ...options, prefix: null } : options;
+  const checked = "prefix" in Object(options) ? { ...options, prefix: null } : options;
   checkNames("list of asKVNamespace", checked, ["prefix", "limit", "cursor"]);
   const limit = Math.trunc(options.limit ?? 0);
   return {
