@@ -70,7 +70,8 @@ async function findNames(
     .map((prefix) => ({ prefix }));
   for (let pages = 0; pages < maxPages && ranges.length > 0; pages++) {
     const range = ranges.shift()!;
-    const { keys, prefixes = [], ...page } = await kv.list({ ...range, delimiter, ...limits?.() });
+    const query = { ...range, prefix: range.prefix || null, delimiter, ...limits?.() };
+    const { keys, prefixes = [], ...page } = await kv.list(query);
     found.push(...prefixes.flatMap((each) => nameIn(each.replace(delimiter, ":"))));
     if (page.list_complete) continue;
     const start = nextCandidate(
