@@ -7,7 +7,7 @@ import KeyvQuorumKV from "quorumkv/keyv";
 export default async function (kv) {
   const open = (namespace) =>
     createCache({
-      stores: [new Keyv({ store: new KeyvQuorumKV({ client: kv, base: "cache/" }), namespace })],
+      stores: [new Keyv({ store: new KeyvQuorumKV({ client: kv, all: true }), namespace })],
     });
   const [pages, users] = [open("pages"), open("users")];
   let computed = 0;
