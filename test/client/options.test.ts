@@ -19,7 +19,7 @@ describe.each(unset)("%s", (value) => {
     await expect(kv.deletePrefix(missing)).rejects.toMatchObject(error);
     expect(() => kv.txn().deletePrefix(missing)).toThrow("the prefix must be text");
     expect(requests.length).toBe(1);
-    expect(await kv.deletePrefix("")).toBe(1);
+    expect(await kv.deletePrefix("", { all: true })).toBe(1);
   });
 
   test("is no key", async () => {

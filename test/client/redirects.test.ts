@@ -39,7 +39,7 @@ test("A redirect that keeps the method leads to the store", async () => {
   expect(await kv.increment("a")).toBe(3);
   expect([await kv.get("a"), await kv.get(["a"])]).toEqual(["3", new Map([["a", "3"]])]);
   expect((await kv.txn().get("a").commit()).succeeded).toBe(true);
-  expect(await kv.deletePrefix("")).toBe(1);
+  expect(await kv.deletePrefix("", { all: true })).toBe(1);
 });
 
 test("A write that a redirect turns into a read has not succeeded", async () => {
@@ -49,7 +49,7 @@ test("A write that a redirect turns into a read has not succeeded", async () => 
   for (const write of [
     () => kv.put("a", "2"),
     () => kv.delete("a"),
-    () => kv.deletePrefix(""),
+    () => kv.deletePrefix("", { all: true }),
     () => connection.send({ method: "POST", path: "/cluster/members", isWrite: true }),
   ]) {
     await expect(write(), String(write)).rejects.toMatchObject({

@@ -52,7 +52,7 @@ test("rm and ns rm ask on a terminal, and need --yes in a script", async () => {
   const cli = new CliUnderTest();
   await cli.output(["put", "a", "1"]);
   for (const args of [
-    ["rm", "--prefix", ""],
+    ["rm", "--all"],
     ["ns", "rm", cli.store.namespace],
   ]) {
     expect(await cli.run(args, { terminals: ["stdin", "stderr"], stdin: ["n"] })).toMatchObject({

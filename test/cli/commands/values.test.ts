@@ -128,7 +128,7 @@ describe("del", () => {
   test("deletes nothing without a key", async () => {
     expect(await cli.run(["del"])).toMatchObject({
       code: 2,
-      stderr: "quorumkv: name the keys to delete, or a --prefix\n",
+      stderr: "quorumkv: name the keys to delete, or a --prefix, or --all\n",
     });
   });
 });

@@ -40,7 +40,7 @@ describe("On a terminal", () => {
       const { cli, namespace, left } = await open();
       for (const args of [
         ["del", "--prefix", "tmp/"],
-        ["del", "--prefix", ""],
+        ["del", "--all"],
         ["ns", "delete", namespace],
         ["import", "--replace", import.meta.filename],
       ]) {
@@ -62,7 +62,7 @@ describe("On a terminal", () => {
     expect(await questionOf("del", "--prefix", "\u001b[2J")).toBe(
       String.raw`quorumkv: delete 1 key of the namespace ${namespace} with the prefix "\u001b[2J"?`,
     );
-    expect(await questionOf("del", "--prefix", "")).toBe(
+    expect(await questionOf("del", "--all")).toBe(
       `quorumkv: delete 4 keys of the namespace ${namespace}?`,
     );
     expect(await questionOf("ns", "delete", namespace)).toBe(
@@ -77,7 +77,7 @@ describe("On a terminal", () => {
       ["del", "a"],
       ["del", "--prefix", "tmp/", "--yes"],
       ["put", "b", "1"],
-      ["del", "-y", "--prefix", ""],
+      ["del", "-y", "--all"],
     ]) {
       expect((await cli.run(args, { terminals })).code, args.join(" ")).toBe(0);
     }
@@ -144,14 +144,28 @@ describe("Without a terminal", () => {
     },
   );
 
-  test("an empty prefix needs --yes, since it can be a variable that is not set", async () => {
-    const { cli, namespace, left } = await open();
-    expect(await cli.run(["del", "--prefix", ""])).toMatchObject({
-      code: 2,
-      stderr: `${storeLine}quorumkv: --prefix is empty, which means all keys of the namespace ${namespace}: add --yes to delete them\n`,
-    });
+  test("an empty prefix deletes nothing, since it can be a variable that is not set", async () => {
+    const { cli, left } = await open();
+    for (const other of [[], ["--all"]]) {
+      expect(await cli.run(["del", "--prefix", "", "--yes", ...other])).toMatchObject({
+        code: 2,
+        stderr: "quorumkv: --prefix is empty: to delete all keys, use --all instead\n",
+      });
+    }
     expect(await left()).toEqual(keys);
-    await cli.output(["del", "--prefix", "", "--yes"]);
+  });
+
+  test("--all needs --yes, and takes neither keys nor a prefix", async () => {
+    const { cli, namespace, left } = await open();
+    expect(await cli.run(["del", "--all"])).toMatchObject({
+      code: 2,
+      stderr: `${storeLine}quorumkv: --all deletes all keys of the namespace ${namespace}: add --yes to confirm\n`,
+    });
+    for (const other of ["a", "--prefix=tmp/"])
+      expect((await cli.run(["del", "--all", "--yes", other])).code).toBe(2);
+    expect(await left()).toEqual(keys);
+    const { code, stderr } = await cli.run(["del", "--all", "--yes", "-n", namespace]);
+    expect([code, stderr]).toEqual([0, expect.not.stringContaining("warning")]);
     expect(await left()).toEqual([""]);
   });
 

@@ -247,7 +247,7 @@ describe("Refusals", () => {
     expect(lines.filter((line) => line.startsWith("too many callers"))).toHaveLength(1);
     logError("a call", new Error("lost"));
     await putKeys(1);
-    await succeed("DELETE", "/keys?prefix=");
+    await succeed("DELETE", "/keys?all");
     expect(lines).toHaveLength(103);
   });
 

@@ -204,7 +204,7 @@ export class RandomRequests {
   #deleteRange(): ModelRequest {
     const { query, range } = this.#range(["start", "end"], 50);
     const prefix = this.chance(30) ? "" : this.#prefix();
-    query.set("prefix", prefix);
+    query.set(prefix === "" ? "all" : "prefix", prefix);
     if (this.chance(30)) query.set("limit", "1");
     const needs: Need[] = [["write", overlap(range, [prefix, prefixEnds[prefix]!])]];
     return { method: "DELETE", path: `/keys?${query.toString()}`, needs };
@@ -226,7 +226,8 @@ export class RandomRequests {
       const key = this.#key();
       const op = this.pick(["get", "get", "put", "delete", "delete_prefix", "increment", "touch"]);
       const hasLease = (op === "put" || op === "touch") && this.chance(15);
-      const prefix = this.#prefix();
+      let prefix = this.#prefix();
+      while (prefix === "") prefix = this.#prefix();
       if (op === "get" || op === "increment") needs.push(["read", oneKey(key)]);
       if (op === "delete_prefix") needs.push(["write", [prefix, prefixEnds[prefix]!]]);
       else if (op !== "get") needs.push(["write", hasLease ? everyKey : oneKey(key)]);

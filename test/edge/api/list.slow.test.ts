@@ -469,12 +469,13 @@ describe("a range DELETE", () => {
   });
 
   test.each<[Query, readonly string[]]>([
-    [{ prefix: "" }, []],
+    [{ all: true }, []],
     [{ prefix: "a" }, ["b", "c"]],
+    [{ prefix: "a", all: true }, ["b", "c"]],
     [{ prefix: "a", start: "a1" }, ["a", "b", "c"]],
     [{ prefix: "a", end: "a2" }, ["a2", "b", "c"]],
-    [{ prefix: "", start: "a2", end: "c" }, ["a", "a1", "c"]],
-    [{ prefix: "", limit: 2 }, ["a2", "b", "c"]],
+    [{ all: true, start: "a2", end: "c" }, ["a", "a1", "c"]],
+    [{ all: true, limit: 2 }, ["a2", "b", "c"]],
     [{ prefix: "b", start: "c" }, ["a", "a1", "a2", "b", "c"]],
     [{ prefix: "\u{10ffff}" }, ["a", "a1", "a2", "b", "c"]],
   ])("of %j leaves %j", async (query, left) => {
@@ -497,21 +498,32 @@ describe("a range DELETE", () => {
     titled<readonly [Query, string]>([
       [{}, "400 bad_parameter"],
       [{ start: "a" }, "400 bad_parameter"],
-      [{ prefix: "", limit: 0 }, "400 bad_parameter"],
-      [{ prefix: "", limit: 1 }, "200"],
-      [{ prefix: "", limit: 1000 }, "200"],
-      [{ prefix: "", limit: 1001 }, "400 bad_parameter"],
+      [{ all: true, limit: 0 }, "400 bad_parameter"],
+      [{ all: true, limit: 1 }, "200"],
+      [{ all: true, limit: 1000 }, "200"],
+      [{ all: true, limit: 1001 }, "400 bad_parameter"],
       [{ prefix: "k".repeat(2048) }, "200"],
       [{ prefix: "k".repeat(2049) }, "414 key_too_long"],
-      [{ prefix: "", cursor: "x" }, "400 bad_parameter"],
-      [{ prefix: "", delimiter: "/" }, "400 bad_parameter"],
-      [{ prefix: "", reverse: true }, "400 bad_parameter"],
-      [{ prefix: "", count: true }, "400 bad_parameter"],
+      [{ all: true, cursor: "x" }, "400 bad_parameter"],
+      [{ all: true, delimiter: "/" }, "400 bad_parameter"],
+      [{ all: true, reverse: true }, "400 bad_parameter"],
+      [{ all: true, count: true }, "400 bad_parameter"],
     ]),
   )("of %s is accepted or rejected", async (_, query, line) => {
     const store = await storeOf("a");
     expect(await lineOf(await store.send("DELETE", pathOf(query)))).toBe(line);
   });
+
+  test.each(["", "&all=false", "&start=", "&start=a", "&end=z", "&limit=1"])(
+    "of an empty prefix%s deletes nothing, and names the parameter for all keys",
+    async (rest) => {
+      const store = await storeOf("a");
+      const response = await store.send("DELETE", `/keys?prefix=${rest}`);
+      const detail = expect.stringContaining("keys?all");
+      expect(await response.json()).toMatchObject({ code: "bad_parameter", detail });
+      expect(namesOf(await list(store))).toEqual(["a"]);
+    },
+  );
 
   test("with invalid UTF-8 is rejected", async () => {
     const store = await storeOf("\ufffd");
@@ -522,7 +534,7 @@ describe("a range DELETE", () => {
   test.each(["If-Match", "If-None-Match", "KV-Metadata"])("with %s is rejected", async (name) => {
     const store = await storeOf("a");
     const headers = { [name]: "*" };
-    const response = await store.send("DELETE", "/keys?prefix=", { headers });
+    const response = await store.send("DELETE", "/keys?all", { headers });
     expect(await lineOf(response)).toMatch(/^400 unsupported_/);
     expect(namesOf(await list(store))).toEqual(["a"]);
   });
@@ -642,7 +654,8 @@ describe("with random keys", () => {
     for (const { prefix = "", start, end, limit } of questions.slice(0, 25)) {
       const other = await storeOf(...keys);
       const going = itemsOf({ prefix, start, end }).map(({ key }) => key!);
-      const response = await other.send("DELETE", pathOf({ prefix, start, end, limit }));
+      const query = { prefix, start, end, limit, all: prefix === "" };
+      const response = await other.send("DELETE", pathOf(query));
       expect(await jsonIn(response)).toMatchObject({
         deleted: Math.min(limit, going.length),
         complete: going.length <= limit,

@@ -78,7 +78,6 @@ describe("an operation", () => {
     [{ op: "delete", key: "a" }, { op: "delete", key: "a", deleted: 1 }, 5],
     [{ op: "delete", key: "z" }, { op: "delete", key: "z", deleted: 0 }, 4],
     [{ op: "delete_prefix", prefix: "p/" }, { op: "delete_prefix", prefix: "p/", deleted: 2 }, 5],
-    [{ op: "delete_prefix", prefix: "" }, { op: "delete_prefix", prefix: "", deleted: 4 }, 5],
     [{ op: "delete_prefix", prefix: "q" }, { op: "delete_prefix", prefix: "q", deleted: 0 }, 4],
     [{ op: "increment", key: "n" }, { op: "increment", key: "n", value: 42 }, 5],
     [{ op: "increment", key: "n", by: -41 }, { op: "increment", key: "n", value: 0 }, 5],
@@ -105,7 +104,7 @@ describe("an operation", () => {
       const store = await storeAt4();
       const answer = await answerTo(store, {
         if: [{ key: "z", exists: true }],
-        then: [{ op: "delete_prefix", prefix: "" }],
+        then: [{ op: "delete_prefix", prefix: "p/" }],
         else: [operation],
       });
       expect(answer).toEqual({ succeeded: false, revision: after, results: [result] });
@@ -725,6 +724,11 @@ describe("the body of a transaction", () => {
     [op({ op: "delete", key: "a", revision: 1 }), "then.0: unknown field revision"],
     [op({ op: "delete", prefix: "a" }), "then.0"],
     [op({ op: "delete_prefix", key: "a" }), "then.0"],
+    [op({ op: "delete_prefix", prefix: "" }), "the prefix of delete_prefix is empty; to delete"],
+    [
+      { then: [], else: [{ op: "delete_prefix", prefix: "" }] },
+      "the prefix of delete_prefix is empty",
+    ],
     [op({ op: "delete_prefix", prefix: "a", limit: 1 }), "then.0: unknown field limit"],
     [op({ op: "put", key: "a" }), 'the put of "a" must have either value or value_b64'],
     [op({ op: "put", key: "a", value: "", value_b64: "" }), 'the put of "a" must have either '],

@@ -301,7 +301,7 @@ describe("an expired value", () => {
       (await store.put("a", "new", { "If-Match": '"1"' })).status === 412,
     "a delete": async (store) => (await store.delete("a")).headers.get("KV-Deleted") === "0",
     "a delete of many": async (store) => {
-      const response = await store.send("DELETE", "/keys?prefix=");
+      const response = await store.send("DELETE", "/keys?all");
       return (await jsonIn<{ deleted: number }>(response)).deleted === 0;
     },
     "a lock": async (store) => (await store.send("POST", "/locks/a?ttl=1s")).status === 200,

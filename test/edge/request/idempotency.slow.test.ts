@@ -88,7 +88,7 @@ describe("an idempotency key", () => {
     const answers = [
       await store.put("a", "x", headers),
       await store.delete("a", headers),
-      await store.send("DELETE", "/keys?prefix=", { headers }),
+      await store.send("DELETE", "/keys?all", { headers }),
       await store.transact({ then: [] }, headers),
       await store.send("POST", "/leases?ttl=5", { headers }),
       await store.send("PUT", "/leases/1", { headers }),
@@ -164,7 +164,7 @@ const writes: Readonly<Record<string, Write>> = {
     headers: { "If-None-Match": "*" },
     status: 412,
   },
-  "a delete of many": { method: "DELETE", path: "/keys?prefix=&limit=1", status: 200 },
+  "a delete of many": { method: "DELETE", path: "/keys?all&limit=1", status: 200 },
   "a grant": { method: "POST", path: "/leases?ttl=5", status: 200 },
   "a revocation": { method: "DELETE", path: `/leases/${lease}`, status: 200 },
   "a revocation of nothing": { method: "DELETE", path: "/leases/99", status: 404 },
@@ -369,7 +369,7 @@ describe("a repeated response", () => {
     });
     for (const key of ["a", "b", "c"]) await store.put(key, "later");
     expect(await ask()).toEqual(first);
-    await store.send("DELETE", "/keys?prefix=");
+    await store.send("DELETE", "/keys?all");
     expect(await ask()).toEqual(first);
   });
 

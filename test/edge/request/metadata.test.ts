@@ -86,7 +86,7 @@ describe("metadata in a header", () => {
     const body = JSON.stringify({ then: [] });
     const answers = [
       await store.delete("a", headers),
-      await store.send("DELETE", "/keys?prefix=", { headers }),
+      await store.send("DELETE", "/keys?all", { headers }),
       await store.send("POST", "/txn", { headers, body }),
       await store.send("POST", "/leases?ttl=5", { headers }),
     ];

@@ -122,7 +122,7 @@ describe("A stream of an earlier revision", () => {
     const store = await createStore(4);
     await store.put("large", new Uint8Array(MiB + 1).fill(7));
     await store.send("PUT", "/history?keep=10s");
-    await store.send("DELETE", "/keys?prefix=");
+    await store.send("DELETE", "/keys?all");
     await store.put("k10", "new");
     const [list, exported] = await Promise.all([
       store.send("GET", "/keys?values&revision=5&prefix=k", asLines),
