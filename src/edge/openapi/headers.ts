@@ -9,8 +9,7 @@ export const requestHeaders = {
   "KV-Request-Id": "unique id of this write, by which a retry with retry_floor is recognized",
   "KV-Sequence":
     "KV-Sequence of a response of the last 5 s; stops an attempt that arrives long after its retry",
-  "KV-Lock-Id":
-    "unique id of this holder of a lock, which keeps the lock closed if somebody deletes its key",
+  "KV-Lock-Id": "unique id of this holder of a lock, by which a retry learns that it has the lock",
   "KV-Metadata": "JSON to store with the value, in ASCII, at most 1024 bytes",
   "KV-Bookmark": "bookmark of an earlier response, for consistency=session",
   "KV-Consistency": "consistency level; an alternative to the parameter consistency",

@@ -36,7 +36,7 @@ export const lastRevisionOf = (
 
 /**
  * True if a lease is certainly that of a lock: its id names the lock, the holder and the fencing token. A lock that
- * was acquired without `KV-Lock-Id` has the same kind of lease as any other key.
+ * release 0.13 has granted without `KV-Lock-Id` has the same kind of lease as any other key.
  */
 export const isLockLease = (lease: string): boolean => /^[\w-]{22}\.[\w-]{22}\.\d+$/.test(lease);
 

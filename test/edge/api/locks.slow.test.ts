@@ -60,6 +60,40 @@ describe("A key that is to be locked", () => {
   });
 });
 
+describe("A lock without a KV-Lock-Id", () => {
+  const key = "jobs/nightly";
+  const inTransaction = (operation: object) => (store: StoreUnderTest) =>
+    store.transact({ then: [operation] });
+
+  test.each<[string, (store: StoreUnderTest) => Promise<Response>]>([
+    ["its key", (store) => store.delete(key)],
+    ["a prefix", (store) => store.send("DELETE", "/keys?prefix=jobs/")],
+    ["all keys", (store) => store.send("DELETE", "/keys?all")],
+    ["its key in a transaction", inTransaction({ op: "delete", key })],
+    ["a prefix in a transaction", inTransaction({ op: "delete_prefix", prefix: "jobs/" })],
+    ["its key by a short TTL", inTransaction({ op: "touch", key, ttl: 1 })],
+  ])("stays closed after the deletion of %s until the holder releases it", async (_, remove) => {
+    const store = new StoreUnderTest();
+    const { token } = await jsonIn<Lock>(await lock(store));
+    expect((await remove(store)).ok).toBe(true);
+    store.pass(2000);
+    expect((await store.get(key)).status).toBe(404);
+    const refusal = { code: "lock_held", detail: expect.stringMatching(`token=${token}$`) };
+    expect(await (await lock(store)).json()).toMatchObject(refusal);
+    await unlock(store, token);
+    expect((await lock(store)).status).toBe(200);
+  });
+
+  test("can be broken with the token in the refusal, which is nobody's own", async () => {
+    const store = new StoreUnderTest();
+    await lock(store);
+    const refusal = (await (await lock(store)).json()) as { current_revision: number };
+    expect(refusal).not.toHaveProperty("own_token");
+    expect((await unlock(store, refusal.current_revision)).status).toBe(204);
+    expect((await lock(store)).status).toBe(200);
+  });
+});
+
 describe("A lock with a KV-Lock-Id", () => {
   const as = (id: string) => ({ "KV-Lock-Id": id });
 

@@ -61,8 +61,7 @@ describe.each([
       await world.succeed("enam", "PUT", `/keys/progress?lease=${lease}`, { body: "1" });
       if (key === "deleted") await world.succeed("enam", "DELETE", "/keys/job");
       await restoreOwnExport(world);
-      const isFree = key === "deleted" && id === undefined;
-      expect((await acquire(world, "next")).status).toBe(isFree ? 200 : 409);
+      expect((await acquire(world, "next")).status).toBe(409);
       await world.succeed("enam", "GET", "/keys/progress");
     }),
   );
