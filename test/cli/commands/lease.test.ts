@@ -25,6 +25,7 @@ test("a lease is shown with its keys, and a renewal moves its expiration", async
     lease: id,
     expires: startMs / 1000 + 90,
     keys: ["a\u001b"],
+    list_complete: true,
   });
 });
 
@@ -53,7 +54,7 @@ test("revoke succeeds if its first response is lost", async () => {
     return response;
   };
   const output = await cli.output(["lease", "revoke", id, "--json"], { fetch });
-  expect(JSON.parse(output)).toMatchObject({ lease: id, deleted: 1 });
+  expect(JSON.parse(output)).toMatchObject({ lease: id, deleted: 1, count_complete: true });
 });
 
 test.each([

@@ -69,6 +69,7 @@ describe("a lease", () => {
       ttl: 10,
       expires: startS + 10,
       keys: ["a", "b", "\uffff", "😀"],
+      list_complete: true,
       revision: 2,
     });
     const head = await store.send("HEAD", `/leases/${lease}`);
@@ -218,7 +219,12 @@ describe("a revoked lease", () => {
     await store.put("c");
     const response = await store.send("DELETE", `/leases/${lease}`);
     expect(response.headers.get("KV-Revision")).toBe("3");
-    expect(await jsonIn(response)).toEqual({ lease, deleted: 2, revision: 3 });
+    expect(await jsonIn(response)).toEqual({
+      lease,
+      deleted: 2,
+      count_complete: true,
+      revision: 3,
+    });
     expect(await countOf(store)).toBe(1);
     expect(await store.revision()).toBe(3);
     for (const method of ["GET", "PUT", "DELETE"]) {
@@ -229,7 +235,7 @@ describe("a revoked lease", () => {
   test("causes no revision without keys", async () => {
     const { store, lease } = await storeWith();
     const answer = await jsonIn(await store.send("DELETE", `/leases/${lease}`));
-    expect(answer).toEqual({ lease, deleted: 0, revision: 0 });
+    expect(answer).toEqual({ lease, deleted: 0, count_complete: true, revision: 0 });
   });
 
   test("does not exist if it has already expired", async () => {
@@ -241,7 +247,7 @@ describe("a revoked lease", () => {
   test("is deleted with any number of keys", async () => {
     const { store, lease } = await storeWith(...named(700));
     const answer = await jsonIn(await store.send("DELETE", `/leases/${lease}`));
-    expect(answer).toMatchObject({ deleted: 256 });
+    expect(answer).toMatchObject({ deleted: 256, count_complete: false });
     for (const method of ["GET", "PUT", "DELETE"]) {
       expect(await lineOf(await store.send(method, `/leases/${lease}`))).toBe(gone);
     }
@@ -318,4 +324,16 @@ test.each(["0", "01", "2", "-1", "1.0", "%31%00", "abc", "😀", "%ff", "%", "__
 test("the id of a lease can be percent-encoded", async () => {
   const { store, lease } = await storeWith();
   expect((await store.send("GET", `/leases/${lease.replace("1", "%31")}`)).status).toBe(200);
+});
+
+test.each([
+  [255, true, true],
+  [257, true, false],
+  [999, true, false],
+  [1001, false, false],
+])("the responses for a lease with %i keys say whether they are cut", async (count, list, sum) => {
+  const { store, lease } = await storeWith(...named(count));
+  const send = async (method: string) => jsonIn(await store.send(method, `/leases/${lease}`));
+  expect(await send("GET")).toMatchObject({ list_complete: list });
+  expect(await send("DELETE")).toMatchObject({ count_complete: sum });
 });
