@@ -191,6 +191,23 @@ describe("An export", () => {
       { code: 1, stderr: "quorumkv: the export is incomplete: too slow\n" },
     ]);
   });
+
+  test.each([
+    ['{"done":false,"error":{"detail":"too slow"}}\n', "too slow"],
+    ['{"key":', "terminated"],
+  ])("names the cause if the response breaks after %j", async (text, cause) => {
+    const parts = [new TextEncoder().encode(text)];
+    const pull = (controller: ReadableStreamDefaultController): void =>
+      parts.length > 0
+        ? controller.enqueue(parts.pop())
+        : controller.error(new Error("terminated"));
+    const body = new ReadableStream({ pull }, { highWaterMark: 0 });
+    const fetch = async () => new Response(body, { headers: storeHeaders });
+    expect(await cli.run(["export"], { fetch })).toMatchObject({
+      code: 1,
+      stderr: `quorumkv: the export is incomplete: ${cause}\n`,
+    });
+  });
 });
 
 describe("import", () => {

@@ -16,6 +16,7 @@ import { errorIn } from "../workers-kv/kv-under-test.ts";
 import { GuardedStore } from "./guarded-store.ts";
 import { readOperations, workersKvPath, workersKvSamples } from "./sample-requests.ts";
 import { maxWaitMs } from "../../support/eventually.ts";
+import { lastLineBeforeBreak } from "../../support/stream.ts";
 
 onRealStores();
 
@@ -215,13 +216,7 @@ test.each(["/keys?values", "/export"])(
     const scope = { namespaces: [store.namespace], can: ["read"], ttl: "1s" } as const;
     const { token } = await store.createToken(scope);
     const response = await store.send("GET", path, { token, headers });
-    const reader = response.body!.getReader();
-    let text = "";
-    for (let read = await reader.read(); !read.done; read = await reader.read()) {
-      vi.setSystemTime(startMs + 2000);
-      text += new TextDecoder().decode(read.value);
-    }
-    const last = JSON.parse(text.trimEnd().split("\n").at(-1)!) as object;
+    const last = await lastLineBeforeBreak(response, () => vi.setSystemTime(startMs + 2000));
     expect(last).toMatchObject({ done: false, error: { code: "unauthorized", retryable: false } });
   },
 );

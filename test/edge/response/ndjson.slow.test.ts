@@ -1,6 +1,7 @@
 import { describe, expect, test, vi } from "vitest";
 import type { ReadRequest } from "../../../src/protocol/client.ts";
 import { maxOpenViews, viewIdleTimeoutMs } from "../../../src/protocol/limits.ts";
+import { lastLineBeforeBreak } from "../../support/stream.ts";
 import { type Sent, StoreUnderTest, jsonIn, lineOf, onRealStores } from "../store-under-test.ts";
 
 onRealStores();
@@ -101,7 +102,7 @@ describe("A stream", () => {
     const store = await createStore(8);
     const response = await store.send("GET", "/keys?values", asLines);
     store.pass(viewIdleTimeoutMs + 1);
-    expect((await readLines(response)).at(-1)).toMatchObject({
+    expect(await lastLineBeforeBreak(response)).toMatchObject({
       done: false,
       error: { code: "unavailable" },
     });
@@ -113,7 +114,7 @@ describe("A stream", () => {
     const removed = { type: "notLeader", leader: null } as never;
     vi.spyOn(store.store.driver.reads, "readReplicaLocal").mockReturnValue(removed);
     const detail = expect.stringContaining("the replica has closed the view");
-    expect((await readLines(response)).at(-1)).toMatchObject({ done: false, error: { detail } });
+    expect(await lastLineBeforeBreak(response)).toMatchObject({ done: false, error: { detail } });
   });
 });
 
@@ -171,7 +172,7 @@ describe("A stream of an earlier revision", () => {
     await store.delete("k10");
     const response = await store.send("GET", "/export?revision=4");
     await store.store.driver.writes.write([{ type: "deleteNamespace", requestId: "d", floor: 0 }]);
-    expect((await readLines(response)).at(-1)).toMatchObject({
+    expect(await lastLineBeforeBreak(response)).toMatchObject({
       done: false,
       error: { code: "unavailable" },
     });

@@ -9,6 +9,7 @@ import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { importRelease } from "../../world/releases.ts";
 import type { World, OtherWorker } from "../../world/world.ts";
+import { lastLineBeforeBreak } from "../../support/stream.ts";
 
 const previous = await importRelease("0.7");
 const dayMs = 86_400_000;
@@ -70,8 +71,8 @@ test("[V6] A backup begins again at another replica", () =>
 
 test("[V6] An export ends as incomplete, and the next one has all keys", () =>
   withLostKeys("1", async (world) => {
-    const { text } = await world.ask("enam", "GET", "/export");
-    expect(JSON.parse(text.trim().split("\n").at(-1)!)).toMatchObject({ done: false });
+    const response = await world.fetch("enam", "GET", "/export");
+    expect(await lastLineBeforeBreak(response)).toMatchObject({ done: false });
     expect(keysIn((await world.succeed("enam", "GET", "/export")).text)).toEqual(keys);
     expect(await members(world)).toBe("2,3,4");
   }));

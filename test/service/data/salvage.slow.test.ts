@@ -287,11 +287,15 @@ test.each([
       if (event.includes("expiry")) await world.pause(foundMs + 10 * minute - 2000 - Date.now());
       const { body } = await world.fetch("enam", "GET", "/export?salvage=1");
       let text = "";
-      for await (const chunk of body!) {
-        text += Buffer.from(chunk).toString();
-        if (event.includes("restart")) world.replica("1").restart();
-        await world.pause(3000);
-      }
+      const read = async (): Promise<void> => {
+        for await (const chunk of body!) {
+          text += Buffer.from(chunk).toString();
+          if (event.includes("restart")) world.replica("1").restart();
+          await world.pause(text.includes('"done":false') ? 0 : 3000);
+        }
+      };
+      const [{ status }] = await Promise.allSettled([read()]);
+      expect(status).toBe(event.includes("restart") ? "rejected" : "fulfilled");
       expect(parse(text).last).toMatchObject({ done: false, ...last });
     },
     { hasLarge: true, isVersioned: false },

@@ -1,3 +1,4 @@
+import { endsWithError } from "../../../support/stream.ts";
 import { bearer, rootToken } from "../../access-control.ts";
 import type { PlannedFault } from "../../worker-request.ts";
 import type { WorldRequest } from "../../world.ts";
@@ -135,7 +136,7 @@ export class Http {
         await world.pause(request.slowMs!);
       }
     } catch {
-      return { status: 0, headers, text, isCancelled: false };
+      if (!endsWithError(text)) return { status: 0, headers, text, isCancelled: false };
     }
     return { status, headers, text, isCancelled: false };
   }
