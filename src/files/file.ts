@@ -19,6 +19,8 @@ const maxElementChars = 8 * 1024 * 1024;
 
 export interface ImportFile {
   readonly format: FileFormat;
+  /** False if a part of the file can look like a whole one, as in CSV and JSON Lines. */
+  readonly hasEnd: boolean;
   /** The first line of an export. */
   readonly firstLine: string;
   /** The lines of the export, or the keys of another format as such lines. Throws an InvalidFile for a mistake. */
@@ -55,7 +57,8 @@ export async function readFile(
     isBulkFile = false,
     encoding,
   } = options;
-  const source = new TextSource(refuseMisread(decodeText(chunks, encoding)));
+  let isGzip = false;
+  const source = new TextSource(refuseMisread(decodeText(chunks, encoding, () => (isGzip = true))));
   const start = await readStart(source);
   // An object can have any keys, also those of an export.
   const damage = options.format === "object" ? null : describeDamage(start);
@@ -67,7 +70,9 @@ export async function readFile(
       ? { format: stated, lines: readTable(source, report, maxChars) }
       : await readJson(source, report, { maxChars, stated, expectsExport, isBulkFile });
   const [firstLine = ""] = start.slice(0, headerChars).split("\n", 1);
-  return { format, firstLine, lines: closing(lines, source), report };
+  const isArray = format !== "csv" && start.startsWith("[");
+  const hasEnd = isGzip || isArray || format === "export" || format === "object";
+  return { format, hasEnd, firstLine, lines: closing(lines, source), report };
 }
 
 /** Returns the first text after white space, and leaves all of it to the reader, which counts lines. */

@@ -22,6 +22,7 @@ beforeAll(async () => {
     script: await bundleWorker(null, "test/cluster/cut-bodies/worker.ts"),
     vars: { REGIONS: "local", ...steadyTimers },
     bindings: [
+      `(name = "SELF", service = "main")`,
       `(name = "KV", kvNamespace = (name = "main", entrypoint = "WorkersKV", props = (json = ${props})))`,
     ],
   });
@@ -131,7 +132,36 @@ test.each([
   ["a restore", /its last line is missing/],
   ["an import of JSON", /bad_body/],
   ["an import of gzip", /damaged or incomplete/],
+  ["an import of CSV", /unknown length/],
+  ["an import of JSON Lines", /unknown length/],
   ["an import of CSV with a length", /the body ended early/],
 ])("The store refuses %s that is cut", async (file, cause) => {
   expect(await overwrite({ file })).toMatchObject(refused(cause));
+});
+
+test.each([
+  "the HTTP API",
+  "the API of Workers KV",
+  "a lock",
+  "the default export",
+  "a proxy that passes cf on",
+])("Through a binding, %s takes a stream only with its length", async (writer) => {
+  for (const source of ["a stream that fails", "a stream that fails after 3 MB"])
+    expect(await overwrite({ writer, source }), source).toMatchObject(refused(/unknown length/));
+  // The lock has another key.
+  const accepted = writer === "a lock" ? { error: null } : stored;
+  for (const source of ["bytes", "a FixedLengthStream", "a request's body"])
+    expect(await overwrite({ writer, source }), source).toMatchObject(accepted);
+});
+
+test.each(["export", "array", "object", "gzip"])(
+  "A binding can import a whole %s as a stream of unknown length",
+  async (file) => expect(await overwrite({ file })).toEqual(stored),
+);
+
+test("A client on the network can put a stream of unknown length, as curl -T - does", async () => {
+  const url = `${workerd.url}/v1/ns/shop/keys/chunked`;
+  const init = { method: "PUT", body: new Blob(["whole"]).stream(), duplex: "half" };
+  expect((await fetch(url, init)).status).toBe(201);
+  expect(await (await fetch(url)).text()).toBe("whole");
 });

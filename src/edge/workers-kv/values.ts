@@ -5,7 +5,7 @@ import type { EdgeEnv } from "../env.ts";
 import { Problem } from "../problem.ts";
 import { receiveValue, type UploadedValue, ValueUpload } from "../large-value.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { concatenate, readChunks, readToEnd } from "../request/body.ts";
+import { checkLengthIsKnown, concatenate, readChunks, readToEnd } from "../request/body.ts";
 import { checkWriteHeaders } from "../request/headers.ts";
 import { parseLimit } from "../request/query.ts";
 import { checkNamespace, parseKey } from "../request/target.ts";
@@ -63,6 +63,7 @@ export async function putValue(c: Context<EdgeEnv>): Promise<Response> {
   const group = openGroup(c, namespace, { type: "put", key });
   const contentType = raw.headers.get("Content-Type") ?? "";
   const isForm = /^multipart\/form-data\b/i.test(contentType);
+  if (!isForm) checkLengthIsKnown(c);
   const { value, metadata } = isForm
     ? await readToEnd(raw, readChunks(raw, formTooLarge), (chunks) =>
         receiveForm(chunks, contentType, group),

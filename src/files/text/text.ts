@@ -17,11 +17,13 @@ const startBytes = 512;
  *
  * @param stated the encoding that the user has stated: others, such as those of old spreadsheets, cannot be
  * told apart.
+ * @param onGzip called if the file is compressed.
  * @throws InvalidFile for any other file, with its format if that is known.
  */
 export async function* decodeText(
   chunks: AsyncIterable<Uint8Array>,
   stated: string | null = null,
+  onGzip?: () => void,
 ): AsyncGenerator<string> {
   let [start, file] = await peek(chunks);
   for (let layers = 0; start[0] === 0x1f && start[1] === 0x8b; layers++) {
@@ -30,6 +32,7 @@ export async function* decodeText(
         `the file is compressed more than ${layers} times: decompress it first`,
       );
     }
+    onGzip?.();
     const { gunzip } = await loadGzip();
     [start, file] = await peek(gunzip(file));
   }

@@ -27,6 +27,8 @@ const gzip = (text) =>
 /** The body of each request is `new`. */
 const sources = {
   "a request's body": (request) => request.body,
+  bytes: (request) => request.bytes(),
+  "a FixedLengthStream": () => streamOf("n", "ew").pipeThrough(new FixedLengthStream(3)),
   "a stream with an empty part": () => streamOf("n", "", "ew"),
   "a stream of text": (request) => request.body.pipeThrough(new TextDecoderStream()),
   "a stream that fails": () => streamOf("ne", broken),
@@ -51,8 +53,8 @@ const sources = {
 };
 
 /** Sends a body to the HTTP API, as a proxy does. */
-async function forward(binding, method, path, body, headers = {}) {
-  const response = await binding.fetch(`http://store${path}`, { method, body, headers });
+async function forward(binding, method, path, body, headers = {}, cf = undefined) {
+  const response = await binding.fetch(`http://store${path}`, { method, body, headers, cf });
   const text = await response.text();
   if (!response.ok) throw new Error(text);
 }
@@ -83,6 +85,16 @@ const writers = {
     forward(binding, "PUT", `/v1/ns/shop/keys/${key}`, value, { "Content-Length": "4000000" }),
   "the API of Workers KV with a length": ({ binding }, key, value) =>
     forward(binding, "PUT", `${kvValues}/${key}`, value, length),
+  "the HTTP API": ({ binding }, key, value) =>
+    forward(binding, "PUT", `/v1/ns/shop/keys/${key}`, value),
+  "the API of Workers KV": ({ binding }, key, value) =>
+    forward(binding, "PUT", `${kvValues}/${key}`, value),
+  "a lock": ({ binding }, key, value) =>
+    forward(binding, "POST", `/v1/ns/shop/locks/lock-${key}?ttl=1m`, value),
+  "the default export": ({ env }, key, value) =>
+    forward(env.SELF, "PUT", `/v1/ns/shop/keys/${key}`, value),
+  "a proxy that passes cf on": ({ binding }, key, value) =>
+    forward(binding, "PUT", `/v1/ns/shop/keys/${key}`, value, {}, { country: "DE" }),
 };
 
 const exportOf = (key) =>
@@ -107,12 +119,30 @@ const files = {
     const body = streamOf((await gzip(`key,value\n${key},new\n`)).slice(0, -4), broken);
     return forward(binding, "POST", "/v1/ns/shop/import", body);
   },
+  "an import of CSV": (binding, key) =>
+    forward(binding, "POST", "/v1/ns/shop/import", streamOf(`key,value\n${key},ne`, broken)),
+  "an import of JSON Lines": (binding, key) => {
+    const body = streamOf(`{"key":"${key}","value":"new"}\n{"key":"b","value":"1"}\n`, broken);
+    return forward(binding, "POST", "/v1/ns/shop/import?format=list", body);
+  },
   "an import of CSV with a length": (binding, key) => {
     const text = `key,value\n${key},ne`;
     const headers = { "Content-Length": String(text.length + 1) };
     return forward(binding, "POST", "/v1/ns/shop/import", streamOf(text, broken), headers);
   },
 };
+
+/** Files with an explicit end. */
+const wholeFiles = {
+  export: (key) => `${exportOf(key)}{"done":true,"count":1,"revision":1}\n`,
+  array: (key) => `[{"key":"${key}","value":"new"}]`,
+  object: (key) => `{"${key}":"new"}`,
+  gzip: (key) => gzip(`key,value\n${key},new\n`),
+};
+
+for (const [name, create] of Object.entries(wholeFiles))
+  files[name] = async (binding, key) =>
+    forward(binding, "POST", "/v1/ns/shop/import", streamOf(await create(key)));
 
 export default {
   async fetch(request, env, context) {
