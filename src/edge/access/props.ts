@@ -1,4 +1,5 @@
 /** Checks the props of a service binding. It uses no schema, because loading zod would lengthen the first request of each isolate. */
+import { listFirst } from "../../protocol/json/quote.ts";
 import { namespacePattern } from "../../protocol/limits.ts";
 import { isValidPattern } from "../../protocol/namespace-set.ts";
 import { Problem } from "../problem.ts";
@@ -28,7 +29,7 @@ export interface StoreProps {
 export function checkProps(props: object): StoreProps {
   const { namespace, namespaces, prefix, can, ...others } = props as Record<string, unknown>;
   const unknown = Object.keys(others);
-  if (unknown.length > 0) throw invalidProps(`props: unknown field ${unknown.join(", ")}`);
+  if (unknown.length > 0) throw invalidProps(`props: unknown field ${listFirst(unknown)}`);
   if (namespace !== undefined) checkText("namespace", namespace, oneNamespace);
   if (namespaces !== undefined) checkList("namespaces", namespaces, namespaceOrPrefix);
   if (prefix !== undefined) checkText("prefix", prefix, keyPrefix);

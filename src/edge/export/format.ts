@@ -1,6 +1,7 @@
 import * as z from "zod/mini";
 import type { NewValue, StagedKey } from "../../kv/command.ts";
 import type { ViewItem } from "../../protocol/client.ts";
+import { describeExcess } from "../../protocol/json/size.ts";
 import { parseExactJson, toJsonLine } from "../../protocol/json/text.ts";
 import { toJsonValue, decodeBase64, encodeBase64Stream } from "../../protocol/json/value.ts";
 import { leaseIdPattern, maxTtlMs, minTtlMs } from "../../protocol/limits.ts";
@@ -212,6 +213,8 @@ function parseLineMetadata({ metadata, metadata_json: json }: ItemFields): strin
 }
 
 function parseLineJson(text: string): Readonly<Record<string, unknown>> {
+  const excess = describeExcess(text);
+  if (excess !== null) throw new Problem("bad_body", excess);
   let json: unknown;
   try {
     json = JSON.parse(text);

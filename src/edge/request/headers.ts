@@ -71,13 +71,14 @@ export function checkMetadata(text: string, source: string): string {
     const accepted = "ASCII, with other characters as JSON escapes, like \\u00e9";
     throw invalidValue("bad_metadata", source, text, accepted);
   }
-  if (!isJson(text)) throw invalidValue("bad_metadata", source, text, 'JSON, like {"by":"ann"}');
-  return checkMetadataSize(text, source);
+  if (isJson(checkMetadataSize(text, source))) return text;
+  throw invalidValue("bad_metadata", source, text, 'JSON, like {"by":"ann"}');
 }
 
 /** Formats a value that was sent as part of a JSON body as metadata, in ASCII. */
 export const formatMetadata = (value: unknown): string =>
-  checkMetadataSize(toAsciiJson(value), "metadata");
+  // Escapes can make a text six times as long, so its size is checked before them too.
+  checkMetadataSize(toAscii(checkMetadataSize(toJson(value), "metadata")), "metadata");
 
 /**
  * Parses metadata; undefined if `formatMetadata` would not restore the exact text, for example

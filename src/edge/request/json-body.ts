@@ -1,7 +1,9 @@
 import * as z from "zod/mini";
 import { Problem } from "../problem.ts";
 import { readBody } from "./body.ts";
-import { quoteValue } from "../../protocol/json/quote.ts";
+import { maxJsonValues } from "../../protocol/limits.ts";
+import { listFirst, quoteValue } from "../../protocol/json/quote.ts";
+import { describeExcess } from "../../protocol/json/size.ts";
 
 /** Enough for the ids of all members. */
 const maxShortBodyBytes = 1024;
@@ -26,8 +28,9 @@ export async function readShortJsonBody<Schema extends z.ZodMiniType>(
 }
 
 /**
- * Reads a JSON body.
+ * Reads a JSON body. Each list in the schema needs a `maxLength`, since zod keeps 350 bytes for each wrong item.
  *
+ * @param advice the remedy for a body with too many values.
  * @returns the body, parsed and as it was sent.
  * @throws Problem `body_too_large`, or `bad_body` with the first mistake and its place.
  */
@@ -35,11 +38,12 @@ export async function readJsonBody<Schema extends z.ZodMiniType>(
   request: Request,
   schema: Schema,
   maxBytes: number,
+  advice = "send less at once",
 ): Promise<{ readonly body: z.infer<Schema>; readonly bytes: Uint8Array }> {
   const bytes = await readBody(request, maxBytes, () => {
     return new Problem("body_too_large", `the body exceeds the limit of ${maxBytes} bytes`);
   });
-  const json = parseJson(bytes);
+  const json = parseJson(bytes, advice);
   const parsed = z.safeParse(schema, json);
   if (parsed.success) return { body: parsed.data, bytes };
   throw new Problem("bad_body", describeIssue(parsed.error.issues[0]!, json, "the body"));
@@ -65,7 +69,7 @@ export function describeIssue(issue: z.core.$ZodIssue, json: unknown, whole: str
 function describeRule(issue: z.core.$ZodIssue): string {
   switch (issue.code) {
     case "unrecognized_keys":
-      return `unknown field ${issue.keys.join(", ")}`;
+      return `unknown field ${listFirst(issue.keys)}`;
     case "invalid_type":
       return `must be of type ${issue.expected}`;
     case "invalid_value":
@@ -108,12 +112,15 @@ function describeUnion(issue: z.core.$ZodIssueInvalidUnion): string {
     : `its field ${String(field)} ${describeRule(inner)}`;
 }
 
-function parseJson(bytes: Uint8Array): unknown {
+function parseJson(bytes: Uint8Array, advice: string): unknown {
+  let excess: string | null;
   try {
     const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: false }).decode(bytes);
-    return JSON.parse(text);
+    excess = describeExcess(text, maxJsonValues);
+    if (excess === null) return JSON.parse(text);
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
     throw new Problem("bad_body", `the body must be JSON in UTF-8 (${reason})`);
   }
+  throw new Problem("bad_body", `the body ${excess}: ${advice}`);
 }

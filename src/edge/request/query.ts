@@ -1,3 +1,4 @@
+import { listFirst } from "../../protocol/json/quote.ts";
 import { parseDuration } from "../../protocol/duration.ts";
 import {
   defaultTimeoutMs,
@@ -26,7 +27,7 @@ export function readQuery<Name extends ParameterName>(
   const given = pairs.map(([name]) => name);
   const unknown = given.filter((name) => !names.includes(name as Name));
   if (unknown.length > 0) {
-    const detail = `unknown parameter ${unknown.join(", ")}; known are ${names.join(", ")}`;
+    const detail = `unknown parameter ${listFirst(unknown)}; known are ${names.join(", ")}`;
     // Consul's parameter for lists.
     throw new Problem("bad_parameter", unknown.includes("recurse") ? detail + listHint : detail);
   }

@@ -3,8 +3,14 @@ import { decodeBase64 } from "../../protocol/json/value.ts";
 import { offerFormat } from "../formats.ts";
 import { InvalidFile } from "../invalid-file.ts";
 
+/** Removes characters from a long text, piece by piece. `replaceAll` would keep 40 bytes for each match. */
+export function without(text: string, chars: RegExp): string {
+  if (!chars.test(text)) return text;
+  return text.replaceAll(/[^]{1,8192}/g, (piece) => piece.split(chars).join(""));
+}
+
 /** Programs such as base64 write lines of 76 characters, which Consul and etcd accept. */
-const joinLines = (text: string): string => text.replaceAll(/[\r\n]/g, "");
+const joinLines = (text: string): string => without(text, /[\r\n]/);
 
 export function isBase64(value: unknown): value is string {
   if (typeof value !== "string") return false;

@@ -2,7 +2,13 @@ import { quoteValue } from "../../protocol/json/quote.ts";
 import { meaningOf, normalize } from "../fields/fields.ts";
 import { offerFormat } from "../formats.ts";
 import { InvalidFile } from "../invalid-file.ts";
-import { type Element, type JsonObject, parseElement, resume } from "../json/elements.ts";
+import {
+  type Element,
+  heldSizeOf,
+  type JsonObject,
+  parseElement,
+  resume,
+} from "../json/elements.ts";
 import { decodeKey, isBase64 } from "./base64.ts";
 
 /** A store whose dumps have their values in base64, without a field that says so. */
@@ -37,7 +43,7 @@ export async function recognizeOrigin(
     // A line in pieces must be read before the next one.
     if (typeof text !== "string") break;
     evidence.add(parseElement(text, place), place);
-    chars += text.length;
+    chars += heldSizeOf(text);
   }
   return { origin: evidence.decide(), elements: resume(held, rest) };
 }

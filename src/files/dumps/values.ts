@@ -1,6 +1,12 @@
 import { offerFormat } from "../formats.ts";
 import { InvalidFile } from "../invalid-file.ts";
-import { type Element, type JsonObject, parseElement, resume } from "../json/elements.ts";
+import {
+  type Element,
+  heldSizeOf,
+  type JsonObject,
+  parseElement,
+  resume,
+} from "../json/elements.ts";
 import type { Origin } from "./origin.ts";
 
 /** etcd leaves out an empty value, or its gateway writes "". Consul always has the field. */
@@ -31,7 +37,7 @@ export async function* requireValues(
       yield* resume(held, rest);
       return;
     }
-    chars += text.length;
+    chars += heldSizeOf(text);
     if (chars > maxChars) break;
   }
   if (held.length === 0) return;

@@ -2,7 +2,8 @@ import { parseExactJson } from "../../protocol/json/text.ts";
 import { quoteValue } from "../../protocol/json/quote.ts";
 import { readTime, readTtl } from "./expiry.ts";
 import { isBrokenJson, type TypedValue } from "./json-value.ts";
-import { InvalidFile } from "../invalid-file.ts";
+import { without } from "../dumps/base64.ts";
+import { InvalidFile, refuseExcess } from "../invalid-file.ts";
 import type { ImportSummary } from "../report/report.ts";
 
 /**
@@ -40,8 +41,7 @@ const meanings: ReadonlyMap<string, Meaning> = new Map(
   ),
 );
 
-export const normalize = (name: string): string =>
-  name.toLowerCase().replaceAll(/[^\p{L}\p{N}]/gu, "");
+export const normalize = (name: string): string => without(name.toLowerCase(), /[^\p{L}\p{N}]/u);
 
 /** Returns the meaning that a name has by itself; null if it has none. */
 export const meaningOf = (name: string): Meaning | null => meanings.get(normalize(name)) ?? null;
@@ -116,7 +116,7 @@ function readValue(fields: Fields): TypedValue {
 }
 
 /** Programs such as base64 write lines of 76 characters. */
-const withoutSpaces = (text: string): string => text.replaceAll(/\s/g, "");
+const withoutSpaces = (text: string): string => without(text, /\s/);
 
 const isTrue = (value: unknown): boolean =>
   value === true || value === 1 || (typeof value === "string" && /^(?:true|1)$/i.test(value));
@@ -131,6 +131,7 @@ const readMetadata = ({ metadata: field }: Fields): object =>
 
 /** Parses the metadata of a cell, with each digit of its numbers. */
 export function parseMetadataCell(text: string): unknown {
+  refuseExcess(text);
   try {
     return parseExactJson(text);
   } catch (error) {

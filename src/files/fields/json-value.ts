@@ -1,3 +1,5 @@
+import { describeExcess } from "../../protocol/json/size.ts";
+import { maxJsonValues } from "../../protocol/limits.ts";
 import { decodeBase64 } from "../../protocol/json/value.ts";
 
 /** A value as a transaction or an export has it, or with its bytes in `value`. */
@@ -16,7 +18,8 @@ export function isBrokenJson({ content_type: type, value, value_b64 = "" }: Type
     const content = value ?? decodeBase64(value_b64);
     const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
     const text = typeof content === "string" ? content : decoder.decode(content);
-    JSON.parse(text.replace(/^\ufeff/, ""));
+    // A warning is not worth the memory of a complex value.
+    if (describeExcess(text, maxJsonValues) === null) JSON.parse(text.replace(/^\ufeff/, ""));
     return false;
   } catch {
     return true;

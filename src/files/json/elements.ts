@@ -1,5 +1,5 @@
 import { quoteValue } from "../../protocol/json/quote.ts";
-import { InvalidFile, withPlace } from "../invalid-file.ts";
+import { InvalidFile, refuseExcess, withPlace } from "../invalid-file.ts";
 import type { FileLine } from "../text/lines.ts";
 import type { TextSource } from "../text/source.ts";
 import { splitElements } from "./json-elements.ts";
@@ -52,6 +52,7 @@ export function parseElement(text: string, place: string): JsonObject {
 }
 
 function parseObject(text: string): JsonObject {
+  refuseExcess(text);
   let element: unknown;
   try {
     element = JSON.parse(text);
@@ -65,6 +66,9 @@ function parseObject(text: string): JsonObject {
     `must be an object with the texts key and value, not ${quoteValue(element)}`,
   );
 }
+
+/** The size of an element that is held back, in characters. Even `{}` takes memory for its place. */
+export const heldSizeOf = (text: string): number => Math.max(text.length, 32);
 
 /** Continues elements of which some were read ahead, and releases those. */
 export async function* resume(

@@ -17,6 +17,7 @@ import {
   keepingExportKeys,
   keepingExportLines,
   readElements,
+  refusingWideText,
 } from "./json.ts";
 import { type Layout, recognizeLayout } from "./layout.ts";
 
@@ -103,7 +104,7 @@ async function readRecords(
   const convert = (elements: AsyncIterable<Element>, each: Convert): AsyncIterable<FileLine> =>
     readElements(elements, report, each);
   const keeping = (each: Convert): Convert => {
-    if (isBulkFile) return each;
+    if (isBulkFile) return refusingWideText(each, maxChars / 2);
     const isLine = layout === "lines";
     return keepingExportKeys(isLine ? keepingExportLines(each) : each, isLine);
   };

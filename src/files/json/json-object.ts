@@ -1,6 +1,6 @@
 import { quoteValue } from "../../protocol/json/quote.ts";
 import { offerFormat } from "../formats.ts";
-import { InvalidFile, withPlace } from "../invalid-file.ts";
+import { InvalidFile, refuseExcess, withPlace } from "../invalid-file.ts";
 import type { JsonObject } from "./elements.ts";
 import { convertPair, convertPlainPair, keepingExportKeys } from "./json.ts";
 import { describeSyntaxError } from "./stray-text.ts";
@@ -56,6 +56,7 @@ function convertField(field: string, report: ImportSummary, isStated: boolean): 
 }
 
 function parse(array: string): unknown {
+  refuseExcess(array);
   try {
     return (JSON.parse(array) as readonly unknown[])[0];
   } catch (error) {

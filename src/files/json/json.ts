@@ -66,6 +66,18 @@ export function convertPlainPair(element: JsonObject, text: string, report: Impo
   return convertPair(element, text, report);
 }
 
+/**
+ * Refuses an element of more than `maxChars` that has a character beyond Latin-1. V8 then takes two bytes for each of its
+ * characters, and the conversion holds five copies.
+ */
+export const refusingWideText =
+  (convert: Convert, maxChars: number): Convert =>
+  (element, text, report) => {
+    if (text.length <= maxChars || !/[\u0100-\uffff]|\\u(?!00)/.test(text))
+      return convert(element, text, report);
+    throw new InvalidFile(`has more than ${maxChars} characters: put this value by itself`);
+  };
+
 /** Leaves the first and the last line of an export as they are. */
 export const keepingExportLines =
   (convert: Convert): Convert =>

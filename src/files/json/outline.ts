@@ -1,3 +1,5 @@
+import { endOfString } from "../../protocol/json/size.ts";
+
 /** The fields of an object, without those of its values. */
 export interface Outline {
   /** The first fields. */
@@ -52,16 +54,6 @@ export function outlineObject(text: string): Outline {
 function nextToken(text: string, from: number): number {
   tokens.lastIndex = from;
   return tokens.test(text) ? tokens.lastIndex - 1 : text.length;
-}
-
-/** Returns the position of the closing quote, or the length of the text. */
-function endOfString(text: string, start: number): number {
-  for (let at = text.indexOf('"', start + 1); at !== -1; at = text.indexOf('"', at + 1)) {
-    let backslashes = 0;
-    while (text[at - backslashes - 1] === "\\") backslashes++;
-    if (backslashes % 2 === 0) return at;
-  }
-  return text.length;
 }
 
 /** Returns an invalid name as it is: the reader of the object reports it. */

@@ -3,6 +3,7 @@ import { KeySet } from "./key-set.ts";
 
 /** The most names of fields that a report lists. */
 const maxNames = 50;
+const maxNameChars = 200;
 
 /** Notes in what a file differs from the keys that it becomes. */
 export class ImportSummary {
@@ -62,7 +63,8 @@ export class ImportSummary {
 
   /** Counts a column or field that has no meaning here, and content. */
   ignore(name: string): void {
-    const listed = this.#ignored.has(name) || this.#ignored.size < maxNames ? name : "…";
+    const fits = this.#ignored.size < maxNames && name.length <= maxNameChars;
+    const listed = fits || this.#ignored.has(name) ? name : "…";
     this.#ignored.set(listed, (this.#ignored.get(listed) ?? 0) + 1);
   }
 

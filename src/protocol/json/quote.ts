@@ -3,11 +3,21 @@ const maxQuotedChars = 60;
 /** Quotes the beginning of a value, without characters that a terminal would interpret. */
 export function quoteValue(value: unknown): string {
   const isText = typeof value === "string";
-  const whole = isText ? value : toJson(value);
-  const start = whole.length > maxQuotedChars ? `${whole.slice(0, maxQuotedChars)}…` : whole;
-  const text = escapeText(start);
+  const text = shorten(isText ? value : toJson(value));
   return isText && !text.includes('"') ? `"${text}"` : text;
 }
+
+const maxListedNames = 5;
+
+/** Lists the first few names of a request, such as its unknown fields. */
+export function listFirst(names: readonly string[]): string {
+  const more = names.length - maxListedNames;
+  const first = names.slice(0, maxListedNames).map(shorten).join(", ");
+  return more > 0 ? `${first} and ${more} more` : first;
+}
+
+const shorten = (text: string): string =>
+  escapeText(text.length > maxQuotedChars ? `${text.slice(0, maxQuotedChars)}…` : text);
 
 /** Escapes control characters, lone surrogates, and characters that change the direction of text. */
 export const escapeText = (text: string): string =>

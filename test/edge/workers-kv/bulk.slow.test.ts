@@ -18,6 +18,23 @@ describe("Many keys", () => {
     expect(await namesIn(kv)).toEqual(["a"]);
   });
 
+  test("are written and deleted up to 10,000 at once, and more change nothing", async () => {
+    const kv = new KvUnderTest();
+    const keys = Array.from({ length: 10_001 }, (_, i) => `k${i}`);
+    const pairs = keys.map((key) => ({ key, value: "1" }));
+    const count = async () => (await kv.native("GET", "/keys?count")).json();
+    for (const [method, path, body, before] of [
+      ["PUT", "/bulk", pairs, 0],
+      ["POST", "/bulk/delete", keys, 10_000],
+    ] as const) {
+      const error = await errorIn(await kv.send(method, path, { body }));
+      expect(error.message).toContain("at most 10000");
+      expect(await count()).toMatchObject({ count: before });
+      await resultIn(await kv.send(method, path, { body: body.slice(1) }));
+      expect(await count()).toMatchObject({ count: 10_000 - before });
+    }
+  });
+
   test("are deleted in parts, and an error counts those that are", async () => {
     const kv = new KvUnderTest();
     const keys = Array.from({ length: 200 }, (_, i) => `key-${i}`);
