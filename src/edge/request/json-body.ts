@@ -30,7 +30,7 @@ export async function readShortJsonBody<Schema extends z.ZodMiniType>(
 /**
  * Reads a JSON body. Each list in the schema needs a `maxLength`, since zod keeps 350 bytes for each wrong item.
  *
- * @param advice the remedy for a body with too many values.
+ * @param advice the remedy for a body with too many values or items.
  * @returns the body, parsed and as it was sent.
  * @throws Problem `body_too_large`, or `bad_body` with the first mistake and its place.
  */
@@ -38,7 +38,7 @@ export async function readJsonBody<Schema extends z.ZodMiniType>(
   request: Request,
   schema: Schema,
   maxBytes: number,
-  advice = "send less at once",
+  advice?: string,
 ): Promise<{ readonly body: z.infer<Schema>; readonly bytes: Uint8Array }> {
   const bytes = await readBody(request, maxBytes, () => {
     return new Problem("body_too_large", `the body exceeds the limit of ${maxBytes} bytes`);
@@ -46,7 +46,9 @@ export async function readJsonBody<Schema extends z.ZodMiniType>(
   const json = parseJson(bytes, advice);
   const parsed = z.safeParse(schema, json);
   if (parsed.success) return { body: parsed.data, bytes };
-  throw new Problem("bad_body", describeIssue(parsed.error.issues[0]!, json, "the body"));
+  const issue = parsed.error.issues[0]!;
+  const remedy = advice !== undefined && issue.code === "too_big" ? `: ${advice}` : "";
+  throw new Problem("bad_body", describeIssue(issue, json, "the body") + remedy);
 }
 
 /**
@@ -112,7 +114,7 @@ function describeUnion(issue: z.core.$ZodIssueInvalidUnion): string {
     : `its field ${String(field)} ${describeRule(inner)}`;
 }
 
-function parseJson(bytes: Uint8Array, advice: string): unknown {
+function parseJson(bytes: Uint8Array, advice = "send less at once"): unknown {
   let excess: string | null;
   try {
     const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: false }).decode(bytes);

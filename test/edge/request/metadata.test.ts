@@ -161,13 +161,17 @@ describe("metadata in a transaction", () => {
   });
 
   test.each([
-    ["a byte too much", ofBytes(1025)],
-    ["a byte too much once it is ASCII", `"é${"m".repeat(1017)}"`],
-    ["brackets that go deeper than anybody reads", "[".repeat(200_000) + "]".repeat(200_000)],
-    ["braces that do", '{"a":'.repeat(50_000) + "1" + "}".repeat(50_000)],
-  ])("of %s is rejected", async (_, json) => {
+    ["a byte too much", ofBytes(1025), "bad_metadata"],
+    ["a byte too much once it is ASCII", `"é${"m".repeat(1017)}"`, "bad_metadata"],
+    [
+      "brackets that go deeper than any body may",
+      "[".repeat(200_000) + "]".repeat(200_000),
+      "bad_body",
+    ],
+    ["braces that do", '{"a":'.repeat(50_000) + "1.0" + "}".repeat(50_000), "bad_body"],
+  ])("of %s is rejected", async (_, json, code) => {
     const store = new StoreUnderTest();
-    expect(await lineOf(await put(store, json))).toBe("400 bad_metadata");
+    expect(await lineOf(await put(store, json))).toBe(`400 ${code}`);
     expect(await store.valueOf("a")).toBeNull();
   });
 
