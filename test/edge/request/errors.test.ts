@@ -22,6 +22,7 @@ const parameterRows: Readonly<Record<string, Row>> = {
     "linearizable (the default), session, bounded",
   ],
   at: ["GET /keys/a?at=X", "yesterday", "like 10m ago"],
+  all: ["DELETE /keys?all=X", "yes", flags],
   backup: ["POST /import?replace&restore=a&piece=1&backup=X", "shop", "namespace and id"],
   backups: ["DELETE ?confirm=shop&backups=X", "yes", flags],
   confirm: ["DELETE ?confirm=X", "yes", "the name of the namespace"],
