@@ -53,8 +53,8 @@ const sources = {
 };
 
 /** Sends a body to the HTTP API, as a proxy does. */
-async function forward(binding, method, path, body, headers = {}, cf = undefined) {
-  const response = await binding.fetch(`http://store${path}`, { method, body, headers, cf });
+async function forward(binding, method, path, body, headers = {}, init = {}) {
+  const response = await binding.fetch(`http://store${path}`, { method, body, headers, ...init });
   const text = await response.text();
   if (!response.ok) throw new Error(text);
 }
@@ -94,7 +94,7 @@ const writers = {
   "the default export": ({ env }, key, value) =>
     forward(env.SELF, "PUT", `/v1/ns/shop/keys/${key}`, value),
   "a proxy that passes cf on": ({ binding }, key, value) =>
-    forward(binding, "PUT", `/v1/ns/shop/keys/${key}`, value, {}, { country: "DE" }),
+    forward(binding, "PUT", `/v1/ns/shop/keys/${key}`, value, {}, { cf: { country: "DE" } }),
 };
 
 const exportOf = (key) =>

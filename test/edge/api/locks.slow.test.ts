@@ -87,7 +87,7 @@ describe("A lock without a KV-Lock-Id", () => {
   test("can be broken with the token in the refusal, which is nobody's own", async () => {
     const store = new StoreUnderTest();
     await lock(store);
-    const refusal = (await (await lock(store)).json()) as { current_revision: number };
+    const refusal = await (await lock(store)).json<{ current_revision: number }>();
     expect(refusal).not.toHaveProperty("own_token");
     expect((await unlock(store, refusal.current_revision)).status).toBe(204);
     expect((await lock(store)).status).toBe(200);

@@ -116,7 +116,9 @@ const cases: readonly (readonly [request: string, string, body: () => string, er
 const labelOf = (request: string): string => request.replace(bulk, "bulk").split("?")[0]!;
 
 test.for(
-  cases.map(([request, name, ...rest]) => [labelOf(request), name, request, ...rest] as const),
+  cases.map(
+    ([request, name, body, error]) => [labelOf(request), name, request, body, error] as const,
+  ),
 )("%s with %s is refused", { timeout: 120_000 }, ([, , request, create, error]) =>
   inWorld({}, async (world) => {
     const [method, path] = request.split(" ") as [string, string];
