@@ -3,6 +3,7 @@
 /** The codes of the HTTP API. test/fixtures/client-types.ts compares them with those of the store. */
 export type StoreCode =
   | "backup_damaged"
+  | "backup_locked"
   | "backup_not_found"
   | "bad_body"
   | "bad_bookmark"

@@ -60,6 +60,7 @@ export const problemKinds = {
   restore_lost: { status: 409, title: "Restore lost", retryable: false },
   retry_after_restore: { status: 409, title: "Retry after a restore", retryable: false },
   revisions_exhausted: { status: 409, title: "Revisions exhausted", retryable: false },
+  backup_locked: { status: 409, title: "Backup locked", retryable: false },
   backup_damaged: { status: 409, title: "Backup damaged", retryable: false },
   wrong_piece: { status: 409, title: "Wrong piece", retryable: false },
   too_many_keys: { status: 409, title: "Too many keys", retryable: false },

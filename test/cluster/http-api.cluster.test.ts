@@ -1049,6 +1049,7 @@ const elsewhere: Readonly<Record<string, string>> = {
   "errors: not_ready": "test/edge/cluster/transfer-leadership.slow.test.ts",
   "errors: overloaded": "test/edge/group/attempts/outcomes.test.ts",
   "errors: backup_damaged": "test/edge/backups/restore.test.ts",
+  "errors: backup_locked": "test/service/data/locked-bucket.slow.test.ts",
   "errors: response_discarded": "test/service/writes/idempotency-window.slow.test.ts",
   "errors: restore_in_progress": "test/edge/export/restore.slow.test.ts",
   "errors: restore_lost": "test/edge/export/restore.slow.test.ts",

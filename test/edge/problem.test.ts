@@ -31,6 +31,7 @@ const codes: Readonly<Record<ProblemCode, readonly [status: number, retryable: b
   lease_not_found: [404, false],
   backup_not_found: [404, false],
   backup_damaged: [409, false],
+  backup_locked: [409, false],
   replica_not_found: [404, false],
   route_not_found: [404, false],
   method_not_allowed: [405, false],

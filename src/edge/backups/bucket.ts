@@ -39,7 +39,7 @@ const maxBackoffMs = 2000;
 /**
  * Repeats an operation on a bucket, since single ones fail now and then.
  *
- * @throws Problem if all attempts fail.
+ * @throws Problem if all attempts fail, or a bucket lock refuses the operation.
  */
 export async function retrying<Result>(operation: () => Promise<Result>): Promise<Result> {
   for (let attempt = 1; ; attempt++) {
@@ -47,6 +47,9 @@ export async function retrying<Result>(operation: () => Promise<Result>): Promis
       return await operation();
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
+      // developers.cloudflare.com/r2/api/error-codes
+      if (reason.includes("(10069)"))
+        throw new Problem("backup_locked", `a bucket lock keeps the backup (${reason})`);
       if (attempt === maxAttempts || isCallerLimit(error)) {
         if (!isCallerLimit(error)) logError("a call to the bucket for backups", error);
         throw new Problem("unavailable", `the bucket for backups cannot be used (${reason})`);
@@ -54,6 +57,15 @@ export async function retrying<Result>(operation: () => Promise<Result>): Promis
       await pause(backoffMs(attempt + 1, maxBackoffMs));
     }
   }
+}
+
+export const isLocked = (error: unknown): boolean =>
+  error instanceof Problem && error.code === "backup_locked";
+
+/** Returns null for the refusal of a bucket lock, and throws any other error. */
+export function ignoreLock(error: unknown): null {
+  if (isLocked(error)) return null;
+  throw error;
 }
 
 /** An object to store once. */
@@ -83,9 +95,9 @@ export async function putNew(
       sha256: digest,
       customMetadata: { ...metadata, run, sha256 },
     }),
-  );
+  ).catch(ignoreLock);
   if (stored === null) {
-    // An attempt whose response was lost may have stored the object. One of another release may have divided
+    // A bucket lock refuses the put before R2 checks its condition. An attempt whose response was lost may have stored the object. One of another release may have divided
     // the keys in another way.
     const existing = (await retrying(() => bucket.head(key)))?.customMetadata;
     if (existing?.["run"] !== run || existing["sha256"] !== sha256) {

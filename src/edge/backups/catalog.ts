@@ -5,17 +5,18 @@ import { savedSettingsSchema } from "../namespaces/saved-settings.ts";
 import { withEffect } from "../effects.ts";
 import { describeCreation } from "../export/source.ts";
 import { Problem } from "../problem.ts";
-import { bucketOf, bucketsOf, retrying } from "./bucket.ts";
+import { bucketOf, bucketsOf, isLocked, retrying } from "./bucket.ts";
 
 /**
  * The objects of the backups in a bucket:
  *
  *     shop/2026-12-23T20-15-00Z-1234/0001.ndjson.gz   a file: a part of an export, compressed
- *     shop/2026-12-23T20-15-00Z-1234/progress.json    of a backup that is being written
+ *     shop/2026-12-23T20-15-00Z-1234/progress.json    of a backup that is being written, after its first step
+ *     shop/2026-12-23T20-15-00Z-1234/progress-9.json  after a later step, which has ended with file 9
  *     shop/2026-12-23T20-15-00Z-1234.json             the manifest, written last
  *
  * A backup without a manifest is incomplete, and not listed. To delete one, the manifest goes first. So an
- * interruption never leaves a manifest without its files.
+ * interruption never leaves a manifest without its files. No object is overwritten, because a bucket lock refuses that.
  */
 
 /** A complete backup. */
@@ -275,12 +276,13 @@ export async function deleteExisting(
     throw backupNotFound(namespace, id);
   }
   await deleteBackup(bucket, namespace, id).catch((error: unknown) => {
-    if (!(error instanceof Problem)) throw error;
+    // The manifest is the newest object of a backup, so its lock ends last.
+    if (!(error instanceof Problem) || isLocked(error)) throw error;
     throw withEffect(error, "the backup may have been deleted: send the request again", "unknown");
   });
 }
 
-const ownName = /^(?:\d+\.ndjson\.gz|progress\.json)$/;
+const ownName = /^(?:\d+\.ndjson\.gz|progress(?:-\d+)?\.json)$/;
 
 /** Deletes a backup, complete or not. */
 export async function deleteBackup(bucket: R2Bucket, namespace: string, id: string): Promise<void> {

@@ -124,7 +124,7 @@ describe("The cron trigger deletes an abandoned backup after a day", () => {
   test("or reports that it cannot, and still makes the next one", async () => {
     const { store } = await withAbandoned();
     store.bucket.before = failAt(/^delete /);
-    await expect(store.run()).rejects.toThrow(/failed backup were not deleted.*out of order/);
+    await expect(store.run()).rejects.toThrow(/failed backups were not deleted.*out of order/);
     expect(store.backupsOf("a")).toHaveLength(1);
   });
 });
