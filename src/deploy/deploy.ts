@@ -18,7 +18,7 @@ const createOption = "--create-token";
 
 /**
  * Deploys the Worker with wrangler. A new Worker gets a new root token. An existing one keeps its token,
- * or stays open, because its clients send none: only `--create-token` changes that.
+ * or stays without one, because the clients of an open store send none: only `--create-token` changes that.
  *
  * @param args options of `wrangler deploy`.
  * @param print receives the messages. One of them contains a new token.

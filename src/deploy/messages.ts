@@ -29,8 +29,8 @@ without [secrets] in wrangler.toml, see ${guide}.
 `;
 
 export const openStoreMessage = `
-This store is open, unless its Worker requires a token: anyone who can reach it can read and change all data. A
-Worker that requires one refuses all requests. To create a token, or to keep the store open, see
+This store has no root token, so it serves only bindings with props. If you have opened it with OPEN_STORE = "on",
+anyone who can reach it can read and change all data. To create a token, deploy with --create-token, or see
 ${guide}.
 `;
 

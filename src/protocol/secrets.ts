@@ -1,6 +1,6 @@
 /** The secrets of access control: see docs/reference/settings.md. */
 export interface AccessVars {
-  /** One or two tokens with all permissions, separated by a comma. Without it the store is open. */
+  /** One or two tokens with all permissions, separated by a comma. Without it, the store refuses requests unless it is opened explicitly. */
   readonly KV_ROOT_TOKEN?: string;
   /** One or two keys of scoped tokens, separated by a comma. The first one signs. */
   readonly KV_TOKEN_KEYS?: string;

@@ -31,6 +31,7 @@ async function request(
       modules: [{ type: "ESModule", path: "worker.mjs", contents: worker }],
       compatibilityDate,
       compatibilityFlags: ["enable_request_signal"],
+      bindings: { OPEN_STORE: "on" },
       durableObjects: { REPLICA: { className: "Replica", useSQLite: true } },
       handleStructuredLogs: ({ message }) => (log += `${message}\n`),
       ...configuration,

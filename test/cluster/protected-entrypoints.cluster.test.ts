@@ -20,7 +20,7 @@ const caller = `export default {
   },
 };`;
 
-async function start(contents: string, file: string): Promise<Miniflare> {
+async function start(contents: string, file: string, bindings = {}): Promise<Miniflare> {
   const { outputFiles } = await build({
     stdin: { contents, resolveDir: inRoot("") },
     alias: { "quorumkv/worker": inRoot(file) },
@@ -39,6 +39,7 @@ async function start(contents: string, file: string): Promise<Miniflare> {
   const store = {
     name: "store",
     routes: ["store/*"],
+    bindings,
     compatibilityDate,
     modules: toModules(outputFiles[0]!.text),
     durableObjects: { REPLICA: { className: "Replica", useSQLite: true } },
@@ -56,8 +57,8 @@ async function start(contents: string, file: string): Promise<Miniflare> {
   return miniflare;
 }
 
-async function statusesOf(contents: string, file: string): Promise<unknown> {
-  return (await (await start(contents, file)).dispatchFetch("http://caller/")).json();
+async function statusesOf(contents: string, file: string, bindings = {}): Promise<unknown> {
+  return (await (await start(contents, file, bindings)).dispatchFetch("http://caller/")).json();
 }
 
 const exporting = (names: string): string => `export ${names} from "quorumkv/worker";`;
@@ -74,24 +75,24 @@ const refused = { ...served, Store: "refused", WorkersKV: "refused" };
 describe.each(["src/package/worker.ts", "src/package/dev-worker.ts"])("With %s", (file) => {
   test.each([
     ["exports protectedWorker", classes + exporting("{ protectedWorker as default }")],
-    ["exports it and all names", exporting("*") + exporting("{ protectedWorker as default }")],
-    ["has requireToken", app("{ requireToken: true }")],
+    ["exports the default", classes + exporting("{ default }")],
+    ["has an app", app("")],
+    ["has only opened its app", app("{ requireToken: false }")],
   ])("a Worker that %s serves only bindings with props", async (_, contents) => {
     expect(await statusesOf(contents, file)).toEqual(refused);
   });
 
   test.each([
     ["exports the default", classes + exporting("{ default }")],
-    ["exports it and all names", exporting("*") + exporting("{ default }")],
-    ["has no requireToken", app("")],
-  ])("a Worker that %s is open", async (_, contents) => {
-    expect(await statusesOf(contents, file)).toEqual(served);
+    ["has an app", app("")],
+  ])("a Worker that %s is open with OPEN_STORE", async (_, contents) => {
+    expect(await statusesOf(contents, file, { OPEN_STORE: "on" })).toEqual(served);
   });
 });
 
 test("The Worker of this repository serves only bindings with props", async () => {
   const contents = classes + exporting("{ default }");
-  expect(await statusesOf(contents, "src/protected-worker.ts")).toEqual(refused);
+  expect(await statusesOf(contents, "src/worker.ts")).toEqual(refused);
 });
 
 test("An undefined field reaches the store through ctx.exports, and grants nothing", async () => {

@@ -100,7 +100,10 @@ test("a root token in use is never replaced", async () => {
 
 test("an open store stays open, which is reported, unless --create-token is given", async () => {
   const open = await run({ secrets: { OTHER: "1" } });
-  expect(open).toMatchObject({ code: 0, output: expect.stringContaining("This store is open") });
+  expect(open).toMatchObject({
+    code: 0,
+    output: expect.stringContaining("This store has no root token"),
+  });
   expect(open.wrangler.secrets).toEqual({ OTHER: "1" });
   const rejected = await run({ secrets: {}, outcome: "not uploaded" });
   expect(rejected.code).toBe(1);

@@ -67,7 +67,7 @@ beforeAll(async () => {
           name: "edge",
           modules: [{ type: "ESModule", path: "worker.mjs", contents: script }],
           compatibilityFlags: ["enable_request_signal", "global_fetch_strictly_public"],
-          bindings: { ...vars, REPLICA_URLS: JSON.stringify({ 1: replica.url }) },
+          bindings: { ...vars, OPEN_STORE: "on", REPLICA_URLS: JSON.stringify({ 1: replica.url }) },
         },
         {
           ...shared,

@@ -35,7 +35,7 @@ test("A write has spans at the edge and at the replica, in one trace", async () 
           name: "store",
           modules: [...module(await loadLocalWorker())],
           compatibilityDate,
-          bindings: { ...localVars(3) },
+          bindings: { ...localVars(3), OPEN_STORE: "on" },
           durableObjects: { REPLICA: { className: "Replica", useSQLite: true } },
           streamingTails: ["tail"],
         },

@@ -61,7 +61,7 @@ export class Scene {
       regions,
       seed,
       coldStartMs: hasVaryingColdStarts ? [200, coldStartMs] : coldStartMs,
-      vars: { ...vars, ...(hasTokens && { KV_ROOT_TOKEN: rootToken }) },
+      vars: { ...vars, ...(hasTokens ? { KV_ROOT_TOKEN: rootToken } : { OPEN_STORE: "on" }) },
       weather: { lost, bytesPerSecond: this.plan.bytesPerSecond },
       backups: this.bucket.binding,
       worker: this.plan.worker,

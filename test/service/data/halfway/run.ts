@@ -27,7 +27,7 @@ export class Run {
   constructor(life: Life, fault: Fault | null) {
     const world = new World({
       regions: replicas,
-      vars: { SLEEP_AFTER_MS: "1000", ...life.vars },
+      vars: { OPEN_STORE: "on", SLEEP_AFTER_MS: "1000", ...life.vars },
       backups: new MemoryBucket().binding,
       hasLightBodies: true,
       worker: { fetch: worker.fetch, objectClass: Replica } as unknown as OtherWorker,
