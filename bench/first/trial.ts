@@ -78,7 +78,7 @@ export class Trial {
     }
     await kv.put("n", "0");
     if (!isScoped) return;
-    const scope = { namespaces: ["*"], can: ["read", "write"], ttl: "1d" };
+    const scope = { namespaces: ["*"], prefixes: [""], can: ["read", "write"], ttl: "1d" };
     const { text } = await this.#manage("POST", "/v1/tokens", scope);
     this.#token = (JSON.parse(text) as { token: string }).token;
   }

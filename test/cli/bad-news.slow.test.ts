@@ -146,7 +146,7 @@ describe("token revoke", () => {
       }
     }));
 
-  test("warns about an id that the store cannot have created, and about one that it cannot check", () =>
+  test("refuses an id that the store cannot have created, and warns about one that it cannot check", () =>
     withAccessControl(async (world) => {
       const { id, token } = await createToken(world);
       for (const wrong of [
@@ -157,11 +157,7 @@ describe("token revoke", () => {
         id.slice(0, -1),
       ]) {
         const { code, stderr } = await run(world, `token revoke ${wrong}`);
-        expect(code).toBe(0);
-        expect(stderr).toMatch(
-          `quorumkv: warning: the store cannot have created a token with the id ${wrong}.`,
-        );
-        expect(stderr).not.toContain("revoked the token");
+        expect([code, stderr]).toEqual([1, expect.stringContaining("nothing was revoked")]);
       }
       expect(await works(world, token)).toBe(true);
       const old = await run(world, "token revoke 0b8e4c6e-6a5a-4a39-8f0c-3d1f4f0c9b52 --json");
@@ -170,6 +166,17 @@ describe("token revoke", () => {
         expect.stringContaining("has no checksum"),
       ]);
     }));
+
+  test("warns about such an id if a backend can sign tokens", () =>
+    withAccessControl(
+      async (world) => {
+        const { code, stderr } = await run(world, "token revoke oops");
+        expect(code).toBe(0);
+        expect(stderr).toMatch("warning: the store cannot have created a token with the id oops.");
+        expect(stderr).not.toContain("revoked the token");
+      },
+      { vars: { KV_TOKEN_KEYS: "k".repeat(40) } },
+    ));
 
   test("revokes a token whose own requests fail, and no text that may be a root token", () =>
     withAccessControl(async (world) => {
@@ -453,6 +460,7 @@ test("errors of the store name commands and options", () =>
       ["token create --can read --namespaces A", 1, /^--namespaces must be /],
       ["token create --can read --ttl 999d", 1, /^--ttl must be at most 366 d/],
       ["token create --can admin --prefix a", 1, /leave out --prefix,/],
+      ["token create --can read --prefix=", 2, /^--prefix is empty/],
       ["put a 1 --ttl 1w", 2, /^--ttl must be /],
       ["put a 1 --ttl 1m --lease 1.a", 2, /^--ttl, --expires and --lease exclude/],
       ["put a 1 --content-type ü", 1, /^--content-type must be /],

@@ -74,7 +74,7 @@ test("A client that disconnects during a shared leader check causes no warning",
 });
 
 test("A client that disconnects during a shared check of its token causes no warning", async () => {
-  const body = JSON.stringify({ namespaces: ["shop"], can: ["read"], ttl: "10m" });
+  const body = JSON.stringify({ namespaces: ["shop"], prefixes: [""], can: ["read"], ttl: "10m" });
   const response = await retryingFetch(`${url}/v1/tokens`, {
     method: "POST",
     body,

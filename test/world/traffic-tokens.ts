@@ -44,7 +44,9 @@ export async function fillRevoked(world: World, count: number, draw: () => numbe
     Math.floor(draw() * 0x10000)
       .toString(16)
       .padStart(4, "0");
-  const anyId = (): string => "xx-x-x-x-xxx".replaceAll("x", hex);
+  // The store accepts random UUIDs, which were the ids of release 0.4.
+  const anyId = (): string =>
+    "xx-x-x-x-xxx".replaceAll("x", hex).replace(/^(.{14}).(.{4})./, (_, a, b) => `${a}4${b}8`);
   const send = async (requests: ClientBatch["requests"]): Promise<ClientBatchResult> => {
     const init = { method: "POST", body: toBytes({ version: 2, requests }) };
     const leader = durableObjectName(systemNamespace, "1");

@@ -67,7 +67,10 @@ function describeRule(issue: z.core.$ZodIssue): string {
     case "unrecognized_keys":
       return `unknown field ${issue.keys.join(", ")}`;
     case "invalid_type":
-      return `must be of type ${issue.expected}`;
+      // A schema can have a rule of its own.
+      return issue.message.startsWith("must ")
+        ? issue.message
+        : `must be of type ${issue.expected}`;
     case "invalid_value":
       return `must be ${issue.values.map((value) => JSON.stringify(value)).join(" or ")}`;
     case "too_small":

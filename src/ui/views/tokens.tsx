@@ -1,6 +1,6 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { tokenNamePattern, tokenNameRule } from "../../protocol/token-id.ts";
+import { expiryInId, tokenNamePattern, tokenNameRule } from "../../protocol/token-id.ts";
 import { describeScope, scopeOf, toTokenId } from "../model/scope.ts";
 import { useApp } from "../parts/context.ts";
 import { CopyButton } from "../parts/copy.tsx";
@@ -206,8 +206,14 @@ function RevokeDialog({ id, onDone, onClose }: RevokeDialogProps): VNode {
   const revoke = async (): Promise<void> => {
     // The id goes into a URL and into the list, where a secret must not be.
     if (store.isOwnToken(typed)) throw new Error("To revoke a root token, change KV_ROOT_TOKEN.");
-    await revokeToken(store.root, toTokenId(typed));
-    notify("The token was revoked");
+    const tokenId = toTokenId(typed);
+    await revokeToken(store.root, tokenId);
+    const isUnverified = tokenId === typed && expiryInId(tokenId) === null;
+    notify(
+      isUnverified
+        ? "The id was revoked, but the store cannot check it for typing mistakes. To be sure, paste the token itself."
+        : "The token was revoked",
+    );
     onDone();
   };
   return (

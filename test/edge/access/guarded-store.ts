@@ -81,7 +81,7 @@ export class GuardedStore {
   async createToken(
     request: TokenRequest,
   ): Promise<{ readonly token: string; readonly id: string }> {
-    const body = JSON.stringify({ ttl: "10m", ...request });
+    const body = JSON.stringify({ ttl: "10m", prefixes: [""], ...request });
     const response = await this.fetch("POST", "/v1/tokens", { body });
     if (response.status !== 201) throw new Error(await response.text());
     return response.json<{ token: string; id: string }>();

@@ -46,7 +46,7 @@ const rebuildBody = JSON.stringify({
   lost: ["1"],
   confirm: "I accept that acknowledged writes may be lost",
 });
-const tokenBody = JSON.stringify({ namespaces: ["*"], can: ["read"], ttl: "1h" });
+const tokenBody = JSON.stringify({ namespaces: ["*"], prefixes: [""], can: ["read"], ttl: "1h" });
 
 /** Generates valid requests for all operations that need a token. */
 export class RandomRequests {

@@ -320,8 +320,17 @@ test("Errors are logged with the id of the token, and without the query", async 
   expect(line).not.toContain("wait=0");
 });
 
+test("a request without prefixes gets no token, and learns how to ask for all keys", async () => {
+  const body = JSON.stringify({ namespaces: ["a"], prefixes: undefined, can: ["read"] });
+  const response = await new GuardedStore().fetch("POST", "/v1/tokens", { body });
+  expect(await response.json()).toMatchObject({
+    code: "bad_body",
+    detail: 'prefixes: must be a list like ["cart/"], or [""] for all keys, but is missing',
+  });
+});
+
 test("a token without ttl lasts one day", async () => {
-  const body = JSON.stringify({ namespaces: ["a"], can: ["read"] });
+  const body = JSON.stringify({ namespaces: ["a"], prefixes: [""], can: ["read"] });
   const beforeMs = Date.now();
   const response = await new GuardedStore().fetch("POST", "/v1/tokens", { body });
   const { expires } = await response.json<{ expires: number }>();

@@ -50,7 +50,7 @@ async function useStore(env, ctx) {
   await send(
     "POST",
     "/v1/tokens",
-    JSON.stringify({ namespaces: ["shop"], can: ["read"], ttl: "1h" }),
+    JSON.stringify({ namespaces: ["shop"], prefixes: [""], can: ["read"], ttl: "1h" }),
   );
   await send("POST", "/v1/ns/default/backups");
   await send("GET", "/metrics");

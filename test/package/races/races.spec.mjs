@@ -59,7 +59,7 @@ test("watches, and the writes that wait for their start", async () => {
 });
 
 test("the first requests with an access token", async () => {
-  const scope = { namespaces: ["default"], can: ["read", "write"], ttl: "1h" };
+  const scope = { namespaces: ["default"], prefixes: [""], can: ["read", "write"], ttl: "1h" };
   const { token } = await send("POST", "/v1/tokens", JSON.stringify(scope));
   const client = new QuorumKV("http://localhost/kv", { fetch: fetchWorker, token, timeout: "2m" });
   expect(sorted(await atOnce(() => client.increment("scoped")))).toEqual(numbers);

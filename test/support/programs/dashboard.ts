@@ -87,7 +87,7 @@ export class DashboardUnderTest {
     const response = await retryingFetch(`${this.cluster.url}/v1/tokens`, {
       method: "POST",
       headers: { Authorization: `Bearer ${rootToken}` },
-      body: JSON.stringify(rights),
+      body: JSON.stringify({ prefixes: [""], ...rights }),
     });
     const { token } = await response.json<{ token: string }>();
     return token;

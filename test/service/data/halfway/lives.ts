@@ -73,7 +73,7 @@ async function expectRevoked(operator: Operator): Promise<void> {
 const guarded = { KV_ROOT_TOKEN: rootToken };
 
 async function createToken(operator: Operator): Promise<void> {
-  const scope = { namespaces: ["shop"], can: ["read"], ttl: "100h" };
+  const scope = { namespaces: ["shop"], prefixes: [""], can: ["read"], ttl: "100h" };
   operator.saved = (await operator.send("POST", "/v1/tokens", scope)).json;
 }
 

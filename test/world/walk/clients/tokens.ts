@@ -38,7 +38,12 @@ export class Tokens {
     const { dice, history } = this.#scene;
     const canWrite = dice.chance(85);
     const can = ["read", "watch", ...(canWrite ? ["write"] : [])];
-    const body = show({ namespaces: ["shop"], can, ttl: dice.pick(["20s", "1h", "30d", "30d"]) });
+    const body = show({
+      namespaces: ["shop"],
+      prefixes: [""],
+      can,
+      ttl: dice.pick(["20s", "1h", "30d", "30d"]),
+    });
     const call = await this.#http.send(at, { method: "POST", path: "/v1/tokens", body });
     if (!isOk(call)) return null;
     const { id, token: secret, expires } = call.json;
