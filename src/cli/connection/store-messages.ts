@@ -61,8 +61,9 @@ const adviceFor = (namespace: string): readonly (readonly [http: RegExp, cli: st
     setUpBucket("NAME --jurisdiction $1"),
   ],
   [/GET the cluster/, `run ${run(`cluster status -n ${namespace}`)}`],
+  [/set prefixes to \[""\]/, "leave out --prefix"],
   [/GET them/, `run ${run(`cluster members -n ${namespace}`)}`],
-  [/send DELETE \/v1\/ns\/\S+/, `run ${run(`ns delete ${namespace}`)}`],
+  [/send DELETE \/v1\/ns\/\S+/, `run ${run(`ns delete ${namespace} --no-revoke-tokens`)}`],
   [/DELETE …\/keys\?prefix=/, run(`del -n ${namespace} --prefix TEXT`)],
   [/PUT …\/history\?keep=(\w+)/, run(`ns create ${namespace} --history $1`)],
   [
@@ -76,7 +77,6 @@ const adviceFor = (namespace: string): readonly (readonly [http: RegExp, cli: st
     "--ttl, --expires and --lease exclude each other: give",
   ],
   [/use ttl instead of expires/, "use --ttl instead of --expires"],
-  [/leave out prefixes/, "leave out --prefix"],
   [/send ("\w+") as the region, or only replaces/, "give --region $1, or only --replaces"],
 ];
 

@@ -77,6 +77,9 @@ export const hasUnknownOutcome = ({ result, mayBeApplied }: Attempt): boolean =>
 export const mayPrecedeDeletion = ({ result, servedBy }: Attempt): boolean =>
   result.type === "missing" && servedBy.deletedAt !== undefined && result.isAfterDeletion !== true;
 
+/** True if a replica has refused a write because the check of its token has missed a deletion. The floor may be valid. */
+export const isUnchecked = ({ result }: Attempt): boolean => "isUnchecked" in result;
+
 /** An attempt whose result no replica has given. */
 export const withoutResponse = (type: NoResponse | "olderMembers"): Attempt => ({
   result: { type },

@@ -57,7 +57,9 @@ export function ofPresentLife(
   { replicas }: Pick<NamespaceState, "replicas">,
 ): LastBackup {
   const revisions = replicas.flatMap(({ status }) => (status === null ? [] : [status.revision]));
-  const isFormer = revisions.length > 0 && backup.revision > Math.max(...revisions);
+  const isFormer =
+    (revisions.length > 0 && backup.revision > Math.max(...revisions)) ||
+    replicas.some(({ status }) => backup.revision < (status?.deletedAt ?? 0));
   return isFormer ? { createdMs: 0, revision: 0 } : backup;
 }
 

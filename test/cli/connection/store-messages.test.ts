@@ -9,8 +9,8 @@ const adapt = (message: string): string =>
 
 test.each([
   [
-    "first send DELETE /v1/ns/{namespace}?confirm={namespace}",
-    "first run `quorumkv ns delete shop`",
+    "first send DELETE /v1/ns/{namespace}?confirm={namespace}&revoke_tokens=false",
+    "first run `quorumkv ns delete shop --no-revoke-tokens`",
   ],
   [
     "run: /v1/ns/_quorumkv/cluster shows which",

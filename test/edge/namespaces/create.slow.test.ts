@@ -229,7 +229,7 @@ describe("A write permission without admin", () => {
     const headers = await objects.authorize([name], ["write"]);
     const write = () => objects.send(method, `/${name}${path}`, body, headers);
     expect((await write()).status).toBeLessThan(300);
-    await objects.send("DELETE", `/${name}?confirm=${name}`, null, rootHeaders);
+    await objects.send("DELETE", `/${name}?confirm=${name}&revoke_tokens=false`, null, rootHeaders);
     expect(await (await write()).json()).toMatchObject({
       code: "namespace_not_found",
       outcome: "not_applied",

@@ -12,7 +12,8 @@ const root = bearer(rootToken);
 const signingKey = "k".repeat(40);
 const bounded = "/keys/a?consistency=bounded&max_staleness=1h";
 const workersKv = "/client/v4/accounts/a/storage/kv/namespaces/shop/values/a";
-const revoking = "?confirm=shop&revoke_tokens=true";
+const revoking = "?confirm=shop";
+const keeping = "?confirm=shop&revoke_tokens=false";
 const can = ["read", "write", "watch", "admin"];
 
 const inStore = (work: (world: World) => Promise<void>, BATCHERS = "auto") =>
@@ -87,7 +88,7 @@ async function expectRefusals(world: World, token: object, more: string[]): Prom
   expect((await world.succeed("enam", "GET", "/keys/a", root)).text).toBe("new");
 }
 
-describe("a deletion with revoke_tokens", () => {
+describe("a deletion", () => {
   test.each(["off", "on"])("leaves a token that reaches nothing, with batchers %s", (batchers) =>
     inStore(async (world) => {
       const tenant = await tokenFor(world, "shop");
@@ -133,25 +134,25 @@ describe("a deletion with revoke_tokens", () => {
       expect(isOpen).toBe(false);
     }));
 
-  test("works after a plain deletion, and for the namespace's own administrator", () =>
+  test("revokes on request after a deletion that has kept the tokens, and for the namespace's own administrator", () =>
     inStore(async (world) => {
       const tenant = await tokenFor(world, "shop");
       await backUp(world);
-      await world.succeed("enam", "DELETE", "?confirm=shop", tenant);
-      await world.succeed("enam", "DELETE", `${revoking}&backups=true`, tenant);
+      await world.succeed("enam", "DELETE", keeping, tenant);
+      await world.succeed("enam", "DELETE", `${revoking}&revoke_tokens=true&backups=true`, tenant);
       expect((await world.ask("enam", "PUT", "", tenant)).status).toBe(401);
     }));
 
-  test("lets tokens stay revoked after a plain deletion, and after the loss of all replicas", () =>
+  test("lets tokens stay revoked after one that keeps them, and after the loss of all replicas", () =>
     inStore(async (world) => {
       const first = await tokenFor(world, "shop");
       await changeOwner(world, revoking);
       const second = await tokenFor(world, "shop");
-      await changeOwner(world, "?confirm=shop");
+      await changeOwner(world, keeping);
       expect([await statusOf(world, first), await statusOf(world, second)]).toEqual([401, 200]);
       await world.pause(120_000);
       for (const id of ["1", "2", "3"]) world.wipe(id);
-      await world.ask("enam", "DELETE", "?confirm=shop", { isolate: 1, ...root });
+      await world.ask("enam", "DELETE", keeping, { isolate: 1, ...root });
       await world.succeed("enam", "PUT", "/keys/a", { body: "third", isolate: 2, ...root });
       await world.pause(revocationMs);
       expect(await statusOf(world, first)).toBe(401);
@@ -165,17 +166,15 @@ describe("a deletion with revoke_tokens", () => {
       );
     }));
 
-  test("reports a revocation that has failed, and its retry revokes", () =>
+  test("deletes nothing if it cannot store its revocation", () =>
     inStore(async (world) => {
       const tenant = await tokenFor(world, "shop");
       expect(await deleteUntil(world, "revokedMs")).toMatchObject({
         status: 503,
-        outcome: "unknown",
-        detail: expect.stringContaining("its tokens may still be valid"),
+        outcome: "not_applied",
       });
-      expect((await world.ask("enam", "DELETE", revoking, root)).text).toContain(
-        "its tokens were revoked",
-      );
+      expect(await statusOf(world, tenant)).toBe(200);
+      await world.succeed("enam", "DELETE", revoking, root);
       expect((await world.ask("enam", "GET", "/keys/a", tenant)).status).toBe(401);
     }));
 
@@ -191,7 +190,7 @@ describe("a deletion with revoke_tokens", () => {
       expect(await statusOf(world, token, "/keys/cart/1")).toBe(401);
     }));
 
-  test("spares wildcards and tokens without created_ms", () =>
+  test("spares wildcards, but no token without created_ms", () =>
     inStore(async (world) => {
       const tokens = [
         await tokenFor(world, "*", "shop"),
@@ -201,7 +200,7 @@ describe("a deletion with revoke_tokens", () => {
       ];
       await changeOwner(world, revoking);
       expect(await Promise.all(tokens.map((each) => statusOf(world, each, bounded)))).toEqual([
-        200, 200, 200, 401,
+        200, 200, 401, 401,
       ]);
     }));
 });
@@ -209,7 +208,7 @@ describe("a deletion with revoke_tokens", () => {
 test("A created_ms that is older than any token, as if in seconds, opens no backup of an earlier owner", () =>
   inStore(async (world) => {
     const id = await backUp(world);
-    await changeOwner(world, "?confirm=shop");
+    await changeOwner(world, keeping);
     const token = await signed({ can: ["read"], created_ms: Date.now() - 400 * 86_400_000 });
     expect(await statusOf(world, token, `/backups/${id}`)).toBe(404);
   }));
@@ -225,7 +224,7 @@ test.each([
     await world.pause(15_000);
     await world.succeed("weur", "GET", bounded, root);
     for (const peer of ["1", "2"]) world.cut(peer, "3");
-    await changeOwner(world, "?confirm=shop");
+    await changeOwner(world, keeping);
     const { headers } = await newToken(world);
     const requests = [
       [bounded, {}],
@@ -242,20 +241,18 @@ test.each([
   }),
 );
 
-test.each(["", "/keys/b"])(
-  "PUT shop%s records an interrupted deletion, whose error names the tokens",
-  (path) =>
-    inStore(async (world) => {
-      await world.succeed("weur", "GET", bounded, root);
-      const failed = await deleteUntil(world, "deleteNamespace");
-      expect(failed).toMatchObject({
-        outcome: "unknown",
-        detail: expect.stringContaining("tokens may still be valid"),
-      });
-      await world.succeed("enam", "PUT", path, { isolate: 1, ...root });
-      await world.pause(revocationMs);
-      expect(await statusOf(world, await tokenFor(world, "shop"), bounded)).toBe(404);
-    }),
+test.each(["", "/keys/b"])("PUT shop%s records an interrupted deletion", (path) =>
+  inStore(async (world) => {
+    await world.succeed("weur", "GET", bounded, root);
+    const failed = await deleteUntil(world, "deleteNamespace");
+    expect(failed).toMatchObject({
+      outcome: "applied",
+      detail: expect.stringContaining("send the request again"),
+    });
+    await world.succeed("enam", "PUT", path, { isolate: 1, ...root });
+    await world.pause(revocationMs);
+    expect(await statusOf(world, await tokenFor(world, "shop"), bounded)).toBe(404);
+  }),
 );
 
 test("Visitors with new tokens share the cache", () =>

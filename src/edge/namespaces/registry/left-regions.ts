@@ -25,7 +25,7 @@ export async function setRegionLeft(
     const after = isLeft
       ? [...before, region].toSorted()
       : before.filter((each) => each !== region);
-    if (await saveNote(registry, leftRegionsKey, after, deadline, note)) return after;
+    if ((await saveNote(registry, leftRegionsKey, after, deadline, note)) !== null) return after;
   }
 }
 

@@ -125,7 +125,7 @@ export const toNote = <Value>({ value, modRevision }: VersionedValue): StoredNot
  * @param value null deletes the note.
  * @param expected the note as it was read, or null if there was none: nothing is saved if it has changed since.
  * @param ttlMs left out for a note that does not expire.
- * @returns false if it has changed.
+ * @returns the revision of the write; null if the note has changed.
  */
 export async function saveNote(
   registry: ReplicaGroupClient,
@@ -134,7 +134,7 @@ export async function saveNote(
   deadline: Deadline,
   expected?: StoredNote<unknown> | null,
   ttlMs?: number,
-): Promise<boolean> {
+): Promise<number | null> {
   const expiring = ttlMs === undefined ? {} : ({ expiry: { type: "ttl", ttlMs } } as const);
   const draft =
     value === null ? ({ type: "delete", key } as const) : { ...toJsonPut(key, value), ...expiring };
@@ -142,5 +142,6 @@ export async function saveNote(
     ? ({ type: "revision", revision: expected.revision } as const)
     : ({ type: "absent" } as const);
   const conditional = expected === undefined ? draft : { ...draft, condition };
-  return (await execute(registry, conditional, { deadline })).result.type !== "mismatch";
+  const { result } = await execute(registry, conditional, { deadline });
+  return result.type === "put" || result.type === "deleted" ? result.revision : null;
 }
