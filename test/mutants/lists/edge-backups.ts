@@ -136,4 +136,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/failover/hanging-region.slow.test.ts",
     named: "With 3 replicas",
   },
+  {
+    name: "admin-sees-earlier-backups",
+    what: "the next owner's administrator restores the earlier owner's backup",
+    in: "backupFilterFor",
+    find: "(isAdmin && !isNamed)",
+    replace: "isAdmin",
+    caughtBy: "test/service/data/earlier-backups.slow.test.ts",
+    named: "No request shows",
+  },
 ];

@@ -255,4 +255,22 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/failover/relay.slow.test.ts",
     named: "as soon as its attempt is late",
   },
+  {
+    name: "status-finds-next-owner",
+    what: "an old administrator manages the next owner's namespace",
+    in: "fetchMemberStatuses",
+    find: "group.known.leader.deletedAt > deletedAt",
+    replace: "false",
+    caughtBy: "test/service/tokens/reused-name.slow.test.ts",
+    named: "neither reads nor writes",
+  },
+  {
+    name: "planned-revocation-ignored",
+    what: "an interrupted deletion revokes nothing",
+    in: "revokedMsOf",
+    find: "planned !== undefined &&",
+    replace: "false &&",
+    caughtBy: "test/service/tokens/reused-name.slow.test.ts",
+    named: "interrupted after its commit",
+  },
 ];

@@ -110,4 +110,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/reads/session-reads.slow.test.ts",
     named: "about as fast as a linearizable one",
   },
+  {
+    name: "read-finds-next-owner",
+    what: "a read that brings the news of a deletion is not checked again",
+    in: "runWithDeletionCheck",
+    find: "leader.deletedAt > deletedAt && !isWrite(draft)",
+    replace: "false",
+    caughtBy: "test/service/tokens/reused-name.slow.test.ts",
+    named: "neither reads nor writes",
+  },
 ];
