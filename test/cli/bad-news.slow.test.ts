@@ -157,7 +157,7 @@ describe("token revoke", () => {
         id.slice(0, -1),
       ]) {
         const { code, stderr } = await run(world, `token revoke ${wrong}`);
-        expect([code, stderr]).toEqual([1, expect.stringContaining("nothing was revoked")]);
+        expect([code, stderr]).toEqual([2, expect.stringContaining("nothing was revoked")]);
       }
       expect(await works(world, token)).toBe(true);
       const old = await run(world, "token revoke 0b8e4c6e-6a5a-4a39-8f0c-3d1f4f0c9b52 --json");
