@@ -91,7 +91,8 @@ export class Operator {
     const call = await this.#http.send(at, {
       method: "DELETE",
       path: "",
-      query: { confirm: "shop" },
+      // The oracle expects the tokens to outlive the namespace.
+      query: { confirm: "shop", revoke_tokens: "false" },
     });
     this.#scene.history.deletions.push(call);
     if (isOk(call)) this.#scene.history.count("deletions");
