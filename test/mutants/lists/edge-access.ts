@@ -77,7 +77,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "deletion-revokes-nothing",
     what: "a deleted tenant's token reads the next owner's data",
-    in: "acceptState",
+    in: "isRevokedUpTo",
     find: "createdMs <= revokedMs",
     replace: "false",
     caughtBy: "test/service/tokens/deletions.slow.test.ts",
@@ -119,5 +119,14 @@ export const mutants: readonly Mutant[] = [
     replace: "if (false) knownGroupOf",
     caughtBy: "test/service/tokens/deletions.slow.test.ts",
     named: "shows no earlier owner",
+  },
+  {
+    name: "proof-misses-deletion",
+    what: "an isolate that has heard of a deletion keeps its earlier proof",
+    in: "coverDeletion",
+    find: "isCovered ? state",
+    replace: "true ? state",
+    caughtBy: "test/service/tokens/reused-name.slow.test.ts",
+    named: "neither reads nor writes",
   },
 ];
