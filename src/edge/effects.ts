@@ -8,7 +8,7 @@
  * them and the replicas discard them. A change of the leader is none, since it can happen at any time.
  */
 import type { Context } from "hono";
-import { Problem } from "./problem.ts";
+import { Problem, type RequestOutcome } from "./problem.ts";
 
 /** The subject and the participle of the sentence that describes each effect. */
 const descriptions = {
@@ -62,8 +62,8 @@ export class RequestEffects {
   }
 
   /**
-   * Records that the namespace is created only because a write needs it. An unconfirmed creation then does not make
-   * the outcome unknown: a client would conclude that its write may have been applied, and would not simply retry it.
+   * Records that the namespace is created only because a write needs it. The creation then shows only in the detail.
+   * The outcome is that of the write, because a client decides by it whether to send the write again.
    */
   noteCreationForWrite(): void {
     this.#isCreationForWrite = true;
@@ -95,14 +95,13 @@ export class RequestEffects {
       return `${subject} ${isCertain ? "was" : "may have been"} ${participle}`;
     });
     const isForWrite = this.#isCreationForWrite;
-    const isUnknown = [...effects].some(
-      ([effect, isCertain]) => !isCertain && !(isForWrite && creationEffects.has(effect)),
-    );
+    const counted = [...effects].filter(([effect]) => !(isForWrite && creationEffects.has(effect)));
+    const outcome = counted.every(([, isCertain]) => isCertain) ? "applied" : "unknown";
     const rest = `nothing else was changed${isForWrite ? ", and the write itself was not applied" : ""}`;
     return withEffect(
       effects.has("created") ? withoutStatementOfAbsence(problem) : problem,
       `${sentences.join(", and ")}; ${rest}`,
-      isUnknown ? "unknown" : "applied",
+      counted.length === 0 ? "not_applied" : outcome,
     );
   }
 }
@@ -124,7 +123,7 @@ export const causeOf = ({ message }: Problem): string =>
 export function withEffect(
   problem: Problem,
   description: string,
-  outcome: "applied" | "unknown" = "applied",
+  outcome: RequestOutcome = "applied",
 ): Problem {
   return new Problem(problem.code, `${causeOf(problem)}; ${description}`, {
     headers: problem.headers,

@@ -65,7 +65,7 @@ test.each([
       failAfter(world, "transaction", namespace, fault);
       await kv.put("a", "1");
       const detail = expect.stringMatching(/may have been .* the write itself was not applied$/);
-      expect(failures).toMatchObject([{ status: 503, outcome: "applied", detail }]);
+      expect(failures).toMatchObject([{ status: 503, outcome: "not_applied", detail }]);
       expect((await world.ask("wnam", "GET", `${ns}/keys/a`)).text).toBe("1");
     }),
 );
@@ -101,7 +101,7 @@ test.each([
       endFault(world);
       expect((await world.ask("wnam", "GET", ns)).status).toBe(200);
       const detail = expect.stringContaining("the namespace was created");
-      expect(JSON.parse(text)).toMatchObject({ outcome: "applied", detail });
+      expect(JSON.parse(text)).toMatchObject({ outcome: "not_applied", detail });
       expect(text).not.toMatch(/does not exist|could not be created/);
     }),
 );

@@ -87,8 +87,12 @@ function toFailure({ status, text }: TimedResponse): Failure {
 
 /** Checks that the outcome and the detail of a failure agree with the states before and after its request. */
 function checkOutcome({ outcome, detail }: Failure, before: object, after: object): void {
-  if (outcome === "not_applied") expect(after, detail).toEqual(before);
-  else expect(detail).not.toContain("nothing was changed");
+  const isCreation = detail.endsWith("the write itself was not applied");
+  if (outcome === "not_applied" && !isCreation) return expect(after, detail).toEqual(before);
+  expect(detail).not.toContain("nothing was changed");
+  // A write may have created its namespace, which is then empty.
+  if (outcome === "not_applied")
+    expect((after as { keys?: unknown }).keys ?? [], detail).toEqual([]);
 }
 
 const lines = (...objects: readonly object[]): string =>
@@ -243,21 +247,6 @@ describe("A refused request", () => {
     detail: string,
   ][] = [
     [
-      "put with an Idempotency-Key",
-      ["missing"],
-      412,
-      put("1", { ...ifExists, "Idempotency-Key": "k" }),
-      `the key has no value; ${created}`,
-    ],
-    ["large put whose token expires", ["missing"], 401, putWithExpiringToken, created],
-    [
-      "large restore without settings",
-      absent,
-      400,
-      post("/import?replace", endingInLargeItem(header)),
-      created,
-    ],
-    [
       "large restore with settings",
       ["missing"],
       400,
@@ -279,6 +268,24 @@ describe("A refused request", () => {
       "1 keys had been imported, and stay",
     ],
     ["release of a deleted lock", ["existing"], 412, release(deleteLockKey), released],
+  ];
+
+  const onlyCreating: typeof effective = [
+    [
+      "put with an Idempotency-Key",
+      ["missing"],
+      412,
+      put("1", { ...ifExists, "Idempotency-Key": "k" }),
+      `the key has no value; ${created}`,
+    ],
+    ["large put whose token expires", ["missing"], 401, putWithExpiringToken, created],
+    [
+      "large restore without settings",
+      absent,
+      400,
+      post("/import?replace", endingInLargeItem(header)),
+      created,
+    ],
   ];
 
   /** Sends the request of a scenario to a namespace in each of some states, and checks its failure. */
@@ -312,6 +319,16 @@ describe("A refused request", () => {
       expect(failure.detail).toContain(detail);
       expect(after).not.toEqual(before);
     }),
+  );
+
+  test.each(onlyCreating)(
+    "is not applied, and names the creation: %s in %j",
+    (_, existences, status, scenario, detail) =>
+      refuse(existences, scenario, (failure, before, after) => {
+        expect(failure).toMatchObject({ status, outcome: "not_applied" });
+        expect(failure.detail).toContain(detail);
+        expect(after).not.toEqual(before);
+      }),
   );
 
   test("changes nothing if it repeats a release that has left the lease to other keys", () =>
