@@ -58,6 +58,13 @@ export const problemKinds = {
   out_of_bounds: { status: 409, title: "Number out of bounds", retryable: false },
   restore_in_progress: { status: 409, title: "Restore in progress", retryable: true },
   restore_lost: { status: 409, title: "Restore lost", retryable: false },
+  response_too_large: { status: 409, title: "Response too large", retryable: false },
+  result_forgotten: { status: 409, title: "Result forgotten", retryable: false },
+  retry_with_other_permissions: {
+    status: 409,
+    title: "Retry with other permissions",
+    retryable: false,
+  },
   retry_after_restore: { status: 409, title: "Retry after a restore", retryable: false },
   revisions_exhausted: { status: 409, title: "Revisions exhausted", retryable: false },
   backup_damaged: { status: 409, title: "Backup damaged", retryable: false },

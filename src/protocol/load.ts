@@ -44,7 +44,7 @@ export interface ReplicaLoad {
   /** The writes with an Idempotency-Key, as an average over about a minute, to one decimal place. */
   readonly idempotentWritesPerSecond: number;
   /**
-   * The time for which an idempotency key lasts at that rate, or less after keys were forgotten. Left out without
+   * The time for which the result of an idempotency key lasts at that rate, or less after results were dropped. Left out without
    * such writes.
    */
   readonly idempotencyWindowSeconds?: number;

@@ -85,6 +85,19 @@ describe("LOG_BYTES", () => {
   });
 });
 
+describe("IDEMPOTENCY_WINDOW", () => {
+  test("is 24 hours by default", () => {
+    expect(parseSettings(vars).idempotencyWindowMs).toBe(86_400_000);
+    expect(parseSettings({ ...vars, IDEMPOTENCY_WINDOW: "1m" }).idempotencyWindowMs).toBe(60_000);
+  });
+
+  test.each(["59s", "25h", "", "none"])("cannot be %j", (text) => {
+    expect(() => parseSettings({ ...vars, IDEMPOTENCY_WINDOW: text })).toThrow(
+      "IDEMPOTENCY_WINDOW must be a time from 1m to 24h",
+    );
+  });
+});
+
 describe("STORAGE_BYTES", () => {
   test("is 8 GB by default", () => {
     expect(parseSettings(vars).maxStorageBytes).toBe(8_000_000_000);

@@ -35,7 +35,8 @@ async function hasReceived(kv: QuorumKV, sentAs: string | undefined): Promise<bo
     await kv.txn({ idempotencyKey: sentAs }).commit();
     return false;
   } catch (error) {
-    if (error instanceof QuorumKVError && error.code === "idempotency_key_reused") return true;
+    const code = error instanceof QuorumKVError && error.code;
+    if (code === "idempotency_key_reused" || code === "result_forgotten") return true;
     throw error;
   }
 }

@@ -48,7 +48,13 @@ function impliedErrors(operation: ApiOperation): Codes {
     [headers.includes("KV-Metadata"), ["bad_metadata"]],
     [
       headers.includes("Idempotency-Key"),
-      ["bad_idempotency_key", "idempotency_key_reused", "retry_after_restore"],
+      [
+        "bad_idempotency_key",
+        "idempotency_key_reused",
+        "result_forgotten",
+        "retry_after_restore",
+        "retry_with_other_permissions",
+      ],
     ],
     [body !== undefined, ["bad_body"]],
     [body === "bytes", ["bad_content_type", "value_too_large", "storage_full"]],
@@ -85,6 +91,7 @@ const ownErrors: Readonly<Record<string, Codes>> = {
     "out_of_range",
     "out_of_bounds",
     "too_many_keys",
+    "response_too_large",
     "response_discarded",
   ],
   grantLease: ["too_many_leases", "storage_full"],

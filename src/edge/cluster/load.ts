@@ -53,7 +53,7 @@ const writeWindows: readonly WriteWindow[] = [
     rate: "idempotentWritesPerSecond",
     neededSeconds: idempotencyTtlMs / 1000,
     explain: (time) =>
-      `an idempotency key is kept for only ${time} instead of 24 hours, and a later retry is applied again; send idempotency keys only with writes that need them, or ${spreadKeys}`,
+      `the result of an idempotency key is kept for only ${time} instead of 24 hours, and a later retry fails with result_forgotten; send idempotency keys only with writes that need them, or ${spreadKeys}`,
   },
 ];
 

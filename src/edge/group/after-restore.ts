@@ -17,7 +17,7 @@ export function retryAfterRestore<Write extends { readonly requestId?: string }>
   draft: Write,
   result: FinalResult,
 ): Write | null {
-  if (!("afterRestore" in result)) return null;
+  if (!("afterRestore" in result) || "cause" in result) return null;
   // Without an id of the client, the first attempt belongs to this request, which overlaps the restore.
   if (result.type !== "reused" && draft.requestId === undefined) return null;
   if (result.afterRestore === "lost") return { ...draft, requestId: `${draft.requestId}+` };

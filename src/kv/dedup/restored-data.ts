@@ -16,6 +16,7 @@
  */
 import { epochOf, isRestoreBetween } from "../epochs.ts";
 import type { Effect, ExecutionResult } from "../result.ts";
+import type { KeyUse } from "./key-use.ts";
 import type { RecordedResult } from "./recorded-result.ts";
 
 /** A restore that has replaced all keys. The property names are part of the stored format. */
@@ -88,6 +89,12 @@ export function effectOf(
       return "kept";
   }
 }
+
+/** True if a restore has undone a use of an idempotency key. Without a revision, it was a refusal or had a lease, which a restore replaces. */
+export const isUndone = ([atMs, , , revision]: KeyUse, state: Provenance): boolean =>
+  revision === null
+    ? state.restores?.some((restore) => restore.atMs >= atMs) === true
+    : effectOfRevision(revision, state) === "lost";
 
 /** Follows the sources back from the present revision, until no restore lies after the write. */
 function effectOfRevision(written: number, { revision, restores = [] }: Provenance): Effect {

@@ -18,6 +18,7 @@ import { emptyChunk, packChunk, type SnapshotChunk } from "./snapshots/chunk.ts"
 import { snapshotChunkBytes } from "./snapshots/export.ts";
 import { StoredState } from "./state.ts";
 import { idempotencyRecordsAfter } from "./tables/idempotency.ts";
+import { keyUsesAfter } from "./tables/key-uses.ts";
 import { SqlLog } from "./tables/log.ts";
 import { takeFitting } from "./tables/paging.ts";
 import { createBlocks, createMissingTables } from "./tables/schema.ts";
@@ -102,7 +103,7 @@ export class Recovery {
   }
 }
 
-/** Yields the leases, the stored responses and the present keys. The history and unfinished uploads and restores stay behind. */
+/** Yields the leases, the idempotency keys and the present keys. The history and unfinished uploads and restores stay behind. */
 function* chunksOf(salvage: Salvage, stored: StoredState, revision: number): Chunks {
   yield { leases: ifIntact(() => stored.leases.all()) ?? [] };
   for (let after = 0; ;) {
@@ -113,6 +114,14 @@ function* chunksOf(salvage: Salvage, stored: StoredState, revision: number): Chu
     if (!outcomes?.length) break;
     yield { outcomes };
     after = outcomes.at(-1)!.ordinal;
+  }
+  for (let after = ""; ;) {
+    const keyUses = ifIntact(() =>
+      keyUsesAfter(stored.generations.records, after, snapshotChunkBytes),
+    );
+    if (!keyUses?.length) break;
+    yield { keyUses };
+    after = keyUses.at(-1)![0];
   }
   // Another replica may have given a revision after the checkpoint to another write.
   const renew = (own: number): number => (own > stored.machine.state.revision ? revision : own);

@@ -127,7 +127,9 @@ test(
         { code: "nearly_full" },
       ]);
       expect(await pay(world, longName(1400 - Math.floor(0.8 * kept)))).toBe("replayed");
-      expect(await pay(world, longName(1400 - Math.floor(1.2 * kept)))).toBe("executed");
+      expect(await pay(world, longName(1400 - Math.floor(1.2 * kept)))).toBe(
+        "result_forgotten unknown",
+      );
     }),
 );
 
@@ -151,11 +153,11 @@ test("Replicas with different storage limits agree", () =>
     world.beginDeployment({ STORAGE_BYTES: "8000000000" });
     world.replica("2").restart();
     await payMany(world, 700);
-    expect(await pay(world, longName(0))).toBe("executed");
+    expect(await pay(world, longName(0))).toBe("result_forgotten unknown");
     await world.succeed("enam", "POST", "/cluster/leader", {
       body: JSON.stringify({ replica: "2" }),
     });
-    expect(await pay(world, longName(1))).toBe("executed");
+    expect(await pay(world, longName(1))).toBe("result_forgotten unknown");
     expect(await pay(world, longName(699))).toBe("replayed");
     await expectAgreement(world);
   }));

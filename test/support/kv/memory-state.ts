@@ -145,6 +145,8 @@ export class MemoryState implements StateStorage {
   readonly history: StateStorage["history"];
   readonly restores: RestoreTable;
   readonly idempotencyRecords: IdempotencyTable;
+  /** No result depends on the uses of idempotency keys, so a replica may lack them. */
+  readonly keyUses: StateStorage["keyUses"] = { bytes: 0, nextGarbageMs: Infinity, find: () => [] };
   readonly machine: StoredMachine;
   readonly hasChanges = false;
   readonly hasLeftovers = false;

@@ -18,6 +18,7 @@ import type { Upload, UploadPart } from "../../../kv/staging/uploads.ts";
 import type { SnapshotExport } from "../../../raft/io.ts";
 import { asIndex, type LogIndex } from "../../../raft/types.ts";
 import type { RowPage, RowsView } from "../../ports.ts";
+import type { NamedUse } from "../tables/key-uses.ts";
 import type { PartId } from "../tables/uploads.ts";
 import { type ApplyBatch, emptyChunk, packChunk, type SnapshotChunk } from "./chunk.ts";
 
@@ -35,6 +36,8 @@ export interface StateView extends RowsView {
   /** The apply batches of the dedup window. */
   applyBatches(appliedIndex: number, maxBytes: number): readonly ApplyBatch[];
   outcomes(ordinal: number, maxBytes: number): readonly IdempotencyRecord[];
+  /** May have the uses of later entries too, which the receiver then adds once more. */
+  keyUses(name: string, maxBytes: number): readonly NamedUse[];
   leases(id: string, maxBytes: number): readonly (readonly [id: string, lease: Lease])[];
   /** Returns all uploads at once, without their parts. */
   uploads(): readonly (readonly [id: string, upload: Upload])[];
@@ -121,6 +124,12 @@ function* contentsOf(
     ({ ordinal }) => ordinal,
   );
   for (const outcomes of results) yield { outcomes };
+  for (const keyUses of pagesOf(
+    (after) => view.keyUses(after, maxBytes),
+    "",
+    ([name]) => name,
+  ))
+    yield { keyUses };
   for (const leases of pagesOf(
     (after) => view.leases(after, maxBytes),
     "",

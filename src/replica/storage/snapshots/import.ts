@@ -16,6 +16,7 @@ import type { EntryId } from "../../../raft/types.ts";
 import type { SqlDatabase } from "../../ports.ts";
 import { recordReplaced } from "../tables/history.ts";
 import { addIdempotencyRecord } from "../tables/idempotency.ts";
+import { putKeyUse } from "../tables/key-uses.ts";
 import type { Generation } from "../tables/generation.ts";
 import { StoredLeases } from "../tables/leases.ts";
 import type { LongValues } from "../tables/long-values.ts";
@@ -80,6 +81,7 @@ export class SnapshotImport {
     const { records, present, staged } = this.#incoming!;
     for (const batch of turns) importApplyBatch(this.#sql, incoming("machine"), batch);
     for (const record of outcomes) addIdempotencyRecord(records, record);
+    for (const use of chunk.keyUses ?? []) putKeyUse(records, use);
     const incomingLeases = new StoredLeases({ records });
     for (const [id, lease] of leases) incomingLeases.put(id, lease);
     for (const [id, upload] of uploads) putUpload(records, id, upload);

@@ -6,7 +6,7 @@ import { second } from "../time.ts";
 const usualErrors = new Set(
   `key_not_found lease_not_found replica_not_found membership_conflict lock_held out_of_bounds
    precondition_failed compacted bad_bookmark restore_in_progress restore_lost wrong_piece not_ready
-   retry_after_restore`.split(/\s+/),
+   retry_after_restore response_too_large`.split(/\s+/),
 );
 const outageErrors = new Set(
   "no_leader unavailable outcome_unknown overloaded upload_lost".split(" "),
@@ -39,7 +39,14 @@ const isFloorTooOld = ({ name, beganMs }: Call): boolean =>
 const mayRefuseFloor = ({ deletions, rebuilds }: History, call: Call): boolean =>
   isFloorTooOld(call) || [...deletions, ...rebuilds].some(({ began }) => began < call.ended);
 
-export function checkErrors(history: History): void {
+const hasOtherSender = ({ writes }: History, call: Call): boolean =>
+  writes.some(
+    ({ attempts }) =>
+      attempts.some((each) => each.call === call) &&
+      attempts.some((each) => each.call.token !== call.token),
+  );
+
+export function checkErrors(history: History, isMixed: boolean): void {
   for (const call of history.calls) {
     const { name, status, json } = call;
     const isExplained =
@@ -50,6 +57,8 @@ export function checkErrors(history: History): void {
       usualErrors.has(json?.code) ||
       (json?.code === "namespace_not_found" && mayMissNamespace(history, call)) ||
       (json?.code === "bad_time_floor" && mayRefuseFloor(history, call)) ||
+      (json?.code === "retry_with_other_permissions" && hasOtherSender(history, call)) ||
+      (json?.code === "response_discarded" && isMixed) ||
       (name.includes(" HEAD ") && status < 500) ||
       // The time in `expires` can pass while a write is on its way.
       /"?expires"? must be/.test(json?.detail ?? "");
