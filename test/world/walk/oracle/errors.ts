@@ -42,7 +42,7 @@ const mayRefuseFloor = ({ deletions, rebuilds }: History, call: Call): boolean =
 const hasOtherSender = ({ writes }: History, call: Call): boolean =>
   writes.some(
     ({ attempts }) =>
-      attempts.some((each) => each.call === call) &&
+      attempts.some((each) => each.call.name === call.name) &&
       attempts.some((each) => each.call.token !== call.token),
   );
 
