@@ -91,8 +91,8 @@ describe("IDEMPOTENCY_WINDOW", () => {
     expect(parseSettings({ ...vars, IDEMPOTENCY_WINDOW: "1m" }).idempotencyWindowMs).toBe(60_000);
   });
 
-  test.each(["59s", "25h", "", "none"])("cannot be %j", (text) => {
-    expect(() => parseSettings({ ...vars, IDEMPOTENCY_WINDOW: text })).toThrow(
+  test.each(["59s", "25h", "", "none"])("cannot be %j", (time) => {
+    expect(() => parseSettings({ ...vars, IDEMPOTENCY_WINDOW: time })).toThrow(
       "IDEMPOTENCY_WINDOW must be a time from 1m to 24h",
     );
   });
