@@ -155,13 +155,15 @@ test("curl writes and reads with the token as its password", async () => {
 test("urllib sends the password with the guide's setting, and fails without it", async () => {
   await asRoot("PUT", "/keys/app/basic", "hello");
   expect(page).toContain("`HTTPPasswordMgrWithPriorAuth`, and pass `is_authenticated=True`");
-  const read = (isAuthenticated: string) => `import os, urllib.request as r
+  const script = (isAuthenticated: string) => `import os, urllib.request as r
 url = os.environ["QUORUMKV_URL"] + "/v1/ns/shop/keys/app/basic"
 passwords = r.HTTPPasswordMgrWithPriorAuth()
 passwords.add_password(None, url, "app", os.environ["QUORUMKV_TOKEN"], is_authenticated=${isAuthenticated})
 print(r.build_opener(r.HTTPBasicAuthHandler(passwords)).open(url).read().decode())`;
-  await expect.poll(() => run("python3", ["-I", "-c", read("True")], cluster.url)).toBe("hello\n");
-  await expect(run("python3", ["-I", "-c", read("False")], cluster.url)).rejects.toThrow(
+  await expect
+    .poll(() => run("python3", ["-I", "-c", script("True")], cluster.url))
+    .toBe("hello\n");
+  await expect(run("python3", ["-I", "-c", script("False")], cluster.url)).rejects.toThrow(
     "ValueError",
   );
 });

@@ -49,7 +49,7 @@ async function findWrite(kv: QuorumKV, sent: readonly SentValue[]): Promise<numb
   );
   const own = sent.flatMap(([name, digest]) => {
     const entry = entries.get(name);
-    return entry !== undefined && digestOf(entry.value!) === digest ? [entry.revision] : [];
+    return entry !== undefined && digestOf(entry.value) === digest ? [entry.revision] : [];
   });
   // All keys of a write have the same revision.
   return own.length === 0 ? null : Math.min(...own);

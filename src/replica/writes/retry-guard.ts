@@ -7,6 +7,7 @@
 import {
   type ClientCommand,
   type Command,
+  endsRestore,
   isClientCommand,
   type RecordLimits,
 } from "../../kv/command.ts";
@@ -15,7 +16,6 @@ import { isClientKey, type KeyUses, toUsedKey } from "../../kv/dedup/key-use.ts"
 import { isUndone } from "../../kv/dedup/restored-data.ts";
 import type { StateMachine } from "../../kv/state-machine.ts";
 import type { ClientResult, UsedKeyResult } from "../../protocol/client.ts";
-import { endsRestore } from "./absolute-expiry.ts";
 
 export interface RetryGuardState {
   readonly machine: Pick<StateMachine, "state" | "findRecord" | "findPrevious">;
