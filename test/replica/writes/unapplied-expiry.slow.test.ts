@@ -252,6 +252,42 @@ test("[X1] The revocation of a small lease shares its entry, and other keys are 
   expect(bench.driver.raft.log.last.index).toBe(before + 1);
 });
 
+test("[X1] A range does not wait for the end of a steady flow of revocations", async () => {
+  const bench = await leading();
+  const { writes, raft } = bench.driver;
+  const grant = (requestId: string): ClientCommand => ({
+    type: "grant",
+    ttlMs: 60_000,
+    requestId,
+    floor: 0,
+  });
+  const [large, ...small] = (await write(bench, ...keysOf("g", 9).map(grant))).map(
+    (granted) => (granted as { readonly lease: string }).lease,
+  );
+  // While so many keys are getting a lease, the leader cannot tell that a revoked lease is small.
+  const revokeBehindPuts = (lease: string): Promise<unknown> =>
+    writes.write([
+      ...keysOf(`${lease}/`, 256).map((key): ClientCommand => ({
+        ...put(key),
+        expiry: { type: "lease", lease: large! },
+      })),
+      { type: "revoke", lease, requestId: `revoke ${lease}`, floor: 0 },
+    ]);
+  const flow = [revokeBehindPuts(small.pop()!)];
+  const deleting = writes.write([rangeDeletion]);
+  for (const lease of small) {
+    await bench.settle();
+    const { index } = raft.log.last;
+    flow.push(revokeBehindPuts(lease));
+    await bench.settle();
+    bench.accept("2", index);
+  }
+  await bench.settle();
+  expect(await promiseState(deleting)).toMatchObject([{ deleted: 0 }]);
+  for (const results of await committed(bench, Promise.all(flow)))
+    expect(results).toContainEqual(expect.objectContaining({ type: "revoked" }));
+});
+
 test("The first write of a new leader prolongs a lock whose tick, the first of its namespace, is not applied yet", async () => {
   const content = { value: new Uint8Array(1), contentType: null };
   const lock: Command = {
