@@ -135,7 +135,7 @@ describe("If fetch keeps a clone of each response", () => {
   const fetch = async (): Promise<Response> => respond(new ReadableStream().tee()[0]);
 
   test("getMeta of unstorage returns", async () => {
-    const driver = quorumkvDriver({ client: new QuorumKV({ url, fetch }) });
+    const driver = quorumkvDriver({ client: new QuorumKV({ url, fetch }), base: "app" });
     expect(await driver.getMeta("a")).toHaveProperty("revision");
   });
 

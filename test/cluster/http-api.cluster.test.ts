@@ -172,6 +172,15 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     await api.answers("/history?keep=1h", "PUT 200");
     await api.answers("/history", "GET 200", "HEAD 200", "DELETE 200");
   },
+  "endpoints: …/history/{key}": async () => {
+    const old = new HttpApi(cluster.url, "kept-values");
+    await old.send("PUT", "/history?keep=1h");
+    for (const value of ["1", "2"]) await old.put("a", value);
+    const { json } = await old.send("GET", "/history/a?limit=1");
+    expect(json).toMatchObject({ values: [{ value: "2" }], list_complete: false });
+    const next = await old.send("GET", `/history/a?cursor=${json.cursor}`);
+    expect(next.json).toMatchObject({ values: [{ value: "1" }], list_complete: true });
+  },
   "endpoints: …/export": async () => {
     const other = new HttpApi(cluster.url, "exported");
     await other.put("a", "1");
@@ -1081,6 +1090,8 @@ const elsewhere: Readonly<Record<string, string>> = {
   "outcomes: applied": "test/edge/export/importer.slow.test.ts",
   "outcomes: unknown": "errors: outcome_unknown",
   "parameters of /export: revision": "endpoints: …/export",
+  "parameters of /history/{key}: cursor": "endpoints: …/history/{key}",
+  "parameters of /history/{key}: limit": "endpoints: …/history/{key}",
   "parameters of /history: keep": "endpoints: …/history",
   "local: POST /_local/cron": "test/cluster/backups.cluster.test.ts",
   "parameters of /history: retry_floor": "response headers: KV-Sequence",

@@ -32,7 +32,7 @@ const parameterRows: Readonly<Record<string, Row>> = {
   deleted: ["GET /cluster/members?deleted=X", "yes", flags],
   dry_run: ["POST /import?dry_run=X", "yes", flags],
   end: ["GET /keys?end=X", longText, "at most 2048 bytes"],
-  expires: ["PUT /keys/a?expires=X", "tomorrow", "as Unix time in seconds"],
+  expires: ["PUT /keys/a?expires=X", "tomorrow", "a Unix time in seconds"],
   format: ["POST /import?format=X", "yaml", "consul or etcd"],
   from: ["GET /watch?wait=1s&from=X", "first", revision],
   keep: ["PUT /history?keep=X", "1w", "from 1 s to 3660 d"],

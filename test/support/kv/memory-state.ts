@@ -259,6 +259,7 @@ function viewOf(
       const left = sortedLeases.filter(isAfter(after));
       return first(left, ([lease]) => lease.length + 16, maxBytes);
     },
+    keyUses: () => [],
     uploads: () => sortedEntries(uploads),
     parts: (last, maxBytes) => {
       const after = last.part < 0 ? "" : partName(last);
