@@ -1,4 +1,5 @@
 import type { Context } from "hono";
+import { readUnrevoked } from "../access/check-token.ts";
 import { openGroup, openRegistry } from "../access/group-access.ts";
 import type { EdgeBindings, EdgeEnv } from "../env.ts";
 import { readMetrics } from "../metrics/catalog.ts";
@@ -40,7 +41,8 @@ export const getMetrics: ApiOperation = operation({
   read: (c, names) => readQuery(c.req.url, names, ["ns"]),
   async handle(c, { timeout }) {
     const timeoutMs = parseTimeout(timeout);
-    const families = await fetchMetrics(c, readNamespaces(c.req.url), timeoutMs);
+    const namespaces = readNamespaces(c.req.url);
+    const families = await readUnrevoked(c, () => fetchMetrics(c, namespaces, timeoutMs));
     return c.body(formatMetrics(families), 200, {
       ...commonHeaders(c),
       "Content-Type": metricsType,

@@ -1,6 +1,7 @@
 import { intersection } from "../../kv/key-range.ts";
 import { maxListKeys } from "../../protocol/limits.ts";
 import type { StatusPage } from "../../protocol/store-status.ts";
+import { readUnrevoked } from "../access/check-token.ts";
 import { openRegistry } from "../access/group-access.ts";
 import { entryRange } from "../namespaces/registry/entries.ts";
 import { type ApiOperation, jsonResponse, operation } from "../operation.ts";
@@ -35,15 +36,17 @@ export const getStoreStatus: ApiOperation = operation({
       includesRegistry: cursor === undefined,
     };
     const timeoutMs = parseTimeout(timeout);
-    const scan = new StoreScan(c.env, openRegistry(c, { type: "monitor" }), timeoutMs);
-    const { namespaces, registry, rest } = await scan.page(options);
-    const page: StatusPage = {
-      namespaces,
-      registry,
-      list_confirmed: scan.isListConfirmed,
-      list_complete: rest === null,
-      cursor: rest === null ? null : formatCursor({ range: rest, revision: null }),
-    };
+    const page = await readUnrevoked(c, async (): Promise<StatusPage> => {
+      const scan = new StoreScan(c.env, openRegistry(c, { type: "monitor" }), timeoutMs);
+      const { namespaces, registry, rest } = await scan.page(options);
+      return {
+        namespaces,
+        registry,
+        list_confirmed: scan.isListConfirmed,
+        list_complete: rest === null,
+        cursor: rest === null ? null : formatCursor({ range: rest, revision: null }),
+      };
+    });
     return toJsonResponse(c, page);
   },
 });
