@@ -101,6 +101,10 @@ test("Only the root token rebuilds from a replica that has missed the deletion",
     });
     const rebuild = (token: object) =>
       world.ask("weur", "POST", "/cluster/rebuild", { body, ...token });
-    expect((await rebuild(await adminOf(world))).text).toContain("may have missed a deletion");
+    // The check of a token with a wildcard tells the isolate of no deletion, and a binding has no check.
+    for (const name of ["sh*", "shop"])
+      expect((await rebuild(await adminOf(world, name))).text).toContain(
+        "may have missed a deletion",
+      );
     expect((await rebuild(root)).status).toBe(200);
   }));
