@@ -116,20 +116,20 @@ test("streams end when their token expires or is revoked, and others go on", asy
   expect((await retryingFetch(`${watchUrl}&token=${expiring}`)).status).toBe(401);
 });
 
-test("a deletion revokes the tokens of its namespace only on request", async () => {
+test("a deletion revokes the tokens of its namespace unless it is told to keep them", async () => {
   const namespaces = new Namespaces(cluster.url, { token: rootToken, timeout: "2m" });
   const statusOf = async (token: string) =>
     (await retryingFetch(`${watchUrl}&wait=0&token=${token}`)).status;
   const { token } = await watchToken("1h");
   await put("cart%2Ffirst", "1");
-  await namespaces.delete("shop");
+  await namespaces.delete("shop", { revokeTokens: false });
   await put("cart%2Fsecond", "2");
   expect(await statusOf(token)).toBe(200);
   for (const options of [{ revoke_tokens: true }, { revokeTokens: "yes" }])
     await expect(namespaces.delete("shop", options as object)).rejects.toThrow(
-      "{ revokeTokens: true }",
+      "{ revokeTokens: false }",
     );
-  await namespaces.delete("shop", { revokeTokens: true });
+  await namespaces.delete("shop");
   await put("cart%2Fthird", "3");
   await expect.poll(() => statusOf(token)).toBe(401);
   expect(await statusOf((await watchToken("1h")).token)).toBe(200);
