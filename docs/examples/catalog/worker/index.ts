@@ -12,7 +12,7 @@ export { Replica, Store } from "quorumkv/worker";
 const app = new Hono<{ Bindings: Env }>();
 
 // The dashboard, and the HTTP API for the CLI. Without the secret KV_ROOT_TOKEN, it refuses all requests.
-const store = createApp({ basePath: "/kv" });
+const store = createApp({ basePath: "/kv", requireToken: true });
 app.all("/kv/*", (c) => store.fetch(c.req.raw, c.env, c.executionCtx));
 
 app.use(
