@@ -1,9 +1,12 @@
 /** A name gets its next owner at once, while isolates still have fresh proofs for the tokens of the earlier one. */
 import { describe, expect, test } from "vitest";
+import { Namespaces } from "../../../src/client/namespaces.ts";
 import { createApp } from "../../../src/edge/app.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { maxProofAgeMs, systemNamespace } from "../../../src/protocol/limits.ts";
 import { Replica } from "../../../src/worker.ts";
+import { fetchInWorld, runInWorld } from "../../cli/cli-in-world.ts";
+import { readOperations } from "../../edge/access/sample-requests.ts";
 import { loadRecordedCode } from "../../fixtures/recorded-code.ts";
 import { previousRelease } from "../../support/clusters/rolling-cluster.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
@@ -60,7 +63,12 @@ describe.each(["off", "on"])("With batchers %s", (BATCHERS) => {
     ["GET /client/v4/accounts/a/storage/kv/namespaces/shop/values/a"],
     ["GET /export"],
     ["GET /watch?from=0&wait=0"],
+    ["GET /watch?wait=0"],
+    ["GET /watch"],
     ["GET /cluster/top"],
+    ["GET /metrics?ns=shop"],
+    ["GET /metrics"],
+    ["GET /v1/status?count=true"],
     ["GET /backups"],
     ["PUT /keys/a", "changed"],
     ["PUT /keys/a?time_floor=NOW", "changed", { "KV-Request-Id": "one" }],
@@ -70,6 +78,8 @@ describe.each(["off", "on"])("With batchers %s", (BATCHERS) => {
     ["PUT /client/v4/accounts/a/storage/kv/namespaces/shop/values/a", "changed"],
     ["POST /txn", take],
     ["POST /locks/b?ttl=10"],
+    ["DELETE /locks/held?token=HELD"],
+    ["PUT /locks/held?token=HELD"],
     ["POST /import", file],
     ["POST /import?replace", file],
     ["PUT /history?keep=1h"],
@@ -89,6 +99,7 @@ describe.each(["off", "on"])("With batchers %s", (BATCHERS) => {
           ),
         );
         await changeOwner(world);
+        const lock = await world.succeed("enam", "POST", "/locks/held?ttl=60", root);
         const written = await world.succeed("enam", "PUT", "/keys/a", {
           body: secret,
           headers: { ...root.headers, "KV-Request-Id": "own" },
@@ -98,6 +109,7 @@ describe.each(["off", "on"])("With batchers %s", (BATCHERS) => {
           requests.map(async ([line, body, more], isolate) => {
             const [method, path] = line
               .replace("NOW", String(Date.now() - 250))
+              .replace("HELD", String(JSON.parse(lock.text).token))
               .replace("SEQUENCE", written.headers.get("KV-Sequence")!)
               .split(" ");
             const init = { isolate, body, headers: { ...former.headers, ...more } };
@@ -132,6 +144,30 @@ describe.each(["off", "on"])("With batchers %s", (BATCHERS) => {
     ));
 });
 
+test("No operation on the namespace serves a token of the earlier owner", async () => {
+  // The sample of an import has no keys, so it calls no replica.
+  const operations = (await readOperations()).filter(
+    ({ id, path }) => path.startsWith("/v1/ns/NS") && id !== "import",
+  );
+  await inStore(async (world) => {
+    const former = await newToken(world);
+    await Promise.all(
+      operations.map((_, isolate) =>
+        world.succeed("enam", "GET", "/cluster/members", { isolate: isolate + 1, ...former }),
+      ),
+    );
+    await changeOwner(world);
+    const served = await Promise.all(
+      operations.map(async ({ id, method, path, body }, i) => {
+        const [target, init] = [path.replaceAll("NS", "shop"), { isolate: i + 1, body, ...former }];
+        const { status, text } = await world.ask("enam", method.toUpperCase(), target, init);
+        return status === 401 ? [] : [`${id}: ${status} ${text}`];
+      }),
+    );
+    expect(served.flat()).toEqual([]);
+  });
+});
+
 test("A new isolate hides a read from a token that an outdated follower of the registry accepts", () =>
   inStore(async (world) => {
     const former = await newToken(world);
@@ -140,6 +176,18 @@ test("A new isolate hides a read from a token that an outdated follower of the r
     await changeOwner(world);
     const { status, text } = await world.ask("weur", "GET", "/keys/a", { isolate: 1, ...former });
     expect([status, text.includes(secret)]).toEqual([401, false]);
+  }));
+
+test("A monitor of two names goes on with the other one", () =>
+  inStore(async (world) => {
+    await world.succeed("enam", "PUT", "/v1/ns/other", root);
+    const scope = { namespaces: ["shop", "other"], can: ["monitor"] };
+    const monitor = bearer((await createToken(world, scope)).token);
+    const listed = async () =>
+      JSON.parse((await world.succeed("weur", "GET", "/v1/status", monitor)).text).namespaces;
+    expect(await listed()).toMatchObject([{ name: "other" }, { name: "shop" }]);
+    await changeOwner(world);
+    expect(await listed()).toMatchObject([{ name: "other" }]);
   }));
 
 test("The next owner's requests take no more calls than those in a new namespace", () =>
@@ -230,6 +278,20 @@ describe(`Beside release ${previousRelease}`, async () => {
     }
     return { fetch: app.fetch, objectClass } as unknown as OtherWorker;
   };
+
+  test.each(["client", "CLI"])("the %s revokes the tokens at an old store", (program) =>
+    inStore(
+      async (world) => {
+        const former = await newToken(world);
+        const fetch = fetchInWorld(world);
+        if (program === "CLI") await runInWorld(world, "ns delete shop --yes");
+        else await new Namespaces("http://store.test", { token: rootToken, fetch }).delete("shop");
+        await world.succeed("enam", "PUT", "/keys/a", { body: secret, ...root });
+        expect((await world.ask("oc", "GET", "/keys/a", former)).status).toBe(401);
+      },
+      { worker: { fetch: old.default.fetch, objectClass: old.Replica } as OtherWorker },
+    ),
+  );
 
   test("an old batcher passes on the refusal", () =>
     inStore(
