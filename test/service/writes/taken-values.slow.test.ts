@@ -92,6 +92,16 @@ test("[Y5] Only the values that the executed branch removes must fit into the re
     ]);
   }));
 
+test("[Y5] A value that replaces a large one counts towards the response", () =>
+  inWorld({}, async (world) => {
+    await put(world, "large", 1_200_000);
+    await put(world, "b", 600_000);
+    const shrink = (bytes: number) => ({ op: "put", key: "large", value: "x".repeat(bytes) });
+    const take = [get("large"), get("b"), remove("b")];
+    expect(await transact(world, { then: [shrink(600_000), ...take] })).toBe(refusal);
+    expect(await transact(world, { then: [shrink(10), ...take] })).toEqual([10, 600_000]);
+  }));
+
 test.each([0, 5, 20])("A value that a put enlarges %i ms earlier is not lost", (delayMs) =>
   inWorld({}, async (world) => {
     await put(world, "a", 1024 * 1024 - 100);
