@@ -90,3 +90,15 @@ test("The window is at most the age of the oldest valid record once keys were fo
   replica.apply([{ type: "tick", nowMs: 170_000 + 86_400_000 }, keyed()]);
   expect(knownSeconds()).toBe(86_400);
 });
+
+test("The uses of keys stay for a short window, and for at most a third longer", () => {
+  const replica = new StoredMachine(undefined, { idempotencyWindowMs: 60_000 });
+  const { keyUses } = replica.storage.state;
+  const counts: number[] = [];
+  for (let second = 1; second <= 300; second += 5) {
+    replica.apply([{ type: "tick", nowMs: 1000 * second }, keyed()]);
+    counts.push(keyUses.bytes / 64);
+  }
+  expect(Math.max(...counts)).toBeLessThanOrEqual(80 / 5);
+  expect(Math.min(...counts.slice(60 / 5))).toBeGreaterThanOrEqual(60 / 5);
+});

@@ -46,6 +46,11 @@ export class StoredKeyUses implements KeyUses {
     return Math.min(...this.#periods.map(([, { lastMs }]) => lastMs + this.#windowMs));
   }
 
+  /** The earliest time at which a period can expire, including one that begins after `nowMs`. */
+  nextCheckMs(nowMs: number): number {
+    return Math.min(this.nextGarbageMs, nowMs + this.#windowMs);
+  }
+
   find({ hash, request, sender }: UsedKey, nowMs: number): KeyUse[] {
     const { records } = this.#state;
     const found = this.#periods.flatMap(([period]) => {
