@@ -21,12 +21,11 @@ export interface RetryGuardState {
   readonly machine: Pick<StateMachine, "state" | "findRecord" | "findPrevious">;
   readonly records: Pick<IdempotencyTable, "newest">;
   readonly uses: KeyUses;
-  /** The time and the limits of the next entry. */
+  /** The time of the next entry. */
   readonly nowMs: number;
-  readonly limits: RecordLimits;
 }
 
-/** Checks the commands of one entry, in their order. */
+/** Checks the commands of one batch, in their order. */
 export class RetryGuard {
   readonly #state: RetryGuardState;
   /** The limits of each pending command that may add a record. */
@@ -45,11 +44,11 @@ export class RetryGuard {
   /** To be called for each command that precedes the next one, and is not applied yet. */
   addPending(command: Command): void {
     if (!isClientCommand(command)) return;
-    const { idempotency, requestId, recordLimits = this.#state.limits } = command;
+    const { idempotency, requestId, recordLimits } = command;
     this.isInDoubt ||= command.type === "deleteNamespace" || endsRestore(command);
     if (idempotency === undefined) return;
     const { hash, request } = toUsedKey(idempotency);
-    this.#pendingLimits.push(recordLimits);
+    if (recordLimits !== undefined) this.#pendingLimits.push(recordLimits);
     this.#pendingRequests.add(hash + request);
     if (!this.#pendingNames.has(idempotency.name))
       this.#pendingNames.set(idempotency.name, requestId);
@@ -66,15 +65,14 @@ export class RetryGuard {
     // Callers with other permissions compete for a lock, which lets only one of them in.
     const isShared = type !== "acquireLock";
     const all = uses.find(key, nowMs).filter(([, , sender]) => isShared || sender === key.sender);
-    if (all.length > 0 && this.isInDoubt) return { type: "dropped" };
+    const firstId = this.#pendingNames.get(idempotency.name);
+    const isPendingElsewhere =
+      isShared && firstId === undefined && this.#pendingRequests.has(key.hash + key.request);
+    if (this.isInDoubt && (all.length > 0 || isPendingElsewhere)) return { type: "dropped" };
     const kept = all.filter((use) => !isUndone(use, machine.state));
     if (kept.length > 0)
       return used(kept.some(([, , sender]) => sender === key.sender) ? "dropped" : "otherSender");
-    const firstId = this.#pendingNames.get(idempotency.name);
-    if (firstId === undefined)
-      return isShared && this.#pendingRequests.has(key.hash + key.request)
-        ? used("otherSender")
-        : null;
+    if (firstId === undefined) return isPendingElsewhere ? used("otherSender") : null;
     const isSafe = firstId === requestId || !mayBeDropped(null, null, this.#pendingLimits);
     return isSafe ? null : { type: "dropped" };
   }
