@@ -1,4 +1,5 @@
 /** What the client stores and reports is what has happened. */
+import { runInNewContext } from "node:vm";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import type { QuorumKV, WatchOptions } from "../../src/client/index.ts";
@@ -38,6 +39,38 @@ describe("A value that JSON would change", () => {
       await writes[name]!(kv, { none: null, unset: undefined, text: "NaN", large: [1e308] });
     }),
   );
+
+  class Money {
+    readonly #cents = 5;
+    get cents(): number {
+      return this.#cents;
+    }
+  }
+
+  test.for(Object.keys(writes))("includes a Buffer and private fields: %s", (name) =>
+    withStore(async ({ kv }) => {
+      const code = name.startsWith("metadata") ? "bad_metadata" : "bad_value";
+      for (const value of [{ image: Buffer.from("a") }, { price: new Money() }, new Money()])
+        await expect(async () => writes[name]!(kv, value)).rejects.toMatchObject({ code });
+    }),
+  );
+
+  test("includes neither a class with toJSON, nor an empty object", () =>
+    withStore(async ({ kv }) => {
+      class Price extends Money {
+        toJSON(): object {
+          return { cents: this.cents };
+        }
+      }
+      await kv.put("a", new Price());
+      // The parsed query of Fastify has such a prototype.
+      const query: unknown = Object.create(Object.create(null) as object);
+      await kv.put("b", [{}, runInNewContext("({})"), query, { type: "Buffer" }]);
+      expect([await kv.get("a"), await kv.get("b")]).toEqual([
+        '{"cents":5}',
+        '[{},{},{},{"type":"Buffer"}]',
+      ]);
+    }));
 
   test("does not keep update from changing a value in which another program has stored 1e999", () =>
     withStore(async ({ kv }) => {
