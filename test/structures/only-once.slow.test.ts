@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { queue, transact } from "../../src/structures/queue.ts";
+import type { TransactOptions } from "../../src/structures/transact.ts";
 import { runInWorld } from "../cli/cli-in-world.ts";
 import { deployed } from "./scale-loads.ts";
 import { codeOf, type Store, withStore } from "./store.ts";
@@ -17,6 +18,16 @@ test("An idempotency key answers only the call with the same input, in any order
     expect(await codeOf(order({ user: "bob", item: { sku: "tea", count: 1 } }))).toBe(
       "idempotency_key_reused",
     );
+    expect(await kv.get("orders")).toBe("1");
+  }));
+
+test("An input needs an idempotency key, or null for none", () =>
+  withStore(async ({ kv }) => {
+    const order = (options: TransactOptions) =>
+      transact(kv, (tx) => tx.increment("orders"), options);
+    // @ts-expect-error The types refuse it too.
+    await expect(order({ input: "order" })).rejects.toThrow("input needs an idempotencyKey");
+    await order({ idempotencyKey: null, input: "order" });
     expect(await kv.get("orders")).toBe("1");
   }));
 
