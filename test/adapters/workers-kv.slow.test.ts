@@ -34,6 +34,16 @@ describe("asKVNamespace", () => {
     expect(await kv.entry("a")).toMatchObject({ value: "2", version: 2, metadata: null });
   });
 
+  test("stores nothing under a key that is undefined, which all such callers would share", async () => {
+    const namespace = asKVNamespace(new ClientUnderTest().kv);
+    const missing = undefined as never;
+    await expect(namespace.put(missing, "ann")).rejects.toThrow("Key name cannot be undefined.");
+    // Applications look up the session of a visitor without a cookie.
+    expect(await namespace.get(missing)).toBeNull();
+    await namespace.put("undefined", "text");
+    expect(await namespace.get("undefined")).toBe("text");
+  });
+
   test("passes options of the client on", async () => {
     const client = new ClientUnderTest();
     const namespace = asKVNamespace(client.kv);
