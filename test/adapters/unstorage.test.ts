@@ -14,6 +14,14 @@ function open({ base = "" } = {}) {
   return { kv, storage };
 }
 
+test("A raw item that is undefined is removed, also with the options of a write", async () => {
+  const { storage } = open();
+  await storage.setItemRaw("a", new Uint8Array(1), { ttl: 60 });
+  await storage.setItemRaw("a", undefined, { ttl: 60 });
+  expect(await storage.getKeys()).toEqual([]);
+  await expect(storage.removeItem("a", { ifRevision: 1 })).rejects.toThrow("has no option");
+});
+
 /** The same cases as those of unstorage for its own drivers. */
 describe.each(["", "app", "app:"])("The driver for unstorage with the base %j", (base) => {
   test("has no keys at first", async () => {
