@@ -530,6 +530,13 @@ describe("migrate", () => {
     expect(code).toBe(expected);
   });
 
+  test("does not print an invalid URL of the API, which can have a password", async () => {
+    const env = { CLOUDFLARE_API_BASE_URL: "app:secret@cloudflare.test" };
+    const { code, stderr } = await new Migration().run([], env);
+    expect(code).toBe(2);
+    expect(stderr).not.toContain("secret");
+  });
+
   test("rejects the state of another migration", async () => {
     const migration = new Migration();
     migration.source.items.set("a", { value: "1" });
