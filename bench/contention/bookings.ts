@@ -27,7 +27,7 @@ function hourOf(id: string): number {
 /** As in docs/guides/choose-a-write.md, but lists through `reader`. */
 async function book(tx: Tx, reader: Tx | QuorumKV, start: number, from?: number): Promise<void> {
   const end = start + 1;
-  const range = { index: "room", where: room, from, to: end } as const;
+  const range = { index: "room", where: room, from: from ?? null, to: end } as const;
   const { items } = await bookings(reader).list({ ...range, reverse: true, limit: 1 });
   if (items.some(({ value }) => value.end > start)) throw new Error("the hour is taken");
   await bookings(tx).insert(String(start), { room, start, end });
