@@ -23,7 +23,8 @@ class Migration {
   readonly state = join(folder, `state-${count++}.json`);
 
   run(args: readonly string[] = [], env: Record<string, string> = {}) {
-    return this.cli.run(["migrate", "--from-kv", "src", "--state", this.state, ...args], {
+    const source = args.includes("--from-kv") ? [] : ["--from-kv", "src"];
+    return this.cli.run(["migrate", ...source, "--state", this.state, ...args], {
       fetch: this.source.fetch,
       env: { ...this.source.env, ...env },
     });

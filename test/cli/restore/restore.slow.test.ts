@@ -60,7 +60,7 @@ test.each([
   [[], 2, 'like --at "10m ago" or --revision 42'],
   [["--at", "10m", "ago"], 2, 'Write "10m ago", with the quotes'],
   [["--at", "yesterday"], 2, "ago"],
-  [["--at", ""], 2, "ago"],
+  [["--at", ""], 2, "--at is empty"],
   [["--at", "2d ago"], 1, "history"],
   [["--revision", "999"], 1, "revision"],
 ])("restore %j is refused", async (args, code, message) => {
@@ -124,7 +124,7 @@ test("keys are matched in the order of their bytes, and no terminal interprets t
   const good = await cli.revision();
   await cli.output(["del", `${prefix}\uffff`]);
   const { stdout, stderr } = await cli.restore(good, ["--prefix", prefix]);
-  expect(stdout).toBe("create\t\\u001b[2J\\n\uffff\n");
+  expect(stdout).toBe("create\t./%1B%5B2J%0A%EF%BF%BF\n");
   expect(stderr).not.toContain("\u001b");
   expect(stderr.split("\n")).toHaveLength(6);
 });

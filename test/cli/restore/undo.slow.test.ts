@@ -15,10 +15,10 @@ async function open(values: Record<string, string> = orders): Promise<RestoreUnd
 }
 
 describe("The undo command of del --prefix", () => {
-  test.each(["o/", ""])("keeps later writes, with the prefix %j", async (prefix) => {
+  test.each(["--prefix=o/", "--all"])("keeps later writes, with %s", async (selector) => {
     const cli = await open();
     await cli.output(["put", "o/3", "old", "--ttl", "1m"]);
-    const deletion = await cli.run(["del", "--prefix", prefix, "--yes"]);
+    const deletion = await cli.run(["del", selector, "--yes"]);
     expect(deletion.stderr).toContain(`keys at revision ${await cli.revision()}\n`);
     const later = { "o/2": "new", "o/3": "new", "o/4": "new" };
     await cli.putAll(later);
