@@ -130,7 +130,7 @@ const results = [
   "asRedis(kv)",
   "asUpstash(kv)",
   "asKVNamespace(kv)",
-  "driver({ client: kv })",
+  'driver({ client: kv, base: "app" })',
   "startCluster()",
   "createApp()",
   "protectedWorker",

@@ -10,6 +10,7 @@ import { createApp } from "../../src/edge/app.ts";
 import { collection, transact } from "../../src/structures/collection.ts";
 import { queue } from "../../src/structures/queue.ts";
 import { runInWorld } from "../cli/cli-in-world.ts";
+import type { Surroundings } from "../cli/cli-under-test.ts";
 import { Store } from "../structures/store.ts";
 import { MemoryBucket } from "../support/edge/memory-bucket.ts";
 import { rootToken } from "../world/access-control.ts";
@@ -52,8 +53,8 @@ class Deployment {
     return new QuorumKV({ fetch }, { namespace: "shop" });
   }
 
-  async cli(args: string): Promise<string> {
-    const { code, stdout, stderr } = await runInWorld(this.world, args);
+  async cli(args: string, surroundings?: Surroundings): Promise<string> {
+    const { code, stdout, stderr } = await runInWorld(this.world, args, surroundings);
     expect(code, stderr).toBe(0);
     return stdout.trim();
   }
@@ -78,14 +79,18 @@ const writes = sectionsOf("choose-a-write");
 const operations = sectionsOf("operations");
 
 describe("An idempotency key", () => {
+  const refusal = { code: "retry_with_other_permissions", outcome: "unknown" };
+
   test.each([
-    ["the same permissions", allPermissions, 1],
-    ["fewer permissions", readAndWrite, 2],
-    ["the root token", undefined, 2],
-  ])("of a write belongs to its permissions: a retry with %s", (_, props, count) =>
+    ["the same permissions", allPermissions, { value: 1 }],
+    ["fewer permissions", readAndWrite, { reason: refusal }],
+    ["the root token", undefined, { reason: refusal }],
+  ])("of a write belongs to its permissions: a retry with %s", (_, props, result) =>
     deployed(async (store) => {
-      await store.open(allPermissions).increment("views", 1, { idempotencyKey: "a" });
-      expect(await store.open(props).increment("views", 1, { idempotencyKey: "a" })).toBe(count);
+      const count = (kv: QuorumKV) => kv.increment("views", 1, { idempotencyKey: "a" });
+      await count(store.open(allPermissions));
+      expect(await Promise.allSettled([count(store.open(props))])).toMatchObject([result]);
+      expect(await store.open().get("views")).toBe("1");
     }),
   );
 
@@ -231,6 +236,7 @@ test("The steps that erase a user leave no copy, and keep the history setting", 
     const users = collection("users", z.object({ address: z.string() }));
     await transact(kv, (tx) => users(tx).update("bob", () => ({ address: "SECRET-record" })), {
       idempotencyKey: "a",
+      input: ["move", "bob"],
     });
     await kv.put("profiles/bob", "SECRET-profile");
     await kv.txn({ idempotencyKey: "b" }).get("profiles/bob").increment("views").commit();
@@ -242,7 +248,8 @@ test("The steps that erase a user leave no copy, and keep the history setting", 
     for (const [, command, hours] of steps.matchAll(/`quorumkv ([^`]+)`|wait (\d+) hours/g)) {
       if (command === undefined) await store.world.pause(Number(hours) * hourMs);
       else {
-        const output = await store.cli(command.replace("ID", oldBackup).replace("TIME", history));
+        const args = command.replace("ID", oldBackup).replace("TIME", history);
+        const output = await store.cli(args, { terminals: ["stdin", "stderr"], stdin: ["y"] });
         history ||= /^history +(\d+) s/m.exec(output)?.[1]?.concat("s") ?? "";
       }
     }

@@ -146,7 +146,7 @@ describe("The advice after an unknown outcome", () => {
     });
 
   test("debits once where it allows a retry", async () => {
-    const [withMarker] = writesWith("call it again.");
+    const [withMarker] = writesWith("call it again, with a new `kv.txn()`");
     expect(await balanceAfterRetry(withMarker!)).toBe("70");
   });
 
