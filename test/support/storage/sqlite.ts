@@ -39,6 +39,8 @@ export class MemoryDatabase {
   #prepare(query: string): Statement {
     const statement = this.#database.prepare(query);
     const prepared = { statement, isQuery: statement.columns().length > 0 };
+    // `run` returns the id of the last inserted row, and throws if that is a number beyond 2^53.
+    statement.setReadBigInts(!prepared.isQuery);
     this.#statements.set(query, prepared);
     return prepared;
   }
