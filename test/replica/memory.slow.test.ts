@@ -160,6 +160,8 @@ class Leader extends Store {
 
   /** Returns the number of these commands in each entry. All but the first wait for an entry in flight. */
   async entrySizesOf(commands: readonly ClientCommand[]): Promise<number[]> {
+    // An earlier entry counts as in flight until a few microtasks after its results.
+    await new Promise((resolve) => setImmediate(resolve));
     const { log } = this.storage;
     const first = asIndex(log.last.index + 1);
     const results = await this.send(commands);

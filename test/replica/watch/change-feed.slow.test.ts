@@ -217,8 +217,10 @@ describe("The event", () => {
 
   test("of a lock has its value, and the end of its lease deletes the keys", async () => {
     const [locked] = await write({
-      type: "lock",
+      type: "acquireLock",
       key: "l",
+      lock: "lock",
+      holder: "holder",
       ...valued("me", { contentType: "text/plain" }),
       ttlMs: 5000,
     });
