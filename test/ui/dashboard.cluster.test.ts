@@ -100,12 +100,12 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await page.getByRole("switch", { name: "Edit mode" }).click();
     await page.getByRole("button", { name: "Delete doomed" }).click();
     await page.getByText("This cannot be undone, because backups are not set up").waitFor();
-    expect(await page.getByLabel("Revoke its access tokens").isChecked()).toBe(false);
-    await page.getByLabel("Revoke its access tokens").check();
+    expect(await page.getByLabel("Revoke its access tokens").isChecked()).toBe(true);
+    await page.getByLabel("Revoke its access tokens").uncheck();
     await page.getByLabel("to confirm").fill("doomed");
     const deletion = page.waitForRequest((request) => request.method() === "DELETE");
     await page.keyboard.press("Enter");
-    expect((await deletion).url()).toContain("revoke_tokens");
+    expect((await deletion).url()).toContain("revoke_tokens=false");
     await page.getByText("Namespace doomed was deleted").waitFor();
     expect(await page.getByRole("button", { name: "Undo" }).count()).toBe(0);
   });
