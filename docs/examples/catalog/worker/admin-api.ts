@@ -34,7 +34,7 @@ adminApi.post("/key", async (c) => {
 });
 
 // Call this for each tenant after a change of the schema, once the old code has stopped.
-// Do not call it after a rollback: it removes the fields of newer releases.
+// Do not call it after a rollback: it fails for products with fields of newer releases.
 adminApi.post("/rewrite", async (c) => {
   const { tenant } = c.var;
   if ((await readSettings(tenant.shared, tenant.id)) === null) return c.notFound();
