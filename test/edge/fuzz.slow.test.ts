@@ -369,8 +369,14 @@ const toArguments = ({
 /** No request may cause such a response of a healthy store. */
 const isServerError = ({ status }: Response): boolean => status >= 500;
 
+function livingLeasesOf({ store }: StoreUnderTest): ReadonlySet<string> {
+  const { leases } = store.storage.state;
+  return new Set(leases.listByPrefix("").filter((id) => leases.get(id)!.expiresMs > Date.now()));
+}
+
 async function check(store: StoreUnderTest, request: FuzzRequest): Promise<string> {
   const before = store.store.driver.machine.state;
+  const leasesBefore = livingLeasesOf(store);
   const response = await store.send(...toArguments(request));
   const { state } = store.store.driver.machine;
   const isRead = /GET|HEAD/.test(request.method) || request.path.startsWith("/get");
@@ -389,7 +395,13 @@ async function check(store: StoreUnderTest, request: FuzzRequest): Promise<strin
   }
   if (request.method === "HEAD") return `HEAD ${response.status}`;
   const { code, outcome, status, retryable, instance } = await problemIn(response);
-  expect(outcome).toBe("not_applied");
+  // The release of a lock whose key was deleted or replaced returns 412, but revokes its lease.
+  const hasReleased =
+    request.method === "DELETE" &&
+    request.path.startsWith("/locks/") &&
+    code === "precondition_failed" &&
+    !leasesBefore.isSubsetOf(livingLeasesOf(store));
+  expect(outcome).toBe(hasReleased ? "applied" : "not_applied");
   const known = new Problem(code, "x").toResponse(instance);
   expect(await known.json()).toMatchObject({ status, retryable });
   return code;

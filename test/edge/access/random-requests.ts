@@ -79,6 +79,7 @@ export class RandomRequests {
   next(known: Known): ModelRequest {
     const weighted = [
       [1, () => this.#readKey(known)],
+      [1, () => this.#keyHistory()],
       [2, () => this.#writeKey(known)],
       [3, () => this.#list()],
       [2, () => this.#deleteRange()],
@@ -123,6 +124,15 @@ export class RandomRequests {
         { "If-None-Match": `"${this.between(1, revision)}"` },
         { "If-Match": `"${this.between(1, revision)}"` },
       ]),
+      needs: [["read", oneKey(key)]],
+    };
+  }
+
+  #keyHistory(): ModelRequest {
+    const key = this.#key();
+    return {
+      method: "GET",
+      path: `/history/${encodeURIComponent(key)}${this.pick(["", "?limit=1"])}`,
       needs: [["read", oneKey(key)]],
     };
   }

@@ -40,17 +40,27 @@ function send(store: GuardedStore, token: string, request: ModelRequest): Promis
   return isAbsolute ? store.fetch(method, target, sent) : store.send(method, target, sent);
 }
 
+/** The cursor of a check is JSON in base64url. It begins with the namespace, and has the random id of its scan. */
+const decodeCheckCursor = (content: string): string =>
+  content.replace(/(?<="cursor":")eyJuYW1lc3BhY2Ui[\w-]+/, (cursor) =>
+    Buffer.from(cursor, "base64url")
+      .toString()
+      .replace(/"scan":"[^"]+"/, ""),
+  );
+
 /** Describes a response, without the parts that differ between equal stores. */
 async function describe(store: GuardedStore, response: Response): Promise<string> {
   const headers = [...response.headers].filter(([name]) => name !== "server-timing");
   const isFile = response.headers.get("Content-Type") === "application/gzip";
   const body = Buffer.from(await response.arrayBuffer());
   const content = (isFile ? gunzipSync(body) : body).toString();
-  const text = [response.status, JSON.stringify(headers), content].join("\n");
+  const text = [response.status, JSON.stringify(headers), decodeCheckCursor(content)].join("\n");
   // An admin may see the size and the hash of all data in the status of a replica, and those of backups.
   const sizes =
     /"(?:stateHash|sha256|bytes|\w*Bytes)": ?[^,\n}]+|"count":\d+(?=,"bytes")|_bytes\{[^}]+\} \d+/g;
-  return text.replaceAll(store.namespace, "NS").replaceAll(sizes, "");
+  // The lease of a lock is `LOCK.HOLDER.TOKEN`, and a holder without a KV-Lock-Id gets a random name.
+  const holders = /(?<=[\w-]{22}\.)[\w-]{22}(?=\.\d)/g;
+  return text.replaceAll(holders, "HOLDER").replaceAll(store.namespace, "NS").replaceAll(sizes, "");
 }
 
 const rowsOf = (store: GuardedStore): ReadonlyMap<string, Row | null> => {
