@@ -1,4 +1,4 @@
-/** Watches at a quiescent replica, which may be cut off from its group without noticing. */
+/** Watches at a quiescent replica, which may be cut off from its group without noticing, until the check of an edge wakes it. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { replicaOrigin, replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { positionRequest } from "../../../src/protocol/watch/messages.ts";
@@ -30,44 +30,34 @@ const alarms = (): Promise<(number | null)[]> =>
 test.each([
   ["A follower", "2"],
   ["A leader", "1"],
-])("%s that is cut off while quiescent ends its watches", async (_, id) => {
+])("%s that is cut off while quiescent ends its watches once it is woken", async (_, id) => {
   const socket = await TestSocket.open(group, id);
   const stream = (await requestWatch(group, id)).text();
   await group.cutOff(id);
-  await group.pass(10.5 * minuteMs);
+  await group.status(id, true);
+  await group.pass(minuteMs);
   expect((await socket.closed).code).toBe(1012);
   expect(await stream).toContain("event: progress");
 });
 
-test("A follower that is cut off while evicted from memory ends its watches", async () => {
+test("A follower that is cut off while evicted from memory ends its watches once it is woken", async () => {
   const socket = await TestSocket.open(group, "2");
   await group.evict();
   await group.cutOff("2");
-  await group.pass(10.5 * minuteMs);
+  await group.status("2", true);
+  await group.pass(minuteMs);
   expect((await socket.closed).code).toBe(1012);
 });
 
-test("A connected replica keeps its watches, and is quiescent between the checks", async () => {
+test("A connected replica keeps its watches without an alarm", async () => {
   const socket = await TestSocket.open(group, "2");
+  await group.pass(minuteMs);
   const counts = await group.during(() => group.pass(55 * minuteMs));
-  expect(counts.alarmsRung).toBeGreaterThan(0);
-  const [one, two, three] = await alarms();
-  expect([one, three]).toEqual([null, null]);
-  expect(two! - Date.now()).toBeGreaterThan(minuteMs);
+  expect(counts.alarmsRung).toBe(0);
+  expect(await alarms()).toEqual([null, null, null]);
   await group.send("1", [putRequest("a", "2")]);
   await group.pass(1000);
   expect(socket.events).toEqual(["2 put a"]);
-});
-
-test("Without watches no alarm is set", async () => {
-  const socket = await TestSocket.open(group, "2");
-  expect((await alarms())[1]).not.toBeNull();
-  socket.close(1000);
-  await eventually("the alarm is deleted", async () => (await alarms())[1] === null);
-  const stream = await requestWatch(group, "3");
-  expect((await alarms())[2]).not.toBeNull();
-  await stream.body!.cancel();
-  await eventually("the alarm is deleted", async () => (await alarms())[2] === null);
 });
 
 test("[H9] An evicted replica shows its position on a socket, and wakes nothing", async () => {
