@@ -87,8 +87,12 @@ export class CommandGenerator {
     if (this.#chance(5)) return this.#continueUpload(id);
     const drafts = this.#drawPlain(id);
     if (!this.#chance(5)) return drafts;
-    const name = `i${this.#random.between(0, 6)}`;
-    const idempotency = { name, fingerprint: this.#chance(4) ? "other" : name };
+    const number = this.#random.between(0, 6);
+    const name = `i${number}`;
+    // A key that the leader adds has an empty fingerprint.
+    const fingerprint = this.#chance(4) ? "other" : number === 0 ? "" : name;
+    const digest = number % 2 === 1 && { digest: `digest of ${fingerprint}` };
+    const idempotency = { name, fingerprint, ...digest };
     this.#count("idempotent");
     const recordLimits = { count: this.#pick([3, 1000]), bytes: 1e6, responseBytes: 1e6 };
     const fields = { idempotency, ...this.#maybe({ recordLimits }) };
