@@ -218,7 +218,7 @@ for n in range(4):
         late += [error_of(write, former), error_of(former.keep)]
         former.__exit__()
     write(lock)
-    transact({"op": "delete", "key": "app/fence"})
+    call("DELETE", "/locks/app%2Ffence", {"token": lock.token})  # an operator breaks the lock
     former = lock
 report(accepted, late)`;
   const [accepted, late] = (await reportOf(await lossyProxy(9), code)) as [number[], unknown[]];
