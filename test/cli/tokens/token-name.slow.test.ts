@@ -8,7 +8,11 @@ test("token create passes a name to the store, which refuses an invalid one", ()
     const create = ["token", "create", "--can", "read", "--name"];
     const { stdout } = await run(world, [...create, "shop/billing:v2", "--json"]);
     expect(JSON.parse(stdout)).toMatchObject({ name: "shop/billing:v2" });
-    for (const name of ["", "ann@example.com", "a b", "a".repeat(65)]) {
+    expect(await run(world, [...create, ""])).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining("--name is empty"),
+    });
+    for (const name of ["ann@example.com", "a b", "a".repeat(65)]) {
       const { code, stderr } = await run(world, [...create, name]);
       expect([code, stderr]).toEqual([
         1,
