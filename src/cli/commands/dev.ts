@@ -1,5 +1,6 @@
 import type { Command } from "commander";
 import type { ForegroundOptions, TypedOptions } from "../../cluster/foreground.ts";
+import { collect } from "../arguments/parse.ts";
 import type { Context } from "../context.ts";
 import { exitCodes, Failure, usageError } from "../failure.ts";
 
@@ -23,7 +24,7 @@ export function addDevCommand(program: Command, context: Context): void {
     .option(
       "--allow-host <name>",
       "also let browsers use this host name, for example a tunnel's; can be repeated",
-      (name: string, others: readonly string[]) => [...others, name],
+      collect,
       [],
     )
     .action(async (typed: TypedOptions) => {

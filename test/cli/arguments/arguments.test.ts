@@ -24,6 +24,7 @@ test.each([
   ["put a 1 --ttl 1m --ttl 2m", "--ttl is repeated"],
   ["-n a get -n b k", "--namespace is repeated"],
   ["token create --can read --can write", "separate its values with commas"],
+  ["dev --allow-host a.example --allow-host b:1", 'without a port, not "b:1"'],
   ["-n shop ns delete other --yes", "--namespace has no effect on ns delete"],
   ["-n shop backup verify --all", "use --prefix, not --namespace"],
   ["del ./a", "only as ls has printed it"],
