@@ -1,7 +1,7 @@
 // @module-tag long
 /** Compares the adapters for bindings of Cloudflare with the bindings of miniflare. */
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
-import { afterAll, beforeAll, expect, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { type RateLimitBinding, rateLimitBinding } from "../../src/adapters/rate-limit.ts";
 import { asKVNamespace } from "../../src/adapters/workers-kv.ts";
 import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
@@ -50,7 +50,8 @@ const namespaceStep: Step<KVNamespace> = async (namespace, pick) => {
       { expiration: start * 1000 },
       { expirationTtl: 0 },
     ]);
-    const foreign = pick([{}, { ttl: 0 }, { ttl: 50_000 }, { ifRevision: 1 }, { lease: "none" }]);
+    // The driver of unstorage passes its `ttl` with `expirationTtl`. The adapter refuses other unknown options.
+    const foreign = "expirationTtl" in expiry ? pick([{}, { ttl: 0 }, { ttl: 50_000 }]) : {};
     const options = { ...expiry, ...foreign, metadata: pick([undefined, null, 0, { by: "é" }]) };
     return namespace.put(key, pick(["1", "", '{"a":1}']), options as KVNamespacePutOptions);
   };
@@ -69,7 +70,7 @@ const namespaceStep: Step<KVNamespace> = async (namespace, pick) => {
   const calls = {
     put,
     list,
-    get: () => namespace.get(key, { type: "text", cacheTtl: 60, ...pick([{}, { ttl: 0 }]) }),
+    get: () => namespace.get(key, { type: "text", cacheTtl: 60 }),
     getWithMetadata: () => namespace.getWithMetadata(key, "text"),
     delete: () => namespace.delete(key),
   };
@@ -77,10 +78,8 @@ const namespaceStep: Step<KVNamespace> = async (namespace, pick) => {
 };
 
 test("asKVNamespace has the results of Workers KV", async () => {
-  const warn = vi.spyOn(console, "warn").mockReturnValue();
   const adapter = asKVNamespace(new ClientUnderTest().kv);
   const found = await differences(namespaceStep, bindings.KV, adapter, { seed: 1, calls: 100 });
-  warn.mockRestore();
   expect(found).toEqual([]);
 });
 

@@ -58,7 +58,11 @@ describe("asKVNamespace", () => {
     await storage.setItem("a", "1", { ttl: 0 });
     await storage.setItem("b", "1", { ttl: 5 });
     expect(await storage.getKeys()).toEqual(["a", "b"]);
-    await expect(namespace.put("c", "1", { ttl: 5 } as object)).rejects.toThrow('no option "ttl"');
+    for (const [name, value] of Object.entries({ ttl: 5, ifRevision: 1, lease: "none" })) {
+      const options: object = { [name]: value };
+      await expect(namespace.put("c", "1", options)).rejects.toThrow(`no option "${name}"`);
+      await expect(namespace.get("a", options)).rejects.toThrow(`no option "${name}"`);
+    }
     // A listed key and a read can be the options of a copy.
     await namespace.put("d", "1", (await namespace.list({ prefix: "b" })).keys[0]);
     await namespace.put("e", "1", await namespace.getWithMetadata("a"));
