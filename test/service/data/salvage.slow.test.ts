@@ -505,8 +505,6 @@ describe("[J7] A rebuild from a damaged replica", () => {
           "rebuild",
           "--survivor",
           "1",
-          "--lost",
-          "",
           "--confirm",
           confirm,
         ]);
@@ -586,13 +584,15 @@ describe("The steps of the manual", () => {
     expect(spawnSync("sh", ["-c", script], { encoding: "utf8" }).stdout).toBe("export\n");
   });
 
-  const forOne = (line: string): string => line.replace("--lost 2,3", '--lost ""');
+  const forOne = (line: string): string => line.replace(" --lost 2,3", "");
 
   test.each([3, 1])("keep the readable keys of %i replicas", (count) =>
     withKeys(
       async (world) => {
         const { file, run, follow } = inShell(world);
         await damage(world, loseKey("k199"));
+        if (count > 1)
+          expect((await run(forOne(usual![1]!))).stderr).toContain("must name all other members");
         await follow(count === 1 ? usual!.map(forOne) : usual!);
         expect(wrongKeys((await exported(world)).values)).toEqual(["k199"]);
         expect(wrongKeys(parse(file.text).values)).toEqual(["k199"]);
