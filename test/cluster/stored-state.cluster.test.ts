@@ -94,11 +94,12 @@ function defineTests(release: (typeof releases)[number]): void {
   async function expectSameAnswers(base: string, exchanges: Exchanges): Promise<void> {
     for (const { request, answer } of exchanges) {
       const { method, path } = request;
-      // A restart or a replayed lock gives a lease its full duration again. Pages of keys and namespaces have new fields.
+      // A restart or a replayed lock gives a lease its full duration again. Pages of keys, namespaces and leases have new fields.
       const differing = /"expires":[\d.]+|,"cursors":\{.*?\}|,"placement_off":".*?"/;
+      const isComplete = /,"(?:list|count)_complete":true(?=,"revision")/;
       const compare = (each: Answered): Answered =>
         path === "" || /^\/(?:leases|locks|client)\//.test(path)
-          ? { ...each, body: textOf(each.body).replace(differing, "") }
+          ? { ...each, body: textOf(each.body).replace(differing, "").replace(isComplete, "") }
           : each;
       const response = await fetchFinal(`${base}${path}`, initOf(request));
       let present = answerOf(response);
