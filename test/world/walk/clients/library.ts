@@ -51,7 +51,11 @@ export class Library {
     const { txn, run } = dice.pick([() => this.#put(options), () => this.#increment(options)])();
     const { result, requests } = await this.#call(at, run);
     const last = requests.at(-1)?.call;
-    if (last === undefined) return;
+    if (last === undefined) {
+      // A refused argument would silently take these writes out of the walk.
+      if (result instanceof QuorumKVError && result.code === "bad_parameter") throw result;
+      return;
+    }
     this.#scene.countWrite(at);
     if (last.name.includes("time_floor=")) history.count("writes of the client with a time floor");
     for (const { request, call } of requests) this.#writer.noteStored(request, txn, call);
@@ -100,11 +104,12 @@ export class Library {
   #put(options: WriteOptions): ClientWrite {
     const put = this.#values.newPut(this.#scene.dice.pick(valueKeys), false);
     const { key, value, metadata, lifetime } = put;
-    const ifRevision = this.#scene.dice.chance(30) ? (this.#values.etags.get(key) ?? 0) : undefined;
+    const ifRevision = this.#scene.dice.chance(30) ? (this.#values.etags.get(key) ?? 0) : null;
     return {
-      txn: { if: ifRevision === undefined ? [] : [{ key, revision: ifRevision }], then: [put] },
+      txn: { if: ifRevision === null ? [] : [{ key, revision: ifRevision }], then: [put] },
       run: async (kv) => {
-        const all = { ...options, ...lifetimeFields(lifetime), metadata, ifRevision };
+        const condition = ifRevision !== null && { ifRevision };
+        const all = { ...options, ...lifetimeFields(lifetime), metadata, ...condition };
         const { revision, created } = await kv.put(key, expand(value), all);
         return { branch: "then", results: [Number(created)], revision, hasChanged: true };
       },
