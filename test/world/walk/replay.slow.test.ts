@@ -9,7 +9,9 @@ async function trace(): Promise<string[]> {
   const lines: string[] = [];
   await new Walk(seed, { write: (line) => void lines.push(line), hasCalls: false }).run();
   // Random ids contain the number of their world, and the hash of a state covers the ids of requests.
-  return lines.map((line) => line.replaceAll(/\bw\w{3}-|"stateHash": ?"[^"]*"/g, "…"));
+  // The name of a lock's holder, in the middle of its lease, can be the hash of a random id.
+  const random = /(?<=[\w-]{22}\.)[\w-]{22}(?=\.\d)|\bw\w{3}-|"stateHash": ?"[^"]*"/g;
+  return lines.map((line) => line.replaceAll(random, "…"));
 }
 
 test("A seed gives the same walk again, whatever has run before it", async () => {
