@@ -21,6 +21,9 @@ const promisedMs = 10_000;
 const sleeping = { vars: { SLEEP_AFTER_MS: "1000" } };
 const all = { can: ["read", "write", "watch"] };
 
+/** Returns an id that a token of the store could have. */
+const otherId = (n: number): string => `ffffffff-ffff-4fff-8fff-${String(n).padStart(12, "0")}`;
+
 const revoke = (world: World, id: string) =>
   world.succeed("enam", "DELETE", `/v1/tokens/${id}`, bearer(rootToken));
 
@@ -34,7 +37,7 @@ async function listRevoked(world: World, from: Region = "enam"): Promise<string[
 
 /** Revokes so many tokens that the registry is awake: its followers apply a commit only after the next message. */
 async function revokeAwake(world: World, id: string): Promise<void> {
-  for (let i = 0; i < 12; i++) await revoke(world, `other-${i}`);
+  for (let i = 0; i < 12; i++) await revoke(world, otherId(i));
   await revoke(world, id);
 }
 
@@ -78,7 +81,7 @@ describe("A revoked token", () => {
   test("is refused where the nearest replica of the registry has missed the revocation", () =>
     withAccessControl(async (world) => {
       const { token, id } = await createToken(world, all);
-      await revoke(world, "earlier");
+      await revoke(world, otherId(0));
       expect(await put(world, token)).toBe(201);
       for (const other of ["1", "2"]) cutRegistry(world, "3", other);
       await revoke(world, id);
@@ -128,7 +131,7 @@ describe("A revoked token", () => {
       const stepMs = 60_000;
       const clocks = controlEdgeClocks();
       const { token, id } = await createToken(world, all);
-      await revoke(world, "earlier");
+      await revoke(world, otherId(0));
       const closing = watchUntilClosed(world, "weur", token);
       await world.pause(2000);
       const checking = Promise.withResolvers<void>();
@@ -188,7 +191,7 @@ describe("A valid token", () => {
     withAccessControl(async (world) => {
       const { token } = await createToken(world, all);
       await put(world, token);
-      await revokeAwake(world, "another");
+      await revokeAwake(world, otherId(0));
       if (state === "sleeping") await world.pause(30_000);
       world.replica("1", systemNamespace).strike(fate);
       for (let i = 0; i < 20; i++) {
@@ -203,7 +206,7 @@ describe("A valid token", () => {
     withAccessControl(
       async (world) => {
         const { token } = await createToken(world, all);
-        await revoke(world, "another");
+        await revoke(world, otherId(0));
         await world.pause(60_000);
         const counts = await world.count(() => put(world, token), systemNamespace);
         expect(counts).toMatchObject({ rows: 0, alarmsSet: 0 });
@@ -218,7 +221,7 @@ describe("A valid token", () => {
         await world.pause(20_000);
         const readMs = world.agenda.nowMs;
         await world.succeed("enam", "GET", "/keys/a", bearer(token));
-        await revoke(world, "another");
+        await revoke(world, otherId(0));
         await world.pause(readMs + 7950 - world.agenda.nowMs);
         const closing = watchUntilClosed(world, "enam", token);
         expect(await Promise.race([closing, world.pause(20_000)])).toBeUndefined();
@@ -229,7 +232,7 @@ describe("A valid token", () => {
   test("keeps its watch open, and the registry asleep", () =>
     withAccessControl(async (world) => {
       const { token } = await createToken(world, all);
-      await revoke(world, "another");
+      await revoke(world, otherId(0));
       await world.pause(30_000);
       let isOpen = true;
       void watchUntilClosed(world, "apac-ne", token).then(() => (isOpen = false));
@@ -287,26 +290,28 @@ describe("A revocation", () => {
     withAccessControl(async (world) => {
       const { id } = await createToken(world, { ttl: "1h" });
       await revoke(world, id);
-      await revoke(world, `signed${inHours(1)}`);
-      await revoke(world, "unknown");
+      const [known, unknown] = [otherId(1), otherId(2)];
+      await revoke(world, `${known}${inHours(1)}`);
+      await revoke(world, unknown);
       await world.pause(1.9 * hourMs);
-      expect(await listRevoked(world)).toEqual([id, "signed", "unknown"]);
+      expect(await listRevoked(world)).toEqual([id, known, unknown].toSorted());
       await world.pause(0.2 * hourMs);
-      expect(await listRevoked(world)).toEqual(["unknown"]);
+      expect(await listRevoked(world)).toEqual([unknown]);
     }, sleeping));
 
   test("is extended by a second one, but never shortened", () =>
     withAccessControl(async (world) => {
+      const [a, b, c] = [otherId(1), otherId(2), otherId(3)];
       for (const path of [
-        `a${inHours(1)}`,
-        `a${inHours(5)}`,
-        `b${inHours(5)}`,
-        `b${inHours(1)}`,
-        "c",
-        `c${inHours(1)}`,
+        `${a}${inHours(1)}`,
+        `${a}${inHours(5)}`,
+        `${b}${inHours(5)}`,
+        `${b}${inHours(1)}`,
+        c,
+        `${c}${inHours(1)}`,
       ])
         await revoke(world, path);
       await world.pause(4 * hourMs);
-      expect(await listRevoked(world)).toEqual(["a", "b", "c"]);
+      expect(await listRevoked(world)).toEqual([a, b, c]);
     }, sleeping));
 });
