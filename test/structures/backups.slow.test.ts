@@ -184,7 +184,7 @@ test("restore --prefix needs both prefixes of a collection", () =>
   withBackups(async (store) => {
     const receipt = await fill(store.kv);
     const before = keysOf(await cli(store, "export"));
-    const restore = `restore --yes --at ${await quietTime(store)} --prefix`;
+    const restore = `restore --yes --ignore-indexes --at ${await quietTime(store)} --prefix`;
     await change(store.kv, receipt);
     await cli(store, `${restore} users/`);
     expect(await users(store.kv).get("😀")).not.toBeNull();
@@ -194,13 +194,13 @@ test("restore --prefix needs both prefixes of a collection", () =>
     expect(keysOf(await cli(store, "export"))).toEqual(before);
   }));
 
-test("An import that merges admits a duplicate, which rewrite reports, and can commit a job twice", () =>
+test("An import that merges admits a duplicate, which rewrite reports, and a doubled job commits once", () =>
   withBackups(async (store) => {
     const { kv } = store;
     const receipt = await fill(kv);
     const file = await cli(store, "export");
     await change(kv, receipt);
-    await cli(store, "import", file);
+    await cli(store, "import --ignore-indexes", file);
     expect((await users(kv).list()).items.filter(({ value }) => value.email === "😀")).toHaveLength(
       2,
     );
@@ -210,8 +210,9 @@ test("An import that merges admits a duplicate, which rewrite reports, and can c
     await store.world.pause(61_000);
     const claims = [await mails(kv).claim(), await mails(kv).claim(), await mails(kv).claim()];
     const twice = claims.filter((job) => job!.data === "waiting");
+    expect(twice).toHaveLength(2);
     for (const job of twice) await mails(kv).ack(job!.receipt, (tx) => tx.increment("sent"));
-    expect(await kv.get("sent")).toBe("2");
+    expect(await kv.get("sent")).toBe("1");
   }));
 
 test("After an import without metadata, the indexes still find each record", () =>

@@ -57,7 +57,9 @@ test.each(Array.from({ length: last - first + 1 }, (_, i) => first + i))(
         ];
         const revisions: number[] = [];
         const cli = async (line: string, stdin = "") =>
-          expect(await runInWorld(world, line, { stdin: [stdin] })).toMatchObject({ code: 0 });
+          expect(
+            await runInWorld(world, `${line} --ignore-indexes`, { stdin: [stdin] }),
+          ).toMatchObject({ code: 0 });
         const calls: ((id: string, user: User) => Promise<unknown>)[] = [
           (id, user) => all.put(id, user),
           (id, { email }) => all.update(id, (old) => old && { ...old, email }),
