@@ -15,7 +15,7 @@ const nested = (depth: number): string => `${"[".repeat(depth)}1.0${"]".repeat(d
 const fields = (count: number): string => many(count, (i) => `"${i.toString(36)}_":0`);
 const pair = (rest: string): string => `{"key":"a","value":"1",${rest}}`;
 const expired = (key: string): string =>
-  `{"key":"${key}","value":"","expiration":${Math.floor(Date.now() / 1000) - 60}}`;
+  `{"key":"${key}","value":"","expiration":${Math.floor(Date.now() / 1000) - 3 * 86_400}}`;
 
 const cases: readonly (readonly [request: string, string, body: () => string, error: string])[] = [
   [get, "500,000 zeros", () => `{"keys":[${repeat(500_000, "0")}]}`, "at most 128 keys"],
