@@ -264,13 +264,14 @@ test("[X1] A range does not wait for the end of a steady flow of revocations", a
   const [large, ...small] = (await write(bench, ...keysOf("g", 9).map(grant))).map(
     (granted) => (granted as { readonly lease: string }).lease,
   );
+  const leasedPut = (key: string): ClientCommand => ({
+    ...put(key),
+    expiry: { type: "lease", lease: large! },
+  });
   // While so many keys are getting a lease, the leader cannot tell that a revoked lease is small.
   const revokeBehindPuts = (lease: string): Promise<unknown> =>
     writes.write([
-      ...keysOf(`${lease}/`, 256).map((key): ClientCommand => ({
-        ...put(key),
-        expiry: { type: "lease", lease: large! },
-      })),
+      ...keysOf(`${lease}/`, 256).map(leasedPut),
       { type: "revoke", lease, requestId: `revoke ${lease}`, floor: 0 },
     ]);
   const flow = [revokeBehindPuts(small.pop()!)];
