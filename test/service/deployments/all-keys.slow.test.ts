@@ -32,8 +32,8 @@ describe.each(["present", previousRelease] as const)("With a store of the releas
 
   test.each<[string, (kv: QuorumKV) => unknown]>([
     ["the option all", (kv) => kv.deletePrefix("", { all: true })],
-    ["clear() of Keyv", (client) => new KeyvQuorumKV({ client, base: "" }).clear()],
-    ["clear() of unstorage", (client) => quorumkvDriver({ client, base: "" }).clear()],
-    ["clear() of better-auth", (kv) => quorumkvStorage(kv, "").clear()],
+    ["clear() of Keyv", (client) => new KeyvQuorumKV({ client, all: true }).clear()],
+    ["clear() of unstorage", (client) => quorumkvDriver({ client, all: true }).clear()],
+    ["clear() of better-auth", (kv) => quorumkvStorage(kv, "", { all: true }).clear()],
   ])("%s deletes all keys", async (_, remove) => expect(await countLeft(remove)).toBe(0));
 });
