@@ -190,6 +190,17 @@ test("The summary is bad while the replica that decides about writes is full", (
   expect(summarize({ ...followerIsFull, leader: null }, null).level).toBe("bad");
 });
 
+test("The summary is not good while a state has diverged, or the states differ", () => {
+  const diverged = group(replica("1"), replica("2", { diverged: true }), replica("3"));
+  const warnings = [{ code: "different_states", replicas: ["1", "2"], detail: "" }] as const;
+  for (const status of [diverged, { ...healthy, warnings }]) {
+    expect(summarize(status, null)).toEqual({
+      level: "warning",
+      text: "3 of 3 replicas respond, replica 1 leads. The replicas have different states.",
+    });
+  }
+});
+
 test("A replica that responds without a current copy is neither healthy nor a reserve", () => {
   const warnings = [{ code: "missing_copy", replicas: ["3"], detail: "" }] as const;
   const status = { ...healthy, warnings };
