@@ -118,6 +118,18 @@ export class QuietGroup extends GroupUnderTest {
   /** Writes as an edge does whose client is beside follower 3, far from the leader. */
   async putBesideFollower(puts: readonly ClientCommand[]): Promise<void> {
     const edge = new ReplicaGroupClient(env, this.namespace);
+    const receivedBytes = async (): Promise<number> => (await this.inside("3", countsOf)).bytes;
+    const bytesBefore = await receivedBytes();
+    // The follower has no result for a write that it has applied before the question arrives, so the leader's call waits.
+    const get = (id: DurableObjectId) => ({
+      fetch: async (url: string, init: RequestInit): Promise<Response> => {
+        if (id.equals(this.stub("1").id))
+          while ((await receivedBytes()) === bytesBefore) await scheduler.wait(1);
+        return env.REPLICA.get(id, { retry: { maxRetries: 0 } }).fetch(url, init);
+      },
+    });
+    const idFromName = (name: string): DurableObjectId => env.REPLICA.idFromName(name);
+    Object.assign(edge, { env: { ...env, REPLICA: { get, idFromName } } });
     const options = {
       leader: "1",
       follower: "3",
