@@ -1,4 +1,4 @@
-/** What the client stores and reports is what has happened. */
+/** The client stores values unchanged, and reports only true results. */
 import { runInNewContext } from "node:vm";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
