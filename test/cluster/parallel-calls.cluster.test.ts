@@ -45,6 +45,7 @@ test.for([
   async ([, query]) => {
     const response = await miniflare.dispatchFetch(`http://app/?${query}`);
     const { results, total } = (await response.json()) as { results: number[]; total: string };
+    expect(results.filter((result) => typeof result !== "number")).toEqual([]);
     expect(results.toSorted((a, b) => a - b)).toEqual(Array.from({ length: 100 }, (_, i) => i + 1));
     expect(total).toBe("100");
     expect(log.filter((line) => /different request|Uncaught/.test(line))).toEqual([]);

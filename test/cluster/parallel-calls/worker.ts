@@ -1,21 +1,21 @@
 /** An application with its own store, which it calls through a binding. */
 import { DurableObject } from "cloudflare:workers";
-import { hasCode, QuorumKV } from "../../../src/client/index.ts";
+import { RetryBudget } from "../../../src/client/connection/retry-budget.ts";
+import { QuorumKV } from "../../../src/client/index.ts";
 import { faultsOf } from "../../../src/cluster/worker-faults.ts";
 
 export { Replica, Store } from "../../../src/package/dev-worker.ts";
+
+// On a busy machine, a relay to the frozen leader refuses more calls than the budget lets the client retry. Only the client can retry
+// an increment whose outcome is unknown, because it keeps the request id.
+RetryBudget.prototype.trySpend = () => true;
 
 const props = { namespace: "default" };
 
 /** Returns the results of parallel increments, or their errors. */
 function increment(exports, count: number): Promise<unknown[]> {
   const kv = new QuorumKV(exports.Store({ props }), { timeout: "100s" });
-  // A busy machine can make the store refuse more calls than the client's budget lets it retry.
-  const add = (): Promise<unknown> =>
-    kv
-      .increment("n")
-      .catch((error: unknown) => (hasCode(error, "overloaded") ? add() : String(error)));
-  return Promise.all(Array.from({ length: count }, add));
+  return Promise.all(Array.from({ length: count }, () => kv.increment("n").catch(String)));
 }
 
 /** The abort of an object ends its calls through bindings without a warning, as the CPU limit does. */
