@@ -14,12 +14,16 @@
 import type { Outcome } from "../error.ts";
 import type { Floors } from "./floors.ts";
 
+type Token = string | null | undefined;
+
 export class RetrySafety {
   /** The floors of the next attempt; null if the store could not recognise a retry. Only `replaceFloors` changes them. */
   floors: Floors | null;
   /** The outcome of all attempts so far. Only `noteFailure` changes it. */
   outcome: Outcome = "not_applied";
   readonly #isIdempotent: boolean;
+  /** The token of the last attempt. */
+  #token: Token;
 
   constructor(floors: Floors | null, isIdempotent: boolean) {
     this.floors = floors;
@@ -43,6 +47,13 @@ export class RetrySafety {
     };
   }
 
+  /** Returns the token of the next attempt. The store recognises a retry only if it has the permissions of the lost attempt. */
+  chooseToken(offered: Token): Token {
+    const isSafe =
+      this.outcome !== "unknown" || permissionsOf(offered) === permissionsOf(this.#token);
+    return isSafe ? (this.#token = offered) : this.#token;
+  }
+
   noteFailure(outcome: Outcome): void {
     this.outcome = higher(this.outcome, outcome);
   }
@@ -52,6 +63,20 @@ export class RetrySafety {
     if (this.#couldApplyTwice) return false;
     this.floors = floors;
     return true;
+  }
+}
+
+/** Returns the permissions and prefixes of an access token as one text; undefined for a root token. */
+function permissionsOf(token: Token): string | undefined {
+  try {
+    const claims = Uint8Array.fromBase64(token!.split(".")[1]!, { alphabet: "base64url" });
+    const { can, prefixes } = JSON.parse(new TextDecoder().decode(claims)) as Record<
+      string,
+      unknown
+    >;
+    return JSON.stringify([can, prefixes]);
+  } catch {
+    return undefined;
   }
 }
 
