@@ -1,0 +1,52 @@
+/** The types that all operations of the administration library share. The library knows no terminal, flags or DOM. */
+import type { Connection } from "../client/connection.ts";
+
+/** Opens connections. The CLI's `Context` and the dashboard's `Store` implement it. */
+export interface Connector {
+  /**
+   * @param namespace null for the whole store.
+   * @param retryMs the time in which a failed request is retried.
+   * @param onResponse receives the response to each attempt.
+   */
+  connect(
+    namespace: string | null,
+    retryMs?: number,
+    onResponse?: (response: Response) => void,
+  ): Connection;
+}
+
+/** The last parameter of an operation. */
+export interface Control<Progress = never> {
+  /** Stops the operation. It then throws `Stopped`, with the reason of the signal as the cause. */
+  readonly signal?: AbortSignal | undefined;
+  /** The operation waits for the result. */
+  readonly onProgress?: ((progress: Progress) => unknown) | undefined;
+}
+
+/** An operation has failed or was cancelled. It has the message of its cause. */
+export class Stopped<Effect> extends Error {
+  override readonly name = "Stopped";
+  /** What has taken effect, or may have. */
+  readonly effect: Effect;
+
+  constructor(effect: Effect, cause: unknown) {
+    super(cause instanceof Error ? cause.message : String(cause), { cause });
+    this.effect = effect;
+  }
+}
+
+/** Returns the error that has stopped an operation. */
+export const causeOf = (error: unknown): unknown =>
+  error instanceof Stopped ? error.cause : error;
+
+/** An error that the library has found itself. Errors of the store are of the class `QuorumKVError`. */
+export class AdminError extends Error {
+  override readonly name = "AdminError";
+  /** `changed` if the state is no longer the one that the user has confirmed. */
+  readonly code: string;
+
+  constructor(code: string, message: string, options?: ErrorOptions) {
+    super(message, options);
+    this.code = code;
+  }
+}
