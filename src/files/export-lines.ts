@@ -1,6 +1,6 @@
 import { InvalidFile } from "./invalid-file.ts";
+import { outlineObject } from "./json/outline.ts";
 import { describeStrayText } from "./json/stray-text.ts";
-import { KeyOrder } from "./misread/key-order.ts";
 import type { ImportSummary } from "./report/report.ts";
 import { type FileLine, splitLines } from "./text/lines.ts";
 
@@ -14,18 +14,21 @@ export async function* readExport(
   texts: AsyncIterable<string>,
   report: ImportSummary,
 ): AsyncGenerator<FileLine> {
-  const order = new KeyOrder();
-  let isExported = false;
+  let isFirst = true;
   for await (const line of splitLines(texts)) {
-    const start = typeof line.text === "string" ? line.text : line.text.start;
+    if (isFirst) checkFirstLine(line);
     if (typeof line.text === "string") checkLine(line.text, line.place);
-    isExported ||= /^\s*\{"format"/.test(start);
-    const key = keyOf(start);
-    if (key !== null) report.addKey(key);
-    // Windows PowerShell ends lines like this, and people write lines in any order.
-    if (key !== null && isExported && start.endsWith("\r")) order.check(key);
+    isFirst = false;
+    addKeyOf(line.text, report);
     yield line;
   }
+}
+
+function checkFirstLine({ text, place }: FileLine): void {
+  if (typeof text !== "string" || outlineObject(text).end === text.trimEnd().length) return;
+  throw new InvalidFile(
+    `${place}: is not one JSON object: an export has an object in each line, as from jq -c, and the line ends LF or CRLF`,
+  );
 }
 
 /** Only text around the object is reported here. The store parses the line, and finds other mistakes. */
@@ -35,12 +38,13 @@ function checkLine(line: string, place: string): void {
   if (mistake !== null) throw new InvalidFile(`${place}: ${mistake}`);
 }
 
-/** Returns null for a line without a key, or with a mistake, which is found later. */
-function keyOf(line: string): string | null {
-  const [, text] = /"key"\s*:\s*("(?:[^"\\]|\\.)*")/.exec(line) ?? [];
+/** Reports the key of a line that is passed on without being parsed. */
+export function addKeyOf(line: FileLine["text"], report: ImportSummary): void {
+  const start = typeof line === "string" ? line : line.start;
+  const [, text] = /"key"\s*:\s*("(?:[^"\\]|\\.)*")/.exec(start) ?? [];
   try {
-    return text === undefined ? null : (JSON.parse(text) as string);
+    if (text !== undefined) report.addKey(JSON.parse(text) as string);
   } catch {
-    return null;
+    // The store reports the mistake.
   }
 }

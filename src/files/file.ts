@@ -1,12 +1,11 @@
 import { readTable } from "./csv/csv.ts";
+import type { NamedColumns } from "./fields/names.ts";
 import type { FileFormat, StatedFormat } from "./formats.ts";
-import { InvalidFile } from "./invalid-file.ts";
+import { InvalidFile, needsFormat } from "./invalid-file.ts";
 import { readJson } from "./json/json-file.ts";
 import { headerChars } from "./json/layout.ts";
 import { quoteLine } from "./json/stray-text.ts";
-import { refuseMisread } from "./misread/refuse.ts";
 import { ImportSummary } from "./report/report.ts";
-import { describeDamage } from "./text/damage.ts";
 import type { FileLine } from "./text/lines.ts";
 import { TextSource } from "./text/source.ts";
 import { decodeText } from "./text/text.ts";
@@ -29,14 +28,14 @@ export interface ImportFile {
   readonly report: ImportSummary;
 }
 
-export interface ReadOptions {
+export interface ReadOptions extends NamedColumns {
   /** The longest element or row, for an application with more memory. */
   readonly maxChars?: number;
   /** True if the file can only be for Workers KV. */
   readonly isBulkFile?: boolean;
   /** True if the file is to replace all keys, and so can be a piece of an export. */
   readonly expectsExport?: boolean;
-  /** The encoding of the text, if it is neither UTF-8 nor UTF-16. */
+  /** The encoding of the text, if it has no byte-order mark and is not UTF-8. */
   readonly encoding?: string | undefined;
   /** The format that the user has stated. */
   readonly format?: StatedFormat | undefined;
@@ -51,24 +50,26 @@ export async function readFile(
   chunks: AsyncIterable<Uint8Array>,
   options: ReadOptions = {},
 ): Promise<ImportFile> {
-  const {
-    maxChars = maxElementChars,
-    expectsExport = false,
-    isBulkFile = false,
-    encoding,
-  } = options;
-  let isGzip = false;
-  const source = new TextSource(refuseMisread(decodeText(chunks, encoding, () => (isGzip = true))));
+  const { maxChars = maxElementChars, expectsExport = false, isBulkFile = false } = options;
+  const { keyColumn, valueColumn } = options;
+  if (keyColumn !== undefined && keyColumn === valueColumn) {
+    throw new InvalidFile("the key and the value need different columns");
+  }
+  const { texts, isGzip } = await decodeText(chunks, options.encoding);
+  const source = new TextSource(texts);
   const start = await readStart(source);
-  // An object can have any keys, also those of an export.
-  const damage = options.format === "object" ? null : describeDamage(start);
-  if (damage !== null) throw new InvalidFile(damage);
   const stated = chooseFormat(start, options);
   const report = new ImportSummary();
   const { format, lines } =
     stated === "csv"
-      ? { format: stated, lines: readTable(source, report, maxChars) }
-      : await readJson(source, report, { maxChars, stated, expectsExport, isBulkFile });
+      ? { format: stated, lines: readTable(source, report, maxChars, options) }
+      : await readJson(source, report, { ...options, maxChars, stated, expectsExport, isBulkFile });
+  const isNamed = (keyColumn ?? valueColumn) !== undefined;
+  if (isNamed && !["csv", "list", "jsonl", "powershell"].includes(format)) {
+    throw needsFormat(
+      `a file in the format ${format} has no columns to choose: import it without them, or choose the format list`,
+    );
+  }
   const [firstLine = ""] = start.slice(0, headerChars).split("\n", 1);
   const isArray = format !== "csv" && start.startsWith("[");
   const hasEnd = isGzip || isArray || format === "export" || format === "object";

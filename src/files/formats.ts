@@ -14,9 +14,8 @@ export type StatedFormat = (typeof statedFormats)[number];
 /** `powershell` is a list inside the object that Windows PowerShell writes around some arrays. */
 export type FileFormat = StatedFormat | "powershell";
 
-/** Says how to state a format, in the CLI and in HTTP. */
-export const offerFormat = (format: StatedFormat): string =>
-  `--format ${format} (in HTTP, ?format=${format})`;
+/** An option of the reader that can resolve an error. Each interface has its own name for it. */
+export type FileOption = "format" | "encoding" | "keyColumn" | "valueColumn";
 
 export const partialExportRefused =
   "the export has only the keys with a prefix, or comes from a damaged replica, so it cannot replace a whole namespace: import it without replacing";

@@ -37,3 +37,14 @@ test("A table with many quotes takes no long time", async () => {
   const rows = Array.from({ length: 50_000 }, (_, i) => `${i},"""${i}"""`);
   expect(await linesOf(`key,value\n${rows.join("\n")}`, 10_000_000)).toHaveLength(50_000);
 });
+
+test("A repeated key counts in a line that is too long to be parsed", async () => {
+  const values = ["1", "x".repeat(5000)];
+  const text = values.map((value) => JSON.stringify({ key: "a", value })).join("\n");
+  async function* pieces() {
+    yield Buffer.from(text);
+  }
+  const { lines, report } = await readFile(pieces(), { maxChars: 1000 });
+  await Array.fromAsync(lines);
+  expect(report.describe()).toEqual({ repeated: 1 });
+});

@@ -27,7 +27,6 @@ const second = await gzip("\nb,2\n");
 test.each([
   ["several members", join(first, await gzip(""), second)],
   ["zeros at its end", join(first, second, new Uint8Array(600))],
-  ["a second layer", await gzip(join(first, second))],
 ])("a gzip file with %s is read", async (_, file) => {
   for (const size of [1, first.length, 10_000]) {
     expect(await linesOf(file, size)).toEqual([
@@ -43,12 +42,20 @@ test.each([
   ["a cut second member", join(first, second.subarray(0, -1)), damaged],
   ["a wrong checksum", join(first, second.slice().fill(1, -8, -4)), damaged],
   ["text at its end", join(first, new TextEncoder().encode("done\n")), damaged],
-  ["four layers", await gzip(await gzip(await gzip(first))), "compressed more than 3 times"],
+  ["a second layer", await gzip(first), "unpack it"],
   ["only spaces", await gzip(" ".repeat(9 * 1024 * 1024)), "more than 8388608 spaces"],
-  ["zstd", join([0x28, 0xb5, 0x2f, 0xfd], first), "another format than gzip"],
-  ["LZ4", join([0x04, 0x22, 0x4d, 0x18], first), "another format than gzip"],
+  ["zstd", join([0x28, 0xb5, 0x2f, 0xfd], first), "unpack it"],
+  ["LZ4", join([0x04, 0x22, 0x4d, 0x18], first), "unpack it"],
 ])("a compressed file with %s is rejected", async (_, file, message) => {
   await expect(linesOf(file, 100)).rejects.toThrow(message);
+});
+
+test("a compressed file in UTF-16 is read", async () => {
+  const bytes = Array.from("\ufeffkey,value\na,é", (char) => char.charCodeAt(0)).flatMap((unit) => [
+    unit % 256,
+    unit >> 8,
+  ]);
+  expect(await linesOf(await gzip(join(bytes)), 1)).toEqual(['{"key":"a","value":"é"}']);
 });
 
 test("decompression takes input only as fast as the output is read", async () => {

@@ -98,8 +98,10 @@ test.each<[string, FileFormat, (pairs: Pairs) => string]>([
 ])("%s is read as %s, whatever its keys and values are", async (name, format, write) => {
   for (const seed of seeds) {
     const { pairs, size } = randomCase(seed);
-    // A table has no row without content.
-    if (name === "A table" && pairs.some((pair) => pair.join("").trim() === "")) continue;
+    // A table has no row without content, and no second header.
+    const isNoData = (pair: readonly string[]): boolean =>
+      /^(?:(?:key|name),value|value,(?:key|name)|,)$/i.test(pair.map((each) => each.trim()).join());
+    if (name === "A table" && pairs.some(isNoData)) continue;
     expect(await read(write(pairs), size), `seed ${seed}`).toEqual({ format, pairs });
   }
 });
@@ -110,7 +112,7 @@ test("An object of texts has a key for each field, or is refused until its forma
     const { pairs, size } = randomCase(seed);
     const text = json(Object.fromEntries(pairs));
     const result = await read(text, size).catch((error: unknown) => {
-      expect(String(error), `seed ${seed}`).toContain("--format object");
+      expect(String(error), `seed ${seed}`).toContain("choose the format object");
       refused++;
       return read(text, size, { format: "object" });
     });
@@ -126,8 +128,8 @@ describe("Evidence late in a file", () => {
   const late = { key: "z", flags: 0, value: "a text" };
 
   test.each([
-    ["a value that Consul cannot have", json([...consul(many), late]), "--format list"],
-    ["no value of etcd up to the end", json({ kvs: etcd(empty) }), "--format etcd"],
+    ["a value that Consul cannot have", json([...consul(many), late]), "choose the format list"],
+    ["no value of etcd up to the end", json({ kvs: etcd(empty) }), "choose the format etcd"],
   ])("is awaited before the first key: %s", async (_, text, offer) => {
     const pairs: string[][] = [];
     await expect(read(text, 4096, {}, pairs)).rejects.toThrow(offer);
@@ -142,7 +144,9 @@ describe("Evidence late in a file", () => {
   test("that is beyond the memory never lets an empty value of etcd pass", async () => {
     const pairs: string[][] = [];
     const text = json({ kvs: etcd([...empty, ["z", "1"]]) });
-    await expect(read(text, 4096, { maxChars: 1000 }, pairs)).rejects.toThrow("--format etcd");
+    await expect(read(text, 4096, { maxChars: 1000 }, pairs)).rejects.toThrow(
+      "choose the format etcd",
+    );
     expect(pairs).toEqual([]);
   });
 

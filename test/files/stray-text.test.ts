@@ -36,8 +36,8 @@ describe.each([
 ])("the error for text around %s", (_, json) => {
   test.each([
     ["Proxy detected, using it for all requests", '"Proxy detected, using it for all requests"'],
-    ["[ann@host ~]$ cat keys.json", '"[ann@host ~]$ cat keys.json"'],
-    ["[2027-01-31 12:00] done", '"[2027-01-31 12:00] done"'],
+    ["[ann@host ~]$ cat keys.json", "ann@host ~"],
+    ["[2027-01-31 12:00] done", "2027-01-31 12:00"],
     ["# cat keys.json", '"# cat keys.json"'],
     ["\u001b[1mdone\u009b\u202e", String.raw`"\u001b[1mdone\u009b\u202e"`],
     ["x".repeat(500), `"${"x".repeat(60)}…"`],
@@ -48,7 +48,7 @@ describe.each([
   });
 
   test("names the cause if the text comes first", async () => {
-    await expect(read(`> dump\n\n${json}`)).rejects.toThrow("other text before its JSON");
+    await expect(read(`> dump\n\n${json}`)).rejects.toThrow("remove the text before it");
   });
 });
 

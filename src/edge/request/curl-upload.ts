@@ -1,7 +1,6 @@
 import { Problem } from "../problem.ts";
 
-const option = "--data-binary @FILE";
-const remedy = `send the file itself, with curl ${option}`;
+const remedy = "send the file itself, with curl --data-binary @FILE";
 
 /**
  * Reads a file that a client uploads. `curl -d @FILE` removes its line breaks, and `curl -F` wraps it in a form.
@@ -36,8 +35,6 @@ export async function readUploadedFile<Result>(
 
 function withAdvice(error: unknown, advice: string): unknown {
   if (!(error instanceof Problem) || error.code !== "bad_body") return error;
-  // The reader recognises some files without their line breaks itself.
-  if (error.message.includes(option)) return error;
   return new Problem(error.code, `${error.message}; ${advice}`, error);
 }
 

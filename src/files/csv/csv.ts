@@ -1,17 +1,21 @@
 import type { CsvError, Info } from "csv-parse/browser/esm/sync";
+import { quoteValue } from "../../protocol/json/quote.ts";
+import { type Fields, isText, parseMetadataCell, toLine } from "../fields/fields.ts";
 import {
-  type Fields,
   findMeanings,
-  isText,
+  isValueMeaning,
+  maxNameChars,
   type Meaning,
-  parseMetadataCell,
-  toLine,
-} from "../fields/fields.ts";
+  meaningOf,
+  type NamedColumns,
+  refuseRepeated,
+} from "../fields/names.ts";
 import { InvalidFile, withPlace } from "../invalid-file.ts";
 import type { FileLine } from "../text/lines.ts";
+import type { TextSource } from "../text/source.ts";
 import type { ImportSummary } from "../report/report.ts";
 import { splitRows } from "./rows.ts";
-import { findHeader, type Header } from "./table-header.ts";
+import { findHeader } from "./table-header.ts";
 
 /** With `info`, the parser returns this for a row. */
 interface Parsed {
@@ -30,45 +34,42 @@ interface Row {
  * @param maxRowChars the longest row. Each is read into memory as a whole.
  */
 export async function* readTable(
-  texts: AsyncIterable<string>,
+  source: TextSource,
   report: ImportSummary,
   maxRowChars: number,
+  named: NamedColumns,
 ): AsyncGenerator<FileLine> {
-  const header = await findHeader(texts);
   let columns: readonly Column[] | null = null;
-  let lastRow: readonly string[] = [];
-  for await (const { cells, place } of readRows(header, maxRowChars)) {
-    if (columns !== null) lastRow = cells;
+  let last: Fields | null = null;
+  for await (const { cells, place } of readRows(source, maxRowChars, named)) {
     try {
-      if (columns === null) columns = readColumns(cells);
-      else yield { text: toLine(toFields(columns, cells, report), report), place };
+      if (columns === null) {
+        columns = readColumns(cells, named);
+        continue;
+      }
+      if (last === null && isRule(cells)) throw new InvalidFile(underlined);
+      if (isHeader(cells, columns)) throw new InvalidFile(repeatedHeader);
+      last = toFields(columns, cells, report);
+      yield { text: toLine(last, report), place };
     } catch (error) {
       throw withPlace(error, place);
     }
   }
-  const key = lastRow[columns?.findIndex(({ meaning }) => meaning === "key") ?? 0];
-  if (key !== undefined && totalLabel.test(key.trim())) report.noteTotalRow(key);
+  const key = String(last?.key?.value).trim();
+  if (/^(?:(?:grand |sub-?)?totals?|sum):?$/i.test(key)) report.note({ total_row: key });
 }
 
-/** The labels that spreadsheets and people give to a row of sums, in several languages. */
-const totalLabel =
-  /^(?:(?:grand |sub-?)?totals?|sum|total g\u00e9n\u00e9ral|total general|totale|totaal|summe|gesamt(?:summe|ergebnis)?|ergebnis|\u0438\u0442\u043e\u0433\u043e?|\u5408\u8a08|\u5408\u8ba1|\u603b\u8ba1)\s?:?$/i;
-
-async function* readRows(header: Header, maxRowChars: number): AsyncGenerator<Row> {
+async function* readRows(
+  source: TextSource,
+  maxRowChars: number,
+  named: NamedColumns,
+): AsyncGenerator<Row> {
   // Few requests need the parser, and the Worker starts sooner without it.
   const { parse } = await import("csv-parse/browser/esm/sync");
-  const options = {
-    delimiter: header.delimiter,
-    // A space beside the delimiter is a part of the value, unless the names have one too.
-    ltrim: header.isAligned,
-    rtrim: header.isAligned,
-    info: true,
-    skip_empty_lines: true,
-    relax_column_count: true,
-    record_delimiter: ["\r\n", "\n", "\r"],
-  };
-  let before = header.skippedRows;
-  for await (const text of splitRows(header.texts, maxRowChars)) {
+  const { dialect, skippedRows } = await findHeader(source, named, parse);
+  const options = { ...dialect, info: true, skip_empty_lines: true, relax_column_count: true };
+  let before = skippedRows;
+  for await (const text of splitRows(source, maxRowChars)) {
     let rows: readonly Parsed[];
     try {
       // The parser would take longer to encode the text.
@@ -78,7 +79,7 @@ async function* readRows(header: Header, maxRowChars: number): AsyncGenerator<Ro
       throw explain(error, before);
     }
     for (const { record, info } of rows) {
-      if (isEmpty(record) || isRule(record)) continue;
+      if (isEmpty(record)) continue;
       yield { cells: record, place: `row ${before + info.records + info.empty_lines}` };
     }
     before += countRows(text, rows.at(-1)?.info);
@@ -96,37 +97,39 @@ function countRows(text: string, last: Info | undefined): number {
 /** Spreadsheets also save rows without content. */
 const isEmpty = (cells: readonly string[]): boolean => cells.every((cell) => cell.trim() === "");
 
-/** Tables in Markdown have a line below the names. */
-const isRule = (cells: readonly string[]): boolean => {
-  const filled = cells.map((cell) => cell.trim()).filter((cell) => cell !== "");
-  return filled.length > 1 && filled.every((cell) => /^:?-{3,}:?$/.test(cell));
-};
+/** Markdown and the tools of some databases have a line below the names. */
+const isRule = (cells: readonly string[]): boolean =>
+  cells.every((cell) => /^\s*(?::?-{3,}:?\s*)?$/.test(cell));
+
+const underlined = "underlines the names of the columns, as in Markdown: remove this row";
+
+/** True if a row names a key column and a value column, in any order. */
+function isHeader(cells: readonly string[], columns: readonly Column[]): boolean {
+  const own = columns.filter(({ meaning }) => isText(meaning));
+  const found = cells.map((cell) => {
+    if (cell.length > maxNameChars) return null;
+    const text = cell.trim().toLowerCase();
+    const column = own.find(({ name }) => name.toLowerCase() === text);
+    // Data like "/name" or "${value}" is no name.
+    return column?.meaning ?? (/^[a-z][\w -]*$/.test(text) ? meaningOf(text) : null);
+  });
+  return found.includes("key") && found.some(isValueMeaning);
+}
+
+const repeatedHeader =
+  "names the columns again, as in files that were joined: import each file by itself. If the row is data, import that key as JSON";
 
 interface Column {
   readonly name: string;
   readonly meaning: Meaning | null;
 }
 
-/** Text in apostrophes or in typographic quotes, like ‘a’, “a” or „a“. */
-const inOtherQuotes = /^['\u2018\u2019\u201c\u201d\u201e].*['\u2018\u2019\u201c\u201d]$/;
-
-function readColumns(cells: readonly string[]): readonly Column[] {
+function readColumns(cells: readonly string[], named: NamedColumns): readonly Column[] {
   const names = cells.map((cell) => cell.trim());
-  const quoted = names.find((name) => inOtherQuotes.test(name));
-  if (quoted !== undefined) {
-    throw new InvalidFile(`the cells are in other quotes than ", like ${quoted}: replace them`);
-  }
-  const meanings = findMeanings(names);
-  if (meanings.includes("value") || meanings.includes("value_b64")) {
-    return names.map((name, i) => ({ name, meaning: meanings[i]! }));
-  }
-  throw new InvalidFile(
-    "the column value is missing: a file needs the columns key and value, or value_b64. For the rows of a collection, see docs/guides/recipes.md#import-records-into-a-collection",
-  );
+  const meanings = findMeanings(names, named);
+  refuseRepeated(names, meanings);
+  return names.map((name, i) => ({ name, meaning: meanings[i]! }));
 }
-
-/** Excel writes numbers of more than 11 digits like this. */
-const shortenedNumber = /^\d[.,]\d{1,5}E\+\d\d$/;
 
 function toFields(
   columns: readonly Column[],
@@ -139,14 +142,14 @@ function toFields(
     );
   }
   if (cells.length < columns.length) {
-    throw new InvalidFile(`has ${cells.length} cells instead of ${columns.length}`);
+    const count = `${cells.length} cells instead of ${columns.length}`;
+    throw new InvalidFile(`has ${count}, and begins with ${quoteValue(cells[0])}`);
   }
   const fields: Partial<Record<Meaning, { name: string; value: unknown }>> = {};
   for (const [i, { name, meaning }] of columns.entries()) {
     const cell = cells[i]!;
     if (cell.trim() === "" && !isText(meaning)) continue;
-    if (meaning === "key" && cell !== cell.trim()) report.noteSpaces();
-    if (isText(meaning) && shortenedNumber.test(cell)) report.noteShortened();
+    if (meaning === "key" && cell !== cell.trim()) report.count("spaced");
     if (meaning === null) report.ignore(name);
     else fields[meaning] = { name, value: meaning === "metadata" ? parseMetadataCell(cell) : cell };
   }

@@ -1,6 +1,5 @@
 import { quoteValue } from "../../protocol/json/quote.ts";
-import { offerFormat } from "../formats.ts";
-import { InvalidFile } from "../invalid-file.ts";
+import { needsFormat } from "../invalid-file.ts";
 
 /** Removes characters from a long text, piece by piece. `replaceAll` would keep 40 bytes for each match. */
 export function without(text: string, chars: RegExp): string {
@@ -19,8 +18,8 @@ export function isBase64(value: unknown): value is string {
 
 export function checkBase64(name: string, value: unknown): string {
   if (isBase64(value)) return joinLines(value);
-  throw new InvalidFile(
-    `${name}: must be base64, not ${quoteValue(value)}; to store all keys and values as they are, add ${offerFormat("list")}`,
+  throw needsFormat(
+    `${name}: must be base64, not ${quoteValue(value)}; to store all keys and values as they are, choose the format list`,
   );
 }
 

@@ -1,7 +1,6 @@
 import { quoteValue } from "../../protocol/json/quote.ts";
-import { meaningOf, normalize } from "../fields/fields.ts";
-import { offerFormat } from "../formats.ts";
-import { InvalidFile } from "../invalid-file.ts";
+import { meaningOf, normalize } from "../fields/names.ts";
+import { needsFormat } from "../invalid-file.ts";
 import {
   type Element,
   heldSizeOf,
@@ -102,8 +101,8 @@ class Evidence {
       this.#notEncoded === null
         ? `${this.#otherFields}: has other fields than a dump of ${store}, but the file resembles one`
         : `${this.#notEncoded}, if the file is a dump of ${store}, as its fields suggest`;
-    throw new InvalidFile(
-      `${doubt}: to decode all values from base64, add ${offerFormat(origin)}; to store them as they are, add ${offerFormat("list")}`,
+    throw needsFormat(
+      `${doubt}: to decode all values from base64, choose the format ${origin}; to store them as they are, choose the format list`,
     );
   }
 }

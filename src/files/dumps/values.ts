@@ -1,5 +1,4 @@
-import { offerFormat } from "../formats.ts";
-import { InvalidFile } from "../invalid-file.ts";
+import { needsFormat } from "../invalid-file.ts";
 import {
   type Element,
   heldSizeOf,
@@ -42,8 +41,8 @@ export async function* requireValues(
   }
   if (held.length === 0) return;
   const cause = origin === "etcd" ? ", as after etcdctl get --keys-only" : "";
-  throw new InvalidFile(
+  throw needsFormat(
     `no key has a value from ${held[0]!.place} to ${held.at(-1)!.place}${cause}: dump the keys with their values; ` +
-      `if the values are empty, add ${offerFormat(origin)}`,
+      `if the values are empty, choose the format ${origin}`,
   );
 }

@@ -1,4 +1,4 @@
-import { meaningOf } from "../fields/fields.ts";
+import { meaningOf } from "../fields/names.ts";
 import { InvalidFile } from "../invalid-file.ts";
 import type { ImportSummary } from "../report/report.ts";
 import type { TextSource } from "../text/source.ts";
@@ -80,8 +80,8 @@ export async function* readEnvelopes(
       `the file counts ${total} keys, but has none, as after etcdctl get --count-only: dump them without that option`,
     );
   }
-  if (total > keys) report.notePartial({ keys, total });
-  else if (hasMore) report.notePartial({ keys });
+  if (total > keys) report.note({ partial: { keys, total } });
+  else if (hasMore) report.note({ partial: { keys } });
 }
 
 async function readFields(source: TextSource, maxChars: number): Promise<OutlinedField[]> {

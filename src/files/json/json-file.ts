@@ -2,6 +2,7 @@ import { convertConsul, convertEtcd } from "../dumps/convert.ts";
 import { type Origin, type Recognized, recognizeOrigin } from "../dumps/origin.ts";
 import { requireValues } from "../dumps/values.ts";
 import { readExport, toExportLines } from "../export-lines.ts";
+import type { NamedColumns } from "../fields/names.ts";
 import type { FileFormat, StatedFormat } from "../formats.ts";
 import type { ImportSummary } from "../report/report.ts";
 import { type FileLine, splitLines } from "../text/lines.ts";
@@ -14,17 +15,17 @@ import {
   type Convert,
   convertPair,
   convertPlainPair,
+  forBulkWrite,
   keepingExportKeys,
   keepingExportLines,
   readElements,
-  refusingWideText,
 } from "./json.ts";
 import { type Layout, recognizeLayout } from "./layout.ts";
 
 /** The most text whose elements wait for a decision, however much memory there is. */
 const maxHeldChars = 64 * 1024 * 1024;
 
-export interface JsonOptions {
+export interface JsonOptions extends NamedColumns {
   /** The longest element, in characters. */
   readonly maxChars: number;
   /** The format that the user has stated. */
@@ -98,13 +99,16 @@ async function readRecords(
   source: TextSource,
   report: ImportSummary,
   layout: RecordLayout,
-  { maxChars, stated, isBulkFile }: JsonOptions,
+  { maxChars, stated, isBulkFile, ...named }: JsonOptions,
 ): Promise<Content> {
   const heldChars = Math.min(maxChars, maxHeldChars);
   const convert = (elements: AsyncIterable<Element>, each: Convert): AsyncIterable<FileLine> =>
     readElements(elements, report, each);
-  const keeping = (each: Convert): Convert => {
-    if (isBulkFile) return refusingWideText(each, maxChars / 2);
+  const keeping = (each: typeof convertPair): Convert => {
+    if (isBulkFile) return forBulkWrite(each, maxChars / 2);
+    if ((named.keyColumn ?? named.valueColumn) !== undefined) {
+      return (element, text) => each(element, text, report, named);
+    }
     const isLine = layout === "lines";
     return keepingExportKeys(isLine ? keepingExportLines(each) : each, isLine);
   };

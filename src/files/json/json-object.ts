@@ -1,6 +1,5 @@
 import { quoteValue } from "../../protocol/json/quote.ts";
-import { offerFormat } from "../formats.ts";
-import { InvalidFile, refuseExcess, withPlace } from "../invalid-file.ts";
+import { InvalidFile, needsFormat, refuseExcess, withPlace } from "../invalid-file.ts";
 import type { JsonObject } from "./elements.ts";
 import { convertPair, convertPlainPair, keepingExportKeys } from "./json.ts";
 import { describeSyntaxError } from "./stray-text.ts";
@@ -44,9 +43,9 @@ function convertField(field: string, report: ImportSummary, isStated: boolean): 
     throw new InvalidFile(`${quoteValue(key)} must be text, not ${quoteValue(value)}`);
   }
   if (!isStated && "key" in value && value.key !== key) {
-    throw new InvalidFile(
+    throw needsFormat(
       `${quoteValue(key)} contains another key, ${quoteValue(value.key)}: to use the inner keys, write the objects as an array; ` +
-        `to use the names of the fields, add ${offerFormat("object")}`,
+        `to use the names of the fields, choose the format object`,
     );
   }
   const element: JsonObject = { ...value, key };

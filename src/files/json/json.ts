@@ -1,15 +1,16 @@
 import { parseExactJson } from "../../protocol/json/text.ts";
 import { leaseIdPattern } from "../../protocol/limits.ts";
+import { addKeyOf } from "../export-lines.ts";
+import { type Fields, isText, toLine } from "../fields/fields.ts";
 import {
-  type Fields,
   findMeanings,
-  isText,
+  findMissing,
   type Meaning,
   meaningOf,
-  toLine,
-} from "../fields/fields.ts";
-import { offerFormat } from "../formats.ts";
-import { InvalidFile, withPlace } from "../invalid-file.ts";
+  type NamedColumns,
+  refuseRepeated,
+} from "../fields/names.ts";
+import { InvalidFile, needsFormat, withPlace } from "../invalid-file.ts";
 import type { ImportSummary } from "../report/report.ts";
 import type { FileLine } from "../text/lines.ts";
 import { type Element, type JsonObject, parseElement } from "./elements.ts";
@@ -25,6 +26,7 @@ export async function* readElements(
 ): AsyncGenerator<FileLine> {
   for await (const { text, place } of elements) {
     if (typeof text !== "string") {
+      addKeyOf(text, report);
       // Only the reader of exports can stream a value. It refuses all fields that an export lacks.
       yield { text, place };
       continue;
@@ -39,10 +41,21 @@ export async function* readElements(
 }
 
 /** Converts an object such as those for `wrangler kv bulk put`. */
-export function convertPair(element: JsonObject, text: string, report: ImportSummary): string {
-  const fields = readFields(element, text, report);
+export function convertPair(
+  element: JsonObject,
+  text: string,
+  report: ImportSummary,
+  named: NamedColumns = {},
+): string {
+  const fields = readFields(element, text, report, named);
   const hasValue = fields.value !== undefined || fields.value_b64 !== undefined;
-  if (!hasValue && fields.key?.name === "name") throw new InvalidFile(namesOnly);
+  if (!hasValue || fields.key === undefined) {
+    const names = Object.keys(element);
+    const canChoose = names.some((name) => meaningOf(name) === null);
+    const missing = findMissing("field", names, named);
+    if (missing !== null && (canChoose || (named.keyColumn ?? named.valueColumn))) throw missing;
+    if (fields.key?.name === "name") throw new InvalidFile(namesOnly);
+  }
   if (Array.isArray(fields.key?.value)) throw new InvalidFile(keyInParts);
   return toLine(fields, report);
 }
@@ -56,26 +69,36 @@ const keyInParts =
   "and write each value as text";
 
 /** Converts an object of a file whose format the user has not stated. */
-export function convertPlainPair(element: JsonObject, text: string, report: ImportSummary): string {
+export function convertPlainPair(
+  element: JsonObject,
+  text: string,
+  report: ImportSummary,
+  named: NamedColumns = {},
+): string {
   if (element["encoding"] === "base64" && !("base64" in element) && "value" in element) {
-    throw new InvalidFile(
+    throw needsFormat(
       'has the encoding "base64", which can apply to the key too: to decode only the value, add the field "base64":true; ' +
-        `to store both as they are, add ${offerFormat("list")}`,
+        `to store both as they are, choose the format list`,
     );
   }
-  return convertPair(element, text, report);
+  return convertPair(element, text, report, named);
 }
 
 /**
+ * Converts an element of a bulk write, whose response lists the keys that have expired, however long ago.
+ *
  * Refuses an element of more than `maxChars` that has a character beyond Latin-1. V8 then takes two bytes for each of its
  * characters, and the conversion holds five copies.
  */
-export const refusingWideText =
+export const forBulkWrite =
   (convert: Convert, maxChars: number): Convert =>
   (element, text, report) => {
-    if (text.length <= maxChars || !/[\u0100-\uffff]|\\u(?!00)/.test(text))
-      return convert(element, text, report);
-    throw new InvalidFile(`has more than ${maxChars} characters: put this value by itself`);
+    if (text.length > maxChars && /[\u0100-\uffff]|\\u(?!00)/.test(text)) {
+      throw new InvalidFile(`has more than ${maxChars} characters: put this value by itself`);
+    }
+    const { expiration: time } = element;
+    const isEarly = Number(time) > 0 && Number(time) < 1e9;
+    return convert(isEarly ? { ...element, expiration: 1e9 } : element, text, report);
   };
 
 /** Leaves the first and the last line of an export as they are. */
@@ -109,9 +132,16 @@ export const keepingExportKeys =
     return JSON.stringify(Object.fromEntries(fields.filter(([, value]) => value !== null)));
   };
 
-export function readFields(element: JsonObject, text: string, report: ImportSummary): Fields {
+export function readFields(
+  element: JsonObject,
+  text: string,
+  report: ImportSummary,
+  named: NamedColumns = {},
+): Fields {
   const entries = Object.entries(element).filter(([, value]) => value !== null);
-  const meanings = findMeanings(entries.map(([name]) => name));
+  const names = entries.map(([name]) => name);
+  const meanings = findMeanings(names, named);
+  refuseRepeated(names, meanings);
   const fields: Partial<Record<Meaning, { name: string; value: unknown }>> = {};
   for (const [i, [name, value]] of entries.entries()) {
     const meaning = meanings[i]!;
@@ -123,7 +153,7 @@ export function readFields(element: JsonObject, text: string, report: ImportSumm
   }
   // A field with null counts as left out, but an error about a required one names the null.
   for (const [name, value] of Object.entries(element)) {
-    const meaning = value === null ? meaningOf(name) : null;
+    const meaning = value === null ? findMeanings([name], named)[0] : null;
     if (meaning === "key" || meaning === "value") fields[meaning] ??= { name, value };
   }
   return fields;

@@ -1,7 +1,6 @@
 import { quoteValue } from "../../protocol/json/quote.ts";
-import { meaningOf } from "../fields/fields.ts";
-import { offerFormat } from "../formats.ts";
-import { InvalidFile } from "../invalid-file.ts";
+import { meaningOf } from "../fields/names.ts";
+import { needsFormat } from "../invalid-file.ts";
 import type { TextSource } from "../text/source.ts";
 import { findEnvelope } from "./envelope.ts";
 import { maxFields, type Outline, type OutlinedField, outlineObject } from "./outline.ts";
@@ -128,8 +127,8 @@ function isOneKey(fields: readonly OutlinedField[], isOneLine: boolean): boolean
   // ConvertTo-Json of PowerShell writes an array of one element as that element.
   const isRow = fields.every(({ name }) => meaningOf(name) !== null && name !== "name");
   if (isRow && !(isOneLine && key.name === "key")) return true;
-  throw new InvalidFile(
+  throw needsFormat(
     `the file has two readings, since its only object has the fields ${quoteValue(key.name)} and ${quoteValue(fields.find(isValue)!.name)}: ` +
-      `for a key for each field, add ${offerFormat("object")}; for one key, add ${offerFormat("list")}`,
+      `for a key for each field, choose the format object; for one key, choose the format list`,
   );
 }

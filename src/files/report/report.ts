@@ -1,46 +1,27 @@
 import { encodesText, isBase64 } from "../dumps/base64.ts";
+import { maxNameChars, maxNames } from "../fields/names.ts";
 import { KeySet } from "./key-set.ts";
 
-/** The most names of fields that a report lists. */
-const maxNames = 50;
-const maxNameChars = 200;
+export type Counted = "repeated" | "spaced" | "zero_expiry" | "distant_expiry" | "invalid_json";
 
 /** Notes in what a file differs from the keys that it becomes. */
 export class ImportSummary {
   readonly #keys = new KeySet();
   readonly #ignored = new Map<string, number>();
-  #repeated = 0;
-  #spaced = 0;
-  #shortened = 0;
-  #zeroExpiry = 0;
-  #brokenJson = 0;
+  readonly #noted: { -readonly [Name in keyof Differences]: Differences[Name] } = {};
   /** Counts the values, and those that decode to text. Null once a value shows that the file is not unmarked base64. */
   #base64: { values: number; texts: number } | null = { values: 0, texts: 0 };
-  #totalRow: string | null = null;
-  #partial: PartialDump | null = null;
 
   addKey(key: string): void {
-    if (!this.#keys.add(key)) this.#repeated++;
+    if (!this.#keys.add(key)) this.count("repeated");
   }
 
-  /** Counts a key that begins or ends with a space, which may only fill its column. */
-  noteSpaces(): void {
-    this.#spaced++;
+  count(name: Counted): void {
+    this.#noted[name] = (this.#noted[name] ?? 0) + 1;
   }
 
-  /** Counts a key or value such as 1.23457E+15, to which a spreadsheet shortens long numbers. */
-  noteShortened(): void {
-    this.#shortened++;
-  }
-
-  /** Counts a key whose expiry is 0, and which is stored without one. */
-  noteZeroExpiry(): void {
-    this.#zeroExpiry++;
-  }
-
-  /** Counts a value that is not JSON, although its content type says so. */
-  noteBrokenJson(): void {
-    this.#brokenJson++;
+  note(difference: Pick<Differences, "total_row" | "partial">): void {
+    Object.assign(this.#noted, difference);
   }
 
   /** @param text null if the file states the encoding of the value. */
@@ -50,15 +31,6 @@ export class ImportSummary {
       this.#base64.values++;
       if (encodesText(text)) this.#base64.texts++;
     } else this.#base64 = null;
-  }
-
-  /** Notes that the last row of a table has a key like "Total", and may hold sums instead of data. */
-  noteTotalRow(key: string): void {
-    this.#totalRow = key.trim();
-  }
-
-  notePartial(partial: PartialDump): void {
-    this.#partial = partial;
   }
 
   /** Counts a column or field that has no meaning here, and content. */
@@ -73,15 +45,9 @@ export class ImportSummary {
     const { values = 0, texts = 0 } = this.#base64 ?? {};
     return {
       ...(this.#ignored.size > 0 && { ignored: Object.fromEntries(this.#ignored) }),
-      ...(this.#repeated > 0 && { repeated: this.#repeated }),
-      ...(this.#spaced > 0 && { spaced: this.#spaced }),
-      ...(this.#shortened > 0 && { shortened: this.#shortened }),
-      ...(this.#zeroExpiry > 0 && { zero_expiry: this.#zeroExpiry }),
-      ...(this.#brokenJson > 0 && { invalid_json: this.#brokenJson }),
+      ...this.#noted,
       // Many words and ids are valid base64 too, but few of them decode to text.
       ...(texts > 0 && 2 * texts >= values && { unmarked_base64: values }),
-      ...(this.#totalRow !== null && { total_row: this.#totalRow }),
-      ...(this.#partial !== null && { partial: this.#partial }),
     };
   }
 }
@@ -93,8 +59,8 @@ export interface Differences {
   readonly repeated?: number;
   /** Keys that begin or end with a space. */
   readonly spaced?: number;
-  /** Keys and values such as 1.23457E+15, to which spreadsheets shorten long numbers. */
-  readonly shortened?: number;
+  /** Keys whose expiry is more than ten years ahead: they never expire. */
+  readonly distant_expiry?: number;
   /** Keys whose expiry is 0: they never expire. */
   readonly zero_expiry?: number;
   /** Values that have a JSON content type, but are not JSON. */

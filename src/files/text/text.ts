@@ -1,68 +1,53 @@
+import { getBOMEncoding } from "@exodus/bytes/encoding-lite.js";
 import { lazy } from "../../lazy.ts";
 import { InvalidFile } from "../invalid-file.ts";
-import { describeBinaryFile } from "./signature.ts";
 
 /** Few requests need the library, and the Worker starts sooner without it. */
 const loadGzip = lazy(() => import("./gzip.ts"));
 
-/** A download can compress a file again. Each layer needs memory, and a gzip file can even contain itself. */
-const maxGzipLayers = 3;
+/** Enough for a byte-order mark. */
+const startBytes = 3;
 
-/** The first bytes of a file, by which its encoding or format is recognised. */
-const startBytes = 512;
+export interface Decoded {
+  readonly texts: AsyncIterable<string>;
+  readonly isGzip: boolean;
+}
 
 /**
- * Decodes a file as people save it: UTF-8 or UTF-16, with or without a byte-order mark, and also
- * compressed with gzip.
- *
- * @param stated the encoding that the user has stated: others, such as those of old spreadsheets, cannot be
- * told apart.
- * @param onGzip called if the file is compressed.
- * @throws InvalidFile for any other file, with its format if that is known.
+ * Decodes a file, which can be compressed with gzip. A byte-order mark overrides the stated encoding, as on the web.
+ * The texts throw an InvalidFile for bytes that are no such text.
  */
-export async function* decodeText(
+export async function decodeText(
   chunks: AsyncIterable<Uint8Array>,
-  stated: string | null = null,
-  onGzip?: () => void,
-): AsyncGenerator<string> {
+  stated: string = "utf-8",
+): Promise<Decoded> {
   let [start, file] = await peek(chunks);
-  for (let layers = 0; start[0] === 0x1f && start[1] === 0x8b; layers++) {
-    if (layers === maxGzipLayers) {
-      throw new InvalidFile(
-        `the file is compressed more than ${layers} times: decompress it first`,
-      );
-    }
-    onGzip?.();
-    const { gunzip } = await loadGzip();
-    [start, file] = await peek(gunzip(file));
-  }
-  const encoding = stated ?? encodingOf(start);
-  const binaryFile = describeBinaryFile(start);
-  if (binaryFile !== null) throw new InvalidFile(binaryFile);
-  if (encoding === "utf-8" && start.subarray(0, 16).includes(0)) {
-    throw new InvalidFile("the file is no text: save it as CSV or JSON");
-  }
-  // Leaves out a byte-order mark.
+  const isGzip = start[0] === 0x1f && start[1] === 0x8b;
+  if (isGzip) [start, file] = await peek((await loadGzip()).gunzip(file));
+  return { texts: decodeChunks(file, getBOMEncoding(start) ?? stated), isGzip };
+}
+
+async function* decodeChunks(
+  chunks: AsyncIterable<Uint8Array>,
+  encoding: string,
+): AsyncGenerator<string> {
   const decoder = new TextDecoder(encoding, { fatal: true, ignoreBOM: false });
   const decode = (chunk?: Uint8Array): string => {
     try {
-      return chunk === undefined ? decoder.decode() : decoder.decode(chunk, { stream: true });
+      const text = decoder.decode(chunk, { stream: chunk !== undefined });
+      // UTF-16 without a mark, and many binary files, are valid text with zero bytes.
+      if (!text.includes("\0")) return text;
     } catch {
-      const name = encoding.toUpperCase();
-      throw new InvalidFile(
-        `the text is not valid ${name}: save it in UTF-8, and send it as it is, or state its encoding, like quorumkv import --encoding windows-1252`,
-      );
+      // The decoder only says that the bytes are invalid.
     }
+    throw new InvalidFile(
+      `the file is not valid ${encoding.toUpperCase()}, or has zero bytes. If it is a spreadsheet, save it as "CSV UTF-8"; if it is an archive, unpack it. ` +
+        "If it is text in another encoding, such as windows-1252 or UTF-16 without a byte-order mark, save it in UTF-8, or state its encoding",
+      { options: ["encoding"] },
+    );
   };
-  for await (const chunk of file) yield decode(chunk);
+  for await (const chunk of chunks) yield decode(chunk);
   yield decode();
-}
-
-/** A file begins with an ASCII character, which has a zero byte beside it in UTF-16. */
-function encodingOf([first, second]: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return "utf-16le";
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0)) return "utf-16be";
-  return "utf-8";
 }
 
 /** Returns the first bytes, and all of the file. */

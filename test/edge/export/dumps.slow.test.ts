@@ -291,8 +291,7 @@ describe("A file with two readings is refused, and read as its format says:", ()
   ])("%s", async (_, file, readings) => {
     const detail = await refusal(file);
     for (const [format, content] of Object.entries(readings)) {
-      expect(detail).toContain(`--format ${format}`);
-      expect(detail).toContain(`?format=${format}`);
+      expect(detail).toContain(`choose the format ${format}`);
       expect((await imported(file, `?format=${format}`)).content).toEqual(content);
     }
   });

@@ -23,7 +23,6 @@ const files: Readonly<Record<string, Uint8Array>> = {
   "without a last line end": Buffer.from(text.trimEnd()),
   "with empty lines": Buffer.from(`\n${text.replaceAll("\n", "\n\n")} \r\n`),
   "in UTF-16": utf16(`\uFEFF${text}`),
-  "in UTF-16 without a byte-order mark": utf16(text),
   "in big-endian UTF-16": utf16(`\uFEFF${text}`).swap16(),
   "compressed with gzip": gzipSync(text),
   "in UTF-16 and compressed": gzipSync(utf16(`\uFEFF${text}`)),
@@ -61,13 +60,14 @@ test.each([
     "damaged or incomplete",
   ],
   ["another encoding", Buffer.from(text, "latin1"), "not valid UTF-8"],
-  ["CSV without a header", Buffer.from("a,1\nb,2\n"), "CSV whose first row names the columns"],
+  ["UTF-16 without a byte-order mark", utf16(text), "UTF-16 without a byte-order mark"],
+  ["CSV without a header", Buffer.from("a,1\nb,2\n"), 'row 1: has the columns "a", "1"'],
   [
     "a list of names",
     Buffer.from('{"name":"a"}\n{"name":"b"}'),
     "line 1: key: must be of type string",
   ],
-  ["a number", Buffer.from("5"), "neither JSON nor CSV"],
+  ["a number", Buffer.from("5"), 'no column "key" or "value"'],
 ])("a file with %s is rejected", async (_, bytes, detail) => {
   const store = new StoreUnderTest();
   const problem = await problemIn(await store.send("POST", "/import", { body: bytes }));

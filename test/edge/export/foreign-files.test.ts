@@ -51,7 +51,6 @@ describe("an import reads", () => {
     ["CSV below a title", `My keys,,\n\n${csv}`],
     ["CSV of PowerShell", `#TYPE System.Management.Automation.PSCustomObject\r\n${csv}`],
     ["CSV in UTF-16", Buffer.from(`\uFEFF${csv}`, "utf16le")],
-    ["a table in Markdown", "| key | value |\n|:---|---|\n| a | 1,2 |\n| b/é | X |\n"],
     ["aligned columns", 'key ;   value\na   ;   "1,2"\nb/é ; "two\nlines"\n'],
     ["wrangler kv bulk put", JSON.stringify(pairs, null, 2)],
     ["wrangler kv bulk get", JSON.stringify(content, null, 2)],
@@ -79,7 +78,7 @@ describe("an import reads", () => {
   ])("%s", async (name, body) => {
     const store = new StoreUnderTest();
     expect(await jsonIn(await importFile(store, body))).toMatchObject({ imported: 2 });
-    const expected = /Apple|Markdown/.test(name) ? { ...content, "b/é": "X" } : content;
+    const expected = /Apple/.test(name) ? { ...content, "b/é": "X" } : content;
     expect(await contentOf(store)).toEqual(expected);
   });
 
@@ -146,35 +145,34 @@ test.each<[string, string | Uint8Array, string]>([
     Buffer.from("PK\x03\x04\x14\0\x08\x08\x08\0!\0[Content_Types].xml", "latin1"),
     "CSV UTF-8",
   ],
-  ["old Excel", Buffer.from("d0cf11e0a1b11ae1", "hex"), "old Excel workbook"],
-  ["a zip archive", Buffer.from("PK\x03\x04\x14\0\0\0keys.csv", "latin1"), "zip archive"],
+  ["old Excel", Buffer.from("d0cf11e0a1b11ae1", "hex"), "CSV UTF-8"],
+  ["a zip archive", Buffer.from("PK\x03\x04\x14\0\0\0keys.csv", "latin1"), "unpack it"],
   [
     "an export without line breaks",
-    '{"format":"quorumkv-export"}{"key":"a","value":"x"}',
-    "--data-binary",
+    exported.map((line) => JSON.stringify(line)).join(""),
+    "an object in each line",
   ],
-  ["CSV without line breaks", "key,valuea,xb,y", "--data-binary"],
-  ["a date of Excel", "key,value,expires\na,x,46418", "like a date of a spreadsheet"],
+  ["CSV without line breaks", "key,valuea,xb,y", 'has the columns "key", "valuea", "xb", "y"'],
+  [
+    "a table in Markdown",
+    "| key | value |\n|:---|---|\n| a | 1 |\n",
+    "row 2: underlines the names",
+  ],
+  ["a date of Excel", "key,value,expires\na,x,46418", "the dates of a spreadsheet"],
   ["a thousands separator", "key;value;ttl\na;x;3.600", "can mean 3600 or 3.6"],
-  ["single quotes", "'key','value'\n'a','x'", "like 'key': replace them"],
-  ["typographic quotes", "“key”,“value”\n“a”,“x”", "like “key”: replace them"],
+  ["single quotes", "'key','value'\n'a','x'", `has the columns "'key'", "'value'"`],
+  ["typographic quotes", "“key”,“value”\n“a”,“x”", 'has the columns "“key”", "“value”"'],
   ["a comma too many", '[{"key":"a","value":"x"},]', "element 1 is empty: remove the comma"],
-  ["a comment", '// keys\n[{"key":"a","value":"x"}]', "remove it"],
+  ["a comment", '// keys\n[{"key":"a","value":"x"}]', "remove the text before it"],
   ["an export after jq", exported.map((line) => JSON.stringify(line, null, 2)).join("\n"), "jq -c"],
-  ["a code fence", "```csv\nkey,value\na,x\n```", "Markdown"],
+  ["a code fence", "```csv\nkey,value\na,x\n```", 'and begins with "```"'],
   [
     "line ends of old Apple computers",
     exported.map((line) => JSON.stringify(line)).join("\r"),
-    "convert the line ends to LF",
+    "the line ends LF or CRLF",
   ],
-  ["text that Excel has misread", "key,value\r\na,MÃ¼ller\r\n", 'instead of "ü"'],
-  [
-    "question marks in its keys",
-    '{"format":"quorumkv-export","version":1,"namespace":"a","revision":1}\r\n{"key":"b","value":"1"}\r\n{"key":"?","value":"2"}\r\n{"done":true,"count":2,"revision":1}\r\n',
-    'the key "?" must follow "b"',
-  ],
-  ["unknown bytes", Buffer.from([1, 2, 0, 0, 3]), "the file is no text"],
-  ["SQLite", Buffer.from("SQLite format 3\0"), "sqlite3 -header -csv"],
+  ["unknown bytes", Buffer.from([1, 2, 0, 0, 3]), "has zero bytes"],
+  ["SQLite", Buffer.from("SQLite format 3\0"), "has zero bytes"],
 ])("A file with %s is refused with the cause", async (_, body, detail) => {
   const store = new StoreUnderTest();
   const problem = await problemIn(await importFile(store, body));
@@ -208,10 +206,10 @@ describe("The response reports", () => {
     expect(result).toMatchObject({ spaced: 1 });
   });
 
-  test("numbers that a spreadsheet has shortened", async () => {
+  test("keys that expire too late for the store", async () => {
     const store = new StoreUnderTest();
-    const result = await jsonIn(await importFile(store, "key;value\n1,23457E+15;1.5\nb;2.5E+20\n"));
-    expect(result).toMatchObject({ shortened: 2 });
+    const table = "key,value,expires\na,1,9999-12-31T23:59:59Z\nb,2,4102444800\n";
+    expect(await jsonIn(await importFile(store, table))).toMatchObject({ distant_expiry: 2 });
   });
 
   test("nothing else for a file that is stored as it is", async () => {
