@@ -9,6 +9,7 @@ import {
   lagOf,
   type ReplicaStatus,
   summarize,
+  summarizeWithout,
 } from "../../src/ui/model/replicas.ts";
 
 const replica = (id: string, more: Partial<ReplicaStatus> = {}): ReplicaStatus => ({
@@ -190,15 +191,29 @@ test("The summary is bad while the replica that decides about writes is full", (
   expect(summarize({ ...followerIsFull, leader: null }, null).level).toBe("bad");
 });
 
-test("The summary is not good while a state has diverged, or the states differ", () => {
-  const diverged = group(replica("1"), replica("2", { diverged: true }), replica("3"));
+test("The summary is a warning while one follower has diverged, and bad if both have or the states differ", () => {
+  const diverged = (id: string) => replica(id, { diverged: true });
+  const start = "3 of 3 replicas respond, replica 1 leads.";
+  expect(summarize(group(replica("1"), diverged("2"), replica("3")), null)).toEqual({
+    level: "warning",
+    text: `${start} Only 2 are up to date. Another loss would stop all writes.`,
+  });
+  expect(summarize(group(replica("1"), diverged("2"), diverged("3")), null).level).toBe("bad");
   const warnings = [{ code: "different_states", replicas: ["1", "2"], detail: "" }] as const;
-  for (const status of [diverged, { ...healthy, warnings }]) {
-    expect(summarize(status, null)).toEqual({
-      level: "warning",
-      text: "3 of 3 replicas respond, replica 1 leads. The replicas have different states.",
-    });
-  }
+  expect(summarize({ ...healthy, warnings }, null)).toEqual({
+    level: "bad",
+    text: `${start} The replicas have different states.`,
+  });
+});
+
+test("The removal of a replica is judged by the replicas that work", () => {
+  const oneDown = group(replica("1"), replica("2"), replica("3", lost));
+  expect(summarizeWithout(oneDown, "2")).toEqual({
+    level: "bad",
+    text: "Only 1 of the 2 remaining replicas is up to date, which is no majority: writes can fail until the others are back.",
+  });
+  expect(summarizeWithout(oneDown, "3").level).toBe("warning");
+  expect(summarizeWithout(group(...healthy.replicas, replica("4")), "1").level).toBe("good");
 });
 
 test("A replica that responds without a current copy is neither healthy nor a reserve", () => {
@@ -207,7 +222,7 @@ test("A replica that responds without a current copy is neither healthy nor a re
   expect(healthOf(replica("3"), status, null).text).toBe("No current copy");
   expect(summarize(status, null)).toEqual({
     level: "warning",
-    text: "3 of 3 replicas respond, replica 1 leads. Another loss would stop all writes.",
+    text: "3 of 3 replicas respond, replica 1 leads. Only 2 are up to date. Another loss would stop all writes.",
   });
 });
 

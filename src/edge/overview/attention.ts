@@ -1,7 +1,7 @@
 /** Decides from the state of its replicas whether a namespace needs attention. */
 import type { ReplicaStatus } from "../../protocol/management.ts";
 import type { Attention, AttentionReason } from "../../protocol/store-status.ts";
-import { countSpareReplicas } from "../../protocol/tolerance.ts";
+import { judgeHealth, type Share } from "../../protocol/health.ts";
 import { findRecentDamage } from "../cluster/damaged-replicas.ts";
 import { warnAboutDegraded } from "../cluster/degraded-replicas.ts";
 import { warnAboutLoad } from "../cluster/load.ts";
@@ -59,35 +59,30 @@ function checkMajority(
   { members, outgoing = [] }: ReplicaStatus,
 ): readonly Attention[] {
   const voters = members.filter(({ role }) => role === "voter").map(({ id }) => id);
-  // During a change of the members, the previous voters need a majority too.
-  const quorums = outgoing.length > 0 ? [voters, outgoing] : [voters];
-  const countAmong = (good: readonly string[]) =>
-    quorums
-      .map((ids) => {
-        const count = ids.filter((id) => good.includes(id)).length;
-        const share = `${count} of ${ids.length} ${ids.length === 1 ? "replica" : "replicas"}`;
-        return { share, spare: countSpareReplicas(ids.length, count) };
-      })
-      .toSorted((a, b) => a.spare - b.spare)[0]!;
   const statuses = statusesIn(state);
-  const responding = countAmong(statuses.map(({ id }) => id));
-  if (responding.spare < 0)
-    return because("no_majority", `writes fail with ${responding.share}; default reads fail too`);
-  // A diverged replica votes, but never leads.
-  if (statuses.every(({ id, diverged }) => diverged || !quorums.flat().includes(id)))
-    return because("no_majority", "writes fail, because all voters that respond have diverged");
-  const current = countAmong(
-    statuses
-      .filter(({ id, diverged }) => !diverged && !state.unfinishedCopies?.missing.includes(id))
-      .map(({ id }) => id),
-  );
+  const health = judgeHealth({
+    quorums: outgoing.length > 0 ? [voters, outgoing] : [voters],
+    working: statuses.map(({ id }) => id),
+    diverged: statuses.filter(({ diverged }) => diverged).map(({ id }) => id),
+    behind: state.unfinishedCopies?.missing ?? [],
+    hasLeader: state.isAsleep || state.leader !== null,
+  });
+  const { working, current } = health;
+  if (health.state === "no_majority") {
+    return working.spare < 0
+      ? because("no_majority", `writes fail with ${format(working)}; default reads fail too`)
+      : because("no_majority", "writes fail, because all voters that respond have diverged");
+  }
   return [
-    ...(state.isAsleep || state.leader !== null
+    ...(health.state === "no_leader" ? because("no_leader", "writes wait for an election") : []),
+    ...(current.spare > 0
       ? []
-      : because("no_leader", "writes wait for an election")),
-    ...(current.spare > 0 ? [] : because("no_tolerance", `the namespace runs on ${current.share}`)),
+      : because("no_tolerance", `the namespace runs on ${format(current)}`)),
   ];
 }
+
+const format = ({ count, voters }: Share): string =>
+  `${count} of ${voters} ${voters === 1 ? "replica" : "replicas"}`;
 
 /** Includes replicas that were removed already, because a replacement can take less than the time between two scrapes. */
 function checkDamage({ replicas }: ReplicasState): readonly Attention[] {

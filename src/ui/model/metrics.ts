@@ -1,3 +1,4 @@
+import { factsOf, judgeHealth } from "../../protocol/health.ts";
 import { fullText, type Health, summarize } from "./replicas.ts";
 
 /** A line of `/metrics`, without the `quorumkv_` of its name. */
@@ -49,33 +50,38 @@ export function stateOf(samples: readonly Sample[]): NamespaceState {
     replicas,
   });
   if (valueOf("exists") === 0) return state("warning", missingLabel, "");
-  const up = replicas.filter(({ reachable }) => reachable).length;
-  const responding = `${up} of ${replicas.length} replicas respond`;
-  if (up <= replicas.length / 2) {
-    const { text } = summarize({ leader: null, asleep: false, replicas }, null);
-    return state("bad", "No majority", text);
-  }
-  const damaged = replicas.filter(({ id }) => valueOf("replica_damaged", id) === 1).length;
-  const damage = `The storage of ${damaged} of ${replicas.length} replicas is damaged.`;
-  if (up - damaged <= replicas.length / 2)
-    return state("bad", "No majority", `${damage} Writes and default reads fail.`);
-  const uses = (share: number): boolean =>
-    replicas.some(
-      ({ id, bytes }) => bytes >= share * (valueOf("replica_storage_limit_bytes", id) ?? Infinity),
-    );
-  if (uses(1)) return state("bad", "Full", fullText);
-  if (valueOf("has_leader") === 0) {
+  const has = (name: string, id: string): boolean => valueOf(name, id) === 1;
+  const judged = replicas.map(({ id, reachable, bytes }) => ({
+    id,
+    reachable,
+    storageBytes: bytes,
+    maxStorageBytes: valueOf("replica_storage_limit_bytes", id) ?? Infinity,
+    diverged: has("replica_diverged", id),
+    ...(has("replica_damaged", id) && { role: "none", damage: "" }),
+  }));
+  // The metrics do not name the leader.
+  const status = { leader: null, replicas: judged };
+  const facts = { ...factsOf(status), hasLeader: valueOf("has_leader") !== 0 };
+  const { state: verdict, working, current } = judgeHealth(facts);
+  const responding = `${working.count} of ${working.voters} replicas respond`;
+  if (verdict === "no_majority") return state("bad", "No majority", summarize(status, null).text);
+  if (facts.isFull) return state("bad", "Full", fullText);
+  if (verdict === "no_leader")
     return state("warning", "No leader", `${responding}. Writes wait until they elect a leader.`);
-  }
-  if (damaged > 0) return state("warning", "Damaged", damage);
-  if (up < replicas.length) return state("warning", "Degraded", `${responding}.`);
-  const slow = replicas.find(({ id }) => valueOf("replica_degraded", id) === 1);
+  if (current.spare < 0) return state("bad", "Diverged", "Most replicas are being repaired.");
+  const damaged = judged.filter(({ role }) => role === "none").length;
+  if (damaged > 0)
+    return state(
+      "warning",
+      "Damaged",
+      `The storage of ${damaged} of ${working.voters} replicas is damaged.`,
+    );
+  if (working.count < working.voters) return state("warning", "Degraded", `${responding}.`);
+  const slow = replicas.find(({ id }) => has("replica_degraded", id));
   if (slow) return state("warning", "Degraded", `Calls to replica ${slow.id} are late or fail.`);
-  const isBehind = (valueOf("missing_copies") ?? 0) > 0;
-  if (isBehind || replicas.some(({ id }) => valueOf("replica_diverged", id) === 1)) {
+  if (valueOf("missing_copies") || current.count < working.count)
     return state("warning", "Degraded", "A replica lacks writes, or is being repaired.");
-  }
-  if (uses(0.8))
+  if (judged.some((each) => each.storageBytes >= 0.8 * each.maxStorageBytes))
     return state("warning", "Nearly full", "A replica uses 80 % of its storage or more.");
   return state("good", "Healthy", `${responding}.`);
 }
