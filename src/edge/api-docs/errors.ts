@@ -129,7 +129,7 @@ const ownErrors: Readonly<Record<string, Codes>> = {
   handOver: leaderChange,
   addMember: memberChange,
   removeMember: memberChange,
-  optimizeCluster: memberChange,
+  optimizeCluster: [...memberChange, "precondition_failed"],
   rebuild: [
     "replica_not_found",
     "membership_conflict",
