@@ -1,5 +1,8 @@
 /** The types that all operations of the administration library share. The library knows no terminal, flags or DOM. */
 import type { Connection } from "../client/connection.ts";
+import type { ErrorCode } from "../client/error-codes.ts";
+import { hasCode, QuorumKVError } from "../client/error.ts";
+import type { Query } from "../client/request.ts";
 
 /** Opens connections. The CLI's `Context` and the dashboard's `Store` implement it. */
 export interface Connector {
@@ -50,3 +53,25 @@ export class AdminError extends Error {
     this.code = code;
   }
 }
+
+/** Reads JSON. @param member a member that every result has. */
+export const read = <Result>(
+  connection: Connection,
+  path: string,
+  member: keyof Result & string,
+  signal?: AbortSignal,
+  query: Query = {},
+): Promise<Result> =>
+  connection.json({ method: "GET", path, query, isWrite: false, signal }, member);
+
+/** Returns a handler for `catch` that replaces the errors of the store with one of these codes by a result. */
+export const recover =
+  <const Result>(result: Result, ...codes: readonly ErrorCode[]) =>
+  (error: unknown): Result => {
+    if (hasCode(error, ...codes)) return result;
+    throw error;
+  };
+
+/** True if a failed write may have been applied. */
+export const mayBeApplied = (error: unknown): boolean =>
+  !(error instanceof QuorumKVError) || error.outcome === "unknown";

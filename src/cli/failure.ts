@@ -1,6 +1,7 @@
 import { CommanderError } from "commander";
+import { AdminError, causeOf } from "../admin/operation.ts";
 import { QuorumKVError } from "../client/error.ts";
-import { inTermsOfCli } from "./connection/store-messages.ts";
+import { inTermsOfCli, withoutNoChange } from "./connection/store-messages.ts";
 
 /** The exit codes, as docs/reference/cli.md describes them. */
 export const exitCodes = {
@@ -45,7 +46,9 @@ export interface Report {
 }
 
 /** @param options those that the command has passed on to the store, like `--ttl`. */
-export function describeError(error: unknown, options: readonly string[] = []): Report {
+export function describeError(thrown: unknown, options: readonly string[] = []): Report {
+  const found = causeOf(thrown);
+  const error = found instanceof AdminError ? toFailure(found) : found;
   if (error instanceof QuorumKVError) {
     const { code, outcome, status, retryable, details } = error;
     // The client has changed the advice in the message of a held lock to its own syntax.
@@ -66,6 +69,17 @@ export function describeError(error: unknown, options: readonly string[] = []): 
   const cause = error instanceof Error ? error.cause : undefined;
   const detail = inTermsOfCli(message, { namespace: namespaceOf(cause) ?? "NAME", options: [] });
   return { exitCode, message: detail, problem: { code, detail } };
+}
+
+/** Adds the CLI's advice and exit code to an error of the administration library. */
+function toFailure({ code, message, cause }: AdminError): Failure {
+  if (code === "backup_not_found")
+    return new Failure(code, exitCodes.notFound, `${message}; "quorumkv backup list" prints them`);
+  const text =
+    code === "safety_backup_failed"
+      ? `no key was replaced, because the safety backup has failed: ${withoutNoChange(describeError(cause).message)}\nTry again, or add --no-safety-backup to replace the keys without a way back.`
+      : message;
+  return new Failure(code, code === "usage" ? exitCodes.usage : exitCodes.failed, text, { cause });
 }
 
 /** Returns the namespace in the path of the failed request, if the error names it. */

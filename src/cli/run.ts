@@ -1,4 +1,5 @@
 import { Argument, Command, type CommanderError } from "commander";
+import { causeOf } from "../admin/operation.ts";
 import packageJson from "../../package.json" with { type: "json" };
 import { addBackupCommands } from "./commands/backup.ts";
 import { addClusterCommands } from "./commands/cluster.ts";
@@ -131,7 +132,7 @@ async function report(
   context: Context,
   options: readonly string[],
 ): Promise<number> {
-  const explained = await blameMissingNamespace(context, error);
+  const explained = await blameMissingNamespace(context, causeOf(error));
   const { exitCode, message, problem } = describeError(explained, options);
   const { stderr } = context.io;
   const messages = context.takeMessages();

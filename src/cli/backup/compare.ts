@@ -1,7 +1,7 @@
 import { splitLines } from "../../files/text/lines.ts";
 import { toAscii } from "../../protocol/json/text.ts";
 import { exitCodes, Failure } from "../failure.ts";
-import { linesOf } from "../import/lines.ts";
+import { linesOf } from "../../admin/import/lines.ts";
 
 /** A line of a key, as far as it decides whether a restore skips it. */
 interface KeyLine {

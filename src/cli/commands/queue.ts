@@ -1,9 +1,11 @@
 import type { Command } from "commander";
+import { countKeys, type KeyCount, tryToRead } from "../../admin/facts.ts";
+import type { Connection } from "../../client/connection.ts";
 import { toMs } from "../../client/time.ts";
 import { checkName } from "../../structures/keys.ts";
 import { type ListedLetter, QueueAdmin } from "../../structures/queue/admin.ts";
 import { isEmpty, type NamedStats } from "../../structures/queue/discover.ts";
-import { addYes, confirm, type ConfirmOptions, countKeys } from "../terminal/confirm.ts";
+import { addYes, canAsk, confirm, type ConfirmOptions } from "../terminal/confirm.ts";
 import { isNamed } from "../arguments/names.ts";
 import type { Context } from "../context.ts";
 import { exitCodes, Failure, usageError } from "../failure.ts";
@@ -13,7 +15,6 @@ import { failIfNamespaceMissing } from "../namespace/missing-namespace.ts";
 import { readAllNamespaces, readNamespace } from "../overview/read-queues.ts";
 import { formatNamespaces } from "../overview/read-status.ts";
 import { parseDuration } from "../arguments/parse.ts";
-import { tryToRead } from "../namespace/loss.ts";
 import { findUndo, type Undo } from "../restore/undo.ts";
 
 interface ListOptions {
@@ -226,16 +227,23 @@ async function deleteLetters(
 ): Promise<void> {
   const admin = open(context, name);
   if (id === null) await context.nameStore();
-  const count = id === null && !yes ? await admin.countDead() : 0;
-  if (count > 0) await confirm(context, `delete ${formatLetters(count)} of the queue ${name}?`);
   const prefix = `${name}:dead/`;
+  const count = (connection: Connection): Promise<KeyCount> => countKeys(connection, prefix);
+  const isAsked = id === null && !yes && canAsk(context.io);
   const before =
-    id === null
-      ? await tryToRead(context, context.namespace, (connection) => countKeys(connection, prefix))
-      : "unknown";
+    id !== null
+      ? "unknown"
+      : await (isAsked ? count(context.connect()) : tryToRead(context, context.namespace, count));
+  // The answer does not cover the letters that arrive after the count.
+  const shown = isAsked && before !== "unknown" ? before : null;
+  if (shown?.count)
+    await confirm(context, `delete ${formatLetters(shown.count)} of the queue ${name}?`);
   const readUndo = async (): Promise<Undo | null> =>
     before === "unknown" ? null : findUndo(context, prefix, before.revision);
-  const deletion = id === null ? admin.deleteAllDead() : admin.deleteDead(id).then(Number);
+  const deletion =
+    id === null
+      ? admin.deleteAllDead({ upTo: shown?.revision })
+      : admin.deleteDead(id).then(Number);
   const deleted = await deletion.catch(async (error: unknown) => {
     const partial = await readUndo();
     if (partial !== null) await context.tell(`the deletion may have begun; ${partial.message}`);

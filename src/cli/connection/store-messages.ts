@@ -83,13 +83,3 @@ const adviceFor = (namespace: string): readonly (readonly [http: RegExp, cli: st
 /** Removes the statement that nothing was changed. It is about one request, and would mislead after earlier ones. */
 export const withoutNoChange = (message: string): string =>
   message.replace(/[;,] nothing was changed.*$/, "");
-
-/** Removes the number of keys that one request has imported. */
-export const withoutImportCount = (message: string): string =>
-  message.replace(/; \d+ keys had been imported, and stay$/, "");
-
-/** Replaces the line number in an import request by the place of that line in the user's file. */
-export const withPlaceInFile = (
-  message: string,
-  placeOf: (line: number) => string | undefined,
-): string => message.replace(/^line (\d+)(?=:)/, (text, line) => placeOf(Number(line)) ?? text);

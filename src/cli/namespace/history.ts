@@ -1,8 +1,8 @@
 /** The options that name an earlier state of a namespace, and the errors of a namespace without history. */
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { findRevision } from "../../admin/history/plan.ts";
 import { QuorumKVError } from "../../client/error.ts";
 import type { Context } from "../context.ts";
-import { exitCodes, Failure } from "../failure.ts";
 import { parseCount, type ReadOptions } from "../arguments/parse.ts";
 
 /** At most one of the two is set. */
@@ -43,7 +43,7 @@ export async function readAtRevision<Result>(
 ): Promise<Result> {
   if (revision === undefined && at === undefined) return read(undefined);
   return explainMissingHistory(context, async () =>
-    read(revision ?? (await findRevision(context, { at, consistency }))),
+    read(revision ?? (await findRevision(context.connect(), { at, consistency }))),
   );
 }
 
@@ -64,17 +64,5 @@ export async function explainMissingHistory<Result>(
 export const isCompacted = (error: unknown): error is QuorumKVError =>
   error instanceof QuorumKVError && error.code === "compacted";
 
-export const describeMissingHistory = (namespace: string): string =>
+const describeMissingHistory = (namespace: string): string =>
   `the namespace ${namespace} keeps no history, so its earlier states are not available. To keep them from now on, run: quorumkv ns create ${namespace} --history 24h`;
-
-async function findRevision(
-  context: Context,
-  query: Readonly<Record<"at" | "consistency", string | undefined>>,
-): Promise<number> {
-  const request = { method: "GET", path: "/history", query, isWrite: false } as const;
-  const { revision_at: revision } = await context
-    .connect()
-    .json<{ readonly revision_at: unknown }>(request, "revision_at");
-  if (typeof revision === "number") return revision;
-  throw new Failure("bad_response", exitCodes.failed, "the store named no revision for this time");
-}

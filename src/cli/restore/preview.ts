@@ -1,8 +1,8 @@
 import type { Context } from "../context.ts";
 import { formatKeys } from "../terminal/format.ts";
 import { collectionsWrittenBy } from "../../structures/collection/inspect.ts";
-import { type Counts, type Effect, noCounts } from "./counts.ts";
-import type { Plan, Reason, Step } from "./plan.ts";
+import type { Plan, Reason, Step } from "../../admin/history/plan.ts";
+import { type Counts, type Effect, noCounts } from "../../admin/history/restore.ts";
 
 /** The most keys that a terminal shows for each action, so that many of one kind do not hide the others. */
 const maxShownKeys = 20;

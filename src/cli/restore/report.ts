@@ -1,3 +1,6 @@
+import type { Plan } from "../../admin/history/plan.ts";
+import type { Counts, Restored } from "../../admin/history/restore.ts";
+import type { Stopped } from "../../admin/operation.ts";
 import { hasCode } from "../../client/error.ts";
 import type { Context } from "../context.ts";
 import { describeError, exitCodes, Failure } from "../failure.ts";
@@ -6,9 +9,6 @@ import { isCompacted } from "../namespace/history.ts";
 import { escapeControls } from "../io.ts";
 import { quoteOption } from "../arguments/shell-quote.ts";
 import { withoutNoChange } from "../connection/store-messages.ts";
-import type { Execution } from "./apply.ts";
-import { type Counts, countWrites, describeWrites } from "./counts.ts";
-import type { Plan } from "./plan.ts";
 
 /** To the store, this restore is a series of ordinary writes, so it leaves the stored responses valid. */
 const retriesWarning =
@@ -19,9 +19,15 @@ const fullAdvice =
   "They save the earlier and the present state in files, delete the whole history to make room, and import the earlier values. " +
   "Unlike a restore, the import deletes no newer keys, and skips keys that had a lease. If it finds no room yet, wait or delete unneeded keys, and continue with the import:";
 
-const onlyMissingWarning =
-  "Warning: the first import below also overwrites existing keys. The second gives them their present values back: until it succeeds, they have the earlier ones. " +
-  "It skips a key that now has a lease, such as a lock: if the first import overwrites that key, it loses its lease and keeps the earlier value.";
+const onlyMissingNote =
+  "The import below keeps all existing keys. If some have other values than before, it names them and exits with 4.";
+
+export const countWrites = (counts: Counts): number =>
+  counts.create + counts.change + counts.delete;
+
+/** Returns a text like "3 keys (1 created, 2 changed, 0 deleted)". */
+const describeWrites = (counts: Counts): string =>
+  `${formatKeys(countWrites(counts))} (${counts.create} created, ${counts.change} changed, ${counts.delete} deleted)`;
 
 /** Tells the user what a restore would do or has done, and how to continue or undo it. */
 export class Report {
@@ -49,7 +55,7 @@ export class Report {
         ? "nothing to change"
         : `${counts.create} to create, ${counts.change} to change, ${counts.delete} to delete`;
     await this.#context.tell(
-      `keys of the namespace ${scope.namespace}${range}, from revision ${current.revision} back to ${scope.revision}: ${work}`,
+      `keys of the namespace ${this.#context.namespace}${range}, from revision ${current.revision} back to ${scope.revision}: ${work}`,
     );
     if (countWrites(counts) > 0) await this.#context.tell(`warning: ${retriesWarning}`);
   }
@@ -62,7 +68,7 @@ export class Report {
   }
 
   /** @throws Failure if there were conflicts, unless the restore was to keep existing keys. */
-  async finished({ counts }: Execution): Promise<void> {
+  async finished(counts: Counts): Promise<void> {
     const undo = countWrites(counts) > 0 ? this.#undoCommand : undefined;
     if (this.#context.json) {
       await this.#printSummary(counts, { done: true, undo });
@@ -76,13 +82,10 @@ export class Report {
   }
 
   /** Returns the error for an execution that has stopped early. */
-  async stopped(
-    { counts, uncertain }: Execution,
-    planned: Counts,
-    cause: unknown,
-  ): Promise<Failure> {
+  async stopped({ effect, cause }: Stopped<Restored>, planned: Counts): Promise<Failure> {
+    const { counts, uncertain } = effect;
     const { exitCode, message, problem } = describeError(cause);
-    const mayHaveWritten = countWrites(counts) + uncertain.length > 0;
+    const mayHaveWritten = countWrites(counts) + uncertain > 0;
     // The history loses its oldest revisions first, so an undo can still be possible.
     const oldest = isCompacted(cause) ? (cause.revision ?? Number.POSITIVE_INFINITY) : 0;
     const canUndo = mayHaveWritten && oldest <= this.#plan.current.revision;
@@ -99,18 +102,18 @@ export class Report {
         ? `It has restored ${describeWrites(counts)} of ${countWrites(planned)}.`
         : "Nothing was changed.",
     ];
-    if (uncertain.length > 0) {
-      lines.push(`One more write, of ${formatKeys(uncertain.length)}, may or may not be applied.`);
+    if (uncertain > 0) {
+      lines.push(`One more write, of ${formatKeys(uncertain)}, may or may not be applied.`);
     }
     if (resume !== undefined)
       lines.push(`To continue${isFull ? " once the namespace has room" : ""}, run: ${resume}`);
     if (undo !== undefined) lines.push(`To undo it, run: ${undo}`);
     else if (mayHaveWritten && !canUndo)
       lines.push("Without the history, only a backup can undo it.");
-    if (isFull && this.#plan.scope.onlyMissing) lines.push(onlyMissingWarning);
+    if (isFull && this.#plan.scope.onlyMissing) lines.push(onlyMissingNote);
     if (isFull) lines.push(fullAdvice, `  ${this.#commandsWhenFull().join(" &&\n  ")}`);
     if (this.#context.json) {
-      const fields = { done: false, unknown: uncertain.length, continue: resume, undo };
+      const fields = { done: false, unknown: uncertain, continue: resume, undo };
       await this.#printSummary(counts, fields);
     }
     return new Failure(String(problem["code"]), exitCode, lines.join("\n"), { cause });
@@ -119,7 +122,8 @@ export class Report {
   /** Each command may run only if the previous one has succeeded. */
   #commandsWhenFull(): readonly string[] {
     const { scope, current, keep } = this.#plan;
-    const { namespace, revision, prefix, onlyMissing } = scope;
+    const { revision, prefix, onlyMissing } = scope;
+    const { namespace } = this.#context;
     const run = (command: string, ...args: readonly string[]): string =>
       ["quorumkv", command, ...this.#urlOptions, ...args].join(" ");
     const range = prefix === undefined ? [] : [quoteOption("--prefix", prefix)];
@@ -138,9 +142,13 @@ export class Report {
       save(newer, ...range),
       run("ns create", namespace, "--history", "none", "--yes"),
       run("ns create", namespace, "--history", `${keep}s`),
-      // An import overwrites existing keys, so the second one gives them their values back.
-      ...(onlyMissing ? [earlier, newer] : [earlier]).map((file) =>
-        run("import", "-n", namespace, "--ignore-indexes", file),
+      run(
+        "import",
+        "-n",
+        namespace,
+        "--ignore-indexes",
+        ...(onlyMissing ? [] : ["--overwrite"]),
+        earlier,
       ),
     ];
   }
@@ -172,11 +180,11 @@ export class Report {
 
   /** Leaves out the access token, which must not get into logs, and `--yes`, so that the command asks again. */
   #commandFor(revision: number, needsExtended = false): string {
-    const { namespace, prefix, onlyMissing, includeLeased, includeExtended } = this.#plan.scope;
+    const { prefix, onlyMissing, includeLeased, includeExtended } = this.#plan.scope;
     return [
       "quorumkv restore",
       ...this.#urlOptions,
-      quoteOption("-n", namespace),
+      quoteOption("-n", this.#context.namespace),
       `--revision ${revision}`,
       ...(prefix === undefined ? [] : [quoteOption("--prefix", prefix)]),
       ...(onlyMissing ? ["--only-missing"] : []),

@@ -1,7 +1,7 @@
 import { quoteOption } from "../arguments/shell-quote.ts";
 import { urlOptions } from "../arguments/url-option.ts";
 import type { Context } from "../context.ts";
-import { readHistory, tryToRead } from "../namespace/loss.ts";
+import { readRetention } from "../namespace/loss.ts";
 
 /** The way back from a deletion. */
 export interface Undo {
@@ -13,7 +13,7 @@ export interface Undo {
 /** @param revision the last revision before the keys with the prefix were deleted. */
 export async function findUndo(context: Context, prefix: string, revision: number): Promise<Undo> {
   const { namespace } = context;
-  const history = await tryToRead(context, namespace, readHistory);
+  const history = await readRetention(context, namespace);
   if (history === null)
     return {
       message: `the namespace ${namespace} keeps no history, so only a backup can undo this`,

@@ -1,6 +1,5 @@
 import type { Command } from "commander";
-import type { Connection } from "../../client/connection.ts";
-import { QuorumKVError } from "../../client/error.ts";
+import type { KeyCount } from "../../admin/facts.ts";
 import type { Context } from "../context.ts";
 import { exitCodes, Failure } from "../failure.ts";
 import { formatKeys } from "./format.ts";
@@ -32,44 +31,35 @@ export async function confirm({ io }: Context, question: string): Promise<void> 
   throw new Failure("not_confirmed", exitCodes.failed, "nothing was changed");
 }
 
+/** A number of keys; "unknown" if the token may not count them. */
+export type Counted = Pick<KeyCount, "count" | "isComplete"> | "unknown";
+
+export const formatCounted = (keys: Counted): string =>
+  keys === "unknown"
+    ? "all keys"
+    : keys.isComplete
+      ? formatKeys(keys.count)
+      : `${keys.count} or more keys`;
+
+export const isEmpty = (keys: Counted): boolean => keys !== "unknown" && keys.count === 0;
+
 /**
- * Asks on a terminal whether existing keys may be deleted or replaced.
+ * Asks on a terminal whether keys may be deleted or replaced. The answer covers only the number in the question. If there
+ * are more keys afterwards, a second question is about all keys, since steady writes would outdate every number.
  *
- * @param connection that of the namespace.
+ * @param count counts the keys again.
  * @param ask returns the question, with a text like "3 keys".
  */
 export async function confirmKeys(
   context: Context,
-  connection: Connection,
+  shown: Counted,
+  count: () => Promise<Counted>,
   ask: (keys: string) => string,
-  prefix?: string,
 ): Promise<void> {
-  if (!canAsk(context.io)) return;
-  const keys = await describeKeys(connection, prefix);
-  if (keys !== noKeys) await confirm(context, ask(keys));
-}
-
-const noKeys = formatKeys(0);
-
-/** Returns a text like "3 keys". The token may have no right to count them. */
-async function describeKeys(connection: Connection, prefix?: string): Promise<string> {
-  try {
-    return formatKeys((await countKeys(connection, prefix)).count);
-  } catch (error) {
-    if (error instanceof QuorumKVError && error.code === "forbidden") return "all keys";
-    throw error;
-  }
-}
-
-/** The number of keys at one revision. */
-export interface KeyCount {
-  readonly count: number;
-  readonly revision: number;
-}
-
-/** A namespace that does not exist has no keys. */
-export function countKeys(connection: Connection, prefix?: string): Promise<KeyCount> {
-  const query = { count: true, prefix };
-  const request = { method: "GET", path: "/keys", query, isWrite: false } as const;
-  return connection.json<KeyCount>(request, "count");
+  await confirm(context, ask(formatCounted(shown)));
+  if (!canAsk(context.io) || shown === "unknown") return;
+  const now = await count();
+  if (now === "unknown" || now.count <= shown.count) return;
+  await context.tell(`keys were added while you were asked: there are now ${formatCounted(now)}`);
+  await confirm(context, ask("all keys"));
 }

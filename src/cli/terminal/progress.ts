@@ -22,8 +22,12 @@ export class Progress {
     this.#format = format;
   }
 
-  async add(amount: number): Promise<void> {
-    this.#done += amount;
+  add(amount: number): Promise<void> {
+    return this.set(this.#done + amount);
+  }
+
+  async set(done: number): Promise<void> {
+    this.#done = done;
     if (!this.#output.isTerminal || performance.now() - this.#shownMs < intervalMs) return;
     const total = this.#total === null ? "" : ` of ${this.#format(this.#total)}`;
     await this.show(`${this.#format(this.#done)}${total}`);
@@ -41,3 +45,9 @@ export class Progress {
     if (this.#shownMs > 0) await this.#output.write("\r\u001b[K");
   }
 }
+
+/** Shows a progress while an action runs. The action gets a function that sets the amount. */
+export const withProgress = <Result>(
+  progress: Progress,
+  run: (onProgress: (done: number) => Promise<void>) => Promise<Result>,
+): Promise<Result> => run((done) => progress.set(done)).finally(() => progress.end());

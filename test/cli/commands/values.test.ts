@@ -153,7 +153,7 @@ describe("A value with a JSON content type", () => {
       [["put", "a", "--content-type", type], value],
       [["txn"], JSON.stringify({ then: [put] })],
       [["txn"], JSON.stringify({ if: [{ key: "absent", exists: true }], then: [], else: [put] })],
-      [["import"], JSON.stringify([pair])],
+      [["import", "--overwrite"], JSON.stringify([pair])],
     ] as const) {
       await cli.output(["put", "a", "old"]);
       const { code, stderr } = await cli.run(args, { stdin: [input] });

@@ -55,7 +55,8 @@ describe("In a namespace that its history has filled,", () => {
       const { code, stdout, stderr } = await runInWorld(world, file ? [...args, "-"] : args, {
         stdin,
       });
-      expect(code, `${line}: ${stderr}`).toBe(0);
+      const keepsKeys = args[0] === "import" && !args.includes("--overwrite");
+      expect(code, `${line}: ${stderr}`).toBe(keepsKeys ? 4 : 0);
       if (args.at(-1) === "-o") writeFileSync(join(folder, file), stdout);
     }
   }
@@ -93,10 +94,10 @@ describe("In a namespace that its history has filled,", () => {
     });
   });
 
-  test("the error of restore --only-missing says what its imports overwrite", async () => {
+  test("the error of restore --only-missing explains the exit code of its import", async () => {
     await afterRecovery(async ({ world }, _, good) => {
       const { stderr } = await runInWorld(world, `restore --revision ${good} --yes --only-missing`);
-      expect(stderr).toMatch(/overwrites existing keys.*until it succeeds.*now has a lease/);
+      expect(stderr).toMatch(/keeps all existing keys.*exits with 4/);
     });
   });
 

@@ -1,8 +1,8 @@
 import type { Connection } from "../../client/connection.ts";
 import { QuorumKVError } from "../../client/error.ts";
+import { toAsciiJson } from "../../client/json.ts";
 import { keyPath } from "../../client/key-path.ts";
-import type { StoreRequest } from "../../client/request.ts";
-import { toAscii } from "../../protocol/json/text.ts";
+import { createId, type StoreRequest } from "../../client/request.ts";
 import { fitsInTransaction } from "./batches.ts";
 import type { Step } from "./plan.ts";
 
@@ -21,14 +21,14 @@ export type WriteResult =
 export async function writeSteps(
   connection: Connection,
   steps: readonly Step[],
-  values: ReadonlyMap<string, Buffer>,
+  values: ReadonlyMap<string, Uint8Array>,
 ): Promise<WriteResult> {
   const first = steps[0]!;
   const request = fitsInTransaction(first)
     ? toTransaction(steps, values)
     : toPut(first, values.get(first.name)!);
   // The key makes retries safe.
-  const headers = { ...request.headers, "Idempotency-Key": crypto.randomUUID() };
+  const headers = { ...request.headers, "Idempotency-Key": createId() };
   try {
     await connection.send({ ...request, headers, isWrite: true, isIdempotent: true });
     return { type: "written" };
@@ -52,7 +52,7 @@ interface Positions {
 
 type Write = Omit<StoreRequest, "isWrite">;
 
-function toTransaction(steps: readonly Step[], values: ReadonlyMap<string, Buffer>): Write {
+function toTransaction(steps: readonly Step[], values: ReadonlyMap<string, Uint8Array>): Write {
   const conditions = steps.map(({ name, current }) => ({
     key: name,
     revision: current?.revision ?? 0,
@@ -63,7 +63,7 @@ function toTransaction(steps: readonly Step[], values: ReadonlyMap<string, Buffe
       : {
           op: "put",
           key: name,
-          value_b64: values.get(name)!.toString("base64"),
+          value_b64: values.get(name)!.toBase64(),
           content_type: earlier.content_type,
           metadata: earlier.metadata ?? undefined,
           expires: earlier.expires,
@@ -74,7 +74,7 @@ function toTransaction(steps: readonly Step[], values: ReadonlyMap<string, Buffe
   return { method: "POST", path: "/txn", body };
 }
 
-function toPut({ name, earlier, current }: Step, value: Buffer): Write {
+function toPut({ name, earlier, current }: Step, value: Uint8Array): Write {
   const { content_type: contentType, metadata, expires, lease } = earlier!;
   return {
     method: "PUT",
@@ -83,7 +83,7 @@ function toPut({ name, earlier, current }: Step, value: Buffer): Write {
     headers: {
       ...(current === null ? { "If-None-Match": "*" } : { "If-Match": `"${current.revision}"` }),
       "Content-Type": contentType ?? undefined,
-      "KV-Metadata": metadata === null ? undefined : toAscii(JSON.stringify(metadata)),
+      "KV-Metadata": metadata === null ? undefined : toAsciiJson(metadata),
     },
     body: value,
   };
