@@ -58,6 +58,7 @@ test.each<[string, string, ReadOptions]>([
   ["key,value", "key,value", {}],
   ["key,value", "\ufeffValue,KEY", {}],
   ["key,value", "name,value_b64", {}],
+  ["key,value", '\ufeff"key","value"', {}],
   ["key,value", '"ttl","value","key"', {}],
   ["Key*,Value*", "Value*,Key*", {}],
   ["Größe,Maß", "MAß,größe", { keyColumn: "größe", valueColumn: "maß" }],

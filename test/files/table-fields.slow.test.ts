@@ -147,6 +147,14 @@ test.each([2, "maybe", [], {}])("the flag %j in JSON is refused", async (base64)
   await expect(read(file)).rejects.toThrow("must be true or false");
 });
 
+test.each([
+  ["TTL (µs)", "5", "convert it to seconds"],
+  ["expires_in_weeks", "5", "convert it to seconds"],
+  ["Encoding", "base64", "add a column base64"],
+])("the column %s with %s is refused, and not ignored", async (name, cell, message) => {
+  await expect(read(`key,value,${name}\na,eA==,${cell}`)).rejects.toThrow(message);
+});
+
 test("a TTL of -1 does not hide an expiration", async () => {
   const { keys } = await read(`key,value,ttl,expires\na,1,-1,${now + day}`);
   expect(keys).toEqual([{ key: "a", value: "1", expires: now + day }]);

@@ -111,7 +111,7 @@ function isHeader(cells: readonly string[], columns: readonly Column[]): boolean
     const text = cell.trim().toLowerCase();
     const column = own.find(({ name }) => name.toLowerCase() === text);
     // Data like "/name" or "${value}" is no name.
-    return column?.meaning ?? (/^[a-z][\w -]*$/.test(text) ? meaningOf(text) : null);
+    return column?.meaning ?? (/^(?:key|name|value)[\w -]*$/.test(text) ? meaningOf(text) : null);
   });
   return found.includes("key") && found.some(isValueMeaning);
 }
@@ -150,6 +150,15 @@ function toFields(
     const cell = cells[i]!;
     if (cell.trim() === "" && !isText(meaning)) continue;
     if (meaning === "key" && cell !== cell.trim()) report.count("spaced");
+    if (
+      meaning === null &&
+      /^encoding,base64$/i.test(`${name},${cell}`) &&
+      !columns.some((each) => each.meaning === "base64")
+    ) {
+      throw new InvalidFile(
+        `${name} is base64: to decode the value, add a column base64 with true or false`,
+      );
+    }
     if (meaning === null) report.ignore(name);
     else fields[meaning] = { name, value: meaning === "metadata" ? parseMetadataCell(cell) : cell };
   }
@@ -165,9 +174,11 @@ const explanations: Readonly<Record<string, string>> = {
 
 /** @param before the rows before the text with the mistake. */
 function explain(error: unknown, before: number): unknown {
-  const { code, message, records, empty_lines: emptyLines } = error as CsvError & Info;
+  const { code, message, field, records, empty_lines: emptyLines } = error as CsvError & Info;
   if (code === undefined) return error;
   // The row after the last complete one.
   const place = `row ${before + records + emptyLines + 1}`;
-  return new InvalidFile(`${place}: ${explanations[code] ?? message}`);
+  // The byte-order mark of a second file stands before its first quote.
+  const cause = field === "\ufeff" ? repeatedHeader : (explanations[code] ?? message);
+  return new InvalidFile(`${place}: ${cause}`);
 }

@@ -98,6 +98,9 @@ const ttlUnitsMs = [
 
 /** As in Workers KV, the TTL takes precedence. A field with 0 or -1 counts as not set. */
 function readExpiry(fields: Fields, report: ImportSummary): object {
+  if (fields.ttl_other !== undefined) {
+    throw new InvalidFile(`${fields.ttl_other.name}: convert it to seconds, and name it ttl`);
+  }
   const times = ttlUnitsMs.map(([meaning, unitMs]) => {
     const ttl = fields[meaning];
     return ttl && readTtl(ttl.value, ttl.name, unitMs);

@@ -1,11 +1,17 @@
 import { quoteValue } from "../../protocol/json/quote.ts";
-import { without } from "../dumps/base64.ts";
 import { InvalidFile } from "../invalid-file.ts";
+
+/** The most names that an error or a report lists, and the longest one. */
+export const maxNames = 50;
+export const maxNameChars = 200;
 
 const combine = (starts: string, ends: string): readonly string[] =>
   starts.split("|").flatMap((start) => ends.split("|").map((end) => start + end));
 
-const ttlNames = "ttl|expirationttl|expiryttl|expiresin|expirein|timetolive";
+const ttlNames =
+  "ttl|expirationttl|expiryttl|expiresin|expirein|expiresafter|expireafter|timetolive";
+const expiryNames = "expire|expires|expiration|expiry";
+const bothNames = `${ttlNames}|${expiryNames}`;
 const [seconds, ms] = ["s|sec|secs|seconds", "ms|millis|milliseconds"];
 
 /** The names that columns and fields have in the files of several programs, after `normalize`. */
@@ -17,14 +23,18 @@ const usualNames = {
   content_type: ["contenttype"],
   metadata: ["metadata"],
   // The size of a time shows its unit.
-  expires: combine("expire|expires|expiration|expiry", "|at|on|time|date|timestamp").flatMap(
-    (name) => combine(name, `|utc|unix|epoch|${seconds}|${ms}|us|ns`),
+  expires: combine(expiryNames, "|at|on|time|date|timestamp").flatMap((name) =>
+    combine(name, `|utc|unix|epoch|${seconds}|${ms}|us|ns`),
   ),
   ttl: combine(ttlNames, `|${seconds}`),
   ttl_ms: ["pttl", ...combine(ttlNames, ms)],
-  ttl_minutes: combine(ttlNames, "min|mins|minutes"),
-  ttl_hours: combine(ttlNames, "h|hours"),
-  ttl_days: combine(ttlNames, "d|days"),
+  ttl_minutes: combine(bothNames, "min|mins|minutes"),
+  ttl_hours: combine(bothNames, "h|hours"),
+  ttl_days: combine(bothNames, "d|days"),
+  ttl_other: combine(
+    ttlNames,
+    "us|µs|μs|micros|microseconds|ns|nanos|nanoseconds|m|weeks|months|years",
+  ),
 } as const;
 
 export type Meaning = keyof typeof usualNames;
@@ -37,7 +47,9 @@ const meanings: ReadonlyMap<string, Meaning> = new Map(
 
 /** Keeps quotes that CSV does not know: if the names are in such quotes, all keys and values are too. */
 export const normalize = (name: string): string =>
-  without(name.toLowerCase(), /[^\p{L}\p{N}\p{Pi}\p{Pf}'`]/u);
+  name.length > maxNameChars
+    ? name
+    : name.toLowerCase().replaceAll(/[^\p{L}\p{N}\p{Pi}\p{Pf}'`]/gu, "");
 
 /** Returns the meaning that a name has by itself; null if it has none. */
 export const meaningOf = (name: string): Meaning | null => meanings.get(normalize(name)) ?? null;
@@ -88,10 +100,6 @@ export function refuseRepeated(names: readonly string[], found: readonly (Meanin
     `${quoteValue(first)} and ${quoteValue(names[repeated])} have the same meaning: leave one out`,
   );
 }
-
-/** The most names that an error or a report lists, and the longest one. */
-export const maxNames = 50;
-export const maxNameChars = 200;
 
 /** Returns the error for columns or fields that lack the key or the value; null if they have both. */
 export function findMissing(
