@@ -317,6 +317,19 @@ test("Deleting all dead letters passes each id once, even if its job fails again
     expect(await store.names("jobs")).toEqual(["jobs:dead/0"]);
   }));
 
+test.each(["retryAll", "deleteAllDead"] as const)(
+  "`%s` up to a revision leaves later letters, and one that changes during the pass",
+  (method) =>
+    withStore(async (store) => {
+      await store.putAll(["jobs:dead/a", "jobs:dead/b", "jobs:dead/c"], { data: 1 });
+      const { revision: upTo } = await store.kv.list({});
+      await store.kv.put("jobs:dead/later", { data: 1 });
+      const kv = interrupted(store, /jobs:dead\/b/, () => store.kv.put("jobs:dead/b", { data: 2 }));
+      expect(await new QueueAdmin(kv, "jobs")[method]({ upTo })).toBe(2);
+      expect(await store.names("jobs:dead/")).toEqual(["jobs:dead/b", "jobs:dead/later"]);
+    }),
+);
+
 test("A cancelled job does not disturb the order of the others", () =>
   withStore(async (store) => {
     const [[id], ran] = [await fill(store.kv, 9), [0]];

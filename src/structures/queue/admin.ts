@@ -72,7 +72,7 @@ export interface LetterPage {
   readonly cursor: string | null;
 }
 
-function toListedLetter(encodedId: string, text: string): ListedLetter {
+export function toListedLetter(encodedId: string, text: string): ListedLetter {
   const { failedAt, attempts, error, data } = Object(parseJson(text)) as Record<string, unknown>;
   return {
     id: decodeId(encodedId) ?? encodedId,
@@ -84,6 +84,14 @@ function toListedLetter(encodedId: string, text: string): ListedLetter {
 }
 
 type Letter = Pick<ListEntry, "name" | "value" | "revision">;
+
+/** Limits a pass over the dead letters to those that a user has confirmed, and follows it. */
+export interface Pass {
+  /** Leaves the letters that were written after this revision. */
+  readonly upTo?: number | undefined;
+  /** Gets the number of letters so far after each transaction, and can throw to stop the pass. */
+  readonly onProgress?: (count: number) => void;
+}
 
 export class QueueAdmin {
   readonly #kv: QueueClient;
@@ -152,11 +160,11 @@ export class QueueAdmin {
   async retry(id: string): Promise<boolean> {
     const name = this.#keys.dead + encodeId(id);
     const letter = await this.#kv.entry(name, { consistency: "linearizable", ...this.#limits() });
-    return letter !== null && (await this.#revive([{ ...letter, name }])) === 1;
+    return letter !== null && (await this.retryLetters([{ ...letter, name }])) === 1;
   }
 
   /** Passes the dead letters once, and so ends even if they fail again at once. Returns their number. */
-  async retryAll(): Promise<number> {
+  async retryAll({ upTo = Infinity, onProgress }: Pass = {}): Promise<number> {
     const range = {
       prefix: this.#keys.dead,
       limit: 252,
@@ -169,8 +177,11 @@ export class QueueAdmin {
         cursor,
         ...this.#limits(),
       });
-      for (const batch of toBatches(page.keys, 3, ({ size }) => size))
-        count += await this.#revive(batch);
+      const letters = page.keys.filter(({ revision }) => revision <= upTo);
+      for (const batch of toBatches(letters, 3, ({ size }) => size)) {
+        count += await this.retryLetters(batch);
+        onProgress?.(count);
+      }
       if (page.list_complete) return count;
       ({ cursor } = page);
     }
@@ -196,29 +207,35 @@ export class QueueAdmin {
 
   /** Returns false if there is no such dead letter. Reads first, because a write could create the namespace. */
   async deleteDead(id: string): Promise<boolean> {
-    return (await this.hasDead(id)) && (await this.#delete([this.#keys.dead + encodeId(id)])) === 1;
+    const name = this.#keys.dead + encodeId(id);
+    const letter = await this.#kv.entry(name, { consistency: "linearizable", ...this.#limits() });
+    return letter !== null && (await this.deleteLetters([{ ...letter, name }])) === 1;
   }
 
   /** Passes the dead letters once, and returns the number that it has deleted. */
-  async deleteAllDead(): Promise<number> {
+  async deleteAllDead({ upTo = Infinity, onProgress }: Pass = {}): Promise<number> {
     const range = { prefix: this.#keys.dead, limit: maxSteps };
     for (let count = 0, cursor: string | null = null; ;) {
       const page: ListResult = await this.#kv.list({ ...range, cursor, ...this.#limits() });
-      if (page.keys.length > 0) count += await this.#delete(page.keys.map(({ name }) => name));
+      count += await this.deleteLetters(page.keys.filter(({ revision }) => revision <= upTo));
+      onProgress?.(count);
       if (page.list_complete) return count;
       ({ cursor } = page);
     }
   }
 
-  async #delete(names: readonly string[]): Promise<number> {
+  /** Skips a letter that has changed. */
+  async deleteLetters(letters: readonly Omit<Letter, "value">[]): Promise<number> {
+    if (letters.length === 0) return 0;
     const txn = this.#kv.txn(this.#limits());
-    for (const name of names) txn.delete(name);
-    const { results } = await txn.commit();
-    return results.filter((result) => result.op === "delete" && result.deleted > 0).length;
+    for (const { name, revision } of letters) txn.check({ key: name, revision }).delete(name);
+    const { succeeded, failed } = await txn.commit();
+    if (succeeded) return letters.length;
+    return this.deleteLetters(letters.filter(({ name }) => !failed!.includes(name)));
   }
 
   /** Skips a letter that has changed, that has no data, or whose job is in the queue already, as after an import. */
-  async #revive(letters: readonly Letter[]): Promise<number> {
+  async retryLetters(letters: readonly Letter[]): Promise<number> {
     const keys = this.#keys;
     let jobs = letters.flatMap(({ name, value, revision }) => {
       const { data } = Object(parseJson(value)) as Partial<DeadLetter>;

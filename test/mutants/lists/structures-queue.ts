@@ -4,7 +4,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "retry-ignores-letter",
     what: "a late retry enqueues a dead letter that has run since",
-    in: "QueueAdmin.#revive",
+    in: "QueueAdmin.retryLetters",
     find: ".check({ key: name, revision })",
     replace: "",
     caughtBy: "test/structures/operations.slow.test.ts",
