@@ -3,20 +3,18 @@ import { useCallback, useEffect, useMemo, useRef, useState } from "preact/hooks"
 import { formatRoute, parseRoute, type Route } from "./model/route.ts";
 import { scopeOf } from "./model/scope.ts";
 import { type AppContext, AppProvider, useApp } from "./parts/context.ts";
+import { useLoad } from "./parts/hooks.ts";
+import { Loading } from "./parts/loading.tsx";
 import { readSetting, writeSetting } from "./parts/settings.ts";
+import { useUndoPoints } from "./parts/undo-points.ts";
 import { ActivityMonitor } from "./store/activity.ts";
 import { Store } from "./store/store.ts";
-import { BackedUpNamespaces, Backups } from "./views/backups.tsx";
 import { Header } from "./views/header.tsx";
-import { forgetDrafts } from "./views/keys/drafts.ts";
 import { Keys } from "./views/keys/keys.tsx";
 import { Namespaces } from "./views/namespaces.tsx";
 import { OutageMonitor } from "./views/outage.tsx";
-import { Queues } from "./views/queues.tsx";
-import { Replicas } from "./views/replicas/replicas.tsx";
 import { SignIn } from "./views/sign-in.tsx";
-import { Tokens } from "./views/tokens.tsx";
-import { Usage } from "./views/usage/usage.tsx";
+import { Undo } from "./views/undo.tsx";
 
 /** The time without input after which the page no longer polls and watches, in ms. */
 const idleMs = 5 * 60_000;
@@ -38,6 +36,8 @@ export function App({ url }: { readonly url: string }): VNode {
   const [route, navigate] = useRoute();
   const [message, notify] = useMessage();
   const [isConnected, setConnected] = useState(true);
+  /** The page is loaded anew after each undo. */
+  const [undone, setUndone] = useState(0);
   const isActive = useActivity();
   const currentToken = useRef(token);
   currentToken.current = token;
@@ -63,6 +63,7 @@ export function App({ url }: { readonly url: string }): VNode {
     isActive,
     navigate,
     notify,
+    undo: useUndoPoints(url),
     requestSignIn: () =>
       setRequest({ reason: "Enter a token that has the missing permission.", isOptional: true }),
   };
@@ -73,7 +74,6 @@ export function App({ url }: { readonly url: string }): VNode {
         hasToken={token !== null}
         onEditing={setEditing}
         onSignOut={() => {
-          forgetDrafts();
           signIn(null);
           setEditing(false);
         }}
@@ -93,7 +93,10 @@ export function App({ url }: { readonly url: string }): VNode {
         </p>
       )}
       {request === null ? (
-        <View key={token} route={route} />
+        <>
+          <Undo key={token} onDone={() => setUndone(undone + 1)} />
+          <View key={`${token} ${undone}`} route={route} />
+        </>
       ) : (
         <SignIn
           reason={request.reason}
@@ -111,33 +114,27 @@ export function App({ url }: { readonly url: string }): VNode {
 
 function View({ route }: { readonly route: Route }): VNode {
   const app = useApp();
-  switch (route.page) {
-    case "namespaces":
-      return <Namespaces />;
-    case "tokens":
-      return <Tokens />;
-    case "all-backups":
-      return <BackedUpNamespaces />;
-    case "queues":
-      return <Queues key={route.namespace} namespace={route.namespace} />;
-    case "usage":
-      return <Usage key={route.namespace} namespace={route.namespace} />;
-    case "replicas":
-      return <Replicas key={route.namespace} namespace={route.namespace} />;
-    case "backups":
-      return <Backups key={route.namespace} namespace={route.namespace} />;
-    case "keys": {
-      const isEditing = app.isEditing && (app.scope?.can.includes("write") ?? true);
-      return (
-        <AppProvider value={{ ...app, isEditing }}>
-          {isEditing === app.isEditing ? null : (
-            <p class="paused">Your token lacks the write permission, so you cannot change keys.</p>
-          )}
-          <Keys key={route.namespace} route={route} />
-        </AppProvider>
-      );
-    }
+  const isOther = route.page !== "namespaces" && route.page !== "keys";
+  const { data: pages, error } = useLoad(() => import("./views/pages.tsx"), [], isOther);
+  if (route.page === "namespaces") return <Namespaces />;
+  if (route.page !== "keys") {
+    if (pages !== null) return <pages.OtherPage route={route} />;
+    if (error === null) return <Loading />;
+    return (
+      <p class="paused" role="alert">
+        The store is unreachable, or has a new release. Reload this page.
+      </p>
+    );
   }
+  const isEditing = app.isEditing && (app.scope?.can.includes("write") ?? true);
+  return (
+    <AppProvider value={{ ...app, isEditing }}>
+      {isEditing === app.isEditing ? null : (
+        <p class="paused">Your token lacks the write permission, so you cannot change keys.</p>
+      )}
+      <Keys key={route.namespace} route={route} />
+    </AppProvider>
+  );
 }
 
 function useRoute(): [Route, AppContext["navigate"]] {

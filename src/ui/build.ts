@@ -3,10 +3,10 @@
  * so that the Worker builds with any wrangler.toml, also one without assets or a build step.
  */
 import { createHash } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { globSync, readFileSync, writeFileSync } from "node:fs";
+import { join, relative } from "node:path";
 import { build } from "esbuild";
-import { minifySync } from "rolldown/utils";
+import { build as bundle } from "rolldown";
 
 const root = join(import.meta.dirname, "../..");
 
@@ -14,21 +14,16 @@ export const assetsPath = join(root, "src/edge/ui/assets.generated.ts");
 
 /** Returns the license of a bundled package as a comment. */
 function noticeOf(name: string): string {
-  const license = readFileSync(join(root, "node_modules", name, "LICENSE"), "utf8").trim();
+  const [path] = globSync(join(root, "node_modules", name, "LICENSE*"));
+  const license = readFileSync(path, "utf8").trim();
   const text = `\nContains the package ${name}, whose license requires this notice:\n\n${license}`;
   return `${text.replaceAll(/^/gm, "// ").replaceAll(/ +$/gm, "")}\n`;
 }
 
-const head = `// Written by \`npm run build:ui\` from src/ui.\n${["diff", "preact"].map(noticeOf).join("")}`;
+const head = `// Written by \`npm run build:ui\` from src/ui.\n${["diff", "jose", "preact"].map(noticeOf).join("")}`;
 
-/** Oxc, the minifier of Rolldown, makes the output of esbuild about 3 % smaller after gzip. */
-function minifyAgain(script: string): string {
-  const options = { module: true, compress: { target: "es2025" } };
-  const { code, errors } = minifySync("app.js", script, options);
-  if (errors.length > 0)
-    throw new Error(`cannot minify the dashboard: ${errors.map(({ message }) => message).join()}`);
-  return code;
-}
+const hashOf = (text: string): string =>
+  createHash("sha256").update(text).digest("base64url").slice(0, 16);
 
 export interface UiAssets {
   /** The text of the module. The same source always gives the same text. */
@@ -38,39 +33,43 @@ export interface UiAssets {
 }
 
 export async function buildAssets(): Promise<UiAssets> {
-  const { outputFiles, metafile } = await build({
-    absWorkingDir: root,
-    entryPoints: { app: "src/ui/main.tsx", style: "src/ui/style.css" },
-    outdir: "ui",
-    bundle: true,
-    minify: true,
-    format: "esm",
-    target: "es2025",
-    // Calls of `createElement` are shorter than those of the JSX runtime, which name `children` each time.
-    tsconfigRaw: {
-      compilerOptions: {
-        target: "es2025",
-        jsxFactory: "createElement",
-        jsxFragmentFactory: "Fragment",
-      },
+  const { output } = await bundle({
+    cwd: root,
+    input: { app: "src/ui/main.tsx" },
+    tsconfig: false,
+    // The second script imports what it shares from the first.
+    preserveEntrySignatures: false,
+    transform: {
+      target: "es2025",
+      // Calls of `h` are shorter than those of the JSX runtime, which name `children` each time.
+      jsx: { runtime: "classic", pragma: "h", pragmaFrag: "Fragment" },
+      inject: { h: ["preact", "h"], Fragment: ["preact", "Fragment"] },
     },
-    inject: ["preact"],
-    charset: "utf8",
-    legalComments: "none",
-    metafile: true,
+    output: { minify: true, chunkFileNames: "[name].js", comments: false },
     write: false,
   });
-  const textOf = (extension: string): string =>
-    outputFiles.find(({ path }) => path.endsWith(extension))!.text;
-  const page = readFileSync(join(import.meta.dirname, "index.html"), "utf8");
-  const assets = { page, script: minifyAgain(textOf(".js")), style: textOf(".css") };
+  const chunks = output.filter((each) => each.type === "chunk");
+  if (chunks.length !== 2) throw new Error("the Worker serves only app.js and pages.js");
+  const [app, pages] = chunks.map(({ code }) => code) as [string, string];
+  const styles = await build({
+    entryPoints: [join(import.meta.dirname, "style.css")],
+    minify: true,
+    charset: "utf8",
+    write: false,
+  });
+  const assets = {
+    page: readFileSync(join(import.meta.dirname, "index.html"), "utf8"),
+    script: app.replace("./pages.js", `./pages.js?v=${hashOf(pages)}`),
+    pages,
+    style: styles.outputFiles[0].text,
+  };
   const lines = Object.entries(assets).map(([name, text]) => {
-    const etag = `"${createHash("sha256").update(text).digest("base64url").slice(0, 16)}"`;
+    const etag = `"${hashOf(text)}"`;
     return `// oxfmt-ignore\nexport const ${name} = ${JSON.stringify({ etag, text })};\n`;
   });
   return {
     module: `${head}\n${lines.join("")}`,
-    sources: Object.keys(metafile.inputs),
+    sources: chunks.flatMap(({ moduleIds }) => moduleIds.map((id) => relative(root, id))),
   };
 }
 

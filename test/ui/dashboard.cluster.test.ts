@@ -166,7 +166,11 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
   test("shows a failover, while writes continue", async () => {
     const { page, kv } = dashboard;
     await dashboard.open("#/default/replicas");
-    await page.getByRole("button", { name: "Start writing" }).click();
+    await page.getByText("affects the replica with that id in all namespaces").waitFor();
+    const start = page.getByRole("button", { name: "Start writing" });
+    expect(await start.isDisabled()).toBe(true);
+    await page.getByRole("switch", { name: "Edit mode" }).click();
+    await start.click();
     const kill = page.getByRole("button", { name: "Kill the leader" });
     const leader = /\d/.exec(await kill.innerText())![0];
     await page.getByText(/\d writes, none failed/).waitFor();

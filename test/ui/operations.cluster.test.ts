@@ -32,7 +32,8 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await dashboard.page.locator("dialog").waitFor({ state: "detached" });
   };
   const undo = async (namespace: string): Promise<void> => {
-    await button("Undo …").click();
+    const offer = dashboard.page.locator(".undo", { hasText: `keys of ${namespace}.` }).first();
+    await offer.getByRole("button", { name: "Undo" }).click();
     await dashboard.page.getByLabel("to confirm").fill(namespace);
     await confirm();
   };
@@ -151,13 +152,15 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await button("Delete by prefix …").click();
     await page.getByLabel("to confirm").fill("o/");
     await button("Delete").click();
-    await page.getByText("The deletion began at revision").waitFor();
+    await page.getByText("Deleted 102 keys").first().waitFor();
+    await page.locator("dialog").waitFor({ state: "detached" });
+    await page.reload();
+    await editMode();
     await kv.txn().put("o/1", "new").put("o/later", "new").commit();
-    await page.route(/keys\/o(?:%2F|\/)2\?/, async (route) => {
-      if (route.request().method() === "PUT") await kv.put("o/2", "new");
-      await route.continue();
+    await page.route(/\/txn/, (route) => kv.put("o/2", "new").then(() => route.continue()), {
+      times: 1,
     });
-    await button("Restore missing keys …").click();
+    await button("Undo …").click();
     await page.getByRole("dialog").getByText("buildIndexes()").waitFor();
     await button("Restore").click();
     await page.getByText("Restored 100 keys").waitFor();
@@ -216,12 +219,15 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await page.getByLabel("to confirm").fill("shop");
     await page.route(/safety=true/, (route) => route.fulfill({ status: 400, body: "mock" }));
     await button("Replace all keys").click();
-    await dialog.getByText("The safety backup failed, so nothing was changed").waitFor();
+    await dialog.getByText("the safety backup has failed").waitFor();
+    await dialog.getByText("shop has kept its keys").waitFor();
     await page.unrouteAll();
     expect(await shop.get("later")).toBe("1");
     await confirm();
     expect(await shop.get("later")).toBeNull();
     await page.getByText("safety", { exact: true }).waitFor();
+    await dashboard.open("#/shop/keys");
+    await editMode();
     await undo("shop");
     expect(await shop.get("later")).toBe("1");
   });
@@ -250,7 +256,12 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await page.getByLabel("to confirm").fill("files");
     await confirm();
     await button("Delete files").waitFor({ state: "detached" });
+    await page.getByRole("link", { name: "Backups" }).click();
+    await page.getByRole("listitem").filter({ hasText: "files" }).getByText("deleted").waitFor();
+    expect(await page.getByText("deleted", { exact: true }).count()).toBe(1);
     await undo("files");
+    await page.getByRole("link", { name: "Tokens" }).click();
+    await page.getByText("All tokens for files from before").waitFor();
     expect(await files.get("later")).toBe("1");
   });
 
@@ -277,11 +288,12 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
   test("creates and revokes a token, only in edit mode", async () => {
     const { page, cluster } = dashboard;
     await dashboard.open("#tokens");
-    await page.getByText("No token is revoked").waitFor();
+    await page.getByRole("heading", { name: "Revoked tokens" }).waitFor();
     expect(await button("New token").count()).toBe(0);
     await editMode();
     await button("New token").click();
     await page.getByRole("textbox", { name: "Namespaces" }).fill("default");
+    await page.getByLabel("Name (optional)").fill("billing");
     await page.getByLabel("Key prefixes").fill(`a\n${html}\n`);
     await confirm();
     await page
@@ -293,9 +305,17 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await expect(kv.get("b")).rejects.toMatchObject({ code: "forbidden" });
     const id = await page.locator("main code").innerText();
     await button("Revoke a token").click();
+    for (const text of ["billing", `0${id.slice(1)}`, `${rootToken}x`, rootToken]) {
+      await page.getByLabel("Token or its id").fill(text);
+      await page.keyboard.press("Enter");
+      await page
+        .getByText(text === rootToken ? "is a root token" : "nothing was revoked")
+        .waitFor();
+    }
     await page.getByLabel("Token or its id").fill(token);
     await confirm();
-    await page.getByRole("listitem").getByText(id).waitFor();
+    await page.getByRole("listitem").getByText(`billing ${id}`).waitFor();
+    expect(await page.locator("li code").count()).toBe(1);
     await expect(kv.get("a")).rejects.toMatchObject({ code: "unauthorized" });
   });
 

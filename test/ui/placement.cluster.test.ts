@@ -123,9 +123,23 @@ describe.skipIf(browserPath === null)("The dashboard of a store with regions", (
 
   test("takes the next step, and lets the store take the others", async () => {
     const { page } = dashboard;
+    // The page has an outdated suggestion.
+    await page.route(/\/ns\/default$/, async (route) => {
+      const response = await route.fetch();
+      const json = await response.json();
+      await route.fulfill({
+        response,
+        json: { ...json, next: { ...json.next, type: "lead" } },
+      });
+    });
     await dashboard.open("#/default/replicas");
     await page.getByRole("switch", { name: "Edit mode" }).click();
     await page.getByRole("button", { name: "Take this step" }).click();
+    await page.unrouteAll({ behavior: "ignoreErrors" });
+    await page.getByRole("button", { name: "Move the leader" }).click();
+    await page.getByText("Nothing was changed").waitFor();
+    await page.getByRole("dialog", { name: "Replace replica" }).waitFor();
+    expect((await dashboard.cluster.status()).replicas).toHaveLength(3);
     const confirm = page.getByRole("dialog").locator("[type=submit]");
     await confirm.click();
     await page

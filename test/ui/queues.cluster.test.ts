@@ -43,10 +43,23 @@ describe.skipIf(browserPath === null)("The page Queues", () => {
     await confirm("Retry all");
     await see("Retried 20 dead letters. Skipped");
     await confirm("Delete all");
-    await see("Deleted 2 dead letters");
+    await page.locator(".message").getByText("Deleted 2 dead letters").waitFor();
     await page.locator("summary").waitFor({ state: "detached" });
     expect(await page.locator("dd").allInnerTexts()).toEqual(["20", expect.any(String), "0", "0"]);
     expect(dashboard.problems).toEqual([]);
+  });
+
+  test("searches all dead letters, and shows a long error on request", async () => {
+    const { page } = dashboard;
+    const kv = await dashboard.createNamespace("searched");
+    const txn = kv.txn().put("q:dead/z", { ...letter, error: "Timeout\n    at the end" });
+    for (let i = 10; i < 40; i++) txn.put(`q:dead/j${i}`, letter);
+    await txn.commit();
+    await dashboard.open("#/searched/queues");
+    await page.getByLabel("Search the dead letters").fill("THE END");
+    await page.locator("summary", { hasText: "Timeout" }).click();
+    await page.locator("pre", { hasText: "at the end" }).waitFor();
+    expect(await page.locator(".entry").count()).toBe(1);
   });
 
   test("shows the queues with dead letters first, marked and open", async () => {

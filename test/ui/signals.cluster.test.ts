@@ -54,7 +54,10 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     const before = await asleep(cluster, ["default"], rootToken);
     await dashboard.open("#/default/usage");
     const writes = page.getByRole("group", { name: "Writes" });
-    expect(await writes.getByRole("row", { name: "billing" }).innerText()).toContain("<img src=x>");
+    expect(await writes.getByRole("row", { name: /^billing/ }).innerText()).toContain(
+      "<img src=x>",
+    );
+    await writes.getByText("Mostly from billing").waitFor();
     await page.getByText(topBlindSpots).waitFor();
     expect(await writes.innerText()).not.toContain("\u202E");
     expect(await page.locator("img").count()).toBe(0);

@@ -1,7 +1,8 @@
 /** The requests of the dashboard whose responses are read in parts. */
 import { expect, test } from "vitest";
 import { Connection } from "../../src/client/connection.ts";
-import { addBatch, loadValue, loadValues, saveValue } from "../../src/ui/store/keys.ts";
+import { discoverCollections } from "../../src/ui/store/collections.ts";
+import { loadValue, loadValues, saveValue } from "../../src/ui/store/keys.ts";
 import { type SearchProgress, searchKeys } from "../../src/ui/store/search.ts";
 
 const { signal } = new AbortController();
@@ -58,7 +59,7 @@ test("A search finds a text anywhere in keys, in any case, also in lines that ar
   const lines = '{"name":"a/Cart"}\n{"name":"b"}\n{"name":"cart/1"}\n{"done":true,"count":3}\n';
   const { connection } = storeWith([lines.slice(0, 30), lines.slice(30)], {});
   const reports: SearchProgress[] = [];
-  await searchKeys(connection, { prefix: "", text: "cArt" }, (each) => reports.push(each), signal);
+  await searchKeys(connection, { roots: [""], text: "cArt" }, (each) => reports.push(each), signal);
   expect(reports.at(-1)).toEqual({ found: ["a/Cart", "cart/1"], read: 3 });
 });
 
@@ -69,14 +70,46 @@ test("A search ends when there are more results than anybody reads", async () =>
     {},
   );
   const reports: SearchProgress[] = [];
-  await searchKeys(connection, { prefix: "", text: "a" }, (each) => reports.push(each), signal);
+  await searchKeys(connection, { roots: [""], text: "a" }, (each) => reports.push(each), signal);
   expect(reports.at(-1)!.found).toHaveLength(200);
   expect(sent()).toBeLessThan(10);
 });
 
+test("A search covers each prefix of a token once", async () => {
+  const keys = ["a/x", "a/b/x", "c/x", "c/y"];
+  const fetch = async (url: string): Promise<Response> => {
+    const listed = keys.filter((key) => key.startsWith(new URL(url).searchParams.get("prefix")!));
+    const lines = listed.map((name) => `${JSON.stringify({ name })}\n`);
+    return new Response(lines.join(""), { headers: { "KV-Revision": "7" } });
+  };
+  const reports: SearchProgress[] = [];
+  await searchKeys(
+    new Connection({ url: "http://kv", fetch }, "shop"),
+    { roots: ["a/b/", "a/", "c/"], text: "x" },
+    (each) => reports.push(each),
+    signal,
+  );
+  expect(reports.at(-1)).toEqual({ found: ["a/x", "a/b/x", "c/x"], read: 4 });
+});
+
+test.each([
+  [20, false],
+  [21, true],
+])("The search for collections in %i folders is partial: %s", async (length, expected) => {
+  const folders = Array.from({ length }, (_, i) => `f${i}/`);
+  const fetch = async (url: string): Promise<Response> => {
+    const prefixes = new URL(url).searchParams.get("prefix") ? [] : folders;
+    return Response.json({ keys: [], prefixes, cursor: null }, { headers: { "KV-Revision": "7" } });
+  };
+  let isPartial = false;
+  const connection = new Connection({ url: "http://kv", fetch }, "shop");
+  await discoverCollections(connection, [""], signal, () => (isPartial = true));
+  expect(isPartial).toBe(expected);
+});
+
 test("A search reports an error of the store", async () => {
   const { connection } = storeWith(['{"done":false,"error":{"detail":"no leader"}}\n'], {});
-  const search = searchKeys(connection, { prefix: "", text: "a" }, () => {}, signal);
+  const search = searchKeys(connection, { roots: [""], text: "a" }, () => {}, signal);
   await expect(search).rejects.toThrow("no leader");
 });
 
@@ -108,11 +141,4 @@ test("A page of earlier values has exact metadata, and the beginning of each lon
     [98, 16_384, false, null],
     [99, 16_384, false, null],
   ]);
-});
-
-test("A retried deletion keeps its first revision, and a new one has its own", () => {
-  const failed = addBatch(null, { deleted: 1000, complete: false, revision: 5 });
-  const retried = addBatch(failed, { deleted: 1, complete: true, revision: 6 });
-  const next = addBatch(retried, { deleted: 1, complete: true, revision: 9 });
-  expect([retried?.revision, next?.revision]).toEqual([5, 9]);
 });

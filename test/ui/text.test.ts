@@ -8,7 +8,7 @@ import {
   lineEndOf,
   splitBlocks,
 } from "../../src/ui/model/content.ts";
-import { diffLines } from "../../src/ui/model/diff.ts";
+import { compareValues, diffLines } from "../../src/ui/model/diff.ts";
 import { formatBytes, formatCount, formatMs, formatSeconds } from "../../src/ui/model/format.ts";
 
 test.each([
@@ -180,4 +180,31 @@ test.each([
   [formatMs(1240), "1.2 s"],
 ])("Formats %s", (actual, expected) => {
   expect(actual).toBe(expected);
+});
+
+describe("A comparison of values", () => {
+  const valueOf = (content: string | number[], size?: number) => ({
+    bytes:
+      typeof content === "string" ? new TextEncoder().encode(content) : Uint8Array.from(content),
+    contentType: null,
+    metadata: null,
+    ...(size && { size }),
+  });
+  const limit = "Only the first 2 bytes are compared here.";
+
+  test.each([
+    ["binary values of one size", valueOf([0, 1]), valueOf([0, 2]), "The values differ."],
+    ["JSON with other spaces", valueOf("[1, 2]"), valueOf("[1,2] "), "The values differ."],
+    ["equal binary values", valueOf([0, 1]), valueOf([0, 1]), "The values are equal."],
+    ["long values with one beginning", valueOf("ab", 9), valueOf("ab", 9), limit],
+    ["a long and a loaded value", valueOf("ab", 4), valueOf("abcd"), limit],
+    ["long values of two sizes", valueOf("ab", 9), valueOf("ab", 8), `The values differ. ${limit}`],
+  ])("has a true verdict for %s", (_, before, after, note) => {
+    expect(compareValues(before, after)).toEqual({ lines: [], note });
+  });
+
+  test("shows a change of the attributes", () => {
+    const { lines } = compareValues(valueOf("a"), { ...valueOf("a"), metadata: "1" });
+    expect(lines).toContainEqual({ type: "added", text: "Metadata: 1" });
+  });
 });

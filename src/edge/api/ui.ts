@@ -2,7 +2,7 @@ import type { Context, Handler } from "hono";
 import type { EdgeEnv } from "../env.ts";
 import { matchesIfNoneMatch } from "../request/conditions.ts";
 import { commonHeaders } from "../response/headers.ts";
-import { page, script, style } from "../ui/assets.generated.ts";
+import { page, pages, script, style } from "../ui/assets.generated.ts";
 
 /**
  * The page loads only its own script and style, and sends requests only to this store. Values are never
@@ -42,6 +42,12 @@ const serve =
     return new Response(text, { headers: { ...headers, "Content-Type": contentType } });
   };
 
+/** A page that was opened before a deployment must not get the second script of another release. */
+const servePages = (c: Context<EdgeEnv>): Response =>
+  `"${c.req.query("v")}"` === pages.etag
+    ? serve(pages, "text/javascript; charset=utf-8")(c)
+    : new Response(null, { status: 404, headers: commonHeaders(c) });
+
 /** `GET /ui/`: the page would not find its files there. */
 const redirectToUi = (c: Context<EdgeEnv>): Response =>
   new Response(null, {
@@ -59,5 +65,6 @@ export const uiRoutes = {
   "/ui": forReads(serve(page, "text/html; charset=utf-8")),
   "/ui/": forReads(redirectToUi),
   "/ui/app.js": forReads(serve(script, "text/javascript; charset=utf-8")),
+  "/ui/pages.js": forReads(servePages),
   "/ui/style.css": forReads(serve(style, "text/css; charset=utf-8")),
 } as const;

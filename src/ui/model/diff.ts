@@ -1,4 +1,7 @@
 import { diffArrays } from "diff";
+import { decodeText, indentJson } from "./content.ts";
+import { formatBytes, formatTime } from "./format.ts";
+import type { NewValue } from "./value.ts";
 
 /** A line of a comparison, or a number of equal lines that are left out. */
 export type DiffLine =
@@ -15,6 +18,52 @@ const limits = { maxEditLength: 3000, timeout: 500 } as const;
 
 /** The equal lines that are shown before and after a difference. */
 const contextLines = 3;
+
+/** A value of which only the beginning may be loaded. */
+export interface Compared extends Pick<NewValue, "bytes" | "contentType" | "metadata" | "ttl"> {
+  /** The size of the whole value; by default that of `bytes`. */
+  readonly size?: number;
+  readonly expires?: number | null;
+  readonly lease?: string | null;
+}
+
+/** Returns a value and its attributes as text. */
+export function describeValue(value: Compared, length = value.bytes.length): string {
+  const { bytes, size = bytes.length, contentType, metadata, expires, ttl, lease } = value;
+  const text = decodeText(bytes.subarray(0, length), length >= size);
+  return [
+    contentType && `Type: ${contentType}`,
+    metadata && `Metadata: ${metadata}`,
+    ttl && `Expires: after ${ttl}`,
+    lease ? `Lease: ${lease}` : expires && `Expires: ${formatTime(expires * 1000)}`,
+    text === null ? `${formatBytes(size)} of binary data` : (indentJson(text) ?? text),
+  ]
+    .filter(Boolean)
+    .join("\n");
+}
+
+/** Compares two values. `note` has the verdict, because the lines cannot show a difference in binary data or in spaces. */
+export function compareValues(
+  before: Compared,
+  after: Compared,
+): { readonly lines: DiffLine[]; readonly note: string } {
+  const [old, current] = [before.size ?? before.bytes.length, after.size ?? after.bytes.length];
+  const loaded = [before, after].map(({ bytes, size = 0 }) =>
+    bytes.length < size ? bytes.length : Infinity,
+  );
+  const length = Math.min(...loaded);
+  const lines = diffLines(describeValue(before, length), describeValue(after, length));
+  const differ =
+    old !== current || before.bytes.some((byte, i) => i < length && byte !== after.bytes[i]);
+  const verdict = differ
+    ? "The values differ."
+    : length === Infinity
+      ? "The values are equal."
+      : "";
+  const limit =
+    length === Infinity ? "" : `Only the first ${formatBytes(length)} are compared here.`;
+  return { lines, note: `${verdict} ${limit}`.trim() };
+}
 
 /** Compares two texts line by line. Returns an empty list if they are equal. */
 export function diffLines(before: string, after: string): DiffLine[] {

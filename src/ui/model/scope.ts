@@ -1,3 +1,4 @@
+import { claimsOf } from "../../admin/tokens.ts";
 import { NamespaceSet } from "../../protocol/namespace-set.ts";
 import { formatTime } from "./format.ts";
 
@@ -15,25 +16,9 @@ export interface TokenScope {
  * Returns null for root tokens, which have all permissions.
  */
 export function scopeOf(token: string): TokenScope | null {
-  const { namespaces, prefixes, can, exp } = claimsOf(token);
+  const { namespaces, prefixes, can, exp } = claimsOf(token) ?? {};
   if (!isTextList(namespaces) || !isTextList(prefixes) || !isTextList(can)) return null;
   return { namespaces, prefixes, can, expiresMs: Number(exp) * 1000 };
-}
-
-/** Returns the id of a scoped token; any other text is taken for an id. */
-export function toTokenId(text: string): string {
-  const { jti } = claimsOf(text);
-  return typeof jti === "string" ? jti : text;
-}
-
-function claimsOf(token: string): Readonly<Record<string, unknown>> {
-  const [, claims = ""] = token.split(".");
-  try {
-    const bytes = Uint8Array.fromBase64(claims.replaceAll("-", "+").replaceAll("_", "/"));
-    return { ...(JSON.parse(new TextDecoder().decode(bytes)) as object) };
-  } catch {
-    return {};
-  }
 }
 
 const isTextList = (value: unknown): value is readonly string[] =>

@@ -1,14 +1,8 @@
+import type { KeyCount } from "../../admin/facts.ts";
 import { formatCount } from "./format.ts";
 import type { KeyChange } from "./tree.ts";
 
-/** The number of keys with a prefix. */
-export interface Total {
-  readonly count: number;
-  /** False if there are more keys than were counted. */
-  readonly isComplete: boolean;
-  /** The revision at which the store has counted. */
-  readonly revision: number;
-}
+export type Total = KeyCount;
 
 export interface CountedChange extends Pick<KeyChange, "type" | "key" | "revision"> {
   /** True if the change has created the key. */

@@ -3,6 +3,7 @@ import { useContext } from "preact/hooks";
 import type { Route } from "../model/route.ts";
 import type { TokenScope } from "../model/scope.ts";
 import type { Store } from "../store/store.ts";
+import type { UndoPoints } from "./undo-points.ts";
 
 /** The state that all views share. */
 export interface AppContext {
@@ -18,6 +19,7 @@ export interface AppContext {
   readonly navigate: (route: Route, isReplacement?: boolean) => void;
   /** Shows a message for some seconds. */
   readonly notify: (text: string) => void;
+  readonly undo: UndoPoints;
   readonly requestSignIn: () => void;
 }
 

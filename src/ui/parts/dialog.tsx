@@ -1,5 +1,6 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useId, useRef, useState } from "preact/hooks";
+import { causeOf } from "../../admin/operation.ts";
 import { useApp } from "./context.ts";
 import { Failure } from "./failure.tsx";
 import { useAction } from "./hooks.ts";
@@ -118,7 +119,7 @@ export function ConfirmDialog(props: DialogProps): VNode {
             Nothing was changed, because {error.message}. This dialog now shows the new state.
           </p>
         ) : (
-          <Failure error={isStopped && error === stop ? null : error} />
+          <Failure error={isStopped && causeOf(error) === stop ? null : error} />
         )}
         <div class="actions">
           {canCancel ? (

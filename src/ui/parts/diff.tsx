@@ -1,27 +1,32 @@
 import type { VNode } from "preact";
-import { diffLines } from "../model/diff.ts";
+import { useMemo } from "preact/hooks";
+import { type Compared, compareValues } from "../model/diff.ts";
 import { formatCount } from "../model/format.ts";
 
 interface DiffProps {
-  readonly before: string;
-  readonly after: string;
+  readonly before: Compared;
+  readonly after: Compared;
 }
 
 const marks = { same: " ", removed: "−", added: "+" } as const;
 
-/** Shows the lines that differ between two texts. */
+/** Says whether two values differ, and shows the lines that do. */
 export function Diff({ before, after }: DiffProps): VNode {
-  const lines = diffLines(before, after);
-  if (lines.length === 0) return <p class="muted">No difference.</p>;
+  const { lines, note } = useMemo(() => compareValues(before, after), [before, after]);
   return (
-    <pre class="diff" tabIndex={0}>
-      {lines.map((line) =>
-        line.type === "skipped" ? (
-          <span class="skipped">{`⋯ ${formatCount(line.count, "equal line")}\n`}</span>
-        ) : (
-          <span class={line.type}>{`${marks[line.type]} ${line.text}\n`}</span>
-        ),
+    <>
+      {lines.length === 0 ? null : (
+        <pre class="diff" tabIndex={0}>
+          {lines.map((line) =>
+            line.type === "skipped" ? (
+              <span class="skipped">{`⋯ ${formatCount(line.count, "equal line")}\n`}</span>
+            ) : (
+              <span class={line.type}>{`${marks[line.type]} ${line.text}\n`}</span>
+            ),
+          )}
+        </pre>
       )}
-    </pre>
+      <p class="hint">{note}</p>
+    </>
   );
 }

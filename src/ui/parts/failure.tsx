@@ -1,4 +1,5 @@
 import type { VNode } from "preact";
+import { causeOf } from "../../admin/operation.ts";
 import { QuorumKVError } from "../../client/error.ts";
 import { useApp } from "./context.ts";
 import { ReplicasLink } from "./replicas-link.tsx";
@@ -14,7 +15,8 @@ interface FailureProps {
 const outageCodes: ReadonlySet<string> = new Set(["unavailable", "no_leader", "outcome_unknown"]);
 
 /** Shows what went wrong, and what the user can do. */
-export function Failure({ error, onRetry }: FailureProps): VNode | null {
+export function Failure({ onRetry, ...props }: FailureProps): VNode | null {
+  const error = causeOf(props.error);
   const { requestSignIn } = useApp();
   if (error === null) return null;
   const { title, detail, isForbidden, isRetryable } = describeError(error);

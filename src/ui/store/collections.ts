@@ -10,11 +10,16 @@ import { listSubfolders } from "./folders.ts";
 /** Bounds the requests: the most folders that are searched, and the most collections whose entries are listed. */
 const maxFolders = 20;
 
-/** Returns the names of the collections with index entries below some prefixes, from the top level down. */
+/**
+ * Returns the names of the collections with index entries below some prefixes, from the top level down.
+ *
+ * @param onPartial called if there are more folders than it searches.
+ */
 export async function discoverCollections(
   connection: Connection,
   roots: readonly string[],
   signal: AbortSignal,
+  onPartial?: () => void,
 ): Promise<string[]> {
   const names: string[] = [];
   for (let level = roots, left = maxFolders; level.length > 0; left -= level.length) {
@@ -24,9 +29,11 @@ export async function discoverCollections(
     );
     const folders = (await Promise.all(lists)).flat();
     names.push(...collectionsOf(folders.filter((folder) => folder.includes(":"))));
-    level = folders
-      .filter((folder) => /^[\w/-]+$/.test(folder) && !names.includes(folder.slice(0, -1)))
-      .slice(0, left);
+    level = folders.filter(
+      (folder) => /^[\w/-]+$/.test(folder) && !names.includes(folder.slice(0, -1)),
+    );
+    if (level.length > left) onPartial?.();
+    level = level.slice(0, left);
   }
   return names;
 }

@@ -1,3 +1,4 @@
+import type { Connector } from "../../admin/operation.ts";
 import { Connection } from "../../client/connection.ts";
 import { connectionError } from "../../client/error.ts";
 
@@ -28,12 +29,8 @@ export class Store {
     this.root = this.connect(null);
   }
 
-  get hasToken(): boolean {
-    return this.#options.token !== null;
-  }
-
-  isOwnToken(text: string): boolean {
-    return text === this.#options.token;
+  get token(): string | null {
+    return this.#options.token;
   }
 
   /** Sends one request for a path outside of `/v1`, without retries. */
@@ -56,8 +53,12 @@ export class Store {
     return known;
   }
 
-  /** @param retryMs the time in which failed requests are retried. */
-  connect(namespace: string | null, retryMs?: number): Connection {
+  /** Returns a connection that sends another token. Its refusal does not sign out. */
+  connectAs(token: string, retryMs?: number): Connection {
+    return new Connection({ url: this.url, token, retryMs }, null);
+  }
+
+  connect(...[namespace, retryMs, onResponse]: Parameters<Connector["connect"]>): Connection {
     const { url, token, onUnauthorized, onConnection } = this.#options;
     const fetchAndCheck = async (target: string, init?: RequestInit): Promise<Response> => {
       const response = await fetch(target, init).catch((error: unknown) => {
@@ -69,11 +70,8 @@ export class Store {
       const isSilent = init?.method !== "GET" || retryMs === 0;
       if (!isUnavailable || !isSilent) onConnection(!isUnavailable);
       if (response.status === 401) onUnauthorized(await readReason(response.clone()));
-      if (response.status !== 409 || !response.headers.has("Retry-After")) return response;
-      // A restore that waited for another one would have an outdated safety backup. The client does not wait this long, so the dialog shows the error.
-      const refusal = new Response(response.body, response);
-      refusal.headers.set("Retry-After", "3600");
-      return refusal;
+      onResponse?.(response);
+      return response;
     };
     const options = { url, token: token ?? undefined, retryMs, fetch: fetchAndCheck };
     return new Connection(options, namespace);

@@ -10,7 +10,7 @@ export function Connect({ namespaces }: { readonly namespaces: readonly string[]
   const [language, setLanguage] = useState("Worker");
   const [chosen, setChosen] = useState("default");
   const namespace = namespaces.includes(chosen) ? chosen : (namespaces[0] ?? "default");
-  const snippets = snippetsOf({ url: store.url, namespace, needsToken: store.hasToken });
+  const snippets = snippetsOf({ url: store.url, namespace, needsToken: store.token !== null });
   return (
     <section class="panel" aria-labelledby="connect-title">
       <h2 id="connect-title">Connect</h2>

@@ -1,29 +1,30 @@
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
-import { formatCount } from "../model/format.ts";
+import { useRef, useState } from "preact/hooks";
+import { findBackups } from "../../admin/backups.ts";
+import { countKeys, readHistory } from "../../admin/facts.ts";
+import { Stopped } from "../../admin/operation.ts";
+import type { Guarded, GuardOptions, Stage } from "../../admin/safety.ts";
+import { formatBytes, formatCount } from "../model/format.ts";
 import { allows } from "../model/scope.ts";
 import { formatTotal } from "../model/total.ts";
 import { useApp } from "../parts/context.ts";
+import { Outdated, type Work } from "../parts/dialog.tsx";
 import { useLoad, useSettled } from "../parts/hooks.ts";
 import { Checkbox } from "../parts/inputs.tsx";
 import { Loading } from "../parts/loading.tsx";
-import { type Backup, createBackup, listBackups } from "../store/backups.ts";
-import { countKeys, loadHistory } from "../store/keys.ts";
-import { hasCode } from "../store/read.ts";
-
-/** A backup that was made before the keys of a namespace were replaced or deleted. */
-export interface SafetyBackup {
-  readonly namespace: string;
-  readonly backup: Backup;
-}
+import type { UndoPoint } from "../parts/undo-points.ts";
+import { hasKeys } from "../store/keys.ts";
 
 export interface Losses {
   /** Lists what will be lost, and offers a safety backup. */
   readonly notice: VNode;
   /** False until `notice` describes the namespace. */
   readonly isReady: boolean;
-  /** Makes the safety backup. Returns null if none is wanted or possible; throws if it fails. */
-  readonly backUp: () => Promise<SafetyBackup | null>;
+  /** Runs the operation as the user has confirmed it, shows its stages, and offers its undo afterwards. */
+  readonly guard: <Result>(
+    work: Work,
+    operate: (options: GuardOptions) => Promise<Result>,
+  ) => Promise<Result>;
 }
 
 /** A replacement keeps the history of a namespace with at most this many keys: `maxKeptState` of the replicas. */
@@ -35,48 +36,72 @@ const maxKeptKeys = 1500;
  * @param source what replaces the keys; null if the namespace is deleted.
  */
 export function useLosses(namespace: string, source: "the backup" | "the file" | null): Losses {
-  const { store, scope } = useApp();
+  const { store, scope, undo } = useApp();
   const [isWanted, setWanted] = useState(true);
   const settled = useSettled(namespace, 400);
-  const { data } = useLoad(
+  const { data, isLoading, reload } = useLoad(
     async (signal) => {
       const connection = store.connect(settled, 0);
       // The token may not read, or the namespace may be down. The notice then assumes the worst.
       const [total, history, backups] = await Promise.all([
         countKeys(connection, "", signal).catch(() => null),
-        loadHistory(connection, signal).catch(() => null),
-        listBackups(connection, signal).catch((error: unknown) =>
-          hasCode(error, "misconfigured") ? null : [],
-        ),
+        readHistory(connection, signal).catch(() => null),
+        findBackups(connection, signal).catch(() => []),
       ]);
       return { settled, total, history, backups };
     },
     [settled],
   );
-  const isReady = data?.settled === namespace;
+  const isReady = data?.settled === namespace && !isLoading;
   const obstacle =
     data?.backups === null
       ? "backups are not set up"
       : allows(scope, "admin", namespace)
         ? null
         : "your token lacks the admin permission";
-  const backUp = async (): Promise<SafetyBackup | null> => {
-    if (!isWanted || obstacle !== null) return null;
+  const isEmpty = source !== null && data?.total?.count === 0;
+  /** The attempts of this dialog share their safety backup. */
+  const attempts = useRef(new Map<string, { effect: Guarded; point: UndoPoint | null }>());
+  const guard: Losses["guard"] = async ({ signal, report }, operate) => {
+    const earlier = attempts.current.get(namespace)?.effect;
+    let point = attempts.current.get(namespace)?.point ?? null;
+    const isUncertain = earlier?.outcome === "unknown";
+    if (isEmpty && !isUncertain && (await hasKeys(store.open(namespace), ""))) {
+      reload();
+      throw new Outdated(`${namespace} has keys now`);
+    }
+    let backup = earlier?.safetyBackup?.id;
+    const keep = (next: UndoPoint | null): void => {
+      undo.replace(point, next);
+      point = next;
+    };
+    const unknown = `${namespace} may have lost its keys already.`;
+    const unchanged = isUncertain ? unknown : `${namespace} has kept its keys.`;
+    const onProgress = (stage: Stage): void => {
+      if (stage.stage === "backed_up") backup = stage.backup.id;
+      else if (stage.stage !== "committing") report(`${describeStage(stage)} ${unchanged}`);
+      else {
+        // The page may be closed before the response arrives.
+        if (backup !== undefined) keep({ namespace, timeMs: point?.timeMs ?? Date.now(), backup });
+        report("The last step runs, and cannot be stopped.", false);
+      }
+    };
+    report(unchanged);
     try {
-      return { namespace, backup: await createBackup(store.open(namespace), true) };
+      return await operate({ signal, onProgress, earlier, safety: isWanted && obstacle === null });
     } catch (error) {
-      if (hasCode(error, "namespace_not_found")) return null;
-      throw new Error(
-        `The safety backup failed, so nothing was changed: ${(error as Error).message}`,
-        { cause: error },
-      );
+      const { effect } = error as Stopped<Guarded>;
+      if (error instanceof Stopped) {
+        if (effect.outcome !== "unknown") keep(null);
+        attempts.current.set(namespace, { effect, point });
+        report(effect.outcome === "unknown" ? unknown : unchanged);
+      }
+      throw error;
     }
   };
-  if (!isReady) return { isReady, backUp, notice: <Loading /> };
+  if (!isReady) return { isReady, guard, notice: <Loading /> };
+  if (isEmpty) return { isReady, guard, notice: <p>{namespace} has no keys to lose.</p> };
   const { total, history, backups } = data;
-  if (source !== null && total?.count === 0) {
-    return { isReady, backUp, notice: <p>{namespace} has no keys to lose.</p> };
-  }
   const isHistoryLost = source === null || (total?.count ?? 0) > maxKeptKeys;
   const notice = (
     <>
@@ -112,5 +137,12 @@ export function useLosses(namespace: string, source: "the backup" | "the file" |
       </p>
     </>
   );
-  return { isReady, backUp, notice };
+  return { isReady, guard, notice };
 }
+
+const describeStage = (stage: Exclude<Stage, { stage: "backed_up" | "committing" }>): string =>
+  stage.stage === "sending"
+    ? `The store has read ${formatBytes(stage.bytes)}.`
+    : stage.stage === "backup"
+      ? `The safety backup has ${formatCount(stage.keys, "key")} so far.`
+      : "Waiting for another restore.";

@@ -1,18 +1,20 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { countKeys } from "../../admin/facts.ts";
+import type { Connection } from "../../client/connection.ts";
 import { checkName } from "../../structures/keys.ts";
-import { QueueAdmin, type QueueClient } from "../../structures/queue/admin.ts";
+import { QueueAdmin } from "../../structures/queue/admin.ts";
 import { findQueues, type NamedStats, readQueues } from "../../structures/queue/discover.ts";
 import { formatCount, formatNumber, formatSeconds, formatTime } from "../model/format.ts";
 import { useApp } from "../parts/context.ts";
-import { ConfirmDialog } from "../parts/dialog.tsx";
+import { ConfirmDialog, Outdated, type Work } from "../parts/dialog.tsx";
 import { Facts } from "../parts/facts.tsx";
 import { Failure } from "../parts/failure.tsx";
 import { useLoad, useSettled } from "../parts/hooks.ts";
 import { Loading } from "../parts/loading.tsx";
 import { KeyText } from "../parts/text.tsx";
 import { isMissing } from "../store/namespaces.ts";
-import { queueClientOf } from "../store/queues.ts";
+import { findLetters, queueClientOf, type StoredLetter } from "../store/queues.ts";
 
 /** The most lists of dead letters that are open at first. Each costs a request. */
 const maxOpen = 3;
@@ -22,6 +24,7 @@ export function Queues({ namespace }: { readonly namespace: string }): VNode {
   const { store, scope } = useApp();
   const connection = store.open(namespace);
   const kv = queueClientOf(connection);
+  const [asked, setAsked] = useState<Question | null>(null);
   const [typed, setTyped] = useState("");
   const name = useSettled(typed.trim(), 400);
   const { data, error, isLoading, reload } = useLoad(
@@ -63,16 +66,39 @@ export function Queues({ namespace }: { readonly namespace: string }): VNode {
         <p class="panel empty">Found no queue with jobs or dead letters.</p>
       ) : null}
       {queues?.map((queue, i) => (
-        <Queue key={queue.name} kv={kv} queue={queue} startsOpen={i < maxOpen} onChange={reload} />
+        <Queue
+          key={queue.name}
+          connection={connection}
+          queue={queue}
+          startsOpen={i < maxOpen}
+          onAsk={setAsked}
+        />
       ))}
+      {asked === null ? null : (
+        <LettersDialog
+          {...asked}
+          connection={connection}
+          onClose={() => {
+            setAsked(null);
+            reload();
+          }}
+        />
+      )}
     </main>
   );
 }
 
+interface Question {
+  readonly verb: "Retry" | "Delete";
+  readonly name: string;
+  /** Null for all dead letters of the queue. */
+  readonly letter: StoredLetter | null;
+}
+
 interface QueueProps {
-  readonly kv: QueueClient;
+  readonly connection: Connection;
   readonly queue: NamedStats;
-  readonly onChange: () => void;
+  readonly onAsk: (question: Question) => void;
 }
 
 /** Any client can write the keys of a queue, so a time can be invalid. */
@@ -81,7 +107,22 @@ function formatFailedAt(text: string | null): string {
   return Number.isNaN(ms) ? "time unknown" : formatTime(ms);
 }
 
-const shorten = (text: string): string => (text.length > 1200 ? `${text.slice(0, 1200)} …` : text);
+/** Shows the first line of a text, and the rest on request. */
+function Long({ text }: { readonly text: string }): VNode {
+  const start = /^.{0,160}/u.exec(text)![0];
+  const [isOpen, setOpen] = useState(false);
+  if (start === text) return <KeyText text={text} />;
+  return (
+    <details class="long" onToggle={(event) => setOpen(event.currentTarget.open)}>
+      <summary>
+        <KeyText text={start} /> …
+      </summary>
+      <pre tabIndex={0}>
+        {isOpen && text.split("\n").map((line) => [<KeyText text={line} />, "\n"])}
+      </pre>
+    </details>
+  );
+}
 
 function Queue({ startsOpen, ...props }: QueueProps & { readonly startsOpen: boolean }): VNode {
   const { name, due, oldestDueSeconds: age, delayedOrRunning, dead, lastFailure } = props.queue;
@@ -101,10 +142,8 @@ function Queue({ startsOpen, ...props }: QueueProps & { readonly startsOpen: boo
       />
       {lastFailure === null ? null : (
         <div class="notice warning">
-          <p>
-            Last failure ({formatFailedAt(lastFailure.failedAt)}):{" "}
-            <KeyText text={shorten(lastFailure.error)} />
-          </p>
+          Last failure ({formatFailedAt(lastFailure.failedAt)}):
+          <Long text={lastFailure.error} />
         </div>
       )}
       {dead === 0 ? null : (
@@ -117,84 +156,133 @@ function Queue({ startsOpen, ...props }: QueueProps & { readonly startsOpen: boo
   );
 }
 
-function Letters({ kv, queue, onChange }: QueueProps): VNode {
-  const { scope, isEditing, notify } = useApp();
-  const [cursor, setCursor] = useState<string | null>(null);
-  /** The action to confirm. Without an id, it applies to all dead letters. */
-  const [asked, setAsked] = useState<{ verb: "Retry" | "Delete"; id: string | null } | null>(null);
-  const { data, error, reload } = useLoad(
-    (signal) => new QueueAdmin(kv, queue.name, () => ({ signal })).listDead(cursor, 20),
-    [queue, cursor],
+const prefixOf = (queue: string): string => `${queue}:dead/`;
+
+const Letter = ({ letter }: { readonly letter: StoredLetter }): VNode => (
+  <div class="entry">
+    <Long text={letter.error} />
+    <p class="hint">
+      <KeyText text={letter.id} />, {formatFailedAt(letter.failedAt)}
+      {letter.attempts === null ? "" : `, ${formatCount(letter.attempts, "attempt")}`}
+    </p>
+    <Long text={JSON.stringify(letter.data)} />
+  </div>
+);
+
+function Letters({ connection, queue, onAsk }: QueueProps): VNode {
+  const { scope, isEditing } = useApp();
+  const prefix = prefixOf(queue.name);
+  const [start, setStart] = useState(prefix);
+  const [typed, setTyped] = useState("");
+  const text = useSettled(typed, 400);
+  const { data, error, isLoading, reload } = useLoad(
+    (signal) => findLetters(queueClientOf(connection), { prefix, start, text }, signal),
+    [queue, start, text],
   );
-  const act = async ({ verb, id }: NonNullable<typeof asked>): Promise<void> => {
-    const admin = new QueueAdmin(kv, queue.name);
-    const count = Number(
-      verb === "Retry"
-        ? await (id === null ? admin.retryAll() : admin.retry(id))
-        : await (id === null ? admin.deleteAllDead() : admin.deleteDead(id)),
-    );
-    const done = `${verb === "Retry" ? "Retried" : "Deleted"} ${formatCount(count, "dead letter")}`;
-    const hasSkipped = count < (id === null ? queue.dead : 1);
-    notify(
-      hasSkipped
-        ? `${done}. Skipped those that are malformed, changed or already in the queue`
-        : done,
-    );
-    if (id === null || data?.letters.length === 1) setCursor(null);
-    onChange();
-  };
-  const buttons = (id: string | null): VNode | null =>
+  const buttons = (letter: StoredLetter | null): VNode | null =>
     isEditing && (scope?.can.includes("write") ?? true) ? (
       <div class="actions">
         {(["Retry", "Delete"] as const).map((verb) => (
           <button
             type="button"
             class={verb === "Delete" ? "quiet dangerous" : ""}
-            onClick={() => setAsked({ verb, id })}
+            // "All" could be taken for all results of the search.
+            disabled={letter === null && typed !== ""}
+            onClick={() => onAsk({ verb, name: queue.name, letter })}
           >
-            {id === null ? `${verb} all` : verb}
+            {letter === null ? `${verb} all` : verb}
           </button>
         ))}
       </div>
     ) : null;
   return (
     <div class="stack">
-      {buttons(null) ?? <p class="hint">A retry needs edit mode and the write permission.</p>}
+      <div class="row">
+        <input
+          type="search"
+          class="grow find"
+          aria-label="Search the dead letters"
+          placeholder="Id, error or data"
+          value={typed}
+          onInput={(event) => {
+            setTyped(event.currentTarget.value);
+            setStart(prefix);
+          }}
+        />
+        {buttons(null) ?? <p class="hint">A retry needs edit mode and the write permission.</p>}
+      </div>
       <Failure error={error} onRetry={reload} />
+      {isLoading ? <Loading /> : data?.letters.length === 0 && <p>Found no dead letter.</p>}
       <ul class="list">
         {data?.letters.map((letter) => (
-          <li key={letter.id}>
-            <div class="entry">
-              <KeyText text={shorten(letter.error)} />
-              <p class="hint">
-                <KeyText text={letter.id} />, {formatFailedAt(letter.failedAt)}
-                {letter.attempts === null ? "" : `, ${formatCount(letter.attempts, "attempt")}`}
-              </p>
-              <KeyText text={shorten(JSON.stringify(letter.data))} />
-            </div>
-            {buttons(letter.id)}
+          <li key={letter.name}>
+            <Letter letter={letter} />
+            {buttons(letter)}
           </li>
         ))}
       </ul>
-      {data && (data.cursor ?? cursor) ? (
-        <button type="button" onClick={() => setCursor(data.cursor)}>
-          {data.cursor === null ? "First page" : "Next page"}
+      {data?.next !== undefined || start !== prefix ? (
+        <button type="button" onClick={() => setStart(data?.next ?? prefix)}>
+          {data?.next === undefined ? "First page" : "Next page"}
         </button>
       ) : null}
-      {asked === null ? null : (
-        <ConfirmDialog
-          title={`${asked.verb} ${formatCount(asked.id === null ? queue.dead : 1, "dead letter")}`}
-          action={asked.verb}
-          isDangerous={asked.verb === "Delete"}
-          onConfirm={() => act(asked)}
-          onClose={() => setAsked(null)}
-        >
-          <p>
-            <KeyText text={asked.id ?? queue.name} />:{" "}
-            {asked.verb === "Retry" ? "a retried job keeps its id." : "a deleted job never runs."}
-          </p>
-        </ConfirmDialog>
-      )}
     </div>
+  );
+}
+
+interface LettersDialogProps extends Question {
+  readonly connection: Connection;
+  readonly onClose: () => void;
+}
+
+/** Acts only on the letter that it shows, or on those that it has counted. */
+function LettersDialog({ connection, verb, name, onClose, ...asked }: LettersDialogProps): VNode {
+  const { notify } = useApp();
+  const [letter, setLetter] = useState(asked.letter);
+  const prefix = prefixOf(name);
+  const all = useLoad((signal) => countKeys(connection, prefix, signal), [], letter === null);
+  const total = letter === null ? all.data?.count : 1;
+  const isRetry = verb === "Retry";
+  const describe = (count: number): string =>
+    `${isRetry ? "Retried" : "Deleted"} ${formatCount(count, "dead letter")}.`;
+  const act = async ({ signal, report }: Work): Promise<void> => {
+    const kv = queueClientOf(connection);
+    const admin = new QueueAdmin(kv, name);
+    const onProgress = (count: number): void => {
+      report(describe(count));
+      signal.throwIfAborted();
+    };
+    if (letter === null) onProgress(0);
+    const count = await (letter === null
+      ? admin[isRetry ? "retryAll" : "deleteAllDead"]({ upTo: all.data!.revision, onProgress })
+      : admin[isRetry ? "retryLetters" : "deleteLetters"]([letter]));
+    if (letter !== null && count === 0) {
+      const [now] = (await findLetters(kv, { prefix, start: letter.name, text: "" }, signal))
+        .letters;
+      if (now?.name === letter.name && now.revision !== letter.revision) {
+        setLetter(now);
+        throw new Outdated("the job has failed again");
+      }
+    }
+    const skipped = " Skipped those that are malformed, changed or already in the queue.";
+    notify(describe(count) + (count < total! ? skipped : ""));
+  };
+  return (
+    <ConfirmDialog
+      title={`${verb} ${total === undefined ? "dead letters" : formatCount(total, "dead letter")}`}
+      action={verb}
+      isDangerous={!isRetry}
+      isReady={total !== undefined}
+      onConfirm={act}
+      onClose={onClose}
+    >
+      <Failure error={all.error} />
+      {letter && <Letter letter={letter} />}
+      <p>
+        <KeyText text={name} />:{" "}
+        {isRetry ? "a retried job keeps its id." : "a deleted job never runs."}
+        {letter === null && " Jobs that fail from now on are not affected."}
+      </p>
+    </ConfirmDialog>
   );
 }

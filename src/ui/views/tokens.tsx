@@ -1,7 +1,9 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { expiryInId, tokenNamePattern, tokenNameRule } from "../../protocol/token-id.ts";
-import { describeScope, scopeOf, toTokenId } from "../model/scope.ts";
+import { identifyToken, listRevoked, revokeToken } from "../../admin/tokens.ts";
+import { tokenNamePattern, tokenNameRule } from "../../protocol/token-id.ts";
+import { formatTime } from "../model/format.ts";
+import { describeScope, scopeOf } from "../model/scope.ts";
 import { useApp } from "../parts/context.ts";
 import { CopyButton } from "../parts/copy.tsx";
 import { ConfirmDialog } from "../parts/dialog.tsx";
@@ -10,7 +12,12 @@ import { useLoad } from "../parts/hooks.ts";
 import { Checkbox } from "../parts/inputs.tsx";
 import { Waiting } from "../parts/loading.tsx";
 import { NeedsPermission } from "../parts/permission.tsx";
-import { createToken, listRevoked, type NewToken, revokeToken } from "../store/tokens.ts";
+import { sendForJson } from "../store/read.ts";
+
+interface NewToken {
+  readonly token: string;
+  readonly id: string;
+}
 
 /** Creates and revokes access tokens. */
 export function Tokens(): VNode {
@@ -18,10 +25,11 @@ export function Tokens(): VNode {
   const revoked = useLoad((signal) => listRevoked(store.root, signal), [store], scope === null);
   const [created, setCreated] = useState<readonly NewToken[]>([]);
   const [isCreating, setCreating] = useState(false);
-  /** The id in the dialog that revokes a token; null if the dialog is closed. */
+  /** The text in the dialog that revokes a token; null if the dialog is closed. */
   const [revoking, setRevoking] = useState<string | null>(null);
   // A store with access control asks for a token instead.
   const isOpen = (revoked.error as { readonly code?: string } | null)?.code === "forbidden";
+  const deleted = revoked.data?.namespaces ?? [];
   const isUsable = scope === null && !isOpen;
   return (
     <main id="content" class="column">
@@ -55,14 +63,18 @@ export function Tokens(): VNode {
             {isEditing ? "" : " Turn on edit mode to create or revoke a token."}
           </p>
           {created
-            .filter(({ id }) => !revoked.data?.includes(id))
+            .filter(({ id }) => !revoked.data?.revoked.some((each) => each.id === id))
             .map(({ token, id }) => (
               <section key={id} class="panel" aria-label={`New token ${id}`}>
                 <div class="title">
                   <h2>New token</h2>
                   <CopyButton text={token} label="Copy token" />
                   {isEditing ? (
-                    <button type="button" class="quiet dangerous" onClick={() => setRevoking(id)}>
+                    <button
+                      type="button"
+                      class="quiet dangerous"
+                      onClick={() => setRevoking(token)}
+                    >
                       Revoke
                     </button>
                   ) : null}
@@ -80,13 +92,19 @@ export function Tokens(): VNode {
             <h2 id="revoked-title">Revoked tokens</h2>
             {revoked.data === null ? (
               revoked.error === null && <Waiting />
-            ) : revoked.data.length === 0 ? (
+            ) : revoked.data.revoked.length + deleted.length === 0 ? (
               <p class="muted">No token is revoked.</p>
             ) : (
               <ul class="feed">
-                {revoked.data.map((id) => (
-                  <li key={id} class="key-text">
-                    {id}
+                {revoked.data.revoked.map(({ id, name }) => (
+                  <li key={id}>
+                    {name && <strong>{name}</strong>} <code>{id}</code>
+                  </li>
+                ))}
+                {deleted.map(({ name, revoked: time }) => (
+                  <li key={name}>
+                    All tokens for {name} from before {formatTime(time * 1000)}, when it was
+                    deleted, except those with a wildcard. A restore does not bring them back.
                   </li>
                 ))}
               </ul>
@@ -135,8 +153,10 @@ function CreateDialog({ onDone, onClose }: CreateDialogProps): VNode {
     const lines = prefixes.split("\n").filter((line) => line !== "");
     const names = namespaces.split(/[\s,]+/).filter((name) => name !== "");
     const wanted = { namespaces: names, prefixes: lines.length === 0 ? [""] : lines, can, ttl };
+    const body = JSON.stringify({ ...wanted, name: tokenName || undefined });
+    // The store keeps nothing, so a token whose response was lost does no harm.
     onDone(
-      await createToken(store.root, tokenName === "" ? wanted : { ...wanted, name: tokenName }),
+      await sendForJson(store.root, { method: "POST", path: "/tokens", body, isWrite: false }),
     );
   };
   return (
@@ -204,16 +224,15 @@ function RevokeDialog({ id, onDone, onClose }: RevokeDialogProps): VNode {
   const { store, notify } = useApp();
   const [typed, setTyped] = useState(id);
   const revoke = async (): Promise<void> => {
-    // The id goes into a URL and into the list, where a secret must not be.
-    if (store.isOwnToken(typed)) throw new Error("To revoke a root token, change KV_ROOT_TOKEN.");
-    const tokenId = toTokenId(typed);
-    await revokeToken(store.root, tokenId);
-    const isUnverified = tokenId === typed && expiryInId(tokenId) === null;
-    notify(
-      isUnverified
-        ? "The id was revoked, but the store cannot check it for typing mistakes. To be sure, paste the token itself."
-        : "The token was revoked",
-    );
+    const token = await identifyToken(store, typed);
+    // Such a text can be a secret, which must not get into a URL or the list.
+    if (token.isUnverified) {
+      throw new Error(
+        "the store cannot verify this id, so nothing was revoked. Paste the token itself, or the id that Usage shows; a name is not enough. For an id that your backend has chosen, run `quorumkv token revoke ID`.",
+      );
+    }
+    await revokeToken(store.root, token);
+    notify(token.doubt === null ? "The token was revoked" : `Revoked, but ${token.doubt}`);
     onDone();
   };
   return (

@@ -51,6 +51,13 @@ test("the page finds its files also below a base path", async () => {
   }
 });
 
+test("the second script is served only to the first script of its release", async () => {
+  const script = await (await edge.fetch("/ui/app.js")).text();
+  const [name] = /pages\.js\?v=[\w-]+/.exec(script)!;
+  expect((await edge.fetch(`/ui/${name}`)).status).toBe(200);
+  expect((await edge.fetch("/ui/pages.js?v=other")).status).toBe(404);
+});
+
 test("a slash at the end leads to the page", async () => {
   const app = createApp({ basePath: "/kv" });
   const { status, headers } = await app.request("/kv/ui/", {}, {}, lifetime);

@@ -11,10 +11,9 @@ import { useLoad } from "../../parts/hooks.ts";
 import { Waiting } from "../../parts/loading.tsx";
 import { withCommands } from "../../parts/text.tsx";
 import type { LiveChange } from "../../store/changes.ts";
-import { addBatch, type Deletion } from "../../store/keys.ts";
 import { isMissing } from "../../store/namespaces.ts";
 import { hasCode } from "../../store/read.ts";
-import { DeleteKeys } from "./delete-keys.tsx";
+import { DeleteKeysDialog } from "./delete-keys.tsx";
 import { IncompleteIndexes } from "./index-notices.tsx";
 import { RestoreKeys } from "./restore-keys.tsx";
 import { Tree } from "./tree.tsx";
@@ -41,7 +40,8 @@ export function Browser({ onSelect, isSearch, ...props }: BrowserProps): VNode {
   const total = state.totals.get(root);
   const indexKeys = useMemo(() => findIndexKeys(state.tree, root), [state.tree, root]);
   const [isUnfolded, setUnfolded] = useState(false);
-  const [deletion, setDeletion] = useState<Deletion | null>(null);
+  const [isDeleting, setDeleting] = useState(false);
+  const namespace = props.connection.namespace!;
   // The selected key is always in the list, and the list is never empty.
   const needsIndexKeys =
     [...indexKeys].some(
@@ -75,13 +75,9 @@ export function Browser({ onSelect, isSearch, ...props }: BrowserProps): VNode {
           </button>
         </div>
       ) : null}
-      {isEditing && isSearch ? (
-        <RestoreKeys
-          connection={props.connection}
-          prefix={root}
-          deletion={deletion?.revision ?? null}
-          onDone={() => setDeletion(null)}
-        />
+      {isEditing && isSearch ? <RestoreKeys namespace={namespace} prefix={root} /> : null}
+      {isDeleting ? (
+        <DeleteKeysDialog namespace={namespace} prefix={root} onClose={() => setDeleting(false)} />
       ) : null}
       {folder === undefined ? (
         state.error === null ? (
@@ -108,11 +104,9 @@ export function Browser({ onSelect, isSearch, ...props }: BrowserProps): VNode {
               </label>
             )}
             {isEditing && isSearch ? (
-              <DeleteKeys
-                connection={props.connection}
-                prefix={root}
-                onBatch={(batch) => setDeletion((old) => addBatch(old, batch))}
-              />
+              <button type="button" class="quiet" onClick={() => setDeleting(true)}>
+                Delete by prefix …
+              </button>
             ) : null}
           </div>
           <Tree

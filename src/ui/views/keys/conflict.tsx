@@ -1,14 +1,24 @@
 import type { VNode } from "preact";
-import { decodeText, indentJson } from "../../model/content.ts";
-import { formatBytes, formatTime } from "../../model/format.ts";
-import { type Draft, draftOf, type StoredValue } from "../../model/value.ts";
+import { useState } from "preact/hooks";
+import type { Connection } from "../../../client/connection.ts";
+import { describeValue } from "../../model/diff.ts";
+import type { NewValue, StoredValue } from "../../model/value.ts";
 import { Diff } from "../../parts/diff.tsx";
+import { saveFile } from "../../parts/files.ts";
 import { scrollToNew } from "../../parts/focus.ts";
+import { DownloadButton, fileNameOf } from "./download.tsx";
 
-interface ConflictProps {
-  readonly draft: Draft;
+export interface RefusedSave {
+  /** The revision that the user's value was to replace. */
+  readonly base: number;
+  readonly mine: NewValue;
   /** The value that another client has written; null if the key was deleted. */
   readonly stored: StoredValue | null;
+}
+
+interface ConflictProps extends RefusedSave {
+  readonly connection: Connection;
+  readonly name: string;
   /** Saves the draft in place of the stored value. */
   readonly onReplace: () => void;
   readonly onDiscard: () => void;
@@ -17,26 +27,52 @@ interface ConflictProps {
 }
 
 /** Shows both values after a save that has changed nothing, and lets the user decide. */
-export function Conflict({ draft, stored, onReplace, onDiscard, onMerge }: ConflictProps): VNode {
-  const wasNew = draft.base === 0;
+export function Conflict(props: ConflictProps): VNode | null {
+  const { connection, name, base, mine, stored, onReplace, onDiscard, onMerge } = props;
+  const [isMerging, setMerging] = useState(false);
+  if (isMerging) {
+    return (
+      stored && (
+        <section class="field merged" ref={scrollToNew}>
+          <span>Stored as revision {stored.revision}, which your value replaces</span>
+          <pre tabIndex={0}>{describeValue(stored)}</pre>
+        </section>
+      )
+    );
+  }
   return (
     <section class="notice warning conflict" role="alert" ref={scrollToNew}>
-      <h3>Not saved: {describeCause(wasNew, stored)}</h3>
+      <h3>Not saved: {describeCause(base === 0, stored)}</h3>
       {stored === null ? null : (
         <>
           <p>
             Revision {stored.revision} is stored now
-            {wasNew ? "" : `, and your change is based on revision ${draft.base}`}. Lines with − are
+            {base === 0 ? "" : `, and your change is based on revision ${base}`}. Lines with − are
             stored, lines with + are yours.
           </p>
-          <Diff before={describe(draftOf(stored))} after={describe(draft)} />
+          <Diff before={stored} after={mine} />
+          <div class="actions">
+            <DownloadButton connection={connection} name={name} label="Download the stored value" />
+            <button
+              type="button"
+              onClick={() => saveFile(new Blob([mine.bytes]), fileNameOf(name))}
+            >
+              Download mine
+            </button>
+          </div>
         </>
       )}
       <div class="actions">
         <button type="button" onClick={onDiscard}>
           {stored === null ? "Discard my change" : "Keep the stored value"}
         </button>
-        <button type="button" onClick={onMerge}>
+        <button
+          type="button"
+          onClick={() => {
+            setMerging(true);
+            onMerge();
+          }}
+        >
           Continue editing mine
         </button>
         <button type="button" class="dangerous" onClick={onReplace}>
@@ -50,31 +86,4 @@ export function Conflict({ draft, stored, onReplace, onDiscard, onMerge }: Confl
 function describeCause(wasNew: boolean, stored: StoredValue | null): string {
   if (stored === null) return "the key was deleted";
   return wasNew ? "the key has a value already" : "the value has changed since you loaded it";
-}
-
-/** The value and the attributes that a user can change, as text. */
-function describe({ body, contentType, metadata, ...draft }: Draft): string {
-  const text = typeof body === "string" ? (indentJson(body) ?? body) : null;
-  const content =
-    text ?? (body === null ? "a long value" : `${formatBytes(body.length)} of binary data`);
-  const attributes = [
-    contentType === "" ? "" : `Type: ${contentType}\n`,
-    metadata === "" ? "" : `Metadata: ${metadata}\n`,
-    describeExpiry(draft),
-  ];
-  return `${attributes.join("")}${content}`;
-}
-
-function describeExpiry({ expiry, ttl, kept }: Pick<Draft, "expiry" | "ttl" | "kept">): string {
-  if (expiry === "none") return "";
-  if (expiry === "ttl") return `Expires: after ${ttl}\n`;
-  return kept.expires === undefined
-    ? `Lease: ${kept.lease}\n`
-    : `Expires: ${formatTime(kept.expires * 1000)}\n`;
-}
-
-/** Returns a value as text for a comparison. */
-export function toReadable({ bytes, isComplete, size }: StoredValue): string {
-  const text = decodeText(bytes, isComplete);
-  return text === null ? `${formatBytes(size)} of binary data` : (indentJson(text) ?? text);
 }

@@ -10,18 +10,21 @@ interface DownloadButtonProps {
   readonly name: string;
   /** The revision to download, if the value is an earlier one. */
   readonly revision?: number;
+  readonly label?: string;
 }
 
+export const fileNameOf = (key: string): string =>
+  key.split("/").findLast((part) => part !== "") ?? "value";
+
 /** Saves a whole value as a file. */
-export function DownloadButton({ connection, name, revision }: DownloadButtonProps): VNode {
+export function DownloadButton({ connection, name, revision, label }: DownloadButtonProps): VNode {
   const { run, isRunning, error } = useAction(async () => {
-    const fileName = name.split("/").findLast((part) => part !== "") ?? "value";
-    saveFile(await downloadValue(connection, name, revision), fileName);
+    saveFile(await downloadValue(connection, name, revision), fileNameOf(name));
   });
   return (
     <>
       <button type="button" onClick={run} disabled={isRunning}>
-        Download
+        {label ?? "Download"}
       </button>
       <Failure error={error} />
     </>

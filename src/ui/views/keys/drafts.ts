@@ -1,38 +1,37 @@
-import type { Draft, NewKeyContent } from "../../model/value.ts";
+import { useState } from "preact/hooks";
+import { useApp } from "../../parts/context.ts";
 
 /**
- * The changes that are not saved yet, by namespace and key. They survive a look at another page and an
- * expired token. The browser asks before it closes a page that has some.
+ * The changes that are not saved yet, by token, namespace and key. They survive a look at another page and a
+ * sign-out. The browser asks before it closes a page that has some.
  */
-const drafts = new Map<string, Draft>();
+const drafts = new Map<string, unknown>();
 
-const idOf = (namespace: string, key: string): string => `${namespace}/${key}`;
+type SetDraft<T> = (draft: T | null) => void;
 
-export const readDraft = (namespace: string, key: string): Draft | null =>
-  drafts.get(idOf(namespace, key)) ?? null;
-
-export function keepDraft(namespace: string, key: string, draft: Draft | null): void {
-  if (draft === null) drafts.delete(idOf(namespace, key));
-  else drafts.set(idOf(namespace, key), draft);
+/**
+ * Returns a draft, a function that changes and keeps it, and one that only shows a draft without changes.
+ *
+ * @param key null for the new key of the namespace.
+ */
+export function useDraft<T>(
+  namespace: string,
+  key: string | null,
+): [T | null, SetDraft<T>, SetDraft<T>] {
+  const id = JSON.stringify([useApp().store.token, namespace, key]);
+  const [draft, show] = useState((drafts.get(id) ?? null) as T | null);
+  const keep: SetDraft<T> = (next) => {
+    if (next === null) drafts.delete(id);
+    else drafts.set(id, next);
+    show(next);
+  };
+  return [draft, keep, show];
 }
 
-/** The new key of each namespace. */
-const newKeys = new Map<string, NewKeyContent>();
-
-export const readNewKey = (namespace: string): NewKeyContent | null =>
-  newKeys.get(namespace) ?? null;
-
-export function keepNewKey(namespace: string, content: NewKeyContent | null): void {
-  if (content === null) newKeys.delete(namespace);
-  else newKeys.set(namespace, content);
-}
-
-/** Keeps them from the next user of the page. */
-export function forgetDrafts(): void {
-  drafts.clear();
-  newKeys.clear();
-}
+/** Asks before another draft replaces one with changes. */
+export const mayDiscard = (draft: unknown): boolean =>
+  !drafts.values().some((kept) => kept === draft) || confirm("Discard your unsaved change?");
 
 addEventListener("beforeunload", (event) => {
-  if (drafts.size + newKeys.size > 0) event.preventDefault();
+  if (drafts.size > 0) event.preventDefault();
 });

@@ -5,7 +5,7 @@ import { collectionsWrittenBy } from "../../../structures/collection/inspect.ts"
 import { indentJson } from "../../model/content.ts";
 import { formatBytes, formatTime } from "../../model/format.ts";
 import { locateJsonError } from "../../model/json.ts";
-import { type Draft, invalidJsonOf, type StoredValue, toNewValue } from "../../model/value.ts";
+import { type Draft, invalidJsonOf, toNewValue } from "../../model/value.ts";
 import { ConfirmDialog } from "../../parts/dialog.tsx";
 import { Failure } from "../../parts/failure.tsx";
 import { readFile } from "../../parts/files.ts";
@@ -13,7 +13,7 @@ import { focusNew } from "../../parts/focus.ts";
 import { useAction } from "../../parts/hooks.ts";
 import { loadValue, saveValue } from "../../store/keys.ts";
 import { hasCode } from "../../store/read.ts";
-import { Conflict } from "./conflict.tsx";
+import { Conflict, type RefusedSave } from "./conflict.tsx";
 import { IndexWarning } from "./index-notices.tsx";
 
 interface EditorProps {
@@ -32,16 +32,18 @@ interface EditorProps {
 /** Changes a value and its attributes. Saves them only if the stored value is the one of the draft. */
 export function Editor(props: EditorProps): VNode {
   const { connection, name, draft, onChange, onSaved, onCancel, notice, children } = props;
-  const [conflict, setConflict] = useState<{ readonly stored: StoredValue | null } | null>(null);
+  const [conflict, setConflict] = useState<RefusedSave | null>(null);
   // The stored value of one key is no reason to replace that of another.
   useEffect(() => setConflict(null), [name]);
   const save = async (base: number): Promise<void> => {
     setConflict(null);
+    const mine = toNewValue(draft);
     try {
-      onSaved(await saveValue(connection, name, toNewValue(draft), base));
+      onSaved(await saveValue(connection, name, mine, base));
     } catch (error) {
       if (!hasCode(error, "precondition_failed")) throw error;
-      setConflict({ stored: await loadValue(connection, name, { maxBytes: maxComparedBytes }) });
+      const stored = await loadValue(connection, name, { maxBytes: maxComparedBytes });
+      setConflict({ base, mine, stored });
     }
   };
   const saving = useAction(save);
@@ -69,14 +71,12 @@ export function Editor(props: EditorProps): VNode {
           notice
         ) : (
           <Conflict
-            draft={draft}
-            stored={conflict.stored}
+            {...conflict}
+            connection={connection}
+            name={name}
             onReplace={() => submit(conflict.stored?.revision ?? 0)}
             onDiscard={onCancel}
-            onMerge={() => {
-              change({ base: conflict.stored?.revision ?? 0 });
-              setConflict(null);
-            }}
+            onMerge={() => change({ base: conflict.stored?.revision ?? 0 })}
           />
         )}
         <ValueField draft={draft} change={change} invalidJson={invalidJson} />
@@ -105,7 +105,7 @@ export function Editor(props: EditorProps): VNode {
         <Failure error={saving.error} />
         <div class="actions">
           <button type="button" onClick={onCancel}>
-            Cancel
+            Discard
           </button>
           <button type="submit" class="primary" disabled={saving.isRunning}>
             {draft.base === 0 ? "Create" : "Save"}
@@ -136,7 +136,7 @@ export function Editor(props: EditorProps): VNode {
 }
 
 /** Longer values are compared by their beginning. */
-const maxComparedBytes = 262_144;
+const maxComparedBytes = 1_048_576;
 
 interface FieldProps {
   readonly draft: Draft;

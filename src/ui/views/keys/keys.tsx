@@ -1,5 +1,6 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
+import { exportKeys } from "../../../admin/export.ts";
 import type { KeysRoute } from "../../model/route.ts";
 import { limitsOf } from "../../model/scope.ts";
 import { emptyDraft, type NewKeyContent } from "../../model/value.ts";
@@ -8,8 +9,9 @@ import { useSettled } from "../../parts/hooks.ts";
 import { readSetting, writeSetting } from "../../parts/settings.ts";
 import { KeyText } from "../../parts/text.tsx";
 import type { LiveChange } from "../../store/changes.ts";
+import { Export } from "../export.tsx";
 import { Browser } from "./browser.tsx";
-import { keepNewKey, readNewKey } from "./drafts.ts";
+import { mayDiscard, useDraft } from "./drafts.ts";
 import { Feed } from "./feed.tsx";
 import { ImportFile } from "./import-file.tsx";
 import { NewKey } from "./new-key.tsx";
@@ -26,6 +28,7 @@ export function Keys({ route }: { readonly route: KeysRoute }): VNode {
   const { namespace, key } = route;
   const connection = store.open(namespace);
   const limits = limitsOf(scope);
+  const roots = limits.length === 0 ? [""] : limits;
   const [prefix, typed, setTyped] = usePrefix(route);
   const [delimiter, setDelimiter] = useState(
     () => readSetting(() => localStorage, "delimiter") ?? "/",
@@ -39,7 +42,7 @@ export function Keys({ route }: { readonly route: KeysRoute }): VNode {
   const [changes, setChanges] = useState<readonly LiveChange[]>([]);
   const [change, setChange] = useState<LiveChange | null>(null);
   /** A key that is not saved yet. It stays while the user looks at others. */
-  const [created, setCreated] = useState(() => readNewKey(namespace));
+  const [created, keepNew, showNew] = useDraft<NewKeyContent>(namespace, null);
   const [isShowingNew, setShowingNew] = useState(false);
   const receive = (received: readonly LiveChange[]): void => {
     setChanges((last) => [...received.toReversed(), ...last].slice(0, maxChanges));
@@ -51,14 +54,12 @@ export function Keys({ route }: { readonly route: KeysRoute }): VNode {
     navigate({ ...route, key: name });
   };
   const create = (content: NewKeyContent): void => {
-    setCreated(content);
+    showNew(content);
     setShowingNew(true);
+    // A link to any key then changes the route, and so shows that key.
+    if (key !== null) navigate({ ...route, key: null });
   };
-  const keepNew = (content: NewKeyContent | null): void => {
-    keepNewKey(namespace, content);
-    setCreated(content);
-  };
-  const isCreating = isEditing && isShowingNew && created !== null;
+  const isCreating = isEditing && isShowingNew && key === null && created !== null;
   useFocusRecovery(key, isCreating);
   return (
     <main id="content" class={`keys ${key !== null || isCreating ? "has-detail" : ""}`}>
@@ -83,25 +84,26 @@ export function Keys({ route }: { readonly route: KeysRoute }): VNode {
               {limits.length === 0 ? <ImportFile namespace={namespace} /> : null}
             </>
           ) : null}
+          <Export
+            action="Export"
+            name={namespace}
+            open={(control) => exportKeys(connection, { prefix: root || undefined }, control)}
+          >
+            all keys{root && [" with the prefix ", <KeyText text={root} />]}, at one revision
+          </Export>
         </Filter>
         <AllowedPrefixes limits={limits} root={root} onType={setTyped} />
         {prefix === "" ? null : (
           <Records
             connection={connection}
             route={route}
-            roots={limits.length === 0 ? [""] : limits}
+            roots={roots}
             text={prefix}
             reloads={writes}
           />
         )}
         {prefix === "" ? null : (
-          <Search
-            key={prefix}
-            connection={connection}
-            route={route}
-            prefix={limits.find((each) => prefix.startsWith(each)) ?? limits[0] ?? ""}
-            text={prefix}
-          />
+          <Search key={prefix} connection={connection} route={route} roots={roots} text={prefix} />
         )}
         <Browser
           key={JSON.stringify([root, delimiter])}
@@ -140,7 +142,11 @@ export function Keys({ route }: { readonly route: KeysRoute }): VNode {
           reloads={reloads}
           onWritten={() => setWrites((last) => last + 1)}
           onClose={() => select(null)}
-          onCopy={(draft) => create({ name: key, draft })}
+          onCopy={(draft) => {
+            if (!mayDiscard(created)) return;
+            keepNew(null);
+            create({ name: key, draft });
+          }}
         />
       )}
     </main>

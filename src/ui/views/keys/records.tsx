@@ -1,4 +1,5 @@
 import type { VNode } from "preact";
+import { useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
 import { formatRoute, type KeysRoute } from "../../model/route.ts";
 import { useLoad } from "../../parts/hooks.ts";
@@ -18,9 +19,12 @@ interface RecordsProps {
 
 /** Shows the records to which a unique index leads from a text. */
 export function Records({ connection, route, roots, text, reloads }: RecordsProps): VNode {
+  const [isPartial, setPartial] = useState(false);
   const { data: collections } = useLoad(
-    async (signal) =>
-      loadCollections(connection, await discoverCollections(connection, roots, signal), signal),
+    async (signal) => {
+      const names = await discoverCollections(connection, roots, signal, () => setPartial(true));
+      return loadCollections(connection, names, signal);
+    },
     [connection],
   );
   const { data } = useLoad(
@@ -55,6 +59,11 @@ export function Records({ connection, route, roots, text, reloads }: RecordsProp
           </p>
         </div>
       ))}
+      {isPartial && records.length === 0 ? (
+        <p class="hint">
+          The search for a unique value was partial: it covers the collections in 20 folders.
+        </p>
+      ) : null}
       {incomplete.length === 0 || records.length > 0 ? null : (
         <p class="hint warning">
           A search by value can miss records in an incomplete index:{" "}

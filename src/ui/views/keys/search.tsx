@@ -10,25 +10,25 @@ import { maxFound, type SearchProgress, searchKeys } from "../../store/search.ts
 interface SearchProps {
   readonly connection: Connection;
   readonly route: KeysRoute;
-  /** The prefix of the keys that are read. */
-  readonly prefix: string;
+  /** The prefixes that the token can read. */
+  readonly roots: readonly string[];
   readonly text: string;
 }
 
 /** Finds keys that contain a text anywhere. This reads all keys, so it starts only on request. */
-export function Search({ connection, route, prefix, text }: SearchProps): VNode {
+export function Search({ connection, route, roots, text }: SearchProps): VNode {
   const [progress, setProgress] = useState<SearchProgress | null>(null);
-  const [state, setState] = useState<"idle" | "running" | "done">("idle");
+  const [state, setState] = useState<"idle" | "running" | "stopped" | "done">("idle");
   const [error, setError] = useState<unknown>(null);
   useEffect(() => {
     if (state !== "running") return undefined;
     const ending = new AbortController();
-    searchKeys(connection, { prefix, text }, setProgress, ending.signal).then(
+    searchKeys(connection, { roots, text }, setProgress, ending.signal).then(
       () => setState("done"),
       (reason: unknown) => {
         if (ending.signal.aborted) return;
         setError(reason);
-        setState("done");
+        setState("stopped");
       },
     );
     return () => ending.abort();
@@ -41,7 +41,7 @@ export function Search({ connection, route, prefix, text }: SearchProps): VNode 
         </button>
       ) : null}
       {state === "running" ? (
-        <button type="button" onClick={() => setState("done")}>
+        <button type="button" onClick={() => setState("stopped")}>
           Stop searching
         </button>
       ) : null}
@@ -51,6 +51,7 @@ export function Search({ connection, route, prefix, text }: SearchProps): VNode 
           <p class="hint" role="status">
             {progress.found.length === maxFound ? "The first " : ""}
             {formatCount(progress.found.length, "result")} in {formatCount(progress.read, "key")}
+            {state === "stopped" && ". The search stopped before the last key."}
           </p>
           <ul class="results">
             {progress.found.map((key) => (

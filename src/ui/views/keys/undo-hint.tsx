@@ -1,12 +1,12 @@
 import type { VNode } from "preact";
+import { readHistory } from "../../../admin/facts.ts";
 import type { Connection } from "../../../client/connection.ts";
 import { formatSeconds } from "../../model/format.ts";
 import { useLoad } from "../../parts/hooks.ts";
-import { loadHistory } from "../../store/keys.ts";
 
 /** Says whether a deletion of keys can be undone. */
 export function UndoHint({ connection }: { readonly connection: Connection }): VNode {
-  const { data } = useLoad((signal) => loadHistory(connection, signal), [connection]);
+  const { data } = useLoad((signal) => readHistory(connection, signal), [connection]);
   if (data === null) return <>Without a history, only a backup can undo the deletion.</>;
   return data.keep === null ? (
     <>This namespace keeps no history, so only a backup can undo the deletion.</>

@@ -1,4 +1,5 @@
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { countKeys } from "../../../admin/facts.ts";
 import type { Connection } from "../../../client/connection.ts";
 import { type Total, updateTotal } from "../../model/total.ts";
 import {
@@ -13,7 +14,7 @@ import {
 import { useRetry } from "../../parts/hooks.ts";
 import { followChanges, type LiveChange } from "../../store/changes.ts";
 import { findFolders, listFolder, listKeysFrom } from "../../store/folders.ts";
-import { countKeys, hasKeys } from "../../store/keys.ts";
+import { hasKeys } from "../../store/keys.ts";
 import { hasCode } from "../../store/read.ts";
 
 /** The pause before each round of requests for lifetimes, in ms. */

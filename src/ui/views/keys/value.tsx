@@ -3,7 +3,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
 import { collectionsWrittenBy } from "../../../structures/collection/inspect.ts";
 import { toVisibleText } from "../../model/characters.ts";
-import { decodeText } from "../../model/content.ts";
+import { decodeText, previewOf } from "../../model/content.ts";
 import { formatBytes } from "../../model/format.ts";
 import {
   type Draft,
@@ -14,17 +14,18 @@ import {
 } from "../../model/value.ts";
 import { useApp } from "../../parts/context.ts";
 import { CopyButton } from "../../parts/copy.tsx";
-import { ConfirmDialog } from "../../parts/dialog.tsx";
+import { ConfirmDialog, Outdated } from "../../parts/dialog.tsx";
 import { Failure } from "../../parts/failure.tsx";
 import { type Loaded, useAction, useLoad } from "../../parts/hooks.ts";
 import { Loading } from "../../parts/loading.tsx";
 import { KeyText } from "../../parts/text.tsx";
 import { followKey, type LiveChange } from "../../store/changes.ts";
 import { type EarlierValue, deleteValue, loadValue } from "../../store/keys.ts";
+import { hasCode } from "../../store/read.ts";
 import { Attributes } from "./attributes.tsx";
 import { Content } from "./content.tsx";
 import { DownloadButton } from "./download.tsx";
-import { keepDraft, readDraft } from "./drafts.ts";
+import { mayDiscard, useDraft } from "./drafts.ts";
 import { Editor } from "./editor.tsx";
 import { History } from "./history.tsx";
 import { UndoHint } from "./undo-hint.tsx";
@@ -59,15 +60,11 @@ export function Value(props: ValueProps): VNode {
   const { store, isEditing, notify } = useApp();
   const connection = store.open(namespace);
   const [maxBytes, setMaxBytes] = useState(maxShownBytes);
-  const [draft, setDraft] = useState(() => readDraft(namespace, name));
-  const [isDeleting, setDeleting] = useState(false);
+  const [draft, edit, setDraft] = useDraft<Draft>(namespace, name);
+  const [deleted, setDeleted] = useState<StoredValue | null>(null);
   const loaded = useLiveValue(props, connection, maxBytes);
   const { data, isLoading, reload } = loaded;
   const value = data?.value ?? null;
-  const edit = (next: Draft | null): void => {
-    keepDraft(namespace, name, next);
-    setDraft(next);
-  };
 
   /** Only complete values can be edited, so a shortened one is loaded again. */
   const complete = async (shown: StoredValue, revision?: number): Promise<StoredValue | null> =>
@@ -79,6 +76,7 @@ export function Value(props: ValueProps): VNode {
     setDraft(whole === null ? emptyDraft : draftOf(whole));
   });
   const restoring = useAction(async (old: EarlierValue) => {
+    if (!mayDiscard(draft)) return;
     const whole = await complete(old, old.lastRevision);
     edit({ ...draftOf(whole ?? old), base: value?.revision ?? 0 });
   });
@@ -126,7 +124,7 @@ export function Value(props: ValueProps): VNode {
             onLoadAll={value.size <= maxLoadedBytes ? () => setMaxBytes(maxLoadedBytes) : null}
             onEdit={() => editing.run(value)}
             onCopy={() => onCopy({ ...draftOf(value), base: 0, expiry: "none", kept: {} })}
-            onDelete={() => setDeleting(true)}
+            onDelete={() => setDeleted(value)}
           />
           <Failure error={editing.error} />
           <Attributes name={name} value={value} isNew={value.revision === change?.revision} />
@@ -165,16 +163,16 @@ export function Value(props: ValueProps): VNode {
       <p class="hidden" role="status">
         {value === null ? "" : `Revision ${value.revision}`}
       </p>
-      {isDeleting && value !== null ? (
+      {deleted !== null ? (
         <DeleteDialog
           connection={connection}
           name={name}
-          value={value}
+          value={deleted}
           onDone={() => {
             reload();
             onWritten();
           }}
-          onClose={() => setDeleting(false)}
+          onClose={() => setDeleted(null)}
         />
       ) : null}
     </section>
@@ -234,24 +232,37 @@ interface DeleteDialogProps {
   readonly onClose: () => void;
 }
 
-function DeleteDialog({ connection, name, value, onDone, onClose }: DeleteDialogProps): VNode {
+function DeleteDialog({ connection, name, onDone, onClose, ...asked }: DeleteDialogProps): VNode {
   const { notify } = useApp();
+  const [value, setValue] = useState(asked.value);
+  const remove = async (): Promise<void> => {
+    try {
+      await deleteValue(connection, name, value.revision);
+      notify(`${toVisibleText(name)} was deleted`);
+    } catch (error) {
+      if (!hasCode(error, "precondition_failed")) throw error;
+      const stored = await loadValue(connection, name, { maxBytes: maxShownBytes });
+      if (stored !== null) {
+        setValue(stored);
+        throw new Outdated("another client has written the key");
+      }
+      notify(`${toVisibleText(name)} was deleted already`);
+    }
+    onDone();
+  };
   return (
     <ConfirmDialog
       title="Delete the key"
       action="Delete"
       isDangerous
-      onConfirm={async () => {
-        await deleteValue(connection, name, value.revision);
-        notify(`${toVisibleText(name)} was deleted`);
-        onDone();
-      }}
+      onConfirm={remove}
       onClose={onClose}
     >
       <p>
         <KeyText text={name} /> with its {formatBytes(value.size)} is deleted for all clients, if
         revision {value.revision} is still its value. <UndoHint connection={connection} />
       </p>
+      <pre>{previewOf(value.bytes)}</pre>
       <IndexWarning connection={connection} names={collectionsWrittenBy([name])} />
     </ConfirmDialog>
   );

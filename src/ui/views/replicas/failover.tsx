@@ -18,8 +18,10 @@ interface FailoverProps {
 
 /** Lets a new user watch how writes continue when the leader is killed. */
 export function Failover({ namespace, status, events, onKill }: FailoverProps): VNode {
-  const { store, isActive } = useApp();
-  const [isWriting, setWriting] = useState(false);
+  const { store, isActive, isEditing } = useApp();
+  const [isStarted, setStarted] = useState(false);
+  const isWriting = isStarted && isEditing;
+  useEffect(() => setStarted(false), [isEditing]);
   const [attempts, setAttempts] = useState<readonly Attempt[]>([]);
   useEffect(() => {
     if (!isWriting || !isActive) return undefined;
@@ -32,14 +34,16 @@ export function Failover({ namespace, status, events, onKill }: FailoverProps): 
     <section class="panel" aria-labelledby="failover-title">
       <h2 id="failover-title">Watch a failover</h2>
       <p class="muted">
-        This cluster runs on your machine, so you can break it. The test writes the key{" "}
-        <code>{testKey}</code> five times a second, and deletes it at the end.
+        This cluster runs on your machine, so you can break it, in all its namespaces at once. The
+        test writes the key <code>{testKey}</code> five times a second, and deletes it at the end.
+        {isEditing ? "" : " Turn on edit mode to start it."}
       </p>
       <div class="actions start">
         <button
           type="button"
           class={isWriting ? "" : "primary"}
-          onClick={() => setWriting(!isWriting)}
+          disabled={!isEditing}
+          onClick={() => setStarted(!isWriting)}
         >
           {isWriting ? "Stop writing" : "Start writing"}
         </button>

@@ -1,5 +1,6 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
+import { readCluster, readMembers } from "../../../admin/members.ts";
 import type { Connection } from "../../../client/connection.ts";
 import { formatTimeOfDay } from "../../model/format.ts";
 import type { ClusterReplica, ClusterStatus } from "../../../protocol/cluster-status.ts";
@@ -18,7 +19,7 @@ import { Failure } from "../../parts/failure.tsx";
 import { type Loaded, useLoad, usePolling } from "../../parts/hooks.ts";
 import { Loading } from "../../parts/loading.tsx";
 import { withCommands } from "../../parts/text.tsx";
-import { loadCluster, loadTransitions, LocalCluster } from "../../store/cluster.ts";
+import { LocalCluster } from "../../store/cluster.ts";
 import { Failover } from "./failover.tsx";
 import { FaultButtons } from "./fault-buttons.tsx";
 import { type GroupChange, GroupChangeDialog } from "./member-dialog.tsx";
@@ -84,6 +85,11 @@ export function Replicas({ namespace }: { readonly namespace: string }): VNode {
           <span>Warning: {withCommands(detail)}</span>
         </p>
       ))}
+      {faults === null ? null : (
+        <p class="muted">
+          A fault that you inject here affects the replica with that id in all namespaces.
+        </p>
+      )}
       {status === null ? (
         error === null ? (
           <Loading />
@@ -203,7 +209,7 @@ function useStatus(
     return true;
   }, [cluster, responding]);
   const polled = usePolling(
-    (signal) => loadCluster(connection, timeoutMs[faults?.slow ? "deployed" : place], signal),
+    (signal) => readCluster(connection, signal, timeoutMs[faults?.slow ? "deployed" : place]),
     // The first response decides how often to ask.
     {
       intervalMs: pollingMs[place],
@@ -229,7 +235,10 @@ function useTransitions(
   const [isChanging, setChanging] = useState(false);
   const { data: transitions } = usePolling(
     async (signal) => {
-      const found = await loadTransitions(connection, signal);
+      const { members } = await readMembers(connection, signal);
+      const found = new Map(
+        members.flatMap(({ id, role }) => (role === "voter" ? [] : [[id, role]])),
+      );
       setChanging(found.size > 0);
       return found;
     },

@@ -1,0 +1,36 @@
+import { useState } from "preact/hooks";
+import { readSetting, writeSetting } from "./settings.ts";
+
+/** The way back from a deletion or a replacement of keys. */
+export type UndoPoint = { readonly namespace: string; readonly timeMs: number } & (
+  | { readonly backup: string }
+  /** `revision` is the last one before the deletion. */
+  | { readonly prefix: string; readonly revision: number }
+);
+
+export interface UndoPoints {
+  /** The newest first. */
+  readonly points: readonly UndoPoint[];
+  /** Removes the point `old`, and adds `next`. */
+  readonly replace: (old: UndoPoint | null, next: UndoPoint | null) => void;
+}
+
+const maxAgeMs = 7 * 86_400_000;
+
+/** Keeps the undo points of a store in the browser, so that they survive a reload. */
+export function useUndoPoints(url: string): UndoPoints {
+  const name = `undo points of ${url}`;
+  const read = (): UndoPoint[] | null =>
+    JSON.parse(readSetting(() => localStorage, name) ?? "null") as UndoPoint[] | null;
+  const [points, setPoints] = useState(() => read() ?? []);
+  const isRecent = ({ timeMs }: UndoPoint): boolean => timeMs > Date.now() - maxAgeMs;
+  const replace: UndoPoints["replace"] = (old, next) =>
+    setPoints((shown) => {
+      // Another tab may have added points.
+      const kept = (read() ?? shown).filter((each) => each.timeMs !== old?.timeMs);
+      const all = (next === null ? kept : [next, ...kept]).filter(isRecent);
+      writeSetting(() => localStorage, name, JSON.stringify(all));
+      return all;
+    });
+  return { points: points.filter(isRecent), replace };
+}
