@@ -1,7 +1,7 @@
 /** Node hashes, signs and compresses in other threads, for which the virtual time does not wait. These replacements use none. */
 import { createHook } from "node:async_hooks";
 import { createHash, createHmac } from "node:crypto";
-import { gzipSync } from "node:zlib";
+import { gunzipSync, gzipSync } from "node:zlib";
 
 const { subtle } = crypto;
 const importKey = subtle.importKey.bind(subtle) as (...args: unknown[]) => Promise<CryptoKey>;
@@ -27,12 +27,19 @@ export const subtleMethods = {
 
 /** Replaces `new CompressionStream("gzip")`. */
 export class GzipStream extends TransformStream<Uint8Array, Uint8Array> {
-  constructor() {
+  constructor(_format: string, convert = gzipSync) {
     const chunks: Uint8Array[] = [];
     super({
       transform: (chunk) => void chunks.push(chunk),
-      flush: (output) => output.enqueue(gzipSync(Buffer.concat(chunks))),
+      flush: (output) => output.enqueue(convert(Buffer.concat(chunks))),
     });
+  }
+}
+
+/** Replaces `new DecompressionStream("gzip")`. */
+export class GunzipStream extends GzipStream {
+  constructor(format: string) {
+    super(format, gunzipSync);
   }
 }
 
