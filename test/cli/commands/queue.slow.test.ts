@@ -148,6 +148,17 @@ test("A deletion of all letters asks, and leaves other keys", async () => {
   expect(await kv.count()).toBe(2);
 });
 
+test("A deletion of all letters leaves those that arrive after the question", async () => {
+  await putLetters(["a:dead/1"]);
+  const fetch: Surroundings["fetch"] = async (url, init) => {
+    const response = await cli.fetch(url, init);
+    if (url.includes("count=")) await putLetters(["a:dead/2"]);
+    return response;
+  };
+  await run("delete a --all", { terminals: ["stdin", "stderr"], stdin: ["y"], fetch });
+  expect((await kv.list()).keys.map(({ name }) => name)).toEqual(["a:dead/2"]);
+});
+
 test.each(["--check", "list a --check", "dead a", "retry a --all", "delete a --all", "delete a x"])(
   "queue %s fails in a namespace that does not exist, and writes nothing",
   async (line) => {

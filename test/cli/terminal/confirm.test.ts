@@ -105,6 +105,39 @@ describe("On a terminal", () => {
     expect((await create("none", "y")).stdout).toMatch(/^history +none$/m);
   });
 
+  test.each(["del --all", "ns delete NAME", "import --replace"])(
+    "%s asks again if keys were added after it has counted them",
+    async (line) => {
+      const { cli, namespace, left } = await open();
+      const fetch = async (url: string, init?: RequestInit) => {
+        const response = await cli.fetch(url, init);
+        if (url.includes("count=")) await cli.output(["put", "z", "1"]);
+        return response;
+      };
+      const args = line.replace("NAME", namespace).split(" ");
+      const { code, stderr } = await cli.run(args, { terminals, stdin: ["y", "n"], fetch });
+      expect(stderr).toMatch(/3 keys.*\[y\/N\] .*there are now 4 keys\n.* all keys.*\[y\/N\]/);
+      expect([code, await left()]).toEqual([1, [...keys, "z"]]);
+    },
+  );
+
+  test("ns create asks again if the history was changed after it has read it", async () => {
+    const { cli, namespace } = await open();
+    const create = ["ns", "create", namespace, "--history"];
+    await cli.output([...create, "2h"]);
+    const fetch = async (url: string, init?: RequestInit) => {
+      const response = await cli.fetch(url, init);
+      await cli.output([...create, "3h"]);
+      return response;
+    };
+    const { code, stderr } = await cli.run([...create, "1h"], {
+      terminals,
+      stdin: ["y", "n"],
+      fetch,
+    });
+    expect([code, stderr]).toEqual([1, expect.stringMatching(/from 7200 s[^]*from 10800 s/)]);
+  });
+
   test("the rest of the typed input belongs to the command", async () => {
     const { cli, left } = await open();
     const stdin = ["y\n", file];
