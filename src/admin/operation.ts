@@ -40,7 +40,7 @@ export class Stopped<Effect> extends Error {
 
 /** Returns the error that has stopped an operation. */
 export const causeOf = (error: unknown): unknown =>
-  error instanceof Stopped ? error.cause : error;
+  error instanceof Stopped ? causeOf(error.cause) : error;
 
 /** An error that the library has found itself. Errors of the store are of the class `QuorumKVError`. */
 export class AdminError extends Error {
@@ -75,3 +75,6 @@ export const recover =
 /** True if a failed write may have been applied. */
 export const mayBeApplied = (error: unknown): boolean =>
   !(error instanceof QuorumKVError) || error.outcome === "unknown";
+
+/** The fields of a write that the client may retry after any failure. */
+export const idempotent = { isWrite: true, isIdempotent: true } as const;

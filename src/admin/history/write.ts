@@ -3,6 +3,7 @@ import { QuorumKVError } from "../../client/error.ts";
 import { toAsciiJson } from "../../client/json.ts";
 import { keyPath } from "../../client/key-path.ts";
 import { createId, type StoreRequest } from "../../client/request.ts";
+import { idempotent } from "../operation.ts";
 import { fitsInTransaction } from "./batches.ts";
 import type { Step } from "./plan.ts";
 
@@ -30,7 +31,7 @@ export async function writeSteps(
   // The key makes retries safe.
   const headers = { ...request.headers, "Idempotency-Key": createId() };
   try {
-    await connection.send({ ...request, headers, isWrite: true, isIdempotent: true });
+    await connection.send({ ...request, headers, ...idempotent });
     return { type: "written" };
   } catch (error) {
     if (!(error instanceof QuorumKVError)) throw error;

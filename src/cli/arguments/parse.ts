@@ -14,7 +14,7 @@ export function parseInteger(text: string): number {
 }
 
 /** Checks a time that the client interprets itself. The store checks all others. */
-export function parseDuration(text: string): string {
+export function checkDuration(text: string): string {
   if (toMs(text) >= 0) return text;
   throw new InvalidArgumentError("It must be a time like 30, 500ms, 90s or 5m.");
 }

@@ -1,11 +1,16 @@
-import type { Context, StoreOptions } from "../context.ts";
+import type { Context } from "../context.ts";
 import { quoteOption } from "./shell-quote.ts";
 
 /**
- * Returns the option that leads a printed command to the store of this run. An environment variable may be set for this run
+ * Formats a command for the user to run, with the URL of the store. An environment variable may be set for this run
  * only, and an undo would then change another store. The access token is left out, because it must not get into logs.
  */
-export function urlOptions(context: Context, options: StoreOptions): readonly string[] {
-  const url = options.url ?? context.variable("QUORUMKV_URL");
-  return url === undefined ? [] : [quoteOption("--url", url)];
+export function formatCommand(
+  context: Context,
+  command: string,
+  ...args: readonly string[]
+): string {
+  const url = context.options.url ?? context.variable("QUORUMKV_URL");
+  const store = url === undefined ? [] : [quoteOption("--url", url)];
+  return ["quorumkv", command, ...store, ...args].join(" ");
 }

@@ -9,7 +9,7 @@ import type { Context } from "../context.ts";
 import { exitCodes, Failure, usageError } from "../failure.ts";
 import { checkIndexes, ignoreIndexesOption, type IndexOptions } from "../namespace/collections.ts";
 import { noteIfFirstWrite } from "../namespace/missing-namespace.ts";
-import { parseDuration } from "../arguments/parse.ts";
+import { checkDuration } from "../arguments/parse.ts";
 
 interface LockOptions extends IndexOptions {
   readonly ttl: string;
@@ -29,7 +29,7 @@ export function addLockCommand(program: Command, context: Context): void {
     .option(
       "--wait <time>",
       "longest time to wait for another holder; default: no limit",
-      parseDuration,
+      checkDuration,
     )
     .option("--holder <text>", "value of the key while the lock is held, to name the holder")
     .option(...ignoreIndexesOption)

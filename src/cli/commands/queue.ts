@@ -14,7 +14,7 @@ import { escapeControls } from "../io.ts";
 import { failIfNamespaceMissing } from "../namespace/missing-namespace.ts";
 import { readAllNamespaces, readNamespace } from "../overview/read-queues.ts";
 import { formatNamespaces } from "../overview/read-status.ts";
-import { parseDuration } from "../arguments/parse.ts";
+import { checkDuration } from "../arguments/parse.ts";
 import { findUndo, type Undo } from "../restore/undo.ts";
 
 interface ListOptions {
@@ -54,7 +54,7 @@ export function addQueueCommands(program: Command, context: Context): void {
     .option(
       "--max-age <time>",
       `with --check: how long a job may be due; default: ${defaultMaxAge}`,
-      parseDuration,
+      checkDuration,
     )
     .option("--all", "the queues of all namespaces")
     .option("--prefix <text>", "with --all: only namespaces with this prefix")

@@ -5,7 +5,7 @@ import { confirm, type ConfirmOptions } from "../terminal/confirm.ts";
 import type { Context } from "../context.ts";
 import { exitCodes, usageError } from "../failure.ts";
 import { escapeLines } from "../io.ts";
-import { parseCount, parseDuration as checkDuration } from "../arguments/parse.ts";
+import { parseCount, checkDuration } from "../arguments/parse.ts";
 import { maxDollarsOf } from "../verify/capacity/price.ts";
 import { describeCapacity, exitCodeOfCapacity, formatCapacity } from "../verify/capacity/report.ts";
 import { measureCapacity, minLimits } from "../verify/capacity/run.ts";

@@ -1,6 +1,5 @@
 /** `queue list --all`: reads the queues of all namespaces. */
-import { QuorumKVError } from "../../client/error.ts";
-import { isVerification } from "../../protocol/limits.ts";
+import { isRetryable } from "../../client/error.ts";
 import {
   type FoundQueues,
   findQueues,
@@ -9,8 +8,7 @@ import {
 } from "../../structures/queue/discover.ts";
 import type { Context } from "../context.ts";
 import { describeError } from "../failure.ts";
-import { listNamespaces } from "./list-namespaces.ts";
-import { noNamespaces } from "./read-status.ts";
+import { listForAll } from "./read-status.ts";
 import { WorkList } from "./work-list.ts";
 
 export interface QueuesOfNamespace extends FoundQueues {
@@ -38,27 +36,20 @@ export async function readAllNamespaces(
   prefix: string | undefined,
   names: readonly string[],
 ): Promise<QueuesOfNamespace[]> {
-  // The verification of a backup has a copy of its queues.
-  const all = (await listNamespaces(context, prefix))
-    .map(({ name }) => name)
-    .filter((name) => !isVerification(name));
-  if (all.length === 0) throw noNamespaces(prefix);
+  const all = (await listForAll(context, prefix)).map(({ name }) => name);
   const unread = { queues: [], complete: false, error: "left out, since the store keeps failing" };
   const results: QueuesOfNamespace[] = all.map((namespace) => Object.assign({ namespace }, unread));
   const list = new WorkList(context, [...all.entries()]);
-  await list.run(parallel, async () => {
-    for (let next; (next = list.take()) !== undefined;) {
-      const [i, namespace] = next;
-      let isOutage = false;
-      try {
-        const { queues, complete } = await readNamespace(context, namespace, names);
-        results[i] = { namespace, queues: queues.filter((each) => !isEmpty(each)), complete };
-      } catch (error) {
-        results[i] = { ...unread, namespace, error: describeError(error).message };
-        isOutage = error instanceof QuorumKVError && error.retryable;
-      }
-      await list.finish(null, isOutage);
+  await list.each(parallel, async ([i, namespace]) => {
+    let isOutage = false;
+    try {
+      const { queues, complete } = await readNamespace(context, namespace, names);
+      results[i] = { namespace, queues: queues.filter((each) => !isEmpty(each)), complete };
+    } catch (error) {
+      results[i] = { ...unread, namespace, error: describeError(error).message };
+      isOutage = isRetryable(error);
     }
+    await list.finish(null, isOutage);
   });
   return results;
 }

@@ -53,6 +53,13 @@ export class WorkList<Item> {
     await this.#progress.add(1);
   }
 
+  /** Runs `work` for each item, several at once. */
+  each(parallel: number, work: (item: Item) => Promise<unknown>): Promise<void> {
+    return this.run(parallel, async () => {
+      for (let item; (item = this.take()) !== undefined;) await work(item);
+    });
+  }
+
   /** Runs `work` several times at once. If one throws, the others finish their present items first. */
   async run(parallel: number, work: () => Promise<void>): Promise<void> {
     const errors: unknown[] = [];

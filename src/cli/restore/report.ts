@@ -8,6 +8,7 @@ import { formatKeys } from "../terminal/format.ts";
 import { isCompacted } from "../namespace/history.ts";
 import { escapeControls } from "../io.ts";
 import { quoteOption } from "../arguments/shell-quote.ts";
+import { formatCommand } from "../arguments/url-option.ts";
 import { withoutNoChange } from "../connection/store-messages.ts";
 
 /** To the store, this restore is a series of ordinary writes, so it leaves the stored responses valid. */
@@ -33,15 +34,12 @@ const describeWrites = (counts: Counts): string =>
 export class Report {
   readonly #context: Context;
   readonly #plan: Plan;
-  readonly #urlOptions: readonly string[];
   readonly #ignoreIndexes: boolean;
 
-  /** @param urlOptions lead the printed commands to the same store. */
-  constructor(context: Context, plan: Plan, urlOptions: readonly string[], ignoreIndexes: boolean) {
+  constructor(context: Context, plan: Plan, ignoreIndexes: boolean) {
     this.#ignoreIndexes = ignoreIndexes;
     this.#context = context;
     this.#plan = plan;
-    this.#urlOptions = urlOptions;
   }
 
   /** Names both revisions, so that the user can undo even a restore whose process was killed. */
@@ -125,7 +123,7 @@ export class Report {
     const { revision, prefix, onlyMissing } = scope;
     const { namespace } = this.#context;
     const run = (command: string, ...args: readonly string[]): string =>
-      ["quorumkv", command, ...this.#urlOptions, ...args].join(" ");
+      formatCommand(this.#context, command, ...args);
     const range = prefix === undefined ? [] : [quoteOption("--prefix", prefix)];
     const whole = `${namespace}-${revision}.ndjson`;
     const earlier = prefix === undefined ? whole : `${namespace}-${revision}-prefix.ndjson`;
@@ -181,9 +179,9 @@ export class Report {
   /** Leaves out the access token, which must not get into logs, and `--yes`, so that the command asks again. */
   #commandFor(revision: number, needsExtended = false): string {
     const { prefix, onlyMissing, includeLeased, includeExtended } = this.#plan.scope;
-    return [
-      "quorumkv restore",
-      ...this.#urlOptions,
+    return formatCommand(
+      this.#context,
+      "restore",
       quoteOption("-n", this.#context.namespace),
       `--revision ${revision}`,
       ...(prefix === undefined ? [] : [quoteOption("--prefix", prefix)]),
@@ -191,6 +189,6 @@ export class Report {
       ...(includeLeased ? ["--include-leased"] : []),
       ...(includeExtended || needsExtended ? ["--include-extended"] : []),
       ...(this.#ignoreIndexes ? ["--ignore-indexes"] : []),
-    ].join(" ");
+    );
   }
 }

@@ -1,5 +1,5 @@
 import { quoteOption } from "../arguments/shell-quote.ts";
-import { urlOptions } from "../arguments/url-option.ts";
+import { formatCommand } from "../arguments/url-option.ts";
 import type { Context } from "../context.ts";
 import { readRetention } from "../namespace/loss.ts";
 
@@ -18,14 +18,14 @@ export async function findUndo(context: Context, prefix: string, revision: numbe
     return {
       message: `the namespace ${namespace} keeps no history, so only a backup can undo this`,
     };
-  const command = [
-    "quorumkv restore",
-    ...urlOptions(context, context.options),
+  const command = formatCommand(
+    context,
+    "restore",
     quoteOption("-n", namespace),
     `--revision ${revision}`,
     ...(prefix === "" ? [] : [quoteOption("--prefix", prefix)]),
     "--only-missing",
-  ].join(" ");
+  );
   const condition = history === "unknown" ? " if the namespace keeps history" : "";
   return { command, message: `to undo this${condition}, run: ${command}` };
 }

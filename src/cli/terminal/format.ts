@@ -48,4 +48,8 @@ export const describeEntry = (name: string, entry: Entry<ArrayBuffer>): object =
   ...toJsonValue(new Uint8Array(entry.value)),
 });
 
-export const formatKeys = (count: number): string => (count === 1 ? "1 key" : `${count} keys`);
+/** Returns a text like "1 backup" or "2 backups". */
+export const formatCount = (count: number, noun: string): string =>
+  `${count} ${noun}${count === 1 ? "" : "s"}`;
+
+export const formatKeys = (count: number): string => formatCount(count, "key");

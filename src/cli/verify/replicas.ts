@@ -1,6 +1,7 @@
+import { readCluster } from "../../admin/members.ts";
 import type { Connection } from "../../client/connection.ts";
 import { pause } from "../../client/time.ts";
-import type { ClusterReplica, ClusterStatus } from "../../protocol/cluster-status.ts";
+import type { ClusterReplica } from "../../protocol/cluster-status.ts";
 import type { UsageCounts } from "../../protocol/management.ts";
 
 /** The comparison of the states of all replicas. */
@@ -32,15 +33,7 @@ export async function checkReplicas(
   const endMs = performance.now() + maxWaitMs;
   const hashes = new AppliedHashes();
   for (let statusRequests = 1; ; statusRequests++) {
-    const { replicas } = await connection.json<ClusterStatus>(
-      {
-        method: "GET",
-        path: "/cluster",
-        isWrite: false,
-        signal,
-      },
-      "replicas",
-    );
+    const { replicas } = await readCluster(connection, signal);
     const comparison = hashes.compare(replicas);
     if (comparison.type !== "undecided" || performance.now() + pollMs > endMs) {
       const counts = replicas.flatMap((each) => each.counts ?? []);

@@ -43,7 +43,7 @@ export async function readJsonBody<Schema extends z.ZodMiniType>(
   const bytes = await readBody(request, maxBytes, () => {
     return new Problem("body_too_large", `the body exceeds the limit of ${maxBytes} bytes`);
   });
-  const json = parseJson(bytes, advice);
+  const json = decodeBody(bytes, advice);
   const parsed = z.safeParse(schema, json);
   if (parsed.success) return { body: parsed.data, bytes };
   const issue = parsed.error.issues[0]!;
@@ -117,7 +117,7 @@ function describeUnion(issue: z.core.$ZodIssueInvalidUnion): string {
     : `its field ${String(field)} ${describeRule(inner)}`;
 }
 
-function parseJson(bytes: Uint8Array, advice = "send less at once"): unknown {
+function decodeBody(bytes: Uint8Array, advice = "send less at once"): unknown {
   let excess: string | null;
   try {
     const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: false }).decode(bytes);

@@ -1,14 +1,14 @@
+import { readCluster } from "../../../admin/members.ts";
 import type { Connection } from "../../../client/connection.ts";
-import { QuorumKVError } from "../../../client/error.ts";
+import { isRetryable } from "../../../client/error.ts";
 import type { ClusterStatus } from "../../../protocol/cluster-status.ts";
 
 /** Returns null if the store does not report its status, as can happen under overload. */
 export async function readStatus(connection: Connection): Promise<ClusterStatus | null> {
-  const request = { method: "GET", path: "/cluster", isWrite: false } as const;
   try {
-    return await connection.json<ClusterStatus>(request, "replicas");
+    return await readCluster(connection);
   } catch (error) {
-    if (error instanceof QuorumKVError && error.retryable) return null;
+    if (isRetryable(error)) return null;
     throw error;
   }
 }

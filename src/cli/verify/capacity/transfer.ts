@@ -1,3 +1,4 @@
+import { moveLeader } from "../../../admin/members.ts";
 import type { Connection } from "../../../client/connection.ts";
 import { QuorumKVError } from "../../../client/error.ts";
 import { pause } from "../../../client/time.ts";
@@ -61,13 +62,9 @@ export async function changeLeader(
   if (from === null || term === null) return "the store reported no leader";
   const to = target ?? replicas.find(({ role }) => role === "follower")?.id;
   if (to === undefined) return "the namespace has no follower that could lead";
-  const body = JSON.stringify({ replica: to });
   const startMs = performance.now();
   try {
-    const after = await connection.json<{ readonly leader: string; readonly term: number }>(
-      { method: "POST", path: "/cluster/leader", body, isWrite: true },
-      "leader",
-    );
+    const after = await moveLeader(connection, { replica: to });
     if (after.leader !== to || after.term <= term) return "the leader has not changed";
     return { from, to, startMs, endMs: performance.now() };
   } catch (error) {

@@ -60,14 +60,3 @@ export const chooseRegion = (candidates: readonly string[], used: readonly strin
 
 /** A member to cancel may block the replacement of another one. */
 const stepOrder: readonly Step["type"][] = ["cancel", "wait", "replace"];
-
-export function describeStep(step: Step): string {
-  switch (step.type) {
-    case "replace":
-      return `replace replica ${step.id} by one in ${step.region}`;
-    case "cancel":
-      return `cancel the new replica ${step.id}`;
-    case "wait":
-      return `wait until replica ${step.id} has left`;
-  }
-}

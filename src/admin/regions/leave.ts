@@ -1,14 +1,15 @@
 import type { Connection } from "../../client/connection.ts";
-import { QuorumKVError } from "../../client/error.ts";
-import type { StoreRequest } from "../../client/request.ts";
+import { pause } from "../../client/time.ts";
 import type { MemberStatus } from "../../protocol/management.ts";
-import {
-  chooseRegion,
-  findDisplaced,
-  planMove,
-  type RegionMove,
-  type Step,
-} from "./region-plan.ts";
+import { Stopped } from "../operation.ts";
+import type { StoreRequest } from "../../client/request.ts";
+import { chooseRegion, findDisplaced, planMove, type RegionMove, type Step } from "./plan.ts";
+
+/** A new member that the namespace needs after a failure. A second run cannot find that out. */
+export interface Repair {
+  readonly region: string;
+  readonly replaces?: string;
+}
 
 /** A namespace whose new replica needs longer than these polls finishes the change by itself. */
 const maxPolls = 30;
@@ -21,13 +22,9 @@ const regionsOfVoters = (members: readonly MemberStatus[]): readonly string[] =>
  * Replaces the members of one namespace that are in a region.
  *
  * @returns false if a change continues.
- * @throws Error if a change was refused or cancelled, or has left fewer voters.
+ * @throws Error if a change was refused or cancelled. It is a `Stopped<Repair>` if the namespace then needs a new member.
  */
-export async function leaveRegion(
-  connection: Connection,
-  namespace: string,
-  move: RegionMove,
-): Promise<boolean> {
+export async function leaveRegion(connection: Connection, move: RegionMove): Promise<boolean> {
   const send = (method: StoreRequest["method"], path = "", body?: object) =>
     connection.json<{ readonly done?: boolean; readonly members: readonly MemberStatus[] }>(
       {
@@ -49,7 +46,7 @@ export async function leaveRegion(
       if (step === undefined) return true;
       if (step.type === "wait") {
         polls++;
-        await new Promise((resolve) => setTimeout(resolve, pollMs));
+        await pause(pollMs);
         ({ members } = await send("GET"));
         continue;
       }
@@ -64,19 +61,15 @@ export async function leaveRegion(
       // The request that cancels a learner also removes a voter, which the learner may have become meanwhile.
       const remaining = regionsOfVoters(members);
       if (step.type === "cancel" && remaining.length < voters) {
-        throw new Error(
-          `replica ${step.id} got its vote before it was removed, so the namespace lacks a replica: run \`quorumkv cluster add -n ${namespace} --region ${chooseRegion(move.to, remaining)}\``,
-        );
+        const message = `replica ${step.id} got its vote before it was removed, so the namespace lacks a replica`;
+        throw new Stopped({ region: chooseRegion(move.to, remaining) }, new Error(message));
       }
     }
   } catch (error) {
     const left = plan().find(({ type, id }) => type === "replace" && displaced.includes(id));
-    if (left?.type !== "replace" || !(error instanceof Error)) throw error;
-    // A second run cannot find out that this voter was being replaced.
-    const message = `${error.message}; the replacement of replica ${left.id} may be cancelled: to begin it again, run \`quorumkv cluster add -n ${namespace} --region ${left.region} --replaces ${left.id}\``;
-    throw error instanceof QuorumKVError
-      ? new QuorumKVError(message, error, error.details)
-      : new Error(message, { cause: error });
+    throw left?.type === "replace"
+      ? new Stopped({ region: left.region, replaces: left.id }, error)
+      : error;
   }
   return plan().length === 0;
 }
