@@ -65,7 +65,7 @@ const membersOf: Partial<Record<ProblemCode, readonly (readonly string[])[]>> = 
   out_of_range: [["operation"]],
   out_of_bounds: [["operation", "key", "value"]],
   too_many_keys: [["operation"]],
-  bad_body: [[], ["imported"]],
+  bad_body: [[], ["imported"], ["parameters", "columns", "imported"]],
   bad_key: [[], ["imported"]],
   forbidden: [[], ["right"], ["right", "prefixes"]],
   response_discarded: [["succeeded", "revision"]],

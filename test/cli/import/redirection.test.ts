@@ -81,16 +81,17 @@ const unescape = (text: string): string =>
 describe("An export of release 0.2", async () => {
   const content = { "a/ä": "Zoë", "a/z": "1", ö: "日本語のテキスト" };
 
-  test.for(Object.entries(redirections))("survives %s, or is refused", async ([, redirect]) => {
+  test.for<[string, BufferEncoding]>([
+    ["UTF-8", "utf8"],
+    ["UTF-16", "utf16le"],
+  ])("is read after Windows has saved it in %s", async ([, encoding]) => {
     const cli = new CliUnderTest();
     for (const [key, value] of Object.entries(content)) await cli.output(["put", key, value]);
     const { stdout } = await cli.run(["export"]);
-    const bytes = Buffer.from(unescape(stdout));
+    const bytes = Buffer.from(`\ufeff${toWindows(unescape(stdout))}`, encoding);
     const copy = new CliUnderTest();
-    const { code, stderr } = await copy.run(["import"], { stdin: [redirect(bytes)] });
-    const imported = keysIn(await copy.output(["export"]));
-    if (code === 0) expect(imported).toEqual(keysIn(stdout));
-    else expect([stderr, imported]).toEqual([expect.stringContaining("was damaged"), []]);
+    await copy.output(["import"], { stdin: [bytes] });
+    expect(keysIn(await copy.output(["export"]))).toEqual(keysIn(stdout));
   });
 });
 
