@@ -1,3 +1,4 @@
+import type { ImportProgress } from "../protocol/import.ts";
 import { ExpectedError } from "../protocol/error-log.ts";
 import type { Integer } from "../protocol/json/value.ts";
 
@@ -103,7 +104,7 @@ export type RequestOutcome = "not_applied" | "applied" | "unknown";
 export type HeaderMap = Readonly<Record<string, string>>;
 
 /** The fields that only some errors have. Each comment names these errors for /openapi.json. */
-export interface ProblemFields {
+export interface ProblemFields extends ImportProgress {
   /** `precondition_failed`, `lock_held`: the revision of the key; null if it has no value. */
   readonly current_revision?: Integer | null;
   /** `precondition_failed` of a transaction: the positions of the failed conditions. */
@@ -130,6 +131,10 @@ export interface ProblemFields {
   readonly prefixes?: readonly string[];
   /** A failed import: the number of keys that were imported. */
   readonly imported?: Integer;
+  /** `bad_body` of an import: the parameters with which the file may be read. */
+  readonly parameters?: readonly string[];
+  /** `bad_body` of an import: the columns of the file, if that of the key or of the value is missing. */
+  readonly columns?: readonly string[];
   /** `wrong_piece`: the piece to send next. */
   readonly expected_piece?: Integer;
   /** `bad_time_floor`: the time floor to send; null to send none. */

@@ -13,7 +13,7 @@ const maxValueBytes = 512 * 1024;
 
 /** Only the edge limits a client's transaction to 128 operations, so replicas accept more. */
 const minKeys = maxTransactionOperations;
-const maxKeys = 5 * minKeys;
+export const maxKeys = 5 * minKeys;
 
 /** The maximum size of a transaction with more than `minKeys`, by `sizeOfItem`. */
 const maxBytes = 512 * 1024;

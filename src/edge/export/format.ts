@@ -122,6 +122,8 @@ export interface ExportItem {
   readonly key: string;
   /** The value to import, or the reason to skip the key. */
   readonly value: ImportedValue | "expired" | "leased";
+  /** Identifies the bytes of a large value. */
+  readonly fingerprint?: Uint8Array;
 }
 
 /** A value with its expiry or lease, if it has one. */

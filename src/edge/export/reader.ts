@@ -26,7 +26,7 @@ export class ExportReader {
   #lines = 0;
 
   /**
-   * @param staged that of the restore to which the keys belong; null for an import.
+   * @param staged the progress of the restore to which the keys belong, or the lines that an import skips, with an empty digest.
    * @param keepsLeases false for an import, which skips keys with leases: they would need the leases of
    * another state.
    */
@@ -45,6 +45,11 @@ export class ExportReader {
   /** The lines read so far, and a digest of their text. */
   get progress(): PieceProgress {
     return { lines: this.#lines, digest: this.#hasher.toString() };
+  }
+
+  /** The number of the current line. */
+  get line(): number {
+    return this.#lines;
   }
 
   /** True if the current line was staged by an earlier attempt. */
@@ -76,6 +81,7 @@ export class ExportReader {
   /** Another attempt must send the same lines, since those of the first are staged. */
   #checkRepeated(): void {
     const { lines, digest } = this.progress;
+    if (this.#staged.digest === "") return;
     if (lines === this.#staged.lines && digest === this.#staged.digest) return;
     const detail =
       "the piece differs from what an earlier attempt has sent; send the same piece, or begin a restore with another name";
@@ -93,9 +99,9 @@ export class ExportReader {
     const reader = new LongLineReader(async (bytes) => upload?.add(bytes));
     const text = await reader.read(this.#hashed(line));
     this.#hasher.updateText("\n");
-    const { value, large } = (await upload?.finish()) ?? { value: new Uint8Array() };
-    const separate = { value, ...omitUndefined({ large }) };
-    return this.#skipLease(parseExportLine(text, Date.now(), separate));
+    const { value = new Uint8Array(), large, fingerprint } = (await upload?.finish()) ?? {};
+    const parsed = parseExportLine(text, Date.now(), { value, ...omitUndefined({ large }) });
+    return this.#skipLease({ ...parsed, ...omitUndefined({ fingerprint }) });
   }
 
   #skipLease(line: ExportLine): ExportLine {
@@ -138,6 +144,6 @@ export async function uploadIfLarge(
   if (typeof item.value === "string" || item.value.value.byteLength <= maxValueBytes) return item;
   const upload = new ValueUpload(group);
   await upload.add(item.value.value);
-  const { value, large } = await upload.finish();
-  return { ...item, value: { ...item.value, value, ...omitUndefined({ large }) } };
+  const { value, large, fingerprint } = await upload.finish();
+  return { ...item, fingerprint, value: { ...item.value, value, ...omitUndefined({ large }) } };
 }

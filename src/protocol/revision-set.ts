@@ -27,6 +27,12 @@ export class RevisionSet {
     this.#ranges.push([revision === last + 1 ? first : revision, revision]);
   }
 
+  /** Adds revisions that are higher than all others. */
+  addAll({ ranges }: RevisionSet): void {
+    for (const [first, last] of ranges)
+      for (let revision = first; revision <= last; revision++) this.add(revision);
+  }
+
   /** Finds the last range that begins at or before a revision; -1 without one. */
   #indexOf(revision: number): number {
     let [low, high] = [0, this.#ranges.length];

@@ -1,0 +1,40 @@
+/** What the store and its importing clients share. */
+import type { Integer } from "./json/value.ts";
+import { type RevisionRange, RevisionSet } from "./revision-set.ts";
+
+/** The most names of kept keys in a response. */
+export const maxKeptNames = 10_000;
+
+/** The most ranges in the parameter `written`. They fit into half of the 16 KB that a URL may have. */
+const maxRanges = 1500;
+
+/** How far one request of an import has come. Results and errors have only the fields that apply. */
+export interface ImportProgress {
+  /** An import with `overwrite=false`: the number of keys that have another value, and were left as they are. */
+  readonly kept?: Integer;
+  /** An import with `overwrite=false`: the first 10,000 kept keys. */
+  readonly kept_names?: readonly string[];
+  /** An import with `attempt`: the revisions that it has written, in the form of the parameter `written`. */
+  readonly written?: string;
+  /** An import with `attempt`: the number of keys that earlier attempts have written. */
+  readonly earlier?: Integer;
+  /** An import with `attempt`: the parameter `skip` that continues after an error. */
+  readonly skip?: Integer;
+}
+
+/** Returns the newest revisions as the differences between the ends of their ranges: 5 to 7, and 9, become `5.2.2.0`. */
+export const formatRevisions = ({ ranges }: RevisionSet): string =>
+  ranges
+    .slice(-maxRanges)
+    .flat()
+    .map((end, i, ends) => end - (ends[i - 1] ?? 0))
+    .join(".");
+
+export function parseRevisions(text: string): RevisionSet {
+  const ranges: RevisionRange[] = [];
+  for (const [, gap, length] of text.matchAll(/(\d+)\.(\d+)/g)) {
+    const first = (ranges.at(-1)?.[1] ?? 0) + Number(gap);
+    ranges.push([first, first + Number(length)]);
+  }
+  return new RevisionSet(ranges);
+}
