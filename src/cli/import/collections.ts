@@ -1,7 +1,7 @@
 /** Keeps an import from breaking the indexes of a collection that exists already. */
+import { type ImportLine, keyOf } from "../../admin/import/lines.ts";
 import type { Context } from "../context.ts";
 import { BatchedIndexCheck } from "../namespace/collections.ts";
-import type { ImportLine } from "./lines.ts";
 
 /** The most lines and characters that wait for their check. */
 const maxWaiting = { lines: 10_000, characters: 8 * 1024 * 1024 };
@@ -37,7 +37,3 @@ async function* groupsOf(lines: AsyncIterable<ImportLine>): AsyncGenerator<Impor
   }
   yield waiting;
 }
-
-/** Parsing each value would slow the import. In a collection's name, JSON writers escape only slashes. */
-const keyOf = ({ text }: ImportLine): string =>
-  /"key"\s*:\s*"([^"]*)/.exec(text)?.[1]?.replaceAll("\\/", "/") ?? "";

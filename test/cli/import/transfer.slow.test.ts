@@ -285,7 +285,7 @@ describe("import", () => {
       "Key;Value;value_b64;Content-Type;metadata;expires",
       'a;;/w==;text/css;"{""n"":12345678901234567890,\n""by"":""ä""}";2027-01-01 02:00:00+0100',
       "b;1;;;;1798765200",
-      "old;1;;;;1",
+      "old;1;;;;1700000000",
     ];
     const result = await cli.run(["import", "--json"], { stdin: [rows.join("\n")] });
     expect(JSON.parse(result.stdout)).toEqual({
@@ -299,6 +299,13 @@ describe("import", () => {
       String.raw`{"key":"a","value_b64":"/w==","content_type":"text/css","metadata_json":"{\"n\":12345678901234567890,\"by\":\"\\u00e4\"}","expires":1798765200}`,
     );
     expect(JSON.parse(b!)).toEqual({ key: "b", value: "1", expires: 1798765200 });
+  });
+
+  test("reads the columns that the user names", async () => {
+    const cli = new CliUnderTest();
+    const args = ["import", "--key-column", "Code", "--value-column", "Name"];
+    await cli.output(args, { stdin: ["Name,Code\nAustria,AT\n"] });
+    expect(await contentOf(cli)).toEqual({ AT: "Austria" });
   });
 
   test("reads all fields of a file for Workers KV", async () => {
@@ -319,10 +326,10 @@ describe("import", () => {
 
   test.each([
     ["", "the file is empty"],
-    ["a,b\n1,2", "the file is neither JSON nor CSV whose first row names the columns"],
-    ["key,size\na,1", "row 1: the column value is missing"],
+    ["a,b\n1,2", /has the columns "a", "b", but no .* \(--key-column, --value-column\)$/m],
+    ["key,size\na,1", 'row 1: has the columns "key", "size", but no column "value"'],
     ["key,value,Value\na,1,2", 'row 1: "value" and "Value" have the same meaning'],
-    ["key,expires\na,1", "row 1: the column value is missing"],
+    ["key,expires\na,1", 'but no column "value"'],
     ["key,value\na,1\nb,1,2", "row 3: has more cells than the first row"],
     ["key,value\n\na,1\nb", "row 4: has 1 cells instead of 2"],
     ['key,value\na,"1', "row 2: a quote is not closed"],
@@ -332,11 +339,11 @@ describe("import", () => {
     ["key,value,value_b64\na,1,MQ==", "row 2: has both value and value_b64"],
     ["key,value,expires\na,1,31.12.2027", 'row 2: expires is "31.12.2027"'],
     ["key,value,metadata\na,1,{x}", "row 2: metadata is not JSON"],
-    [Buffer.from("key,value\na,\u00e4", "latin1"), "the text is not valid UTF-8: save it in UTF-8"],
+    [Buffer.from("key,value\na,\u00e4", "latin1"), "the file is not valid UTF-8"],
     ["[1]", "element 0: must be an object with the texts key and value"],
     ['[{"key":"a","value":1}]', "element 0: value: must be of type string, not 1"],
     ['[{"key":"a"', "the JSON array is not valid"],
-    ['{"key":"a","value":"1"}\n', "--format list"],
+    ['{"key":"a","value":"1"}\n', "choose the format list (--format)"],
     [
       '{"format":"quorumkv-export","version":1,"namespace":"a","revision":1}\n{"key":"a","value":"1"}\n',
       "the export is incomplete: its last line is missing",
@@ -354,7 +361,7 @@ describe("import", () => {
   ])("rejects %j", async (text, message) => {
     const cli = new CliUnderTest();
     const { code, stderr } = await cli.run(["import"], { stdin: [text] });
-    expect(stderr).toContain(message);
+    expect(stderr).toMatch(message);
     expect(code).toBe(1);
     expect(await contentOf(cli)).toEqual({});
   });
@@ -374,7 +381,10 @@ describe("import", () => {
     expect(JSON.parse(stderr).detail).toMatch(
       /^row 10004: .*; 10000 keys had been imported, and stay$/,
     );
-    expect(cli.requests).toEqual(["POST /import", "POST /import"]);
+    expect(cli.requests.map((each) => each.split("?")[0])).toEqual([
+      "POST /import",
+      "POST /import",
+    ]);
     writeFileSync(file, `key,value\n${rows.join("\n")}\n"`);
     expect((await cli.run(["import", file])).stderr).toBe(
       `${storeLine}quorumkv: ${file}: row 10004: a quote is not closed; 10000 keys had been imported, and stay\n`,
@@ -384,7 +394,7 @@ describe("import", () => {
   test("reads other encodings only if they are stated", async () => {
     const cli = new CliUnderTest();
     const stdin = [Buffer.from("key;value\r\nname;J\u00fcrgen\r\n", "latin1")];
-    expect((await cli.run(["import"], { stdin })).stderr).toContain("--encoding windows-1252");
+    expect((await cli.run(["import"], { stdin })).stderr).toMatch(/windows-1252.*\(--encoding\)/);
     await cli.output(["import", "--encoding", "windows-1252"], { stdin });
     expect(await contentOf(cli)).toEqual({ name: "J\u00fcrgen" });
     const unknown = await cli.run(["import", "--encoding", "ansi?"], { stdin });
@@ -396,7 +406,7 @@ describe("import", () => {
     const stdin = ['{"name":"shop","value":"42"}'];
     expect(await cli.run(["import"], { stdin })).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining("--format object"),
+      stderr: expect.stringMatching(/the format object.*\(--format\)/),
     });
     expect(cli.requests).toEqual([]);
     await cli.output(["import", "--format", "object"], { stdin });
@@ -426,11 +436,11 @@ describe("import", () => {
     const value = btoa("Welcome");
     const stdin = [JSON.stringify({ key: "a", value }, null, 2).repeat(2)];
     const { stderr } = await cli.run(["import"], { stdin });
-    expect(stderr).toMatch(/look like base64, but count as text: 2.*--format consul/);
+    expect(stderr).toMatch(/look like base64, but count as text: 2.*in the format consul/);
     expect(await contentOf(cli)).toEqual({ a: value });
-    expect((await cli.run(["import", "--format", "consul"], { stdin })).stderr).not.toMatch(
-      "base64",
-    );
+    expect(
+      (await cli.run(["import", "--format", "consul", "--overwrite"], { stdin })).stderr,
+    ).not.toMatch("base64");
     expect(await contentOf(cli)).toEqual({ a: "Welcome" });
   });
 
@@ -498,7 +508,8 @@ describe("import --replace", () => {
     );
     expect(await cli.output(["ls"])).toBe(`${keys.toSorted().join("\n")}\n`);
     const pieces = cli.requests
-      .slice(-3, -1)
+      .filter((each) => each.startsWith("POST /import"))
+      .slice(-2)
       .map((each) => each.replace(/restore=[\w-]+/, "restore=X"));
     expect(pieces).toEqual([
       "POST /import?replace=true&restore=X&piece=1",

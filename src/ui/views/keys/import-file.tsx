@@ -1,30 +1,40 @@
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
-import { type StatedFormat, statedFormats } from "../../../files/formats.ts";
+import { useId, useState } from "preact/hooks";
+import { retryMs } from "../../../admin/backups.ts";
+import type { Imported, ImportEffect } from "../../../admin/import/run.ts";
+import { addUpload, pieceOf, previewUpload, type Upload } from "../../../admin/import/upload.ts";
+import { Stopped } from "../../../admin/operation.ts";
+import { replaceKeys } from "../../../admin/replace.ts";
+import { QuorumKVError } from "../../../client/error.ts";
+import { statedFormats } from "../../../files/formats.ts";
 import { describeDifferences } from "../../../files/report/summary.ts";
 import { collectionsWrittenBy } from "../../../structures/collection/inspect.ts";
 import { formatCount, toSentence } from "../../model/format.ts";
 import { useApp } from "../../parts/context.ts";
-import { ConfirmDialog } from "../../parts/dialog.tsx";
+import { ConfirmDialog, type Work } from "../../parts/dialog.tsx";
 import { Failure } from "../../parts/failure.tsx";
 import { readFile } from "../../parts/files.ts";
-import { useLoad } from "../../parts/hooks.ts";
+import { useLoad, useSettled } from "../../parts/hooks.ts";
 import { Checkbox } from "../../parts/inputs.tsx";
 import { KeyText } from "../../parts/text.tsx";
 import { discoverCollections } from "../../store/collections.ts";
-import { importKeys, previewImport } from "../../store/import.ts";
-import { type SafetyBackup, useLosses } from "../losses.tsx";
-import { Undo } from "../restore.tsx";
+import { useLosses } from "../losses.tsx";
 import { IndexWarning } from "./index-notices.tsx";
 
 interface ImportFileProps {
   readonly namespace: string;
 }
 
+/** An import that has kept keys with another value. */
+interface Conflicts {
+  readonly upload: Upload;
+  readonly result: Imported;
+}
+
 /** Writes the keys of a file, after it has shown them. */
 export function ImportFile({ namespace }: ImportFileProps): VNode {
   const [file, setFile] = useState<File | null>(null);
-  const [safety, setSafety] = useState<SafetyBackup | null>(null);
+  const [conflicts, setConflicts] = useState<Conflicts | null>(null);
   return (
     <>
       <label class="file">
@@ -39,34 +49,78 @@ export function ImportFile({ namespace }: ImportFileProps): VNode {
           }}
         />
       </label>
-      <Undo safety={safety} onDone={setSafety} />
-      {file === null ? null : (
+      {file !== null ? (
         <ImportDialog
           namespace={namespace}
           file={file}
-          onDone={setSafety}
+          onKept={setConflicts}
           onClose={() => setFile(null)}
         />
+      ) : conflicts === null ? null : (
+        <KeptDialog namespace={namespace} {...conflicts} onClose={() => setConflicts(null)} />
       )}
     </>
   );
 }
 
+/** Returns a function that adds the `total` keys of a file, and reports in its dialog how far it has got. */
+function useImport(namespace: string) {
+  const { store, notify } = useApp();
+  return async (
+    work: Work,
+    upload: Upload,
+    total: number,
+    overwrite: boolean,
+  ): Promise<Imported> => {
+    const keys = formatCount(total, "key");
+    let shown = 0;
+    const report = ({ imported, isUncertain }: ImportEffect): void => {
+      shown = Math.min(total, isUncertain ? Math.max(shown, imported) : imported);
+      work.report(
+        `Imported ${isUncertain ? "at least " : ""}${shown.toLocaleString("en")} of ${keys}.`,
+      );
+    };
+    work.report(`Importing ${keys} …`);
+    const control = { signal: work.signal, overwrite, onProgress: report };
+    try {
+      const result = await addUpload(store.connect(namespace, retryMs), upload, control);
+      notify(`${formatCount(result.imported, "key")} imported`);
+      return result;
+    } catch (error) {
+      if (!(error instanceof Stopped)) throw error;
+      report(error.effect as ImportEffect);
+      throw error.cause;
+    }
+  };
+}
+
 interface ImportDialogProps extends ImportFileProps {
   readonly file: File;
-  readonly onDone: (safety: SafetyBackup | null) => void;
+  readonly onKept: (conflicts: Conflicts) => void;
   readonly onClose: () => void;
 }
 
-function ImportDialog({ namespace, file, onDone, onClose }: ImportDialogProps): VNode {
+const textFields = [
+  ["keyColumn", "Key column", "key"],
+  ["valueColumn", "Value column", "value"],
+  ["encoding", "Encoding", "UTF-8"],
+] as const;
+
+function ImportDialog({ namespace, file, onKept, onClose }: ImportDialogProps): VNode {
   const { store, notify } = useApp();
   const connection = store.open(namespace);
-  const [format, setFormat] = useState<StatedFormat | undefined>(undefined);
+  const add = useImport(namespace);
+  const [fields, setFields] = useState<Omit<Upload, "bytes">>({});
+  const [overwrite, setOverwrite] = useState(false);
   const [replace, setReplace] = useState(false);
-  const options = { format, replace };
-  const { data, error, isLoading } = useLoad(
-    async (signal) => previewImport(connection, await readFile(file), options, signal),
-    [file, format, replace],
+  const settled = useSettled(fields, 400);
+  const { data, error } = useLoad(
+    async (signal) => {
+      const upload = { ...settled, bytes: await readFile(file) };
+      const preview = await previewUpload(connection, upload, replace, signal);
+      return { ...preview, upload, settled, replace };
+    },
+    [file, settled, replace],
   );
   // The preview has only the first keys. The others can belong to any collection.
   const { data: others } = useLoad(
@@ -74,33 +128,38 @@ function ImportDialog({ namespace, file, onDone, onClose }: ImportDialogProps): 
     [connection],
     data !== null && data.imported > data.keys.length,
   );
-  const touched = new Set([
-    ...collectionsWrittenBy(data?.keys.map(({ key }) => key) ?? []),
-    ...(others ?? []),
-  ]);
+  const names = data?.keys.map(({ key }) => key) ?? [];
+  const touched = new Set([...collectionsWrittenBy(names), ...(others ?? [])]);
   const losses = useLosses(namespace, "the file");
-  const isChecked = data !== null && error === null && !isLoading;
+  const isChecked = data?.settled === fields && data.replace === replace && error === null;
+  const columnsId = useId();
+  const columns = error instanceof QuorumKVError ? error.details["columns"] : undefined;
   return (
     <ConfirmDialog
       title="Import a file"
       action={replace ? "Replace all keys" : "Import"}
-      isDangerous={replace}
+      isDangerous={replace || overwrite}
       isReady={isChecked && (!replace || losses.isReady)}
       phrase={replace ? namespace : ""}
-      onConfirm={async () => {
-        const safety = replace ? await losses.backUp() : null;
-        const { imported } = await importKeys(connection, await readFile(file), options);
-        notify(`${formatCount(imported, "key")} imported`);
-        onDone(safety);
+      onConfirm={async (work) => {
+        const { upload, imported } = data!;
+        if (replace) {
+          const { result } = await losses.guard(work, (options) =>
+            replaceKeys(store, namespace, [pieceOf(upload)], options),
+          );
+          return notify(`${formatCount(result.imported, "key")} imported`);
+        }
+        const result = await add(work, upload, imported, overwrite);
+        if (result.kept > 0) onKept({ upload, result });
       }}
       onClose={onClose}
     >
       <label class="field">
         <span>Format</span>
         <select
-          value={format ?? ""}
+          value={fields.format ?? ""}
           onChange={({ currentTarget: { value } }) =>
-            setFormat(statedFormats.find((each) => each === value))
+            setFields({ ...fields, format: statedFormats.find((each) => each === value) ?? "" })
           }
         >
           <option value="">Recognise it by the structure</option>
@@ -111,6 +170,30 @@ function ImportDialog({ namespace, file, onDone, onClose }: ImportDialogProps): 
           ))}
         </select>
       </label>
+      <div class="fields">
+        {textFields.map(([name, label, placeholder]) => (
+          <label key={name} class="field">
+            <span>{label}</span>
+            <input
+              value={fields[name] ?? ""}
+              placeholder={placeholder}
+              list={name === "encoding" ? undefined : columnsId}
+              spellcheck={false}
+              onInput={(event) => setFields({ ...fields, [name]: event.currentTarget.value })}
+            />
+          </label>
+        ))}
+      </div>
+      <datalist id={columnsId}>
+        {(columns as readonly string[] | undefined)?.map((each) => (
+          <option key={each} value={each} />
+        ))}
+      </datalist>
+      {replace ? null : (
+        <Checkbox isChecked={overwrite} onChange={setOverwrite}>
+          Overwrite keys that have another value
+        </Checkbox>
+      )}
       <Checkbox isChecked={replace} onChange={setReplace}>
         Delete all other keys (needs an export file)
       </Checkbox>
@@ -118,17 +201,12 @@ function ImportDialog({ namespace, file, onDone, onClose }: ImportDialogProps): 
       {!isChecked ? null : (
         <>
           <p>
-            <strong>{formatCount(data.imported, "key")}</strong> of <KeyText text={file.name} /> are
-            written, and replace existing ones with the same names:
+            <strong>{formatCount(data.imported, "key")}</strong> of <KeyText text={file.name} />{" "}
+            {replace || overwrite
+              ? "are written, and replace existing ones with the same names:"
+              : "are written, except those that exist with another value:"}
           </p>
-          <ul>
-            {data.keys.map(({ key }) => (
-              <li key={key}>
-                <KeyText text={key} />
-              </li>
-            ))}
-            {data.imported > data.keys.length ? <li>…</li> : null}
-          </ul>
+          <KeyList names={names} total={data.imported} />
           {describeDifferences(data).map((text) => (
             <p key={text}>{toSentence(text)}.</p>
           ))}
@@ -138,3 +216,39 @@ function ImportDialog({ namespace, file, onDone, onClose }: ImportDialogProps): 
     </ConfirmDialog>
   );
 }
+
+interface KeptDialogProps extends ImportFileProps, Conflicts {
+  readonly onClose: () => void;
+}
+
+function KeptDialog({ namespace, upload, result, onClose }: KeptDialogProps): VNode {
+  const add = useImport(namespace);
+  const { imported, kept, keptNames } = result;
+  return (
+    <ConfirmDialog
+      title={`Kept ${formatCount(kept, "key")}`}
+      action="Import again and overwrite"
+      isDangerous
+      onConfirm={async (work) => void (await add(work, upload, imported + kept, true))}
+      onClose={onClose}
+    >
+      <p>
+        Imported {formatCount(imported, "key")}. These were left as they are, because their value,
+        metadata or expiry differs from the file:
+      </p>
+      <KeyList names={keptNames.slice(0, 20)} total={kept} />
+      <p>Overwriting writes all keys of the file again, also those that have changed since.</p>
+    </ConfirmDialog>
+  );
+}
+
+const KeyList = ({ names, total }: { names: readonly string[]; total: number }): VNode => (
+  <ul>
+    {names.map((key) => (
+      <li key={key}>
+        <KeyText text={key} />
+      </li>
+    ))}
+    {total > names.length ? <li>…</li> : null}
+  </ul>
+);

@@ -79,3 +79,13 @@ function parseShortLine(text: string): ShortLine {
     return {};
   }
 }
+
+/** Returns the key of a line; empty if it has none. Parsing each value would slow the import. */
+export function keyOf({ text }: ImportLine): string {
+  try {
+    return JSON.parse(/"key"\s*:\s*("(?:[^"\\]|\\.)*")/.exec(text)?.[1] ?? '""') as string;
+  } catch {
+    // The store reports the mistake.
+    return "";
+  }
+}
