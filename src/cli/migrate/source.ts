@@ -1,6 +1,7 @@
 import { withoutCredentials } from "../../client/error.ts";
 import { pause } from "../../client/time.ts";
 import { parseExactJson } from "../../protocol/json/text.ts";
+import { jurisdictionOf } from "../../protocol/limits.ts";
 import { exitCodes, Failure } from "../failure.ts";
 import { escapeControls, type Io } from "../io.ts";
 import { reasonOf } from "../connection/reach.ts";
@@ -76,6 +77,7 @@ export class WorkersKVSource {
   readonly #url: string;
   /** Names the API in messages. */
   readonly #address: string;
+  readonly #id: string;
   readonly #token: string;
   readonly #onPause: SourceOptions["onPause"];
   /** The times of the last requests, as many as one period may have. */
@@ -88,7 +90,17 @@ export class WorkersKVSource {
     const [accountPart, namespacePart] = [account, namespace].map(encodeURIComponent);
     this.#url = `${url.replace(/\/+$/, "")}/accounts/${accountPart}/storage/kv/namespaces/${namespacePart}`;
     this.#address = withoutCredentials(url);
+    this.#id = namespace;
     this.#token = token;
+  }
+
+  /** Returns the jurisdiction that the namespace is restricted to; null without one. */
+  async jurisdiction(): Promise<string | null> {
+    const response = await this.#request("", undefined, [403, 404]);
+    // Cloudflare then refuses the list of keys too. A quorumkv store does not, and has the jurisdiction in the id.
+    if (!response.ok) return jurisdictionOf(this.#id);
+    const { result } = await this.#parse<{ result: { jurisdiction?: string | null } }>(response);
+    return result.jurisdiction || null;
   }
 
   /** Yields all keys, in the order of their bytes in UTF-8. */

@@ -43,8 +43,9 @@ export async function writeKeys(
     // The first write creates the namespace.
     const { created } = state;
     state.endWrite(revision, created === null ? await target.readCreation() : created);
-    if (revision !== null) continue;
-    if (group.length === 1) refused.push(group[0]!.name);
+    if (revision !== null)
+      state.seen.add(group.map(({ name, content }) => [name, content ? content.expiration : 0]));
+    else if (group.length === 1) refused.push(group[0]!.name);
     else groups.unshift(...group.map((write) => [write]));
   }
   return refused;

@@ -187,6 +187,58 @@ describe("migrate", () => {
     expect(await values()).toEqual(["a 2", "b mine", "c 2", "equal 1", "own 1"]);
   });
 
+  test("revives no key that others have deleted, and still copies new ones", async () => {
+    const migration = new Migration();
+    const { cli, source } = migration;
+    for (const name of ["a", "session"]) source.items.set(name, { value: "1" });
+    await migration.copy();
+    await cli.output(["del", "session"]);
+    source.items.set("new", { value: "2" });
+    for (let run = 0; run < 2; run++) {
+      const { code, stderr } = await migration.run();
+      expect(stderr).toContain("kept 1 key that others have changed in the store: session.");
+      expect(code).toBe(4);
+    }
+    expect((await migration.content()).map(({ key }) => key)).toEqual(["a", "new"]);
+    expect(await migration.copy("--overwrite")).toContain("copied 1 key");
+  });
+
+  test("copies a key again that it has deleted itself, or whose copy has expired", async () => {
+    const migration = new Migration();
+    const { items } = migration.source;
+    items.set("a", { value: "1" }).set("b", { value: "1" });
+    items.set("c", { value: "1", expiration: startMs / 1000 + 90 });
+    await migration.copy();
+    items.delete("b");
+    await migration.copy();
+    vi.setSystemTime(startMs + 100_000);
+    items.set("b", { value: "2" }).set("c", { value: "2" });
+    expect(await migration.copy()).toBe("copied 2 keys, deleted 0, compared 3");
+  });
+
+  test("without its list of keys, copies no missing key once others have written", async () => {
+    const migration = new Migration();
+    for (const name of ["a", "session"]) migration.source.items.set(name, { value: "1" });
+    await migration.copy();
+    rmSync(`${migration.state}.keys`);
+    await migration.cli.output(["del", "session"]);
+    for (let run = 0; run < 2; run++) expect((await migration.run()).code).toBe(4);
+    expect((await migration.content()).map(({ key }) => key)).toEqual(["a"]);
+  });
+
+  test.each([
+    ["shop", "eu.shop"],
+    ["us.shop", "eu.shop"],
+  ])("takes no data from the EU to the namespace %s", async (namespace, suggestion) => {
+    const migration = new Migration();
+    migration.source.jurisdiction = "eu";
+    migration.source.items.set("a", { value: "1" });
+    const { code, stderr } = await migration.run(["-n", namespace]);
+    expect(stderr).toContain(`nothing was copied. Use -n ${suggestion}\n`);
+    expect(code).toBe(1);
+    expect(migration.source.requests).toEqual(["GET /"]);
+  });
+
   test("continues after an interruption, without reading everything again", async () => {
     const migration = new Migration();
     const { source } = migration;

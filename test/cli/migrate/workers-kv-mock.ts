@@ -16,6 +16,7 @@ export class WorkersKVMock {
   readonly items = new Map<string, Item>();
   /** Keys that lists miss, as they do for a while after a write. */
   readonly unlisted = new Set<string>();
+  jurisdiction: string | undefined;
   /** All requests, as "GET /keys". */
   readonly requests: string[] = [];
   /** Returns what happens instead of the normal response. */
@@ -44,6 +45,10 @@ export class WorkersKVMock {
     if (fault !== null) return fault;
     if (request.headers.get("Authorization") !== "Bearer secret") {
       return failure(401, "Authentication error");
+    }
+    if (pathname === "/") {
+      const result = { id: "src", title: "SOURCE", jurisdiction: this.jurisdiction };
+      return Response.json({ success: true, errors: [], result });
     }
     if (pathname === "/keys") return this.#list(searchParams);
     if (pathname === "/bulk/get")
