@@ -20,10 +20,11 @@ export function readTime(value: unknown, name: string): number | null {
 }
 
 /**
- * From 2001 to 2286, a Unix time has 10 digits in seconds, 13 in ms, 16 in µs, and 19 in ns. Returns null for
- * other numbers, which are something else: 3600, 20270131, the days of a spreadsheet, or the ticks of .NET.
+ * Seconds near the present are the usual case. From 2001 to 2286, a Unix time has 10 digits in seconds, 13 in ms, 16 in µs,
+ * and 19 in ns. Returns null for other numbers, such as 3600, 20270131, the days of a spreadsheet, or the ticks of .NET.
  */
 function toSeconds(number: number): number | null {
+  if (Math.abs(number * 1000 - Date.now()) <= maxTtlMs) return number;
   const times = [1, 1e3, 1e6, 1e9].map((perSecond) => number / perSecond);
   // Applications write the year 9999 for "never".
   const isInYear9999 = (time: number): boolean => time >= 253_370_678_400 && time < 253_402_387_200;

@@ -96,9 +96,9 @@ export const forBulkWrite =
     if (text.length > maxChars && /[\u0100-\uffff]|\\u(?!00)/.test(text)) {
       throw new InvalidFile(`has more than ${maxChars} characters: put this value by itself`);
     }
-    const { expiration: time } = element;
-    const isEarly = Number(time) > 0 && Number(time) < 1e9;
-    return convert(isEarly ? { ...element, expiration: 1e9 } : element, text, report);
+    const [time, yearAgo] = [Number(element["expiration"]), Date.now() / 1000 - 365 * 86_400];
+    const isOld = time > 0 && time < yearAgo;
+    return convert(isOld ? { ...element, expiration: yearAgo } : element, text, report);
   };
 
 /** Leaves the first and the last line of an export as they are. */
