@@ -14,7 +14,7 @@ export const assetsPath = join(root, "src/edge/ui/assets.generated.ts");
 
 /** Returns the license of a bundled package as a comment. */
 function noticeOf(name: string): string {
-  const [path] = globSync(join(root, "node_modules", name, "LICENSE*"));
+  const [path = ""] = globSync(join(root, "node_modules", name, "LICENSE*"));
   const license = readFileSync(path, "utf8").trim();
   const text = `\nContains the package ${name}, whose license requires this notice:\n\n${license}`;
   return `${text.replaceAll(/^/gm, "// ").replaceAll(/ +$/gm, "")}\n`;
@@ -61,7 +61,7 @@ export async function buildAssets(): Promise<UiAssets> {
     page: readFileSync(join(import.meta.dirname, "index.html"), "utf8"),
     script: app.replace("./pages.js", `./pages.js?v=${hashOf(pages)}`),
     pages,
-    style: styles.outputFiles[0].text,
+    style: styles.outputFiles.map(({ text }) => text).join(""),
   };
   const lines = Object.entries(assets).map(([name, text]) => {
     const etag = `"${hashOf(text)}"`;

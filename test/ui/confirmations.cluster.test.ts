@@ -79,6 +79,7 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
       await batch.continue();
       await see(`Stopped. Deleted ${(2001 - left).toLocaleString("en")} keys.`);
       expect(await kv.count({ prefix: "k/" })).toBe(left);
+      await page.locator(".total", { hasText: `${left.toLocaleString("en")} key` }).waitFor();
     }
     await edit("#/range/keys");
     await button("Undo …").click();

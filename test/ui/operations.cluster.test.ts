@@ -128,7 +128,7 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await button("Edit").click();
     await page.getByRole("textbox", { name: "Value" }).fill('{\n"n": 1,}');
     await page.getByText("see line 2, column 8").waitFor();
-    await button("Cancel").click();
+    await button("Discard").click();
     await button("Delete by prefix …").waitFor();
     await page.getByRole("searchbox").fill("none");
     await page.getByText("No key has this prefix").waitFor();

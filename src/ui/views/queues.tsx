@@ -109,7 +109,7 @@ function formatFailedAt(text: string | null): string {
 
 /** Shows the first line of a text, and the rest on request. */
 function Long({ text }: { readonly text: string }): VNode {
-  const start = /^.{0,160}/u.exec(text)![0];
+  const start = /^.{0,120}/u.exec(text)![0];
   const [isOpen, setOpen] = useState(false);
   if (start === text) return <KeyText text={text} />;
   return (
@@ -118,7 +118,14 @@ function Long({ text }: { readonly text: string }): VNode {
         <KeyText text={start} /> …
       </summary>
       <pre tabIndex={0}>
-        {isOpen && text.split("\n").map((line) => [<KeyText text={line} />, "\n"])}
+        {isOpen &&
+          text
+            .split("\n")
+            .map((line) => [
+              /^ */.exec(line)![0],
+              <KeyText text={line.replace(/^ +/, "")} />,
+              "\n",
+            ])}
       </pre>
     </details>
   );

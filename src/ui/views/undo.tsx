@@ -33,7 +33,7 @@ export function Undo({ onDone }: { readonly onDone: () => void }): VNode {
   return (
     <>
       {undo.points
-        .filter(isShown)
+        .filter((point) => (scope?.can.includes("write") ?? true) && isShown(point))
         .slice(0, maxShown)
         .map((point) => (
           <Offer key={point.timeMs} point={point} onAsk={() => setAsked(point)} />

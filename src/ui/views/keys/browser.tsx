@@ -83,7 +83,7 @@ export function Browser({ onSelect, isSearch, ...props }: BrowserProps): VNode {
         state.error === null ? (
           <Waiting />
         ) : null
-      ) : folder.items.length === 0 ? (
+      ) : folder.items.length === 0 && folder.cursor === null ? (
         <NoKeys connection={props.connection} root={root} />
       ) : (
         <>

@@ -84,13 +84,15 @@ export function Keys({ route }: { readonly route: KeysRoute }): VNode {
               {limits.length === 0 ? <ImportFile namespace={namespace} /> : null}
             </>
           ) : null}
-          <Export
-            action="Export"
-            name={namespace}
-            open={(control) => exportKeys(connection, { prefix: root || undefined }, control)}
-          >
-            all keys{root && [" with the prefix ", <KeyText text={root} />]}, at one revision
-          </Export>
+          {limits.length > 0 ? null : (
+            <Export
+              action="Export"
+              name={namespace}
+              open={(control) => exportKeys(connection, { prefix: root || undefined }, control)}
+            >
+              all keys{root && [" with the prefix ", <KeyText text={root} />]}, at one revision
+            </Export>
+          )}
         </Filter>
         <AllowedPrefixes limits={limits} root={root} onType={setTyped} />
         {prefix === "" ? null : (

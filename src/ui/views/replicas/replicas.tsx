@@ -85,7 +85,7 @@ export function Replicas({ namespace }: { readonly namespace: string }): VNode {
           <span>Warning: {withCommands(detail)}</span>
         </p>
       ))}
-      {faults === null ? null : (
+      {faults === null || status === null ? null : (
         <p class="muted">
           A fault that you inject here affects the replica with that id in all namespaces.
         </p>
