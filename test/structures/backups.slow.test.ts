@@ -200,7 +200,7 @@ test("An import that merges admits a duplicate, which rewrite reports, and a dou
     const receipt = await fill(kv);
     const file = await cli(store, "export");
     await change(kv, receipt);
-    await cli(store, "import --ignore-indexes", file);
+    await cli(store, "import --ignore-indexes --overwrite", file);
     expect((await users(kv).list()).items.filter(({ value }) => value.email === "😀")).toHaveLength(
       2,
     );

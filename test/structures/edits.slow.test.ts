@@ -70,7 +70,10 @@ test.each(Array.from({ length: last - first + 1 }, (_, i) => first + i))(
           (id, user) => edit(kv, id, user),
           (id) => kv.delete(`users/${id}`),
           (id, user) =>
-            cli("import", JSON.stringify([{ key: `users/${id}`, value: JSON.stringify(user) }])),
+            cli(
+              "import --overwrite",
+              JSON.stringify([{ key: `users/${id}`, value: JSON.stringify(user) }]),
+            ),
         ];
         const restore = (id: string) =>
           cli(

@@ -38,7 +38,7 @@ async function importEarlierState({ kv, world }: Store): Promise<void> {
   await payouts(kv).enqueue(10);
   const { stdout: file } = await runInWorld(world, "export");
   await payouts(kv).fail((await payouts(kv).claim())!.receipt, "the bank is closed");
-  await runInWorld(world, "import", { stdin: [file] });
+  await runInWorld(world, "import --overwrite", { stdin: [file] });
   await world.pause(5000);
 }
 

@@ -20,7 +20,7 @@ export async function resume(target: MigrationTarget, state: MigrationState): Pr
   }
   const wasReceived = created !== null && (await hasReceived(target.kv, state.sentAs));
   state.endWrite(wasReceived ? await findWrite(target.kv, state.sent) : null, created);
-  state.mayLackDeletions =
+  state.mayLackDeletions ||=
     !state.knowsKeys && state.lastRevision > 0 && revision! > state.lastRevision;
   return true;
 }

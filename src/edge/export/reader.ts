@@ -24,6 +24,8 @@ export class ExportReader {
   readonly #staged: PieceProgress;
   readonly #hasher = new Hasher();
   #lines = 0;
+  /** Awaited before each value that may be large. */
+  beforeUpload = (): Promise<void> | undefined => undefined;
 
   /**
    * @param staged the progress of the restore to which the keys belong, or the lines that an import skips, with an empty digest.
@@ -93,8 +95,10 @@ export class ExportReader {
       this.#hasher.updateText(line).updateText("\n");
       const parsed = this.#skipLease(parseExportLine(line, Date.now()));
       if (parsed.type !== "item" || this.isStaged || this.#group === null) return parsed;
+      if (3 * line.length > maxValueBytes) await this.beforeUpload();
       return uploadIfLarge(parsed, this.#group);
     }
+    await this.beforeUpload();
     const upload = this.isStaged || this.#group === null ? null : new ValueUpload(this.#group);
     const reader = new LongLineReader(async (bytes) => upload?.add(bytes));
     const text = await reader.read(this.#hashed(line));

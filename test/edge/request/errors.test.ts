@@ -33,6 +33,11 @@ const parameterRows: Readonly<Record<string, Row>> = {
   dry_run: ["POST /import?dry_run=X", "yes", flags],
   end: ["GET /keys?end=X", longText, "at most 2048 bytes"],
   expires: ["PUT /keys/a?expires=X", "tomorrow", "a Unix time in seconds"],
+  attempt: ["POST /import?attempt=X", "a.0.0", "from 1 to 599"],
+  encoding: ["POST /import?encoding=X", "ebcdic", "like windows-1252"],
+  overwrite: ["POST /import?overwrite=X", "no", "true or false"],
+  skip: ["POST /import?skip=X", "-1", "the field skip"],
+  written: ["POST /import?written=X", "5-7", "like 5.2.2.0"],
   format: ["POST /import?format=X", "yaml", "consul or etcd"],
   from: ["GET /watch?wait=1s&from=X", "first", revision],
   keep: ["PUT /history?keep=X", "1w", "from 1 s to 3660 d"],
@@ -97,7 +102,15 @@ const fieldRows: Readonly<Record<string, readonly [unknown, string]>> = {
 };
 
 /** Any text is valid for these, or any valid for the key it names. */
-const anyText = new Set(["lease", "verbose", "ns"]);
+const anyText = new Set([
+  "lease",
+  "verbose",
+  "ns",
+  "key_column",
+  "value_column",
+  "step",
+  "tokenName",
+]);
 const anyHeader = new Set(["Accept", "KV-Sequence", "Prefer", "Upgrade"]);
 
 function expectNamed(detail: string, name: string, value: unknown, accepted: string): void {

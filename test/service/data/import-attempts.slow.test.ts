@@ -73,6 +73,8 @@ test.each([false, true])("Whole requests arrive after their retry; overwrite: %s
     const copies: Send[] = [];
     const connection = connect(world, (send, n) => (copies.push(send), n < 3 ? drop() : send()));
     await addKeys(connection, fileOf(200), { overwrite });
+    const top = JSON.parse((await world.succeed("enam", "GET", "/cluster/top")).text);
+    expect(top.writes.total).toBeLessThan(300);
     // The third one is a duplicate of the request that has succeeded.
     await expectNoChange(world, () => Promise.all(copies.map((send) => send())), 204);
   }),
@@ -88,6 +90,14 @@ test("A late request does not bring a deleted namespace back", () =>
     expect((await world.ask("enam", "GET", "/v1/ns/shop")).status).toBe(404);
     // The first floor of the next import is too old as well.
     expect(await addKeys(connect(world), fileOf(1))).toMatchObject({ imported: 5, kept: 0 });
+  }));
+
+test("A late request does not bring a deleted namespace back with the parts of a large value", () =>
+  inWorld({}, async (world) => {
+    await world.succeed("enam", "DELETE", "/v1/ns/shop?confirm=shop");
+    const body = linesOf(1, 1_100_000).join();
+    await world.ask("enam", "POST", "/import?format=jsonl&attempt=a.0.1", { body });
+    expect((await world.ask("enam", "GET", "/v1/ns/shop")).status).toBe(404);
   }));
 
 test.each(["never existed", "was deleted"])(
