@@ -101,7 +101,7 @@ describe.skipIf(browserPath === null)("The page Queues", () => {
     await dashboard.signIn(await dashboard.createToken(scope));
     await see("shop/c");
     expect(await page.locator("section h2").allInnerTexts()).toEqual(["a", "shop/c"]);
-    await page.getByRole("searchbox").fill("a");
+    await page.getByLabel("Name of a queue").fill("a");
     await page.getByText("shop/c").waitFor({ state: "detached" });
     expect(await page.locator("section h2").allInnerTexts()).toEqual(["a"]);
   });

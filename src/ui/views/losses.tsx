@@ -59,7 +59,7 @@ export function useLosses(namespace: string, source: "the backup" | "the file" |
       : allows(scope, "admin", namespace)
         ? null
         : "your token lacks the admin permission";
-  const isEmpty = source !== null && data?.total?.count === 0;
+  const isEmpty = data?.total?.count === 0;
   /** The attempts of this dialog share their safety backup. */
   const attempts = useRef(new Map<string, { effect: Guarded; point: UndoPoint | null }>());
   const guard: Losses["guard"] = async ({ signal, report }, operate) => {
@@ -100,7 +100,7 @@ export function useLosses(namespace: string, source: "the backup" | "the file" |
     }
   };
   if (!isReady) return { isReady, guard, notice: <Loading /> };
-  if (isEmpty) return { isReady, guard, notice: <p>{namespace} has no keys to lose.</p> };
+  if (isEmpty && source !== null) return { isReady, guard, notice: <p>{namespace} has no keys to lose.</p> };
   const { total, history, backups } = data;
   const isHistoryLost = source === null || (total?.count ?? 0) > maxKeptKeys;
   const notice = (
