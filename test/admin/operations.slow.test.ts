@@ -1,6 +1,6 @@
 /** Each operation stops at a signal, and says what has taken effect. test/cli has the usual cases. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { createBackup, listBackups } from "../../src/admin/backups.ts";
+import { createBackup, listBackups, readManifest } from "../../src/admin/backups.ts";
 import { deleteNamespace, deleteRange } from "../../src/admin/delete.ts";
 import { downloadBackup, exportKeys } from "../../src/admin/export.ts";
 import { countKeys } from "../../src/admin/facts.ts";
@@ -23,7 +23,7 @@ afterEach(() => void vi.useRealTimers());
 const errorOf = (operation: Promise<unknown>) =>
   operation.then(
     () => expect.unreachable(),
-    (error) => error,
+    (error: unknown) => Object(error),
   );
 
 /** The ids of backups have whole seconds. */
@@ -118,9 +118,17 @@ describe("The undo of a restore that was attempted twice", () => {
   test.each([true, false])(
     "is the state before the first attempt, if applied is %s",
     async (isApplied) => {
-      expect(await undoSecondAttempt(isApplied)).toEqual(["early,late", 1]);
+      expect(await undoSecondAttempt(isApplied)).toEqual(["early,late", isApplied ? 2 : 1]);
     },
   );
+
+  test("leaves a second safety backup with the writes since an attempt with an unknown outcome", async () => {
+    const write = () => store.kv.put("later", "1");
+    expect(await undoSecondAttempt(true, write)).toEqual(["early,late", 2]);
+    const newest = (await listBackups(store.connect())).at(-1)!;
+    await restoreBackup(store, await readManifest(store.connect(), newest.id), store.namespace, {});
+    expect(await store.keys()).toBe("early,later");
+  });
 
   test("has the writes since a first attempt that has changed nothing", async () => {
     const write = () => store.kv.put("later", "1");
