@@ -49,7 +49,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "revocations-listed-anywhere",
     what: "an isolate lists the revoked tokens at its nearest replica",
-    in: "readEntries",
+    in: "readRegistryKeys",
     find: "new Deadline(internalTimeoutMs)",
     replace: 'new Deadline(internalTimeoutMs), consistency: { type: "any" }, clientRegion: "weur"',
     caughtBy: "test/service/tokens/revocations.slow.test.ts",
