@@ -22,7 +22,7 @@ describe.skipIf(browserPath === null)("The dashboard's import", () => {
 
   const click = (name: string) => dashboard.page.getByRole("button", { name, exact: true }).click();
 
-  test("reads the named columns, keeps another value, and offers to overwrite it", async () => {
+  test("reads the named columns, keeps another value, and overwrites it on request", async () => {
     const { page, kv } = dashboard;
     await kv.put("AT", "mine");
     await choose("Name,Code\nAustria,AT\nBelgium,BE\n");
@@ -36,7 +36,10 @@ describe.skipIf(browserPath === null)("The dashboard's import", () => {
       .getByText("AT", { exact: true })
       .waitFor();
     expect([await kv.get("AT"), await kv.get("BE")]).toEqual(["mine", "Belgium"]);
-    await click("Import again and overwrite");
+    await click("Close");
+    await choose("key,value\nAT,Austria\nBE,Belgium\n");
+    await page.getByLabel("Overwrite keys that have another value").check();
+    await click("Import");
     await page.getByText("2 keys imported").waitFor();
     expect(await kv.get("AT")).toBe("Austria");
   });

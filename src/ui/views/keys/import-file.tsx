@@ -1,5 +1,5 @@
 import type { VNode } from "preact";
-import { useId, useState } from "preact/hooks";
+import { useEffect, useId, useRef, useState } from "preact/hooks";
 import { retryMs } from "../../../admin/backups.ts";
 import type { Imported, ImportEffect } from "../../../admin/import/run.ts";
 import { addUpload, pieceOf, previewUpload, type Upload } from "../../../admin/import/upload.ts";
@@ -25,16 +25,10 @@ interface ImportFileProps {
   readonly namespace: string;
 }
 
-/** An import that has kept keys with another value. */
-interface Conflicts {
-  readonly upload: Upload;
-  readonly result: Imported;
-}
-
 /** Writes the keys of a file, after it has shown them. */
 export function ImportFile({ namespace }: ImportFileProps): VNode {
   const [file, setFile] = useState<File | null>(null);
-  const [conflicts, setConflicts] = useState<Conflicts | null>(null);
+  const [kept, setKept] = useState<Imported | null>(null);
   return (
     <>
       <label class="file">
@@ -53,11 +47,11 @@ export function ImportFile({ namespace }: ImportFileProps): VNode {
         <ImportDialog
           namespace={namespace}
           file={file}
-          onKept={setConflicts}
+          onKept={setKept}
           onClose={() => setFile(null)}
         />
-      ) : conflicts === null ? null : (
-        <KeptDialog namespace={namespace} {...conflicts} onClose={() => setConflicts(null)} />
+      ) : kept === null ? null : (
+        <KeptDialog {...kept} onClose={() => setKept(null)} />
       )}
     </>
   );
@@ -96,7 +90,7 @@ function useImport(namespace: string) {
 
 interface ImportDialogProps extends ImportFileProps {
   readonly file: File;
-  readonly onKept: (conflicts: Conflicts) => void;
+  readonly onKept: (result: Imported) => void;
   readonly onClose: () => void;
 }
 
@@ -150,7 +144,7 @@ function ImportDialog({ namespace, file, onKept, onClose }: ImportDialogProps): 
           return notify(`${formatCount(result.imported, "key")} imported`);
         }
         const result = await add(work, upload, imported, overwrite);
-        if (result.kept > 0) onKept({ upload, result });
+        if (result.kept > 0) onKept(result);
       }}
       onClose={onClose}
     >
@@ -217,28 +211,26 @@ function ImportDialog({ namespace, file, onKept, onClose }: ImportDialogProps): 
   );
 }
 
-interface KeptDialogProps extends ImportFileProps, Conflicts {
-  readonly onClose: () => void;
-}
-
-function KeptDialog({ namespace, upload, result, onClose }: KeptDialogProps): VNode {
-  const add = useImport(namespace);
-  const { imported, kept, keptNames } = result;
+function KeptDialog(props: Imported & { readonly onClose: () => void }): VNode {
+  const { imported, kept, keptNames, onClose } = props;
+  const dialog = useRef<HTMLDialogElement>(null);
+  useEffect(() => dialog.current!.showModal(), []);
+  const title = `Kept ${formatCount(kept, "key")}`;
   return (
-    <ConfirmDialog
-      title={`Kept ${formatCount(kept, "key")}`}
-      action="Import again and overwrite"
-      isDangerous
-      onConfirm={async (work) => void (await add(work, upload, imported + kept, true))}
-      onClose={onClose}
-    >
-      <p>
-        Imported {formatCount(imported, "key")}. These were left as they are, because their value,
-        metadata or expiry differs from the file:
-      </p>
-      <KeyList names={keptNames.slice(0, 20)} total={kept} />
-      <p>Overwriting writes all keys of the file again, also those that have changed since.</p>
-    </ConfirmDialog>
+    <dialog ref={dialog} aria-label={title} onClose={onClose}>
+      <form method="dialog">
+        <h2>{title}</h2>
+        <p>
+          Imported {formatCount(imported, "key")}. These were left as they are, because their value,
+          metadata or expiry differs from the file:
+        </p>
+        <KeyList names={keptNames.slice(0, 20)} total={kept} />
+        <p>To replace them, import the file again with “Overwrite keys that have another value”.</p>
+        <div class="actions">
+          <button type="submit">Close</button>
+        </div>
+      </form>
+    </dialog>
   );
 }
 
