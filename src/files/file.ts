@@ -1,5 +1,6 @@
 import { readTable } from "./csv/csv.ts";
-import type { NamedColumns } from "./fields/names.ts";
+import type { Choices } from "./fields/ignored.ts";
+import { hasNamed } from "./fields/names.ts";
 import type { FileFormat, StatedFormat } from "./formats.ts";
 import { InvalidFile, needsFormat } from "./invalid-file.ts";
 import { readJson } from "./json/json-file.ts";
@@ -28,17 +29,13 @@ export interface ImportFile {
   readonly report: ImportSummary;
 }
 
-export interface ReadOptions extends NamedColumns {
+export interface ReadOptions extends Choices {
   /** The longest element or row, for an application with more memory. */
   readonly maxChars?: number;
-  /** True if the file can only be for Workers KV. */
-  readonly isBulkFile?: boolean;
   /** True if the file is to replace all keys, and so can be a piece of an export. */
   readonly expectsExport?: boolean;
   /** The encoding of the text, if it has no byte-order mark and is not UTF-8. */
   readonly encoding?: string | undefined;
-  /** The format that the user has stated. */
-  readonly format?: StatedFormat | undefined;
 }
 
 /**
@@ -50,8 +47,7 @@ export async function readFile(
   chunks: AsyncIterable<Uint8Array>,
   options: ReadOptions = {},
 ): Promise<ImportFile> {
-  const { maxChars = maxElementChars, expectsExport = false, isBulkFile = false } = options;
-  const { keyColumn, valueColumn } = options;
+  const { maxChars = maxElementChars, keyColumn, valueColumn } = options;
   if (keyColumn !== undefined && keyColumn === valueColumn) {
     throw new InvalidFile("the key and the value need different columns");
   }
@@ -63,9 +59,8 @@ export async function readFile(
   const { format, lines } =
     stated === "csv"
       ? { format: stated, lines: readTable(source, report, maxChars, options) }
-      : await readJson(source, report, { ...options, maxChars, stated, expectsExport, isBulkFile });
-  const isNamed = (keyColumn ?? valueColumn) !== undefined;
-  if (isNamed && !["csv", "list", "jsonl", "powershell"].includes(format)) {
+      : await readJson(source, report, { ...options, maxChars, format: stated });
+  if (hasNamed(options) && !["csv", "list", "jsonl", "powershell"].includes(format)) {
     throw needsFormat(
       `a file in the format ${format} has no columns to choose: import it without them, or choose the format list`,
     );

@@ -64,14 +64,36 @@ test.each<[string, string, ReadOptions]>([
   ["Größe,Maß", "MAß,größe", { keyColumn: "größe", valueColumn: "maß" }],
   ["Code (ISO),Land", "Land,Code (ISO)", { keyColumn: "code iso", valueColumn: "land" }],
   ["code,country", "key,value", named],
+  ["Item ID,Price ($)", "price,item_id", { keyColumn: "item_id", valueColumn: "price" }],
+  ["item_id,price", "ItemId,Price ($)", { keyColumn: "item_id", valueColumn: "price" }],
 ])("after the header %j, the row %j is no data", async (header, row, options) => {
   await expect(read(`${header}\na,1\n${row}\nb,2\n`, options)).rejects.toThrow(
     "row 3: names the columns again",
   );
 });
 
+test.each(["\ufeffb,2", "sep=,", "\ufeffsep=,"])("the row %j begins another file", async (row) => {
+  await expect(read(`key,value\na,1\n${row}\n`)).rejects.toThrow(/^row 3: .* were joined/);
+});
+
+test.each([
+  " key | value \n-----+-------\n a   | 1\n(1 row)\n",
+  "+-----+-------+\n| key | value |\n+-----+-------+\n| a   | 1     |\n",
+])("the output %j of a database is refused for its underline", async (file) => {
+  await expect(read(file)).rejects.toThrow("underlines the names");
+});
+
+test("numbers and flags in chosen fields are read as they are written", async () => {
+  const file = '[{"id":1,"price":1.10},{"id":12345678901234567891,"price":false}]';
+  expect((await read(file, { keyColumn: "id", valueColumn: "price" })).keys).toEqual([
+    { key: "1", value: "1.10" },
+    { key: "12345678901234567891", value: "false" },
+  ]);
+});
+
 test.each([
   ["key", "blue"],
+  ["/key", "{value}"],
   ["name", "Name"],
   ["value", "Value"],
   ["/name", "${value}"],

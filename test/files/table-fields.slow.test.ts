@@ -82,6 +82,7 @@ function randomTable(seed: number) {
 
   const [expiryNames, good, bad] = pick(expiries);
   const options = below(2) === 0 ? {} : { keyColumn: "code", valueColumn: "text" };
+  const timeless = "keyColumn" in options ? 3 : 1;
   const header = [
     options.keyColumn ?? "Key",
     options.valueColumn ?? "value",
@@ -93,7 +94,7 @@ function randomTable(seed: number) {
   const rows = Array.from({ length: 1 + below(4) }, (_, i) => {
     const [key, value, isEncoded] = [`k${text()}${i}`, text(), below(2) === 0];
     const base64 = Buffer.from(value).toString("base64");
-    const expires = below(4) === 0 ? null : now + pick([-1, 1]) * (2 + below(2000)) * 3600;
+    const expires = below(4) < timeless ? null : now + pick([-1, 1]) * (2 + below(2000)) * 3600;
     keys.push({
       key,
       ...(isEncoded ? { value_b64: base64 } : { value }),
@@ -128,11 +129,21 @@ function randomTable(seed: number) {
   const file = [header, ...rows]
     .map((row) => order.map((i) => quote(row[i])).join(delimiter) + end)
     .join("");
-  return { file, options, keys, faultyRow: fault && at + 2, size: 1 + below(200) };
+  // Beside chosen columns, any time is unclear.
+  const isUnclear = (row: string[], i: number): boolean =>
+    (fault !== null && i === at) || ("keyColumn" in options && row[3] !== "");
+  const faulty = rows.findIndex(isUnclear);
+  return {
+    file,
+    options,
+    keys,
+    faultyRow: faulty === -1 ? null : faulty + 2,
+    size: 1 + below(200),
+  };
 }
 
 test("a table is read as it was meant, or refused at the row that is unclear", async () => {
-  for (let seed = 1; seed <= 500; seed++) {
+  for (let seed = 1; seed <= 700; seed++) {
     const { file, options, keys, faultyRow, size } = randomTable(seed);
     const result = await read(file, options, size).then(
       (content) => content.keys,
@@ -150,7 +161,7 @@ test.each([2, "maybe", [], {}])("the flag %j in JSON is refused", async (base64)
 test.each([
   ["TTL (µs)", "5", "convert it to seconds"],
   ["expires_in_weeks", "5", "convert it to seconds"],
-  ["Encoding", "base64", "add a column base64"],
+  ["Encoding", "base64", "base64 with true or false"],
 ])("the column %s with %s is refused, and not ignored", async (name, cell, message) => {
   await expect(read(`key,value,${name}\na,eA==,${cell}`)).rejects.toThrow(message);
 });

@@ -1,13 +1,17 @@
 import type { CsvError, Info } from "csv-parse/browser/esm/sync";
 import { quoteValue } from "../../protocol/json/quote.ts";
-import { type Fields, isText, parseMetadataCell, toLine } from "../fields/fields.ts";
+import { isText, parseMetadataCell, toFields, toLine } from "../fields/fields.ts";
+import type { Choices } from "../fields/ignored.ts";
 import {
+  type Field,
+  type Fields,
   findMeanings,
   isValueMeaning,
   maxNameChars,
   type Meaning,
   meaningOf,
   type NamedColumns,
+  normalize,
   refuseRepeated,
 } from "../fields/names.ts";
 import { InvalidFile, withPlace } from "../invalid-file.ts";
@@ -37,19 +41,22 @@ export async function* readTable(
   source: TextSource,
   report: ImportSummary,
   maxRowChars: number,
-  named: NamedColumns,
+  choices: Choices,
 ): AsyncGenerator<FileLine> {
   let columns: readonly Column[] | null = null;
   let last: Fields | null = null;
-  for await (const { cells, place } of readRows(source, maxRowChars, named)) {
+  for await (const { cells, place } of readRows(source, maxRowChars, choices)) {
     try {
       if (columns === null) {
-        columns = readColumns(cells, named);
+        columns = readColumns(cells, choices);
         continue;
       }
       if (last === null && isRule(cells)) throw new InvalidFile(underlined);
       if (isHeader(cells, columns)) throw new InvalidFile(repeatedHeader);
-      last = toFields(columns, cells, report);
+      if (cells[0]!.startsWith("\ufeff") || (cells[0] === "sep=" && isEmpty(cells.slice(1)))) {
+        throw new InvalidFile(`begins with a byte-order mark or sep=, ${joined}`);
+      }
+      last = toFields(readCells(columns, cells, report), report, "csv", choices);
       yield { text: toLine(last, report), place };
     } catch (error) {
       throw withPlace(error, place);
@@ -99,7 +106,7 @@ const isEmpty = (cells: readonly string[]): boolean => cells.every((cell) => cel
 
 /** Markdown and the tools of some databases have a line below the names. */
 const isRule = (cells: readonly string[]): boolean =>
-  cells.every((cell) => /^\s*(?::?-{3,}:?\s*)?$/.test(cell));
+  cells.every((cell) => /^\s*(?:[:+]?-{3}[-+:]*\s*)?$/.test(cell));
 
 const underlined = "underlines the names of the columns, as in Markdown: remove this row";
 
@@ -109,33 +116,43 @@ function isHeader(cells: readonly string[], columns: readonly Column[]): boolean
   const found = cells.map((cell) => {
     if (cell.length > maxNameChars) return null;
     const text = cell.trim().toLowerCase();
-    const column = own.find(({ name }) => name.toLowerCase() === text);
+    const column = own.find(
+      ({ name, alias }) =>
+        name.toLowerCase() === text || (alias !== "" && alias === normalize(text)),
+    );
     // Data like "/name" or "${value}" is no name.
     return column?.meaning ?? (/^(?:key|name|value)[\w -]*$/.test(text) ? meaningOf(text) : null);
   });
   return found.includes("key") && found.some(isValueMeaning);
 }
 
-const repeatedHeader =
-  "names the columns again, as in files that were joined: import each file by itself. If the row is data, import that key as JSON";
+const joined =
+  "as in files that were joined: import each file by itself. If the row is data, import that key as JSON";
+const repeatedHeader = `names the columns again, ${joined}`;
 
 interface Column {
   readonly name: string;
   readonly meaning: Meaning | null;
+  /** The normalized name, by which the user can have chosen the column. Empty for a usual name. */
+  readonly alias: string;
 }
 
 function readColumns(cells: readonly string[], named: NamedColumns): readonly Column[] {
   const names = cells.map((cell) => cell.trim());
   const meanings = findMeanings(names, named);
   refuseRepeated(names, meanings);
-  return names.map((name, i) => ({ name, meaning: meanings[i]! }));
+  return names.map((name, i) => ({
+    name,
+    meaning: meanings[i]!,
+    alias: meaningOf(name) === null ? normalize(name) : "",
+  }));
 }
 
-function toFields(
+function readCells(
   columns: readonly Column[],
   cells: readonly string[],
   report: ImportSummary,
-): Fields {
+): readonly Field[] {
   if (cells.some((cell, i) => cell !== "" && !columns[i]?.name)) {
     throw new InvalidFile(
       "has more cells than the first row; a value with a delimiter must be in quotes",
@@ -145,24 +162,12 @@ function toFields(
     const count = `${cells.length} cells instead of ${columns.length}`;
     throw new InvalidFile(`has ${count}, and begins with ${quoteValue(cells[0])}`);
   }
-  const fields: Partial<Record<Meaning, { name: string; value: unknown }>> = {};
-  for (const [i, { name, meaning }] of columns.entries()) {
+  return columns.flatMap(({ name, meaning }, i) => {
     const cell = cells[i]!;
-    if (cell.trim() === "" && !isText(meaning)) continue;
+    if (cell.trim() === "" && !isText(meaning)) return [];
     if (meaning === "key" && cell !== cell.trim()) report.count("spaced");
-    if (
-      meaning === null &&
-      /^encoding,base64$/i.test(`${name},${cell}`) &&
-      !columns.some((each) => each.meaning === "base64")
-    ) {
-      throw new InvalidFile(
-        `${name} is base64: to decode the value, add a column base64 with true or false`,
-      );
-    }
-    if (meaning === null) report.ignore(name);
-    else fields[meaning] = { name, value: meaning === "metadata" ? parseMetadataCell(cell) : cell };
-  }
-  return fields;
+    return { name, meaning, value: meaning === "metadata" ? parseMetadataCell(cell) : cell };
+  });
 }
 
 const explanations: Readonly<Record<string, string>> = {

@@ -9,7 +9,7 @@ import { checkBase64, decodeKey } from "./base64.ts";
 export function convertConsul(element: JsonObject, text: string, report: ImportSummary): string {
   const { flags = 0, Flags = flags, ...others } = element;
   if (Flags !== 0) report.ignore("flags");
-  const { value, ...fields } = readFields(others, text, report);
+  const { value, ...fields } = readFields(others, text, report, { format: "consul" });
   const base64 = { name: "value", value: checkBase64("value", value?.value ?? "") };
   return toLine({ ...fields, value_b64: fields.value_b64 ?? base64 }, report);
 }

@@ -2,8 +2,9 @@ import { parseExactJson } from "../../protocol/json/text.ts";
 import { quoteValue } from "../../protocol/json/quote.ts";
 import { maxTtlMs } from "../../protocol/limits.ts";
 import { readTime, readTtl } from "./expiry.ts";
+import { checkIgnored, type Choices } from "./ignored.ts";
 import { isBrokenJson, type TypedValue } from "./json-value.ts";
-import type { Meaning } from "./names.ts";
+import type { Field, Fields, Meaning } from "./names.ts";
 import { without } from "../dumps/base64.ts";
 import { InvalidFile, refuseExcess } from "../invalid-file.ts";
 import type { ImportSummary } from "../report/report.ts";
@@ -12,8 +13,21 @@ import type { ImportSummary } from "../report/report.ts";
 export const isText = (meaning: Meaning | null): boolean =>
   meaning === "key" || meaning === "value" || meaning === "value_b64";
 
-/** The content of a row or object, by its meaning. */
-export type Fields = Readonly<Partial<Record<Meaning, { readonly name: string; value: unknown }>>>;
+/** Sorts the content of a row or object by its meanings, and reports what has none. */
+export function toFields(
+  all: readonly Field[],
+  report: ImportSummary,
+  format: "csv" | "list",
+  choices: Choices,
+): Fields {
+  const fields: Partial<Record<Meaning, Field>> = {};
+  for (const field of all) if (field.meaning) fields[field.meaning] = field;
+  for (const field of all.filter(({ meaning }) => !meaning)) {
+    checkIgnored(field, fields, format, choices);
+    report.ignore(field.name);
+  }
+  return fields;
+}
 
 /**
  * Returns the line of an export for a key.
@@ -98,9 +112,6 @@ const ttlUnitsMs = [
 
 /** As in Workers KV, the TTL takes precedence. A field with 0 or -1 counts as not set. */
 function readExpiry(fields: Fields, report: ImportSummary): object {
-  if (fields.ttl_other !== undefined) {
-    throw new InvalidFile(`${fields.ttl_other.name}: convert it to seconds, and name it ttl`);
-  }
   const times = ttlUnitsMs.map(([meaning, unitMs]) => {
     const ttl = fields[meaning];
     return ttl && readTtl(ttl.value, ttl.name, unitMs);

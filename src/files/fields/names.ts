@@ -5,44 +5,40 @@ import { InvalidFile } from "../invalid-file.ts";
 export const maxNames = 50;
 export const maxNameChars = 200;
 
-const combine = (starts: string, ends: string): readonly string[] =>
-  starts.split("|").flatMap((start) => ends.split("|").map((end) => start + end));
-
-const ttlNames =
-  "ttl|expirationttl|expiryttl|expiresin|expirein|expiresafter|expireafter|timetolive";
-const expiryNames = "expire|expires|expiration|expiry";
-const bothNames = `${ttlNames}|${expiryNames}`;
-const [seconds, ms] = ["s|sec|secs|seconds", "ms|millis|milliseconds"];
+const ttl = "(ttl|expir(ation|y)ttl|expires?(in|after)|timetolive)(in)?";
+const expiry = "expir(es?|ation|y)";
+const [seconds, ms] = ["s|secs?|seconds", "ms|msecs?|millis|milliseconds"];
 
 /** The names that columns and fields have in the files of several programs, after `normalize`. */
 const usualNames = {
-  key: ["key", "name"],
-  value: ["value"],
-  value_b64: ["valueb64", "valuebase64"],
-  base64: combine("base64|isbase64|b64|isb64", "|encoded"),
-  content_type: ["contenttype"],
-  metadata: ["metadata"],
+  key: "key|name",
+  value: "value",
+  value_b64: "valueb(ase)?64",
+  base64: "(is)?b(ase)?64(encoded)?",
+  content_type: "contenttype",
+  metadata: "metadata",
   // The size of a time shows its unit.
-  expires: combine(expiryNames, "|at|on|time|date|timestamp").flatMap((name) =>
-    combine(name, `|utc|unix|epoch|${seconds}|${ms}|us|ns`),
-  ),
-  ttl: combine(ttlNames, `|${seconds}`),
-  ttl_ms: ["pttl", ...combine(ttlNames, ms)],
-  ttl_minutes: combine(bothNames, "min|mins|minutes"),
-  ttl_hours: combine(bothNames, "h|hours"),
-  ttl_days: combine(bothNames, "d|days"),
-  ttl_other: combine(
-    ttlNames,
-    "us|µs|μs|micros|microseconds|ns|nanos|nanoseconds|m|weeks|months|years",
-  ),
+  expires: `${expiry}(at|on|time|date|timestamp)?(utc|unix|epoch|${seconds}|${ms}|us|ns)?`,
+  ttl: `${ttl}(${seconds})?`,
+  ttl_ms: `pttl|${ttl}(${ms})`,
+  ttl_minutes: `(${ttl}|${expiry})(mins?|minutes)`,
+  ttl_hours: `(${ttl}|${expiry})(h|hrs|hours)`,
+  ttl_days: `(${ttl}|${expiry})(d|days)`,
 } as const;
 
 export type Meaning = keyof typeof usualNames;
 
-const meanings: ReadonlyMap<string, Meaning> = new Map(
-  Object.entries(usualNames).flatMap(([meaning, names]) =>
-    names.map((name) => [name, meaning as Meaning] as const),
-  ),
+export interface Field {
+  readonly name: string;
+  readonly value: unknown;
+  readonly meaning?: Meaning | null;
+}
+
+/** The content of a row or object, by its meaning. */
+export type Fields = Readonly<Partial<Record<Meaning, Field>>>;
+
+const patterns = Object.entries(usualNames).map(
+  ([meaning, names]) => [meaning as Meaning, new RegExp(`^(${names})$`)] as const,
 );
 
 /** Keeps quotes that CSV does not know: if the names are in such quotes, all keys and values are too. */
@@ -51,14 +47,25 @@ export const normalize = (name: string): string =>
     ? name
     : name.toLowerCase().replaceAll(/[^\p{L}\p{N}\p{Pi}\p{Pf}'`]/gu, "");
 
+export const toWords = (name: string): string =>
+  name.replaceAll(/[_-]|(?<=[a-z])(?=[A-Z])/g, " ").toLowerCase();
+
 /** Returns the meaning that a name has by itself; null if it has none. */
-export const meaningOf = (name: string): Meaning | null => meanings.get(normalize(name)) ?? null;
+export function meaningOf(name: string): Meaning | null {
+  const normalized = normalize(name);
+  return patterns.find(([, pattern]) => pattern.test(normalized))?.[0] ?? null;
+}
+
+export const isTime = (meaning: string | null): boolean => /^(?:ttl|expires)/.test(meaning ?? "");
 
 /** The columns or fields that the user has named. */
 export interface NamedColumns {
   readonly keyColumn?: string | undefined;
   readonly valueColumn?: string | undefined;
 }
+
+export const hasNamed = (named: NamedColumns): boolean =>
+  (named.keyColumn ?? named.valueColumn) !== undefined;
 
 /** Returns the meaning of each column or field; null for those that are ignored. */
 export function findMeanings(
@@ -69,11 +76,16 @@ export function findMeanings(
   const isValue = valueColumn === undefined ? [] : match(names, valueColumn);
   const normalized = names.map(normalize);
   const hasKey = normalized.some((name, i) => name === "key" && !isValue[i]);
-  const usual = normalized.map((name) => (name === "name" && hasKey ? null : meanings.get(name)));
+  const usual = normalized.map((name) => (name === "name" && hasKey ? null : meaningOf(name)));
   const hasOtherValue = usual.some((each, i) => each === "value" && !isValue[i] && !isKey[i]);
-  return usual.map((meaning = null, i) => {
+  return usual.map((meaning, i) => {
     if (isKey[i]) return "key";
-    if (isValue[i]) return meaning === "value_b64" ? meaning : "value";
+    if (isValue[i])
+      return meaning === "value_b64" || /\bb(?:ase)?64\b/.test(toWords(names[i]!))
+        ? "value_b64"
+        : "value";
+    // In a table that was not made for a store, this can be the TTL of a DNS record, or the expiry of milk.
+    if (isTime(meaning) && hasNamed({ keyColumn, valueColumn })) return null;
     if (keyColumn !== undefined && meaning === "key") return null;
     // The flag belongs to the column with the name value.
     const isOfValue = isValueMeaning(meaning) || (meaning === "base64" && hasOtherValue);

@@ -1,9 +1,9 @@
 import { convertConsul, convertEtcd } from "../dumps/convert.ts";
-import { type Origin, type Recognized, recognizeOrigin } from "../dumps/origin.ts";
+import { recognizeOrigin } from "../dumps/origin.ts";
 import { requireValues } from "../dumps/values.ts";
 import { readExport, toExportLines } from "../export-lines.ts";
-import type { NamedColumns } from "../fields/names.ts";
-import type { FileFormat, StatedFormat } from "../formats.ts";
+import type { Choices } from "../fields/ignored.ts";
+import type { FileFormat } from "../formats.ts";
 import type { ImportSummary } from "../report/report.ts";
 import { type FileLine, splitLines } from "../text/lines.ts";
 import type { TextSource } from "../text/source.ts";
@@ -11,29 +11,17 @@ import { type Element, numberElements, splitSequence } from "./elements.ts";
 import { readEnvelopes } from "./envelope.ts";
 import { splitElements } from "./json-elements.ts";
 import { readObject } from "./json-object.ts";
-import {
-  type Convert,
-  convertPair,
-  convertPlainPair,
-  forBulkWrite,
-  keepingExportKeys,
-  keepingExportLines,
-  readElements,
-} from "./json.ts";
+import { convertBulk, type Convert, convertRecord, readElements } from "./json.ts";
 import { type Layout, recognizeLayout } from "./layout.ts";
 
 /** The most text whose elements wait for a decision, however much memory there is. */
 const maxHeldChars = 64 * 1024 * 1024;
 
-export interface JsonOptions extends NamedColumns {
+export interface JsonOptions extends Choices {
   /** The longest element, in characters. */
   readonly maxChars: number;
-  /** The format that the user has stated. */
-  readonly stated: Exclude<StatedFormat, "csv"> | undefined;
   /** True if the file can be a piece of an export. */
-  readonly expectsExport: boolean;
-  /** True if the file can only be for Workers KV, which ignores the fields of an export. */
-  readonly isBulkFile: boolean;
+  readonly expectsExport?: boolean;
 }
 
 export interface Content {
@@ -47,7 +35,7 @@ export async function readJson(
   report: ImportSummary,
   options: JsonOptions,
 ): Promise<Content> {
-  const { maxChars, stated } = options;
+  const { maxChars } = options;
   const layout = await chooseLayout(source, options);
   switch (layout) {
     case "export":
@@ -57,7 +45,7 @@ export async function readJson(
       return { format: "export", lines: readExport(texts, report) };
     }
     case "object": {
-      const lines = readObject(splitElements(source, maxChars), report, stated !== undefined);
+      const lines = readObject(splitElements(source, maxChars), report, options);
       return { format: "object", lines };
     }
     default:
@@ -67,7 +55,7 @@ export async function readJson(
 
 async function chooseLayout(
   source: TextSource,
-  { maxChars, stated, expectsExport }: JsonOptions,
+  { maxChars, format: stated, expectsExport }: JsonOptions,
 ): Promise<Layout> {
   if (stated === "object") return "object";
   if (stated === "export") return /^\s*\[/.test(await source.peek(0)) ? "export array" : "export";
@@ -90,49 +78,36 @@ const plainFormats = {
 
 type RecordLayout = keyof typeof plainFormats;
 
-const dumpConverters: Readonly<Record<Origin, Convert>> = {
-  consul: convertConsul,
-  etcd: convertEtcd,
-};
-
 async function readRecords(
   source: TextSource,
   report: ImportSummary,
   layout: RecordLayout,
-  { maxChars, stated, isBulkFile, ...named }: JsonOptions,
+  options: JsonOptions,
 ): Promise<Content> {
+  const { maxChars, isBulkFile } = options;
   const heldChars = Math.min(maxChars, maxHeldChars);
-  const convert = (elements: AsyncIterable<Element>, each: Convert): AsyncIterable<FileLine> =>
-    readElements(elements, report, each);
-  const keeping = (each: typeof convertPair): Convert => {
-    if (isBulkFile) return forBulkWrite(each, maxChars / 2);
-    if ((named.keyColumn ?? named.valueColumn) !== undefined) {
-      return (element, text) => each(element, text, report, named);
-    }
-    const isLine = layout === "lines";
-    return keepingExportKeys(isLine ? keepingExportLines(each) : each, isLine);
+  const convertPlain: Convert = (element, text) =>
+    isBulkFile
+      ? convertBulk(element, text, report, maxChars / 2)
+      : convertRecord(element, text, report, options, layout === "lines");
+  const read = (format: FileFormat, elements: AsyncIterable<Element>): Content => {
+    const convert =
+      format === "consul" ? convertConsul : format === "etcd" ? convertEtcd : convertPlain;
+    return { format, lines: readElements(elements, report, convert) };
   };
-  if (stated !== undefined) {
-    const isDump = stated === "consul" || stated === "etcd";
-    const elements = splitRecords(source, report, layout, maxChars);
-    return {
-      format: stated,
-      lines: convert(elements, isDump ? dumpConverters[stated] : keeping(convertPair)),
-    };
-  }
+  const all = splitRecords(source, report, layout, maxChars);
+  if (options.format !== undefined) return read(options.format, all);
   if (layout === "etcd") {
     // Each response can be the result of other options.
     const pages = readEnvelopes(source, report, maxChars);
-    const elements = flatten(pages, (page) => requireValues(page, "etcd", heldChars));
-    return { format: "etcd", lines: convert(elements, convertEtcd) };
+    return read(
+      "etcd",
+      flatten(pages, (page) => requireValues(page, "etcd", heldChars)),
+    );
   }
-  const all = splitRecords(source, report, layout, maxChars);
-  const { origin, elements }: Recognized = await recognizeOrigin(all, heldChars);
-  if (origin === null) {
-    return { format: plainFormats[layout], lines: convert(elements, keeping(convertPlainPair)) };
-  }
-  const withValues = requireValues(elements, origin, heldChars);
-  return { format: origin, lines: convert(withValues, dumpConverters[origin]) };
+  const { origin, elements } = await recognizeOrigin(all, heldChars);
+  if (origin === null) return read(plainFormats[layout], elements);
+  return read(origin, requireValues(elements, origin, heldChars));
 }
 
 function splitRecords(

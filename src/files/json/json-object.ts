@@ -1,7 +1,8 @@
 import { quoteValue } from "../../protocol/json/quote.ts";
+import type { Choices } from "../fields/ignored.ts";
 import { InvalidFile, needsFormat, refuseExcess, withPlace } from "../invalid-file.ts";
 import type { JsonObject } from "./elements.ts";
-import { convertPair, convertPlainPair, keepingExportKeys } from "./json.ts";
+import { convertRecord } from "./json.ts";
 import { describeSyntaxError } from "./stray-text.ts";
 import type { FileLine } from "../text/lines.ts";
 import type { ImportSummary } from "../report/report.ts";
@@ -10,18 +11,17 @@ import type { ImportSummary } from "../report/report.ts";
  * Converts an object with a value for each key, like the output of `wrangler kv bulk get`.
  *
  * @param fields the text of each field, like `"a":"1"`.
- * @param isStated whether the user has stated this format.
  */
 export async function* readObject(
   fields: AsyncIterable<string>,
   report: ImportSummary,
-  isStated: boolean,
+  choices: Choices,
 ): AsyncGenerator<FileLine> {
   let position = 0;
   for await (const field of fields) {
     const place = `element ${position++}`;
     try {
-      const text = convertField(field, report, isStated);
+      const text = convertField(field, report, choices);
       if (text !== null) yield { text, place };
     } catch (error) {
       throw withPlace(error, place);
@@ -32,17 +32,17 @@ export async function* readObject(
 const fieldPattern = /^\s*("(?:[^"\\]|\\.)*")\s*:([^]*)$/;
 
 /** Returns null for a key that does not exist, which `wrangler kv bulk get` returns as null. */
-function convertField(field: string, report: ImportSummary, isStated: boolean): string | null {
+function convertField(field: string, report: ImportSummary, choices: Choices): string | null {
   const [, name, text = ""] = fieldPattern.exec(field) ?? [];
   const value = parse(`[${text}]`);
   if (name === undefined) throw new InvalidFile(`is not valid JSON: ${quoteValue(field)}`);
   const key = parse(`[${name}]`) as string;
   if (value === null) return null;
-  if (typeof value === "string") return convertPair({ key, value }, "", report);
+  if (typeof value === "string") return convertRecord({ key, value }, "", report, choices);
   if (typeof value !== "object" || !("value" in value || "value_b64" in value)) {
     throw new InvalidFile(`${quoteValue(key)} must be text, not ${quoteValue(value)}`);
   }
-  if (!isStated && "key" in value && value.key !== key) {
+  if (choices.format === undefined && "key" in value && value.key !== key) {
     throw needsFormat(
       `${quoteValue(key)} contains another key, ${quoteValue(value.key)}: to use the inner keys, write the objects as an array; ` +
         `to use the names of the fields, choose the format object`,
@@ -51,7 +51,7 @@ function convertField(field: string, report: ImportSummary, isStated: boolean): 
   const element: JsonObject = { ...value, key };
   if ((element["value"] ?? element["value_b64"] ?? null) === null) return null;
   // With metadata, or an expiry.
-  return keepingExportKeys(isStated ? convertPair : convertPlainPair)(element, text, report);
+  return convertRecord(element, text, report, choices);
 }
 
 function parse(array: string): unknown {

@@ -1,16 +1,17 @@
 import { parseExactJson } from "../../protocol/json/text.ts";
 import { leaseIdPattern } from "../../protocol/limits.ts";
 import { addKeyOf } from "../export-lines.ts";
-import { type Fields, isText, toLine } from "../fields/fields.ts";
+import { isText, toFields, toLine } from "../fields/fields.ts";
+import type { Choices } from "../fields/ignored.ts";
 import {
+  type Fields,
   findMeanings,
   findMissing,
-  type Meaning,
+  hasNamed,
   meaningOf,
-  type NamedColumns,
   refuseRepeated,
 } from "../fields/names.ts";
-import { InvalidFile, needsFormat, withPlace } from "../invalid-file.ts";
+import { InvalidFile, withPlace } from "../invalid-file.ts";
 import type { ImportSummary } from "../report/report.ts";
 import type { FileLine } from "../text/lines.ts";
 import { type Element, type JsonObject, parseElement } from "./elements.ts";
@@ -41,19 +42,19 @@ export async function* readElements(
 }
 
 /** Converts an object such as those for `wrangler kv bulk put`. */
-export function convertPair(
+function convertPair(
   element: JsonObject,
   text: string,
   report: ImportSummary,
-  named: NamedColumns = {},
+  choices: Choices,
 ): string {
-  const fields = readFields(element, text, report, named);
+  const fields = readFields(element, text, report, choices);
   const hasValue = fields.value !== undefined || fields.value_b64 !== undefined;
   if (!hasValue || fields.key === undefined) {
     const names = Object.keys(element);
     const canChoose = names.some((name) => meaningOf(name) === null);
-    const missing = findMissing("field", names, named);
-    if (missing !== null && (canChoose || (named.keyColumn ?? named.valueColumn))) throw missing;
+    const missing = findMissing("field", names, choices);
+    if (missing !== null && (canChoose || hasNamed(choices))) throw missing;
     if (fields.key?.name === "name") throw new InvalidFile(namesOnly);
   }
   if (Array.isArray(fields.key?.value)) throw new InvalidFile(keyInParts);
@@ -68,92 +69,81 @@ const keyInParts =
   'key: is a list of parts, as in Deno KV, but must be of type string: join the parts, like "users/1", ' +
   "and write each value as text";
 
-/** Converts an object of a file whose format the user has not stated. */
-export function convertPlainPair(
-  element: JsonObject,
-  text: string,
-  report: ImportSummary,
-  named: NamedColumns = {},
-): string {
-  if (element["encoding"] === "base64" && !("base64" in element) && "value" in element) {
-    throw needsFormat(
-      'has the encoding "base64", which can apply to the key too: to decode only the value, add the field "base64":true; ' +
-        `to store both as they are, choose the format list`,
-    );
-  }
-  return convertPair(element, text, report, named);
-}
-
 /**
  * Converts an element of a bulk write, whose response lists the keys that have expired, however long ago.
  *
  * Refuses an element of more than `maxChars` that has a character beyond Latin-1. V8 then takes two bytes for each of its
  * characters, and the conversion holds five copies.
  */
-export const forBulkWrite =
-  (convert: Convert, maxChars: number): Convert =>
-  (element, text, report) => {
-    if (text.length > maxChars && /[\u0100-\uffff]|\\u(?!00)/.test(text)) {
-      throw new InvalidFile(`has more than ${maxChars} characters: put this value by itself`);
-    }
-    const [time, yearAgo] = [Number(element["expiration"]), Date.now() / 1000 - 365 * 86_400];
-    const isOld = time > 0 && time < yearAgo;
-    return convert(isOld ? { ...element, expiration: yearAgo } : element, text, report);
-  };
-
-/** Leaves the first and the last line of an export as they are. */
-export const keepingExportLines =
-  (convert: Convert): Convert =>
-  (element, text, report) => {
-    const { key, format, done } = element;
-    const isKept = key === undefined && (format === "quorumkv-export" || typeof done === "boolean");
-    return isKept ? text : convert(element, text, report);
-  };
+export function convertBulk(
+  element: JsonObject,
+  text: string,
+  report: ImportSummary,
+  maxChars: number,
+): string {
+  if (text.length > maxChars && /[\u0100-\uffff]|\\u(?!00)/.test(text)) {
+    throw new InvalidFile(`has more than ${maxChars} characters: put this value by itself`);
+  }
+  const [time, yearAgo] = [Number(element["expiration"]), Date.now() / 1000 - 365 * 86_400];
+  const isOld = time > 0 && time < yearAgo;
+  const pair = isOld ? { ...element, expiration: yearAgo } : element;
+  return convertPair(pair, text, report, { isBulkFile: true });
+}
 
 /** The id of a lease with the time of its grant, like `10.mjkq1x2a`. */
 const datedLeasePattern = /^\d+(?:-\d+)?\.[\da-z]{8,9}$/;
 
 /**
- * Leaves the fields of a key as they are if only an export has such fields.
+ * Converts an object, unless only an export has such fields: then it is a key of one, or its first or last line.
  *
  * @param isLine true in JSON Lines, where any id counts as a lease: old exports have ids like `42`, and no `lease_ttl`.
  */
-export const keepingExportKeys =
-  (convert: Convert, isLine = false): Convert =>
-  (element, text, report) => {
-    const { key, lease, lease_ttl: ttl, metadata_json: json } = element;
-    const pattern = isLine || typeof ttl === "number" ? leaseIdPattern : datedLeasePattern;
-    const hasLease = typeof lease === "string" && pattern.test(lease);
-    const isOfExport = hasLease || (typeof json === "string" && json !== "");
-    if (typeof key !== "string" || !isOfExport) return convert(element, text, report);
-    report.addKey(key);
-    // The text can have several lines, and lacks the key if that is the name of its field.
-    const fields = Object.entries({ ...(parseExactJson(text) as JsonObject), key });
-    return JSON.stringify(Object.fromEntries(fields.filter(([, value]) => value !== null)));
-  };
+export function convertRecord(
+  element: JsonObject,
+  text: string,
+  report: ImportSummary,
+  choices: Choices,
+  isLine = false,
+): string {
+  if (hasNamed(choices)) return convertPair(element, text, report, choices);
+  const { key, format, done, lease, lease_ttl: ttl, metadata_json: json } = element;
+  if (isLine && key === undefined && (format === "quorumkv-export" || typeof done === "boolean"))
+    return text;
+  const pattern = isLine || typeof ttl === "number" ? leaseIdPattern : datedLeasePattern;
+  const hasLease = typeof lease === "string" && pattern.test(lease);
+  const isOfExport = hasLease || (typeof json === "string" && json !== "");
+  if (typeof key !== "string" || !isOfExport) return convertPair(element, text, report, choices);
+  report.addKey(key);
+  // The text can have several lines, and lacks the key if that is the name of its field.
+  const fields = Object.entries({ ...(parseExactJson(text) as JsonObject), key });
+  return JSON.stringify(Object.fromEntries(fields.filter(([, value]) => value !== null)));
+}
 
 export function readFields(
   element: JsonObject,
   text: string,
   report: ImportSummary,
-  named: NamedColumns = {},
+  choices: Choices,
 ): Fields {
   const entries = Object.entries(element).filter(([, value]) => value !== null);
   const names = entries.map(([name]) => name);
-  const meanings = findMeanings(names, named);
+  const meanings = findMeanings(names, choices);
   refuseRepeated(names, meanings);
-  const fields: Partial<Record<Meaning, { name: string; value: unknown }>> = {};
-  for (const [i, [name, value]] of entries.entries()) {
+  const all = entries.flatMap(([name, value], i) => {
     const meaning = meanings[i]!;
-    if (meaning === null) report.ignore(name);
-    else if (meaning === "metadata") {
-      // With each digit of its numbers, which JSON.parse has rounded.
-      fields.metadata = { name, value: (parseExactJson(text) as JsonObject)[name] };
-    } else if (value !== "" || isText(meaning)) fields[meaning] = { name, value };
-  }
+    if (value === "" && meaning !== null && !isText(meaning)) return [];
+    const column =
+      meaning === "key" ? choices.keyColumn : meaning === "value" ? choices.valueColumn : undefined;
+    const isLiteral = column !== undefined && ["number", "boolean"].includes(typeof value);
+    if (meaning !== "metadata" && !isLiteral) return { name, meaning, value };
+    // With each digit of its numbers, which JSON.parse has rounded.
+    const exact = (parseExactJson(text) as JsonObject)[name];
+    return { name, meaning, value: isLiteral ? JSON.stringify(exact) : exact };
+  });
+  const fields = { ...toFields(all, report, "list", choices) };
   // A field with null counts as left out, but an error about a required one names the null.
   for (const [name, value] of Object.entries(element)) {
-    const meaning = value === null ? findMeanings([name], named)[0] : null;
+    const meaning = value === null ? findMeanings([name], choices)[0] : null;
     if (meaning === "key" || meaning === "value") fields[meaning] ??= { name, value };
   }
   return fields;

@@ -120,7 +120,7 @@ describe("JSON Lines", () => {
     [
       "an encoding that can also be that of the key",
       lines([first, { key: "Yg==", value: "MQ==", encoding: "base64" }]),
-      'line 2: has the encoding "base64"',
+      'line 2: "encoding" is "base64", so the value may be encoded',
     ],
     [
       "the last line of a longer export",
