@@ -1,8 +1,10 @@
 import type { VNode } from "preact";
 import { useCallback, useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { ignore } from "../client/time.ts";
 import { formatRoute, parseRoute, type Route } from "./model/route.ts";
 import { scopeOf } from "./model/scope.ts";
 import { type AppContext, AppProvider, useApp } from "./parts/context.ts";
+import { removeTemporaryFiles } from "./parts/files.ts";
 import { useLoad } from "./parts/hooks.ts";
 import { Loading } from "./parts/loading.tsx";
 import { readSetting, writeSetting } from "./parts/settings.ts";
@@ -74,6 +76,7 @@ export function App({ url }: { readonly url: string }): VNode {
         hasToken={token !== null}
         onEditing={setEditing}
         onSignOut={() => {
+          removeTemporaryFiles(0).catch(ignore);
           signIn(null);
           setEditing(false);
         }}

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import type { Route } from "playwright-core";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { retryingFetch } from "../support/clients/retrying-fetch.ts";
+import { eventually } from "../support/eventually.ts";
 import { browserPath } from "../support/programs/browser.ts";
 import { DashboardUnderTest, rootToken } from "../support/programs/dashboard.ts";
 
@@ -243,6 +244,14 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await dashboard.open("#/saved/backups");
     await button("Download …").click();
     expect((await download(submit)).at(-1)).toMatchObject({ done: true, count: 4 });
+    await button("Menu").click();
+    await button("Sign out").click();
+    const copies = "navigator.storage.getDirectory().then((it) => Array.fromAsync(it.keys()))";
+    await eventually("the copies are deleted", async () => {
+      return (await page.evaluate<string[]>(copies)).length === 0;
+    });
+    await page.getByText("This store requires a token").waitFor();
+    await dashboard.signIn(rootToken);
   });
 
   test("keeps the stored value in view during a merge, and follows links from a new key", async () => {
