@@ -1,3 +1,6 @@
+import type { Plan } from "../../admin/history/plan.ts";
+import type { Counts, Restored } from "../../admin/history/restore.ts";
+import type { Stopped } from "../../admin/operation.ts";
 import { hasCode } from "../../client/error.ts";
 import type { Context } from "../context.ts";
 import { describeError, exitCodes, Failure } from "../failure.ts";
@@ -5,10 +8,8 @@ import { formatKeys } from "../terminal/format.ts";
 import { isCompacted } from "../namespace/history.ts";
 import { escapeControls } from "../io.ts";
 import { quoteOption } from "../arguments/shell-quote.ts";
+import { formatCommand } from "../arguments/url-option.ts";
 import { withoutNoChange } from "../connection/store-messages.ts";
-import type { Execution } from "./apply.ts";
-import { type Counts, countWrites, describeWrites } from "./counts.ts";
-import type { Plan } from "./plan.ts";
 
 /** To the store, this restore is a series of ordinary writes, so it leaves the stored responses valid. */
 const retriesWarning =
@@ -19,23 +20,26 @@ const fullAdvice =
   "They save the earlier and the present state in files, delete the whole history to make room, and import the earlier values. " +
   "Unlike a restore, the import deletes no newer keys, and skips keys that had a lease. If it finds no room yet, wait or delete unneeded keys, and continue with the import:";
 
-const onlyMissingWarning =
-  "Warning: the first import below also overwrites existing keys. The second gives them their present values back: until it succeeds, they have the earlier ones. " +
-  "It skips a key that now has a lease, such as a lock: if the first import overwrites that key, it loses its lease and keeps the earlier value.";
+const onlyMissingNote =
+  "The import below keeps all existing keys. If some have other values than before, it names them and exits with 4.";
+
+export const countWrites = (counts: Counts): number =>
+  counts.create + counts.change + counts.delete;
+
+/** Returns a text like "3 keys (1 created, 2 changed, 0 deleted)". */
+const describeWrites = (counts: Counts): string =>
+  `${formatKeys(countWrites(counts))} (${counts.create} created, ${counts.change} changed, ${counts.delete} deleted)`;
 
 /** Tells the user what a restore would do or has done, and how to continue or undo it. */
 export class Report {
   readonly #context: Context;
   readonly #plan: Plan;
-  readonly #urlOptions: readonly string[];
   readonly #ignoreIndexes: boolean;
 
-  /** @param urlOptions lead the printed commands to the same store. */
-  constructor(context: Context, plan: Plan, urlOptions: readonly string[], ignoreIndexes: boolean) {
+  constructor(context: Context, plan: Plan, ignoreIndexes: boolean) {
     this.#ignoreIndexes = ignoreIndexes;
     this.#context = context;
     this.#plan = plan;
-    this.#urlOptions = urlOptions;
   }
 
   /** Names both revisions, so that the user can undo even a restore whose process was killed. */
@@ -49,7 +53,7 @@ export class Report {
         ? "nothing to change"
         : `${counts.create} to create, ${counts.change} to change, ${counts.delete} to delete`;
     await this.#context.tell(
-      `keys of the namespace ${scope.namespace}${range}, from revision ${current.revision} back to ${scope.revision}: ${work}`,
+      `keys of the namespace ${this.#context.namespace}${range}, from revision ${current.revision} back to ${scope.revision}: ${work}`,
     );
     if (countWrites(counts) > 0) await this.#context.tell(`warning: ${retriesWarning}`);
   }
@@ -62,7 +66,7 @@ export class Report {
   }
 
   /** @throws Failure if there were conflicts, unless the restore was to keep existing keys. */
-  async finished({ counts }: Execution): Promise<void> {
+  async finished(counts: Counts): Promise<void> {
     const undo = countWrites(counts) > 0 ? this.#undoCommand : undefined;
     if (this.#context.json) {
       await this.#printSummary(counts, { done: true, undo });
@@ -76,13 +80,10 @@ export class Report {
   }
 
   /** Returns the error for an execution that has stopped early. */
-  async stopped(
-    { counts, uncertain }: Execution,
-    planned: Counts,
-    cause: unknown,
-  ): Promise<Failure> {
+  async stopped({ effect, cause }: Stopped<Restored>, planned: Counts): Promise<Failure> {
+    const { counts, uncertain } = effect;
     const { exitCode, message, problem } = describeError(cause);
-    const mayHaveWritten = countWrites(counts) + uncertain.length > 0;
+    const mayHaveWritten = countWrites(counts) + uncertain > 0;
     // The history loses its oldest revisions first, so an undo can still be possible.
     const oldest = isCompacted(cause) ? (cause.revision ?? Number.POSITIVE_INFINITY) : 0;
     const canUndo = mayHaveWritten && oldest <= this.#plan.current.revision;
@@ -99,18 +100,18 @@ export class Report {
         ? `It has restored ${describeWrites(counts)} of ${countWrites(planned)}.`
         : "Nothing was changed.",
     ];
-    if (uncertain.length > 0) {
-      lines.push(`One more write, of ${formatKeys(uncertain.length)}, may or may not be applied.`);
+    if (uncertain > 0) {
+      lines.push(`One more write, of ${formatKeys(uncertain)}, may or may not be applied.`);
     }
     if (resume !== undefined)
       lines.push(`To continue${isFull ? " once the namespace has room" : ""}, run: ${resume}`);
     if (undo !== undefined) lines.push(`To undo it, run: ${undo}`);
     else if (mayHaveWritten && !canUndo)
       lines.push("Without the history, only a backup can undo it.");
-    if (isFull && this.#plan.scope.onlyMissing) lines.push(onlyMissingWarning);
+    if (isFull && this.#plan.scope.onlyMissing) lines.push(onlyMissingNote);
     if (isFull) lines.push(fullAdvice, `  ${this.#commandsWhenFull().join(" &&\n  ")}`);
     if (this.#context.json) {
-      const fields = { done: false, unknown: uncertain.length, continue: resume, undo };
+      const fields = { done: false, unknown: uncertain, continue: resume, undo };
       await this.#printSummary(counts, fields);
     }
     return new Failure(String(problem["code"]), exitCode, lines.join("\n"), { cause });
@@ -119,9 +120,10 @@ export class Report {
   /** Each command may run only if the previous one has succeeded. */
   #commandsWhenFull(): readonly string[] {
     const { scope, current, keep } = this.#plan;
-    const { namespace, revision, prefix, onlyMissing } = scope;
+    const { revision, prefix, onlyMissing } = scope;
+    const { namespace } = this.#context;
     const run = (command: string, ...args: readonly string[]): string =>
-      ["quorumkv", command, ...this.#urlOptions, ...args].join(" ");
+      formatCommand(this.#context, command, ...args);
     const range = prefix === undefined ? [] : [quoteOption("--prefix", prefix)];
     const whole = `${namespace}-${revision}.ndjson`;
     const earlier = prefix === undefined ? whole : `${namespace}-${revision}-prefix.ndjson`;
@@ -138,9 +140,13 @@ export class Report {
       save(newer, ...range),
       run("ns create", namespace, "--history", "none", "--yes"),
       run("ns create", namespace, "--history", `${keep}s`),
-      // An import overwrites existing keys, so the second one gives them their values back.
-      ...(onlyMissing ? [earlier, newer] : [earlier]).map((file) =>
-        run("import", "-n", namespace, "--ignore-indexes", file),
+      run(
+        "import",
+        "-n",
+        namespace,
+        "--ignore-indexes",
+        ...(onlyMissing ? [] : ["--overwrite"]),
+        earlier,
       ),
     ];
   }
@@ -172,17 +178,17 @@ export class Report {
 
   /** Leaves out the access token, which must not get into logs, and `--yes`, so that the command asks again. */
   #commandFor(revision: number, needsExtended = false): string {
-    const { namespace, prefix, onlyMissing, includeLeased, includeExtended } = this.#plan.scope;
-    return [
-      "quorumkv restore",
-      ...this.#urlOptions,
-      quoteOption("-n", namespace),
+    const { prefix, onlyMissing, includeLeased, includeExtended } = this.#plan.scope;
+    return formatCommand(
+      this.#context,
+      "restore",
+      quoteOption("-n", this.#context.namespace),
       `--revision ${revision}`,
       ...(prefix === undefined ? [] : [quoteOption("--prefix", prefix)]),
       ...(onlyMissing ? ["--only-missing"] : []),
       ...(includeLeased ? ["--include-leased"] : []),
       ...(includeExtended || needsExtended ? ["--include-extended"] : []),
       ...(this.#ignoreIndexes ? ["--ignore-indexes"] : []),
-    ].join(" ");
+    );
   }
 }

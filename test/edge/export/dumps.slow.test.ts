@@ -120,7 +120,7 @@ describe("JSON Lines", () => {
     [
       "an encoding that can also be that of the key",
       lines([first, { key: "Yg==", value: "MQ==", encoding: "base64" }]),
-      'line 2: has the encoding "base64"',
+      'line 2: "encoding" is "base64", so the value may be encoded',
     ],
     [
       "the last line of a longer export",
@@ -291,8 +291,7 @@ describe("A file with two readings is refused, and read as its format says:", ()
   ])("%s", async (_, file, readings) => {
     const detail = await refusal(file);
     for (const [format, content] of Object.entries(readings)) {
-      expect(detail).toContain(`--format ${format}`);
-      expect(detail).toContain(`?format=${format}`);
+      expect(detail).toContain(`choose the format ${format}`);
       expect((await imported(file, `?format=${format}`)).content).toEqual(content);
     }
   });
