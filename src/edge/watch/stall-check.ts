@@ -1,0 +1,61 @@
+/**
+ * Finds out why a busy watch has gone silent (docs/internals/replica-rules.md, H12). Usually its writer has finished, and two
+ * calls show that. Otherwise the replica may have failed, which the regular check would notice only after up to 30 s.
+ */
+import { Deadline, pause } from "../deadline.ts";
+import type { ReplicaGroupClient } from "../group/calls/client.ts";
+import { askNearest } from "../group/calls/hedged-call.ts";
+import { checkLeader, describeReplica } from "../group/calls/status.ts";
+import { statusTimeoutMs } from "../group/discovery/members.ts";
+import type { ReplicaReport } from "./socket-check.ts";
+
+/** The time in which a replica must respond or apply a change, in ms. A follower that is cut off gives up its leader meanwhile. */
+const patienceMs = 700;
+
+/** `current`: the replica is not stalled, so its socket must respond within `timeoutMs`. */
+export type StallResult =
+  | { readonly type: "stalled" | "unknown" }
+  | { readonly type: "current"; readonly report: ReplicaReport; readonly timeoutMs: number };
+
+/** Compares the replica `id` with the nearest other voter. */
+export async function checkForStall(group: ReplicaGroupClient, id: string): Promise<StallResult> {
+  const ask = (each: string, deadline = new Deadline(statusTimeoutMs)) =>
+    reportOf(group, each, deadline).catch(() => null);
+  const askOther = (): Promise<ReplicaReport | null> =>
+    askNearest(group, { from: group.clientRegion }, async (each) =>
+      each === id ? null : ask(each),
+    );
+  // Calls and reconnects would add to an overload.
+  const isLoaded = (): boolean => group.known.load.explainsDelays || group.isOverloadedAt(id);
+  const startMs = Date.now();
+  const other = isLoaded() ? null : await askOther();
+  if (other === null || isLoaded()) return { type: "unknown" };
+  // If the other voter was slow, the cause may be the link of this Worker.
+  const timeoutMs = patienceMs + Math.max(0, Date.now() - startMs);
+  const patience = new Deadline(timeoutMs);
+  const first = await ask(id, patience);
+  if (isLoaded()) return { type: "unknown" };
+  if (first === null) return { type: "stalled" };
+  if (first.revision >= other.revision) return { type: "current", report: first, timeoutMs };
+  // A follower that then loses its leader gets no watches from other isolates either.
+  void checkLeader(group, id, patience).catch(() => null);
+  for (const ms of [patience.leftMs, patienceMs / 2]) {
+    await pause(ms);
+    const [report, later] = await Promise.all([ask(id), askOther()]);
+    if (report !== null && report.revision > first.revision)
+      return { type: "current", report, timeoutMs };
+    if (later === null || isLoaded()) return { type: "unknown" };
+    // If the group stands still too, it may be electing a leader, and gets more time.
+    if (later.revision > other.revision) break;
+  }
+  return { type: "stalled" };
+}
+
+async function reportOf(
+  group: ReplicaGroupClient,
+  id: string,
+  deadline: Deadline,
+): Promise<ReplicaReport | null> {
+  const { status, isWatched } = await describeReplica(group, id, deadline);
+  return status.type === "status" ? { revision: status.revision, isWatched } : null;
+}

@@ -1,0 +1,145 @@
+/** A watch with several events a second leaves a failed follower quickly, and stays at one that is only slow. */
+import { expect, test } from "vitest";
+import { QuorumKV } from "../../../src/client/index.ts";
+import { replicaPaths } from "../../../src/protocol/replica-call.ts";
+import { replicas } from "../../world/in-world.ts";
+import { World } from "../../world/world.ts";
+
+const inWorld = <T>(work: (world: World) => Promise<T>, seed = 1): Promise<T> => {
+  const vars = { SLEEP_AFTER_MS: "1000" };
+  const world = new World({ regions: replicas, vars, orphansSockets: true, seed });
+  return world.run(async () => {
+    await put(world, "start");
+    await world.pause(1000);
+    return work(world);
+  });
+};
+
+const put = (world: World, key: string) =>
+  world.succeed("enam", "PUT", `/keys/${key}`, { body: "x" });
+
+/** Watches `reply/` at replica 3. Each connection goes to a new isolate, unless `step` is 0. */
+function read(world: World, step = 1) {
+  const reader = { keys: [] as string[], connections: 0, longestPauseMs: 0 };
+  const fetch = (url: string, init?: RequestInit) => {
+    const isolate = 1 + step * reader.connections++;
+    return world.fetch("weur", "", url.slice(url.indexOf("/v1/")), { ...init, isolate });
+  };
+  const kv = new QuorumKV({ fetch }, { namespace: "shop", warn() {} });
+  return (async () => {
+    let lastMs: number | undefined;
+    for await (const { key } of kv.watch({ prefix: "reply/", from: 1 })) {
+      reader.longestPauseMs = Math.max(reader.longestPauseMs, Date.now() - (lastMs ?? Infinity));
+      lastMs = Date.now();
+      if (key === "reply/end") break;
+      reader.keys.push(key);
+    }
+    return reader;
+  })();
+}
+
+/** Writes about nine pieces a second, and calls `fail` after 20. */
+async function reply(world: World, length: number, fail = (): unknown => null): Promise<string[]> {
+  const keys = Array.from({ length }, (_, i) => `reply/${i}`);
+  for (const [i, key] of keys.entries()) {
+    if (i === 20) fail();
+    await put(world, key);
+  }
+  return keys;
+}
+
+const cutOff = (id: string) => (world: World) =>
+  ["1", "2", "3"].forEach((other) => other !== id && world.cut(id, other));
+
+const faults: [string, (world: World) => void][] = [
+  ["its follower is cut off", cutOff("3")],
+  ["its follower is cut off from the leader", (world) => world.cut("3", "1")],
+  ["its follower hangs", (world) => world.strike("3", "silent")],
+  ["its follower is reset, and leaves the socket open", (world) => world.restart("3")],
+  ["the leader is cut off", cutOff("1")],
+  ["the leader hangs", (world) => world.strike("1", "silent")],
+];
+
+test.each(faults)("[H12] A busy watch pauses for at most 3 s if %s", (_, fail) =>
+  inWorld(async (world) => {
+    const reading = read(world);
+    const keys = await reply(world, 60, () => fail(world));
+    await put(world, "reply/end");
+    const reader = await reading;
+    expect(reader.keys).toEqual(keys);
+    expect(reader.longestPauseMs).toBeLessThanOrEqual(3000);
+  }),
+);
+
+test("[H12] The last event of a reply arrives within 3 s if the follower misses only that", () =>
+  inWorld(async (world) => {
+    const reading = read(world);
+    await reply(world, 20);
+    cutOff("3")(world);
+    await put(world, "reply/end");
+    expect((await reading).longestPauseMs).toBeLessThanOrEqual(3000);
+  }));
+
+test("[H12] A watch that resumes at a follower which misses changes leaves it again", () =>
+  inWorld(async (world) => {
+    const reading = read(world);
+    // The follower still reaches its leader, and so names it until the election timeout.
+    const fault = { from: "*", to: "weur", callers: "objects", kind: "loss", degree: 1 } as const;
+    await reply(world, 80, () => world.degrade(fault));
+    await put(world, "reply/end");
+    expect((await reading).longestPauseMs).toBeLessThanOrEqual(6000);
+  }));
+
+test("[H12] A busy WebSocket is closed within 2 s if its follower hangs", () =>
+  inWorld(async (world) => {
+    const headers = { Upgrade: "websocket" };
+    const { webSocket } = await world.fetch("weur", "GET", "/watch?prefix=reply/", { headers });
+    let [failedMs, closedMs] = [0, Infinity];
+    webSocket!.accept();
+    webSocket!.addEventListener("close", () => (closedMs = Date.now()));
+    await reply(world, 50, () => ((failedMs = Date.now()), world.strike("3", "silent")));
+    expect(closedMs - failedMs).toBeLessThanOrEqual(2000);
+  }));
+
+test.each([
+  ["between the replicas", "objects"],
+  ["from the Worker to all replicas", "edges"],
+] as const)("[H12] A watch stays at its follower if calls %s take a second", (_, callers) =>
+  inWorld(async (world) => {
+    const reading = read(world);
+    await world.pause(1000);
+    const link = callers === "edges" ? { from: "weur", to: "*" } : { from: "*", to: "weur" };
+    world.degrade({ ...(link as { from: "*"; to: "*" }), callers, kind: "latency", degree: 1000 });
+    for (let n = 0; n < 3; n++, await world.pause(1500 * n)) await reply(world, 15);
+    await put(world, "reply/end");
+    expect((await reading).connections).toBe(1);
+  }),
+);
+
+/** Counts the calls to replicas, other than those for writes and between replicas, while `work` runs and 5 s longer. */
+async function checksDuring(world: World, work: () => Promise<number>): Promise<number> {
+  let calls = 0;
+  const paths: string[] = [replicaPaths.client, replicaPaths.checkLeader];
+  world.observeCalls((call) => void (call.from === "weur" && paths.includes(call.path) && calls++));
+  await work();
+  await world.pause(5000);
+  return calls;
+}
+
+test("[H12] The end of a reply costs two calls for all watches of an isolate", () =>
+  inWorld(async (world) => {
+    for (let n = 0; n < 20; n++, await world.pause(300)) void read(world, 0);
+    expect(await checksDuring(world, () => reply(world, 15))).toBe(2);
+  }));
+
+test("[H12] Single changes, a short burst and stored changes cost no call", () =>
+  inWorld(async (world) => {
+    await reply(world, 15);
+    await world.pause(1000);
+    void read(world);
+    await world.pause(600);
+    const calls = await checksDuring(world, async () => {
+      for (let n = 0; n < 5; n++) await world.pause(1000).then(() => reply(world, 1 + (n % 3)));
+    });
+    expect(calls).toBe(0);
+  }));
