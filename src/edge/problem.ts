@@ -58,6 +58,7 @@ export const problemKinds = {
   out_of_bounds: { status: 409, title: "Number out of bounds", retryable: false },
   restore_in_progress: { status: 409, title: "Restore in progress", retryable: true },
   restore_lost: { status: 409, title: "Restore lost", retryable: false },
+  append_out_of_order: { status: 409, title: "Append out of order", retryable: false },
   response_too_large: { status: 409, title: "Response too large", retryable: false },
   result_forgotten: { status: 409, title: "Result forgotten", retryable: false },
   retry_with_other_permissions: {

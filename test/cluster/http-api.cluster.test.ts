@@ -1057,6 +1057,7 @@ const elsewhere: Readonly<Record<string, string>> = {
   "errors: not_ready": "test/edge/cluster/transfer-leadership.slow.test.ts",
   "errors: overloaded": "test/edge/group/attempts/outcomes.test.ts",
   "errors: backup_damaged": "test/edge/backups/restore.test.ts",
+  "errors: append_out_of_order": "test/service/writes/append.slow.test.ts",
   "errors: backup_locked": "test/service/data/locked-bucket.slow.test.ts",
   "errors: response_discarded": "test/service/writes/idempotency-window.slow.test.ts",
   "errors: response_too_large": "test/service/writes/taken-values.slow.test.ts",

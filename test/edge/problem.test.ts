@@ -44,6 +44,7 @@ const codes: Readonly<Record<ProblemCode, readonly [status: number, retryable: b
   restore_in_progress: [409, true],
   restore_lost: [409, false],
   retry_after_restore: [409, false],
+  append_out_of_order: [409, false],
   response_too_large: [409, false],
   result_forgotten: [409, false],
   retry_with_other_permissions: [409, false],

@@ -82,6 +82,7 @@ const ownErrors: Readonly<Record<string, Codes>> = {
   getKeyAtReplica: ["key_not_found"],
   putKey: largeValue,
   putKeyAtReplica: largeValue,
+  append: ["append_out_of_order"],
   getMany: keysInBody,
   getKeyHistory: ["compacted", "future_revision", "not_ready"],
   transact: [
@@ -92,6 +93,7 @@ const ownErrors: Readonly<Record<string, Codes>> = {
     "out_of_range",
     "out_of_bounds",
     "too_many_keys",
+    "append_out_of_order",
     "response_too_large",
     "response_discarded",
   ],
