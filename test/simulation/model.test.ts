@@ -20,6 +20,7 @@ function walk(seed: number): Coverage {
     name: "c",
     random,
     ranges: new Random(-seed),
+    hasAppends: false,
     observed,
     nowMs: clock,
     groupMs: clock,

@@ -37,6 +37,9 @@ export class ObservedState {
   /** The unread remainders of paged lists. */
   readonly remainingLists: ListDraft[] = [];
 
+  /** The last key that followers have read in each log. */
+  readonly positions = new Map<string, string>();
+
   get(key: string): ObservedValue | undefined {
     return this.#keys.get(key);
   }
@@ -58,7 +61,10 @@ export class ObservedState {
         return;
       case "listed":
         for (const item of result.items) {
-          if (item.type === "key") this.#keys.set(item.key, item.found);
+          if (item.type !== "key") continue;
+          this.#keys.set(item.key, item.found);
+          if (/^[a-z]+\/\d{16}$/.test(item.key))
+            this.positions.set(item.key.slice(0, -16), item.key);
         }
         if (draft.type === "list" && result.rest !== null) {
           keep(this.remainingLists, { ...draft, range: result.rest });

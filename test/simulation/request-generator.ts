@@ -11,6 +11,7 @@ import type { KeyRange } from "../../src/kv/key-range.ts";
 import { type RequestDraft, type WriteDraft, isWrite } from "../../src/edge/group/draft.ts";
 import type { ConsistencyLevel, ReadRequest } from "../../src/protocol/client.ts";
 import type { Random } from "../../src/raft/random.ts";
+import { logPrefixes } from "./append-checker.ts";
 import type { ObservedState } from "./observed-state.ts";
 import { counterKeys } from "./counter-checker.ts";
 import type { Simulation } from "./simulation.ts";
@@ -24,6 +25,7 @@ export interface RequestGeneratorOptions {
   readonly random: Random;
   /** Draws the conditions that compare numbers; null for none. */
   readonly ranges: Random | null;
+  readonly hasAppends: boolean;
   readonly observed: ObservedState;
   /** The true time. */
   readonly nowMs: () => number;
@@ -36,12 +38,12 @@ export function createRequestGenerator(
   name: string,
   random: Random,
 ): RequestGenerator {
-  const { observed, scheduler, resultChecker } = simulation;
+  const { observed, scheduler, resultChecker, hasAppends } = simulation;
   const [nowMs, groupMs] = [() => scheduler.nowMs, () => resultChecker.model.nowMs];
   const ranges = simulation.hasRangeConditions
     ? simulation.random(`range conditions of ${name}`)
     : null;
-  return new RequestGenerator({ name, random, ranges, observed, nowMs, groupMs });
+  return new RequestGenerator({ name, random, ranges, hasAppends, observed, nowMs, groupMs });
 }
 
 export const withConsistencyLevel = (
@@ -65,7 +67,7 @@ export class RequestGenerator {
   }
 
   next(): RequestDraft {
-    const draft = this.#draw();
+    const draft = this.#parts.hasAppends && this.#oneIn(2) ? this.#useLog() : this.#draw();
     return isWrite(draft) ? this.#named(draft) : draft;
   }
 
@@ -109,7 +111,7 @@ export class RequestGenerator {
   stagedKey(): StagedKey {
     const expiresMs = Math.max(0, this.#parts.groupMs() + this.#random.between(-50, 1500));
     return {
-      key: this.#key(),
+      key: this.#parts.hasAppends && this.#oneIn(3) ? this.#foreignEntry() : this.#key(),
       value: this.value(),
       contentType: null,
       ...this.#among([{}, {}, { expiresMs }, { lease: this.#stagedLease() }]),
@@ -143,6 +145,52 @@ export class RequestGenerator {
       [2, () => this.#lock(key)],
       [2, () => this.#heldLock(key)],
     ]);
+  }
+
+  /** Appends to a log, follows it, trims it, or puts an entry into it. */
+  #useLog(): RequestDraft {
+    const prefix = this.#among(logPrefixes);
+    const position = this.#parts.observed.positions.get(prefix) ?? prefix;
+    const end = `${prefix}:`;
+    const unread = { from: `${position}\0`, to: end };
+    const trimmed = { from: prefix, to: this.#oneIn(2) ? end : unread.from };
+    const limit = this.#among([2, 100]);
+    return this.#weighed<RequestDraft>([
+      [12, () => this.#append()],
+      [
+        5,
+        () => ({
+          type: "list",
+          range: unread,
+          order: "ascending",
+          fold: null,
+          limit,
+          values: true,
+        }),
+      ],
+      [2, () => ({ type: "deleteRange", range: trimmed, limit: 100 })],
+      [1, () => this.put(this.#foreignEntry())],
+    ]);
+  }
+
+  #append(): RequestDraft {
+    const append = (): TransactionOperation => ({
+      type: "append",
+      key: this.#among(logPrefixes),
+      value: this.value(),
+      contentType: null,
+      ...(this.#oneIn(4) ? { expiry: { type: "ttl", ttlMs: this.#ttlMs() } } : {}),
+    });
+    const branch = (least: number): TransactionOperation[] =>
+      this.#some(least, 3, () => (this.#oneIn(4) ? this.#operation(this.#key()) : append()));
+    const conditions = this.#oneIn(3) ? this.#conditions() : [];
+    return { type: "transaction", if: conditions, then: branch(1), else: branch(0) };
+  }
+
+  /** The key of an entry from a store whose clock is a little off. */
+  #foreignEntry(): string {
+    const atMs = Math.max(0, this.#parts.groupMs() + this.#random.between(-50, 300));
+    return logPrefixes[1] + String(atMs * 1000).padStart(16, "0");
   }
 
   /**

@@ -31,6 +31,12 @@ describe("simulated worlds", () => {
     expect(lines.join("\n")).toMatch(/ sleep\n +persist #\d+ term \d+ vote \d+\n/);
   });
 
+  test.each([615, 620, 644])("keep the order of appends in seed %i", async (seed) => {
+    const { violation, counts } = await run(runPlanOf(seed));
+    expect(violation).toBeNull();
+    expect(counts["entry appended"]).toBeGreaterThan(0);
+  });
+
   test("restore all globals", async () => {
     const before = globalsNow();
     await run(runPlanOf(firstSeed));

@@ -46,6 +46,9 @@ interface Callbacks<Answer> {
 
 type PeerCallbacks = Callbacks<readonly Message[]>;
 
+/** The seeds of most mutants are at most this one, and keep their events. */
+const lastSeedWithoutAppends = 500;
+
 /** The most by which one wrong clock can move the group's time, in ms: a late alarm looks the same. */
 const maxAheadMs = 12_000;
 
@@ -97,6 +100,8 @@ export class Simulation {
   readonly hasRestores: boolean;
   /** True if clients delete and create the namespace, with the same exception. */
   readonly hasDeletions: boolean;
+  /** True if clients append to logs, trim them and follow them. Not with corrupted rows, which a trim removes before they are found. */
+  readonly hasAppends: boolean;
   /** True if some conditions of transactions compare numbers. */
   readonly hasRangeConditions: boolean;
   /**
@@ -144,6 +149,10 @@ export class Simulation {
     this.entriesUnderWay = [1, 2, 2, 100][this.setup("entries").between(0, 3)]!;
     this.hasRestores = faults.corruptEveryMs === 0 && this.setup("restores").between(0, 2) === 0;
     this.hasDeletions = faults.corruptEveryMs === 0 && this.setup("deletions").between(0, 2) === 0;
+    this.hasAppends =
+      seed > lastSeedWithoutAppends &&
+      faults.corruptEveryMs === 0 &&
+      this.setup("logs").between(0, 2) === 0;
     this.hasRangeConditions = this.setup("range conditions").between(0, 3) === 0;
     this.earlyCommitPauseMs = [0, 0, 50][this.setup("early commits").between(0, 2)]!;
     this.clocksAreRight = hasAccurateClocks(faults);
