@@ -20,7 +20,7 @@ import { addTokenCommands } from "./commands/tokens.ts";
 import { addTransactionCommands } from "./commands/txn.ts";
 import { addValueCommands } from "./commands/values.ts";
 import { addVerifyCommand } from "./commands/verify.ts";
-import { addWatchCommand } from "./commands/watch.ts";
+import { addWatchCommands } from "./commands/watch.ts";
 import { completionScript, type Shell, shells } from "./arguments/completion.ts";
 import { Context, type StoreOptions } from "./context.ts";
 import { describeError, exitCodes } from "./failure.ts";
@@ -38,6 +38,7 @@ const longRunning: ReadonlySet<string> = new Set([
   "demo",
   "deploy",
   "dev",
+  "follow",
   "lock",
   "migrate",
   "verify",
@@ -47,7 +48,7 @@ const longRunning: ReadonlySet<string> = new Set([
 const commandGroups: Record<string, readonly ((program: Command, context: Context) => void)[]> = {
   Project: [addInitCommand, addDevCommand, addDemoCommand, addDeployCommand, addVerifyCommand],
   Key: [addValueCommands, addListCommand, addHistoryCommand, addTransactionCommands],
-  Coordination: [addWatchCommand, addLockCommand, addLeaseCommands, addQueueCommands],
+  Coordination: [addWatchCommands, addLockCommand, addLeaseCommands, addQueueCommands],
   Data: [
     addExportCommand,
     addImportCommand,

@@ -45,6 +45,7 @@ export type StoreCode =
   | "restore_in_progress"
   | "response_discarded"
   | "response_too_large"
+  | "append_out_of_order"
   | "restore_lost"
   | "result_forgotten"
   | "retry_after_restore"

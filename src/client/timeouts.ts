@@ -72,3 +72,14 @@ export const maxUpdatePauseMs = 2000;
 
 /** A timer with a longer time would fire at once. */
 export const maxTimerMs = 2 ** 31 - 1;
+
+/** The waiting requests of a burst poll in turn, with this gap. So their number does not raise the CPU time, up to 5,000. */
+export const pollGapMs = 0.2;
+export const minPollMs = 5;
+export const maxPollMs = 1000;
+
+/** A waiting large write leaves if no other has left for this long, in ms: the open ones may have been cancelled. */
+export const largeWriteProbeMs = 250;
+
+/** `Date` is rounded down to seconds, and takes time to arrive. A clock that is further ahead is wrong, in ms. */
+export const dateToleranceMs = 1250;

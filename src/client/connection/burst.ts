@@ -9,24 +9,19 @@
  */
 import { deadlineOf } from "../deadline.ts";
 import { isRetryable, QuorumKVError } from "../error.ts";
+import { bytesPerWeight, largeWeight, maxWeight } from "../limits.ts";
 import { isUpload, type StoreRequest } from "../request.ts";
 import { namespaceOf } from "../response.ts";
 import { pause } from "../time.ts";
-import { minAttemptMs } from "../timeouts.ts";
+import { minAttemptMs, largeWriteProbeMs } from "../timeouts.ts";
 import type { OpenRequest, OpenRequests } from "./open-requests.ts";
 import type { SharedState } from "./shared-state.ts";
-
-/** A request weighs 1, and 1 more for every 32 KiB. From 64 KiB, it is large. */
-const weights = { bytes: 32 * 1024, large: 3, max: 50 };
 
 /**
  * Returns the weight of open large writes below which another one leaves: at first 9 to 13 MB, depending on their sizes. The limit rises
  * to twice that during the wait, so that neither new writes nor a cold start keep a write waiting.
  */
 const largeLimit = (waitedMs: number): number => 400 + Math.min(400, waitedMs / 2);
-
-/** A waiting large write leaves if no other has left for this long, in ms: the open ones may have been cancelled. */
-const probeMs = 250;
 
 export const burstRemedy =
   "there are too many parallel calls: start fewer at once, use get([keys]) or txn() for several keys, or raise the timeout";
@@ -50,18 +45,18 @@ export class BurstPlace {
 
   constructor(shared: SharedState, { body }: StoreRequest, signal: AbortSignal) {
     const { windows, largeWrites } = shared;
-    const weight = Math.min(weights.max, 1 + Math.floor((body?.length ?? 0) / weights.bytes));
+    const weight = Math.min(maxWeight, 1 + Math.floor((body?.length ?? 0) / bytesPerWeight));
     this.#shared = shared;
     this.#signal = signal;
     // A request that waits for the caller's stream can stay open without loading the store.
     this.#weight = isUpload(body) ? 0 : weight;
-    this.#windows = this.#weight < weights.large ? windows : [...windows, largeWrites];
+    this.#windows = this.#weight < largeWeight ? windows : [...windows, largeWrites];
     this.#unused = windows;
   }
 
   /** True if the request must call `waitToBegin`. */
   get isPaced(): boolean {
-    return this.#weight >= weights.large && this.#shared.largeWrites.weight >= largeLimit(0);
+    return this.#weight >= largeWeight && this.#shared.largeWrites.weight >= largeLimit(0);
   }
 
   /** True if the client's own requests can explain a refusal of the last attempt. */
@@ -103,7 +98,8 @@ export class BurstPlace {
     const { largeWrites } = this.#shared;
     const startMs = Date.now();
     const hasRoom = (): boolean =>
-      largeWrites.weight < largeLimit(Date.now() - startMs) || largeWrites.idleMs >= probeMs;
+      largeWrites.weight < largeLimit(Date.now() - startMs) ||
+      largeWrites.idleMs >= largeWriteProbeMs;
     const deadline = deadlineOf(this.#signal)!;
     const fields = { code: "overloaded", outcome: deadline.outcome, retryable: true } as const;
     if (await this.#takeWhen(hasRoom, Infinity)) return;

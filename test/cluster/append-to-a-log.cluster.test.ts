@@ -1,0 +1,100 @@
+// @module-tag long
+/** The Worker and the page of docs/guides/append-to-a-log.md, in workerd and Chromium. */
+import { join } from "node:path";
+import { build } from "esbuild";
+import { convertV4MiniflareOptions, Miniflare } from "miniflare";
+import { expect, onTestFinished, test } from "vitest";
+import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
+import { filesIn } from "../support/manual/worker-examples.ts";
+import { browserPath } from "../support/programs/browser.ts";
+import { launchBrowser } from "../support/programs/dashboard.ts";
+
+const source = join(import.meta.dirname, "../../src");
+const files = filesIn("append-to-a-log.md");
+
+/** `/events` ends each response after five events, so that the browser must resume. */
+const contents = `
+  ${files.get("replies.ts")!.replace("export default", "const replies =")}
+  import { faultsOf } from "./cluster/worker-faults.ts";
+  const resumed = [];
+  function firstEvents(response, left = 6) {
+    const transform = (chunk, to) => (to.enqueue(chunk), --left || to.terminate());
+    return new Response(response.body.pipeThrough(new TransformStream({ transform })), response);
+  }
+  export default {
+    async fetch(request, env, ctx) {
+      const store = ctx.exports.Store({ props: { namespace: "default" } });
+      const faults = faultsOf(ctx.exports.Store);
+      switch (new URL(request.url).pathname) {
+        case "/events":
+          resumed.push(request.headers.get("Last-Event-ID"));
+          return firstEvents(replies.fetch(request, env, ctx));
+        case "/append":
+          const kv = new QuorumKV(store, { timeout: "1m" });
+          return Response.json(await kv.append("replies/a%20b/", await request.json()));
+        case "/kill":
+          await faults.kill(await faults.leader());
+          return Response.json(null);
+        case "/resumed":
+          return Response.json(resumed);
+        default:
+          const page = "<script>" + ${JSON.stringify(files.get("reply.js"))} + "</script>";
+          return new Response(page + "<pre></pre>", { headers: { "Content-Type": "text/html" } });
+      }
+    },
+  };`;
+
+async function startWorker(): Promise<string> {
+  const { outputFiles } = await build({
+    stdin: { contents, loader: "ts", resolveDir: source },
+    alias: {
+      quorumkv: join(source, "client/index.ts"),
+      "quorumkv/worker": join(source, "package/dev-worker.ts"),
+    },
+    external: ["cloudflare:*"],
+    bundle: true,
+    format: "esm",
+    write: false,
+  });
+  const miniflare = new Miniflare(
+    convertV4MiniflareOptions({
+      host: "127.0.0.1",
+      port: 0,
+      cf: false,
+      handleStructuredLogs: () => {},
+      compatibilityDate,
+      modules: [{ type: "ESModule", path: "replies.mjs", contents: outputFiles[0]!.text }],
+      bindings: { KV_ROOT_TOKEN: "t".repeat(32) },
+      durableObjects: { REPLICA: { className: "Replica", useSQLite: true } },
+    }),
+  );
+  onTestFinished(() => miniflare.dispose());
+  return (await miniflare.ready).origin;
+}
+
+test.skipIf(browserPath === null)(
+  "The page shows each piece once and in order, across reconnects and a killed leader",
+  async () => {
+    const [url, browser] = await Promise.all([startWorker(), launchBrowser()]);
+    onTestFinished(() => browser.close());
+    const post = async (path: string, body: unknown = null) =>
+      (await fetch(url + path, { method: "POST", body: JSON.stringify(body) })).json();
+    const pieces = Array.from({ length: 18 }, (_, i) => `${i} é\n\nid: 1\n`);
+    pieces[12] = "long ".repeat(20_000);
+
+    const page = await browser.newPage();
+    await page.goto(url);
+    await page.evaluate(`showReply("a b", document.querySelector("pre"))`);
+    const shown = () => page.locator("pre").textContent();
+    const keys: string[] = [];
+    for (const [i, text] of pieces.entries()) {
+      if (i === 7) {
+        await expect.poll(shown, { timeout: 60_000 }).toBe(pieces.slice(0, i).join(""));
+        await post("/kill");
+      }
+      keys.push(((await post("/append", { text, done: i === 17 })) as { key: string }).key);
+    }
+    await expect.poll(shown, { timeout: 60_000 }).toBe(pieces.join(""));
+    expect(await post("/resumed")).toEqual([null, keys[4], expect.any(String), expect.any(String)]);
+  },
+);
