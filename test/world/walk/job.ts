@@ -1,5 +1,6 @@
 /** A process of main.ts. It runs the walk of each seed that it gets, and sends back the result. */
-import { type BatcherMode, drawRegions } from "./plan.ts";
+import { LogWalk } from "./log-walk.ts";
+import { type BatcherMode, drawRegions, hasLogWalk } from "./plan.ts";
 import { Walk } from "./walk.ts";
 
 const [, , trace] = process.argv;
@@ -16,14 +17,21 @@ interface Job {
   readonly batchers?: BatcherMode;
   readonly replicas?: string;
   readonly mixed: boolean;
+  readonly logs: boolean;
 }
 
-async function run({ seed, batchers, replicas, mixed }: Job): Promise<void> {
+async function run({ seed, batchers, replicas, mixed, logs }: Job): Promise<void> {
   const fixed = {
     ...(replicas !== undefined && { regions: drawRegions(seed, Number(replicas)) }),
     ...(mixed && { worker: (await import("./mixed-worker.ts")).mixedWorker(seed) }),
   };
-  process.send!(await new Walk(seed, tracer, batchers, fixed).run());
+  const results = logs ? [] : [await new Walk(seed, tracer, batchers, fixed).run()];
+  if (logs || hasLogWalk(seed))
+    results.push(await new LogWalk(seed, tracer, batchers, fixed).run());
+  const counts: Record<string, number> = {};
+  for (const [name, count] of results.flatMap((each) => Object.entries(each.counts)))
+    counts[name] = (counts[name] ?? 0) + count;
+  process.send!({ seed, findings: results.flatMap(({ findings }) => findings), counts });
 }
 
 process.on("message", (job: Job) => void run(job));

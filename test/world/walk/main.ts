@@ -19,6 +19,7 @@ Runs random walks over the whole service, and checks each response.
   --batchers on|off  whether requests go through batchers (default: on for every third seed)
   --replicas 5       gives all walks five replicas (default: about one in five)
   --mixed            lets half of the isolates and objects run the previous release
+  --logs             runs only the walks of appends and followers (default: also for every fourth seed)
   --unavailable N    passes although N walks fail only for availability (default: none)
   --bail             starts no walk after a failure
   --trace            prints the requests and faults of --seed
@@ -56,6 +57,7 @@ function readOptions() {
     replicas: number,
     unavailable: number,
     mixed: flag,
+    logs: flag,
     bail: flag,
     trace: flag,
     calls: flag,
@@ -87,7 +89,7 @@ if (options.help) {
 }
 const isTraced = options.trace || options.calls;
 if (isTraced && options.seed === undefined) refuse("--trace and --calls need --seed");
-const { batchers, replicas, mixed } = options;
+const { batchers, replicas, mixed, logs } = options;
 if (replicas !== undefined && replicas !== "5") refuse("--replicas must be 5");
 if (batchers !== undefined && !["on", "off"].includes(batchers))
   refuse("--batchers must be on or off");
@@ -108,7 +110,8 @@ function report(result: WalkResult): void {
   const forced =
     (batchers ? ` --batchers ${batchers}` : "") +
     (replicas ? ` --replicas ${replicas}` : "") +
-    (mixed ? " --mixed" : "");
+    (mixed ? " --mixed" : "") +
+    (logs ? " --logs" : "");
   const shown = findings.filter((each) => concernOf(each) === concern).slice(0, maxFindings);
   const how = headlines[concern];
   print(`Seed ${seed} ${how}. Replay it: npm run walk -- --seed ${seed}${forced} --trace`);
@@ -124,7 +127,7 @@ async function runJob(): Promise<void> {
   while (nextSeed < first + runs && !(options.bail && verdict().hasFailedForGood)) {
     const seed = nextSeed++;
     const timer = setTimeout(() => child.kill("SIGKILL"), maxWalkMs);
-    child.send({ seed, batchers, replicas, mixed });
+    child.send({ seed, batchers, replicas, mixed, logs });
     const message = await Promise.race([once(child, "message"), crash]);
     clearTimeout(timer);
     report(

@@ -2,7 +2,7 @@
  * One random walk over the whole service. Clients mix all features on a few keys, from many isolates and under
  * faults. Then the store is left alone, and the oracle checks the history. A seed determines the whole walk.
  *
- * The walk has no wrong clocks or WebSocket clients, and its rebuilds lose no writes.
+ * The walk has no wrong clocks or WebSocket clients, and its rebuilds lose no writes. Appends have a walk of their own: log-walk.ts.
  */
 import { fillWindow } from "../fill-window.ts";
 import { leadershipOf } from "../scenario-run.ts";
