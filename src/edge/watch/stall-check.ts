@@ -1,6 +1,6 @@
 /**
- * Finds out why a busy watch has gone silent (docs/internals/replica-rules.md, H12). Usually its writer has finished, and two
- * calls show that. Otherwise the replica may have failed, which the regular check would notice only after up to 30 s.
+ * Finds out why a busy watch has gone silent (docs/internals/replica-rules.md, H12). Usually its writer has finished, and one
+ * call shows that. Otherwise the replica may have failed, which the regular check would notice only after up to 30 s.
  */
 import { Deadline, pause } from "../deadline.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
@@ -12,13 +12,17 @@ import type { ReplicaReport } from "./socket-check.ts";
 /** The time in which a replica must respond or apply a change, in ms. A follower that is cut off gives up its leader meanwhile. */
 const patienceMs = 700;
 
-/** `current`: the replica is not stalled, so its socket must respond within `timeoutMs`. */
+/** `quiet`: the watch has missed nothing. `current`: the replica works, so its sockets must respond within `timeoutMs`. */
 export type StallResult =
-  | { readonly type: "stalled" | "unknown" }
+  | { readonly type: "stalled" | "quiet" | "unknown" }
   | { readonly type: "current"; readonly report: ReplicaReport; readonly timeoutMs: number };
 
-/** Compares the replica `id` with the nearest other voter. */
-export async function checkForStall(group: ReplicaGroupClient, id: string): Promise<StallResult> {
+/** Compares the nearest other voter with the `revision` of a watch, and then with the watch's replica `id`. */
+export async function checkForStall(
+  group: ReplicaGroupClient,
+  id: string,
+  revision: number,
+): Promise<StallResult> {
   const ask = (each: string, deadline = new Deadline(statusTimeoutMs)) =>
     reportOf(group, each, deadline).catch(() => null);
   const askOther = (): Promise<ReplicaReport | null> =>
@@ -30,6 +34,7 @@ export async function checkForStall(group: ReplicaGroupClient, id: string): Prom
   const startMs = Date.now();
   const other = isLoaded() ? null : await askOther();
   if (other === null || isLoaded()) return { type: "unknown" };
+  if (other.revision <= revision) return { type: "quiet" };
   // If the other voter was slow, the cause may be the link of this Worker.
   const timeoutMs = patienceMs + Math.max(0, Date.now() - startMs);
   const patience = new Deadline(timeoutMs);

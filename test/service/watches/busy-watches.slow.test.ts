@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { QuorumKV } from "../../../src/client/index.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { replicas } from "../../world/in-world.ts";
+import { importRelease } from "../../world/releases.ts";
 import { World } from "../../world/world.ts";
 
 const inWorld = <T>(work: (world: World) => Promise<T>, seed = 1): Promise<T> => {
@@ -71,6 +72,17 @@ test.each(faults)("[H12] A busy watch pauses for at most 3 s if %s", (_, fail) =
   }),
 );
 
+test("[H12] Two changes a second make a watch busy, although the group sleeps between them", () =>
+  inWorld(async (world) => {
+    const reading = read(world);
+    for (let n = 0; n < 14; n++, await world.pause(400)) {
+      if (n === 6) cutOff("3")(world);
+      await put(world, `reply/${n}`);
+    }
+    await put(world, "reply/end");
+    expect((await reading).longestPauseMs).toBeLessThanOrEqual(3000);
+  }));
+
 test("[H12] The last event of a reply arrives within 3 s if the follower misses only that", () =>
   inWorld(async (world) => {
     const reading = read(world);
@@ -117,19 +129,49 @@ test.each([
 );
 
 /** Counts the calls to replicas, other than those for writes and between replicas, while `work` runs and 5 s longer. */
-async function checksDuring(world: World, work: () => Promise<number>): Promise<number> {
+async function checksDuring(world: World, work: () => Promise<unknown>): Promise<number> {
   let calls = 0;
-  const paths: string[] = [replicaPaths.client, replicaPaths.checkLeader];
-  world.observeCalls((call) => void (call.from === "weur" && paths.includes(call.path) && calls++));
+  const paths = new Set<string>([replicaPaths.client, replicaPaths.checkLeader]);
+  world.observeCalls((call) => void (call.from === "weur" && paths.has(call.path) && calls++));
   await work();
   await world.pause(5000);
   return calls;
 }
 
-test("[H12] The end of a reply costs two calls for all watches of an isolate", () =>
+test("[H12] A busy watch also leaves a failed follower of release 0.13 within 3 s", async () => {
+  const { objectClass } = await importRelease("0.13");
+  await inWorld(async (world) => {
+    world.upgrade(objectClass);
+    await put(world, "start");
+    const reading = read(world);
+    await reply(world, 60, () => cutOff("3")(world));
+    await put(world, "reply/end");
+    expect((await reading).longestPauseMs).toBeLessThanOrEqual(3000);
+  });
+});
+
+test("[H12] The end of a reply costs one call for all watches of an isolate", () =>
   inWorld(async (world) => {
     for (let n = 0; n < 20; n++, await world.pause(300)) void read(world, 0);
-    expect(await checksDuring(world, () => reply(world, 15))).toBe(2);
+    expect(await checksDuring(world, () => reply(world, 15))).toBe(1);
+  }));
+
+test("[H12] An isolate stops checking while the group reports high load", () =>
+  inWorld(async (world) => {
+    void read(world);
+    await world.pause(1000);
+    const end = new AbortController();
+    const load = Array.from({ length: 24 }, async (_, isolate) => {
+      while (!end.signal.aborted)
+        await world.ask("enam", "PUT", "/keys/other", { body: "x", isolate });
+    });
+    await world.pause(1500);
+    const calls = await checksDuring(world, async () => {
+      for (let n = 0; n < 3; n++) await reply(world, 10).then(() => world.pause(1000));
+      end.abort();
+    });
+    await Promise.all(load);
+    expect(calls).toBe(1);
   }));
 
 test("[H12] Single changes, a short burst and stored changes cost no call", () =>

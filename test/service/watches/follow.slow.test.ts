@@ -171,7 +171,7 @@ test("follow needs the permissions read and watch for its prefix", () =>
     const append = () =>
       world.succeed("enam", "POST", "/append?prefix=log/", { body: "x", ...bearer(rootToken) });
     const follow = async (can: string[]) => {
-      const { token } = await createToken(world, { can, prefixes: ["log/"] } as never);
+      const { token } = await createToken(world, { can, prefixes: ["log/"] });
       return take(clientIn(world, { token }, beforeWatch(append)), 2);
     };
     await append();
