@@ -19,7 +19,10 @@ const commit = "ec958c1d";
 const folders = ["test/client/", "test/cli/"];
 
 /** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
-const intendedDifferences = [];
+const intendedDifferences = [
+  // It compares a whole event, which now also has `last`.
+  "test/client/json.test.ts: A watch parses JSON, and names a key whose value is none",
+];
 
 /** The titles of intended differences that would hang until their timeout, as patterns. They do not run. */
 const skipped = [];

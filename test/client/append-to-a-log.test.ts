@@ -12,7 +12,7 @@ const path = join(import.meta.dirname, "../../docs/guides/append-to-a-log.md");
 const examples = examplesIn(readFileSync(path, "utf8"));
 
 interface Functions {
-  writeReply(id: string, tokens: AsyncIterable<string>): Promise<void>;
+  writeReply: (id: string, tokens: AsyncIterable<string>) => Promise<void>;
 }
 
 async function runExamples() {

@@ -34,11 +34,7 @@ const withLongTimeouts = (code: string): string =>
 test.each([
   [
     "reference/client",
-    [
-      ["put", "jobs/1", "new"],
-      ["members", 1],
-      ["precondition_failed", "not_applied"],
-    ],
+    [["put", "jobs/1", "new"], ["two"], ["members", 1], ["precondition_failed", "not_applied"]],
   ],
   ["reference/collections", []],
   ["reference/queues", [["mail to", "ann", false]]],

@@ -89,7 +89,12 @@ test("A watch parses JSON, and names a key whose value is none", async () => {
   const { value: event } = await watch.next();
   expectTypeOf(event!.value).toEqualTypeOf<{ n: number } | undefined>();
   expect(event).toMatchObject({ key: "a", value: { n: 1 } });
-  expect((await watch.next()).value).toEqual({ type: "delete", key: "a", revision: from + 2 });
+  expect((await watch.next()).value).toEqual({
+    type: "delete",
+    key: "a",
+    revision: from + 2,
+    last: true,
+  });
   expect((await watch.next()).value).toMatchObject({
     key: "long",
     value: { text: "x".repeat(70_000) },

@@ -62,7 +62,7 @@ const open = (kv: QuorumKV) =>
   tenantScheduler(jobs, { shared: kv, pointers: "visits", open: (id) => kv.namespace(id) });
 
 /** `commit` only throws. */
-const ofTx = "commit delete get increment kv.* put";
+const ofTx = "append commit delete get increment kv.* put";
 const ofCollection =
   "buildIndexes count delete find get getMany insert list put rewrite touch update watch";
 const ofDead = ofCollection.replaceAll(/\w+/g, "dead.$&");
@@ -116,12 +116,12 @@ const objects: [name: string, get: (kv: QuorumKV) => unknown, methods: string][]
   [
     "a client",
     (kv) => kv,
-    "cached count delete deletePrefix entries entry get getWithMetadata has increment keys lease list lock namespace put session touch txn uncached update watch",
+    "append cached count delete deletePrefix entries entry follow get getWithMetadata has increment keys lease list lock namespace put session touch txn uncached update watch",
   ],
   [
     "the result of txn",
     (kv) => kv.txn(),
-    "check commit delete deletePrefix get ifUnchanged increment otherwise put touch",
+    "append check commit delete deletePrefix get ifUnchanged increment otherwise put touch",
   ],
   ["the arguments of the client's update", (kv) => argumentsOf((run) => kv.update("a", run)), ""],
   ["a lock", (kv) => kv.lock("lock"), "release"],
