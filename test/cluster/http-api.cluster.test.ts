@@ -153,6 +153,13 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   "endpoints: …/txn": async () => {
     expect(await api.transact(put("r3"))).toMatchObject([{ created: true }]);
   },
+  "endpoints: …/append": async () => {
+    const { json } = await api.send("POST", "/append?prefix=log/&ttl=1h", "hello");
+    const { key } = json as { key: string };
+    expect(key).toMatch(/^log\/\d{16}$/);
+    const { text, headers } = await api.get(key);
+    expect([text, headers.has("KV-Expires")]).toEqual(["hello", true]);
+  },
   "endpoints: …/get": async () => {
     const { json } = await api.send("POST", "/get", '{"keys":["nothing"]}');
     expect(json).toMatchObject({ keys: [{ name: "nothing", found: false }] });
@@ -745,6 +752,11 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     ).toEqual([{ op: "put", key: "t5", created: true }]);
     expect((await api.get("t5")).headers.get("Content-Type")).toBe("a/b");
   },
+  "transaction operations: append": async () => {
+    expect(await api.transact({ op: "append", prefix: "t5-log/", value: "x" })).toEqual([
+      { op: "append", key: expect.stringMatching(/^t5-log\/\d{16}$/) },
+    ]);
+  },
   "transaction operations: delete": async () => {
     await api.put("t6", "x");
     expect(await api.transact({ op: "delete", key: "t6" })).toMatchObject([{ deleted: 1 }]);
@@ -1119,6 +1131,11 @@ const elsewhere: Readonly<Record<string, string>> = {
   "parameters of /leases/{id}: retry_floor": "response headers: KV-Sequence",
   "parameters of /leases/{id}: time_floor": "test/edge/request/request-id.test.ts",
   "parameters of /locks/{key}: token": "endpoints: …/locks/{key}",
+  "limits: append": "test/replica/writes/appends.test.ts",
+  "parameters of /append: prefix": "endpoints: …/append",
+  "parameters of /append: ttl": "endpoints: …/append",
+  "parameters of /append: retry_floor": "response headers: KV-Sequence",
+  "parameters of /append: time_floor": "test/edge/request/request-id.test.ts",
   "parameters of /txn: retry_floor": "response headers: KV-Sequence",
   "parameters of /txn: time_floor": "test/edge/request/request-id.test.ts",
   "parameters of /watch: lastEventId": "test/edge/api/watch.test.ts",

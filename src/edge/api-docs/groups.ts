@@ -9,7 +9,7 @@ export interface OperationGroup {
 
 /** The titles of the groups in the order of the page, each with the resources in its paths. */
 const resourcesByTitle: Readonly<Record<string, readonly string[]>> = {
-  Keys: ["keys", "get"],
+  Keys: ["keys", "get", "append"],
   Transactions: ["txn"],
   Watches: ["watch"],
   Leases: ["leases"],

@@ -84,6 +84,7 @@ export class RandomRequests {
       [3, () => this.#list()],
       [2, () => this.#deleteRange()],
       [3, () => this.#transaction(known)],
+      [1, () => this.#append()],
       [1, () => this.#getMany()],
       [2, () => this.#watch(known)],
       [1, () => this.#lock(known)],
@@ -269,6 +270,20 @@ export class RandomRequests {
       headers: isRecorded ? { "Idempotency-Key": this.#name() } : {},
       needs: needs.length === 0 ? [["read", "any"]] : needs,
     };
+  }
+
+  #append(): ModelRequest {
+    const prefix = this.pick(["a/", "a/b/", "\uffff"]);
+    const needs: Need[] = [["write", [prefix, prefixEnds[prefix]!]]];
+    const body = JSON.stringify({ then: [{ op: "append", prefix, value: "own" }] });
+    return this.chance(30)
+      ? { method: "POST", path: "/txn", body, needs }
+      : {
+          method: "POST",
+          path: `/append?prefix=${encodeURIComponent(prefix)}`,
+          body: "own",
+          needs,
+        };
   }
 
   #getMany(): ModelRequest {
