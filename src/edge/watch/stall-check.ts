@@ -2,6 +2,7 @@
  * Finds out why a busy watch has gone silent (docs/internals/replica-rules.md, H12). Usually its writer has finished, and one
  * call shows that. Otherwise the replica may have failed, which the regular check would notice only after up to 30 s.
  */
+import { isCallerLimit } from "../../protocol/platform-errors.ts";
 import { Deadline, pause } from "../deadline.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
 import { askNearest } from "../group/calls/hedged-call.ts";
@@ -23,23 +24,28 @@ export async function checkForStall(
   id: string,
   revision: number,
 ): Promise<StallResult> {
+  let isAtLimit = false;
   const ask = (each: string, deadline = new Deadline(statusTimeoutMs)) =>
-    reportOf(group, each, deadline).catch(() => null);
+    reportOf(group, each, deadline).catch((error: unknown) => {
+      isAtLimit ||= isCallerLimit(error);
+      return null;
+    });
   const askOther = (): Promise<ReplicaReport | null> =>
     askNearest(group, { from: group.clientRegion }, async (each) =>
       each === id ? null : ask(each),
     );
-  // Calls and reconnects would add to an overload.
-  const isLoaded = (): boolean => group.known.load.explainsDelays || group.isOverloadedAt(id);
+  // Calls and reconnects would add to an overload. A request that may make no more calls learns nothing about a replica.
+  const mustStop = (): boolean =>
+    isAtLimit || group.known.load.explainsDelays || group.isOverloadedAt(id);
   const startMs = Date.now();
-  const other = isLoaded() ? null : await askOther();
-  if (other === null || isLoaded()) return { type: "unknown" };
+  const other = mustStop() ? null : await askOther();
+  if (other === null || mustStop()) return { type: "unknown" };
   if (other.revision <= revision) return { type: "quiet" };
   // If the other voter was slow, the cause may be the link of this Worker.
   const timeoutMs = patienceMs + Math.max(0, Date.now() - startMs);
   const patience = new Deadline(timeoutMs);
   const first = await ask(id, patience);
-  if (isLoaded()) return { type: "unknown" };
+  if (mustStop()) return { type: "unknown" };
   if (first === null) return { type: "stalled" };
   if (first.revision >= other.revision) return { type: "current", report: first, timeoutMs };
   // A follower that then loses its leader gets no watches from other isolates either.
@@ -49,7 +55,7 @@ export async function checkForStall(
     const [report, later] = await Promise.all([ask(id), askOther()]);
     if (report !== null && report.revision > first.revision)
       return { type: "current", report, timeoutMs };
-    if (later === null || isLoaded()) return { type: "unknown" };
+    if (later === null || mustStop()) return { type: "unknown" };
     // If the group stands still too, it may be electing a leader, and gets more time.
     if (later.revision > other.revision) break;
   }

@@ -128,6 +128,17 @@ test.each([
   }),
 );
 
+test("[H12] A check that reaches the limit of subrequests ends no watch", () =>
+  inWorld(async (world) => {
+    const reading = read(world);
+    await reply(world, 15);
+    world.links.set("weur shop/3", "limit");
+    await put(world, "other");
+    await world.pause(3000);
+    await put(world, "reply/end");
+    expect((await reading).connections).toBe(1);
+  }));
+
 /** Counts the calls to replicas, other than those for writes and between replicas, while `work` runs and 5 s longer. */
 async function checksDuring(world: World, work: () => Promise<unknown>): Promise<number> {
   let calls = 0;
