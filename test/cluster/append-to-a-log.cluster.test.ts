@@ -17,6 +17,7 @@ const contents = `
   ${files.get("replies.ts")!.replace("export default", "const replies =")}
   import { faultsOf } from "./cluster/worker-faults.ts";
   const resumed = [];
+  let hasLeft = false;
   function firstEvents(response, left = 6) {
     const transform = (chunk, to) => (to.enqueue(chunk), --left || to.terminate());
     return new Response(response.body.pipeThrough(new TransformStream({ transform })), response);
@@ -29,6 +30,11 @@ const contents = `
         case "/events":
           resumed.push(request.headers.get("Last-Event-ID"));
           return firstEvents(replies.fetch(request, env, ctx));
+        case "/idle":
+          request.signal.addEventListener("abort", () => (hasLeft = true));
+          return replies.fetch(request, env, ctx);
+        case "/left":
+          return Response.json(hasLeft);
         case "/append":
           const kv = new QuorumKV(store, { timeout: "1m" });
           return Response.json(await kv.append("replies/a%20b/", await request.json()));
@@ -63,6 +69,7 @@ async function startWorker(): Promise<string> {
       cf: false,
       handleStructuredLogs: () => {},
       compatibilityDate,
+      compatibilityFlags: ["enable_request_signal"],
       modules: [{ type: "ESModule", path: "replies.mjs", contents: outputFiles[0]!.text }],
       bindings: { KV_ROOT_TOKEN: "t".repeat(32) },
       durableObjects: { REPLICA: { className: "Replica", useSQLite: true } },
@@ -85,6 +92,9 @@ test.skipIf(browserPath === null)(
     const page = await browser.newPage();
     await page.goto(url);
     await page.evaluate(`showReply("a b", document.querySelector("pre"))`);
+    await page.evaluate(
+      `new Promise((end) => (new EventSource("/idle?reply=c").onopen = ({ target }) => end(target.close())))`,
+    );
     const shown = () => page.locator("pre").textContent();
     const keys: string[] = [];
     for (const [i, text] of pieces.entries()) {
@@ -96,5 +106,7 @@ test.skipIf(browserPath === null)(
     }
     await expect.poll(shown, { timeout: 60_000 }).toBe(pieces.join(""));
     expect(await post("/resumed")).toEqual([null, keys[4], expect.any(String), expect.any(String)]);
+    // The request of a silent stream ends too, which frees its watch.
+    await expect.poll(() => post("/left"), { timeout: 60_000 }).toBe(true);
   },
 );
