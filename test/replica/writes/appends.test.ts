@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { keyOfAppend } from "../../../src/kv/appends.ts";
 import type { ClientCommand, TransactionOperation } from "../../../src/kv/command.ts";
 import type { ClientResult } from "../../../src/protocol/client.ts";
+import { addsData } from "../../../src/replica/writes/growth.ts";
 import { DriverHarness, put } from "../../support/replica/driver-harness.ts";
 
 const value = { value: new Uint8Array(), contentType: null };
@@ -92,6 +93,17 @@ test("[Z3] An append is refused after a put of a later entry: pending, in its ba
 
   const both = transaction({ type: "put", key: futureKey, ...value }, append);
   expect(await write(await leading(), both)).toEqual(["refused"]);
+});
+
+test("[Z3] No key of a client can turn a refusal into a success", async () => {
+  const bench = await leading();
+  await write(bench, put("5", "\0"), put("future", futureKey));
+  expect(await write(bench, transaction(append))).toEqual(["refused"]);
+});
+
+test("An append adds data, even if its transaction deletes the key that equals its prefix", () => {
+  const stored = { table: { get: () => null }, keepsHistory: false };
+  expect(addsData(transaction(append, { type: "delete", key: append.key }), stored)).toBe(true);
 });
 
 test("[Z3] Other keys neither refuse an append nor hide a later entry, and too many refuse it", async () => {
