@@ -52,22 +52,24 @@ export class LogWalk {
 
   async #walk(): Promise<void> {
     const scene = this.#scene;
-    const { dice, group, world } = scene;
+    const { dice, world } = scene;
     await world.pause(startMs);
     await this.#send("PUT", "/keys/a");
     const [end, followers] = [new AbortController(), new Set<Promise<unknown>>()];
     for (let left = 3; left > 0; left--) scene.start(this.#clients.follow(end.signal), followers);
-    for (let left = dice.between(5, 8); left > 0; left--) {
+    const changes = [
+      () => this.#whileAppending(() => this.#clients.trim()),
+      () => this.#emptyLog(),
+      () => this.#whileAppending(() => this.#restore()),
+      () => this.#whileAppending(() => this.#restore()),
+      () => this.#rebuild(),
+      () => world.pause(dice.pick([3 * second, minute])),
+    ];
+    while (changes.length > 0) {
       if (dice.chance(60)) this.#setClocks();
       await this.#whileAppending(() => this.#strike());
       await this.#clients.audit();
-      await dice.weighted([
-        [2, () => this.#whileAppending(() => this.#clients.trim())],
-        [2, () => this.#emptyLog()],
-        [3, () => this.#whileAppending(() => this.#restore())],
-        [group.lost.size === 0 ? 2 : 0, () => this.#rebuild()],
-        [1, () => world.pause(dice.pick([3 * second, minute]))],
-      ])();
+      await changes.splice(dice.between(0, changes.length - 1), 1)[0]!();
     }
     await this.#whileAppending(() => world.pause(second));
     await world.pause(2 * minute);
@@ -165,7 +167,7 @@ export class LogWalk {
       if (isLossy) await world.pause(Math.max(0, lastMs - Date.now()) + maxSkewMs + 5 * second);
       const confirm = "I accept that acknowledged writes may be lost";
       await this.#send("POST", "/cluster/rebuild", JSON.stringify({ survivor, lost, confirm }));
-    });
+    }, isLossy);
     history.count(
       `appends: rebuilds ${isLossy ? "from a replica that was cut off" : "without a loss"}`,
     );
@@ -177,13 +179,14 @@ export class LogWalk {
   }
 
   /** Does something that may remove entries. */
-  async #cut(work: () => Promise<unknown>): Promise<void> {
+  async #cut(work: () => Promise<unknown>, isLossy = false): Promise<void> {
     const scene = this.#scene;
     const began = scene.nextMoment();
     await work();
     const ended = scene.nextMoment();
     const { entries } = await this.#clients.audit();
-    this.#clients.log.cuts.push({ began, ended, kept: new Set(entries.map(([key]) => key)) });
+    const kept = new Set(entries.map(([key]) => key));
+    this.#clients.log.cuts.push({ began, ended, kept, isLossy });
   }
 
   /** Sends a request of the operator until it succeeds, and returns the body of the response. */

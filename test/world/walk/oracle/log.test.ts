@@ -28,7 +28,11 @@ test.each<[string, Partial<LogHistory>, string[]]>([
   ],
   [
     "an entry that a restore has removed",
-    { cuts: [{ began: 5, ended: 6, kept: new Set(["1"]) }], audits: audit(a), followers: [[a]] },
+    {
+      cuts: [{ began: 5, ended: 6, kept: new Set(["1"]), isLossy: false }],
+      audits: audit(a),
+      followers: [[a]],
+    },
     [],
   ],
 ])("The oracle judges %s", (_, changes, kinds) => {

@@ -28,6 +28,8 @@ export interface Audit extends Span {
 export interface Cut extends Span {
   /** The keys of the log just afterwards. */
   readonly kept: ReadonlySet<string>;
+  /** True for a rebuild from a replica that was cut off at the beginning. */
+  readonly isLossy: boolean;
 }
 
 export interface LogHistory {
@@ -50,6 +52,12 @@ export function checkLog(history: LogHistory): string[] {
   const values = new Map(all);
   const isRemoved = ([key, value]: LogEntry): boolean =>
     cuts.some(({ ended, kept }) => byValue.get(value)!.began < ended && !kept.has(key));
+  // A leader that is cut off logs appends which it cannot commit. Its rebuild commits them, behind the readers of the lost majority.
+  const isRevived = ([key, value]: LogEntry): boolean => {
+    const { began, ended, keys } = byValue.get(value)!;
+    const spans = (cut: Cut): boolean => cut.isLossy && began < cut.ended && cut.began < ended;
+    return !keys.includes(key) && cuts.some(spans);
+  };
 
   for (const [key, value] of all) {
     if (values.get(key) !== value) findings.push(`loss: ${key} has two values`);
@@ -65,7 +73,8 @@ export function checkLog(history: LogHistory): string[] {
     const copies = spansCut ? entries.filter((each) => !isRemoved(each)) : entries;
     if (copies.length > 1) findings.push(`duplicate: ${entries.join(" and ")}`);
     for (const [key] of entries)
-      if (key <= after) findings.push(`order: ${value} has got ${key}, after ${after} was known`);
+      if (key <= after && !isRevived([key, value]))
+        findings.push(`order: ${value} has got ${key}, after ${after} was known`);
   }
 
   for (const { began, entries } of audits) {
@@ -85,7 +94,7 @@ export function checkLog(history: LogHistory): string[] {
         findings.push(`order: follower ${i} has got ${key} after ${entries[at - 1]![0]}`);
     const received = new Map(entries);
     for (const entry of values)
-      if (!received.has(entry[0]) && !isRemoved(entry))
+      if (!received.has(entry[0]) && !isRemoved(entry) && !isRevived(entry))
         findings.push(`skip: follower ${i} lacks ${entry.join()}`);
   }
   return [...new Set(findings)];
