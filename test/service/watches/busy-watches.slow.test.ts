@@ -132,9 +132,12 @@ test("[H12] A check that reaches the limit of subrequests ends no watch", () =>
   inWorld(async (world) => {
     const reading = read(world);
     await reply(world, 15);
-    world.links.set("weur shop/3", "limit");
     await put(world, "other");
+    // A simulated socket breaks if a message meets the fault, so the fault begins after the last event.
+    await world.pause(550);
+    world.links.set("weur shop/3", "limit");
     await world.pause(3000);
+    world.mend();
     await put(world, "reply/end");
     expect((await reading).connections).toBe(1);
   }));
