@@ -172,7 +172,16 @@ async function resultOf(store: GuardedStore, request: SampleRequest, { authorize
   expect(await problemIn(response)).toMatchObject({ code, outcome: "not_applied" });
   // These reads, and the search of these writes, run beside the check of a token. test/service/tokens checks that they
   // show nothing and send no write.
-  const ahead = ["getKey", "getMany", "listKeys", "putKey", "deleteKey", "transact", "lock"];
+  const ahead = [
+    "getKey",
+    "getMany",
+    "listKeys",
+    "putKey",
+    "deleteKey",
+    "append",
+    "transact",
+    "lock",
+  ];
   const mayReadAhead = name === "a revoked token" && ahead.includes(request.id);
   const hasReachedReplica = store.calls.some((each) => each.startsWith(store.namespace));
   return hasReachedReplica && !mayReadAhead ? `${status}, but a replica was called` : status;

@@ -38,6 +38,7 @@ test.each<[string, string, string | undefined, object?]>([
   ["PUT", "/keys/b?lease=1", "x".repeat(1_500_000)],
   ["DELETE", "/keys/a", undefined],
   ["POST", "/txn", '{"then":[{"op":"increment","key":"a"}]}'],
+  ["POST", "/append?prefix=log/", "1"],
   ["POST", "/locks/job?ttl=1m", undefined],
   ["PUT", "/v1/ns/fresh/keys/a", "1"],
   ["POST", "/v1/ns/fresh/txn", '{"then":[{"op":"increment","key":"a"}]}'],
