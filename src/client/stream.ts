@@ -1,17 +1,12 @@
 /** Reads the stream of a `put`: a web stream, a stream of Node or another async iterable. */
 import { deadlineOf } from "./deadline.ts";
 import { invalidCall, QuorumKVError } from "./error.ts";
+import { maxStreamBytes, streamBlockBytes } from "./limits.ts";
 import { abortWith, ignore, until } from "./time.ts";
 import { encode, isBytes, toBytes, typeOf } from "./value.ts";
 
-/** The store's limit for a value. It also ends the reading of an endless stream. */
-export const maxStreamBytes = 25 * 1024 * 1024;
-
 /** A source or an iterator that has been read looks empty, so a second `put` of it would erase the value. */
 const used = new WeakSet<object>();
-
-/** A stream is collected in blocks of this size, because a list of short parts would take several times their size. */
-const blockBytes = 64 * 1024;
 
 /**
  * Runs a function with the reader of a stream. After an error, the stream is cancelled, and no read succeeds.
@@ -64,9 +59,9 @@ export async function readAll(reader: StreamReader): Promise<Uint8Array<ArrayBuf
   let size = 0;
   for (let part; (part = await reader.read());) {
     while (part.length > 0) {
-      const offset = size % blockBytes;
-      if (offset === 0) blocks.push(new Uint8Array(blockBytes));
-      const fitting = part.subarray(0, blockBytes - offset);
+      const offset = size % streamBlockBytes;
+      if (offset === 0) blocks.push(new Uint8Array(streamBlockBytes));
+      const fitting = part.subarray(0, streamBlockBytes - offset);
       blocks.at(-1)!.set(fitting, offset);
       size += fitting.length;
       part = part.subarray(fitting.length);
@@ -74,7 +69,7 @@ export async function readAll(reader: StreamReader): Promise<Uint8Array<ArrayBuf
   }
   const bytes = new Uint8Array(size);
   for (const [i, block] of blocks.entries())
-    bytes.set(block.subarray(0, size - i * blockBytes), i * blockBytes);
+    bytes.set(block.subarray(0, size - i * streamBlockBytes), i * streamBlockBytes);
   return bytes;
 }
 

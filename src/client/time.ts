@@ -4,7 +4,7 @@ import { invalidCall } from "./error.ts";
 export type Timer = ReturnType<typeof setTimeout> | null;
 
 export function stop(timer: Timer): void {
-  if (timer !== null) clearTimeout(timer);
+  clearTimeout(timer!);
 }
 
 /** The callbacks that wait for a signal, and their one listener: Node warns of many listeners on a signal. */

@@ -21,7 +21,7 @@ export const isWorthStreaming = (length: number | undefined): length is number =
 
 /** The body of a request that has only one attempt. */
 export class Upload {
-  readonly length: number;
+  declare readonly length: number;
   readonly #reader: StreamReader;
 
   constructor(reader: StreamReader, length: number) {

@@ -7,7 +7,7 @@ import { asRedis, asUpstash } from "../../src/adapters/redis.ts";
 import quorumkvDriver from "../../src/adapters/unstorage.ts";
 import { asKVNamespace } from "../../src/adapters/workers-kv.ts";
 import type { QuorumKV } from "../../src/client/index.ts";
-import { maxStreamBytes } from "../../src/client/stream.ts";
+import { maxStreamBytes } from "../../src/client/limits.ts";
 import { maxLargeValueBytes } from "../../src/protocol/limits.ts";
 import { onRealStores } from "../edge/store-under-test.ts";
 import { streamOf } from "../support/stream.ts";
