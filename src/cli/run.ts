@@ -21,7 +21,7 @@ import { addTokenCommands } from "./commands/tokens.ts";
 import { addTransactionCommands } from "./commands/txn.ts";
 import { addValueCommands } from "./commands/values.ts";
 import { addVerifyCommand } from "./commands/verify.ts";
-import { addWatchCommand } from "./commands/watch.ts";
+import { addWatchCommands } from "./commands/watch.ts";
 import { completionScript, type Shell, shells } from "./arguments/completion.ts";
 import { Context, type StoreOptions } from "./context.ts";
 import { describeError, exitCodes } from "./failure.ts";
@@ -39,6 +39,7 @@ const longRunning: ReadonlySet<string> = new Set([
   "demo",
   "deploy",
   "dev",
+  "follow",
   "lock",
   "migrate",
   "verify",
@@ -48,7 +49,7 @@ const longRunning: ReadonlySet<string> = new Set([
 const commandGroups: Record<string, readonly ((program: Command, context: Context) => void)[]> = {
   Project: [addInitCommand, addDevCommand, addDemoCommand, addDeployCommand, addVerifyCommand],
   Key: [addValueCommands, addListCommand, addHistoryCommand, addTransactionCommands],
-  Coordination: [addWatchCommand, addLockCommand, addLeaseCommands, addQueueCommands],
+  Coordination: [addWatchCommands, addLockCommand, addLeaseCommands, addQueueCommands],
   Data: [
     addExportCommand,
     addImportCommand,

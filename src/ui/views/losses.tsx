@@ -100,7 +100,8 @@ export function useLosses(namespace: string, source: "the backup" | "the file" |
     }
   };
   if (!isReady) return { isReady, guard, notice: <Loading /> };
-  if (isEmpty && source !== null) return { isReady, guard, notice: <p>{namespace} has no keys to lose.</p> };
+  if (isEmpty && source !== null)
+    return { isReady, guard, notice: <p>{namespace} has no keys to lose.</p> };
   const { total, history, backups } = data;
   const isHistoryLost = source === null || (total?.count ?? 0) > maxKeptKeys;
   const notice = (
