@@ -19,7 +19,9 @@ const clientIn = (world: World, options = {}, intercept: Intercept = (_, send) =
 /** Returns the first values of the log `log/`. */
 async function take(kv: QuorumKV, count: number, options: Partial<FollowOptions<never>> = {}) {
   const values: unknown[] = [];
-  for await (const { value } of kv.follow({ prefix: "log/", ...options }))
+  const stop = new AbortController();
+  setTimeout(() => stop.abort(new Error("an entry is missing")), 30_000);
+  for await (const { value } of kv.follow({ prefix: "log/", signal: stop.signal, ...options }))
     if (values.push(value) === count) break;
   return values;
 }
