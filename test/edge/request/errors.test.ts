@@ -88,7 +88,7 @@ const fieldRows: Readonly<Record<string, readonly [unknown, string]>> = {
   "if.0.exists": ["yes", "boolean"],
   "if.0.value": [5, "string"],
   "if.0.value_b64": ["*", "base64"],
-  "then.0.op": ["move", "get, put, delete"],
+  "then.0.op": ["move", "get, put, append, delete"],
   "then.0.key": [7, "string"],
   "then.0.value": [true, "string"],
   "then.0.value_b64": ["_w", "base64"],
