@@ -131,7 +131,7 @@ export function readFields(
   refuseRepeated(names, meanings);
   const all = entries.flatMap(([name, value], i) => {
     const meaning = meanings[i]!;
-    if (value === "" && meaning !== null && !isText(meaning)) return [];
+    if (value === "" && meaning !== null && meaning !== "metadata" && !isText(meaning)) return [];
     const column =
       meaning === "key" ? choices.keyColumn : meaning === "value" ? choices.valueColumn : undefined;
     const isLiteral = column !== undefined && ["number", "boolean"].includes(typeof value);
