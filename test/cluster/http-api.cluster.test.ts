@@ -610,6 +610,12 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     const { json } = await api.put("nothing", "a", { "If-Match": "*" });
     expect(json).toMatchObject({ outcome: "not_applied" });
   },
+  "parameters of /import: key_column": async () => {
+    const table = Buffer.from("code,country\ncolumns/AT,Österreich\n", "latin1");
+    const query = "key_column=code&value_column=country&encoding=windows-1252";
+    expect((await api.send("POST", `/import?${query}`, table)).json).toMatchObject({ imported: 1 });
+    expect((await api.send("GET", "/keys/columns/AT")).text).toBe("Österreich");
+  },
   "parameters of /import: replace": async () => {
     const head = '{"format":"quorumkv-export","version":1,"namespace":"a","revision":1}';
     const half = `${head}\n{"key":"new","value":"1"}\n`;
@@ -1118,6 +1124,15 @@ const elsewhere: Readonly<Record<string, string>> = {
   "parameters of /export: salvage": "test/service/data/salvage.slow.test.ts",
   "parameters of /import: dry_run": "test/edge/export/foreign-files.test.ts",
   "parameters of /import: format": "test/edge/export/dumps.slow.test.ts",
+  "parameters of /import: overwrite": "test/service/data/import-conflicts.slow.test.ts",
+  "parameters of /import: written": "test/service/data/import-conflicts.slow.test.ts",
+  "parameters of /import: attempt": "test/service/data/import-attempts.slow.test.ts",
+  "parameters of /import: skip": "test/service/data/import-attempts.slow.test.ts",
+  "parameters of /import: value_column": "parameters of /import: key_column",
+  "parameters of /import: encoding": "parameters of /import: key_column",
+  "parameters of /cluster/optimize: step": "test/edge/placement/optimize.test.ts",
+  "parameters of /v1/tokens: deleted": "test/admin/operations.slow.test.ts",
+  "parameters of /v1/tokens/{id}: tokenName": "test/admin/operations.slow.test.ts",
   "parameters of /import: piece": "test/edge/export/restore.slow.test.ts",
   "parameters of /import: restore": "test/edge/export/restore.slow.test.ts",
   "parameters of /keys: all": "test/edge/api/list.slow.test.ts",

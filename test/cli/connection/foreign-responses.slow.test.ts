@@ -23,6 +23,8 @@ const readingJson = [
   "del --prefix a",
   "history a",
   "increment a",
+  "append a/ 1",
+  "follow a/",
   "ls",
   "ls --at 1700000000",
   'txn {"then":[]}',

@@ -712,7 +712,7 @@ describe("the body of a transaction", () => {
     [op(null), "then.0: "],
     [op("get"), "then.0: "],
     [op([]), "then.0"],
-    [op({}), "then.0.op: must be one of get, put, delete, delete_prefix, increment"],
+    [op({}), "then.0.op: must be one of get, put, append, delete, delete_prefix, increment"],
     [op({ op: "GET", key: "a" }), "then.0.op: must be one of "],
     [op({ op: "move", key: "a" }), "then.0.op: "],
     [op({ op: "__proto__", key: "a" }), "then.0.op: "],
