@@ -29,7 +29,7 @@ export interface Control<Progress = never> {
 /** An operation has failed or was cancelled. It has the message of its cause. */
 export class Stopped<Effect> extends Error {
   override readonly name = "Stopped";
-  /** What has taken effect, or may have. */
+  /** The changes that have taken effect, or may have. */
   readonly effect: Effect;
 
   constructor(effect: Effect, cause: unknown) {

@@ -1,4 +1,4 @@
-/** What the store and its importing clients share. */
+/** The progress of an import, as the store reports it to its clients. */
 import type { Integer } from "./json/value.ts";
 import { type RevisionRange, RevisionSet } from "./revision-set.ts";
 
