@@ -74,7 +74,7 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await page.getByRole("link", { name: "Keys" }).click();
     await page.getByRole("button", { name: "New key" }).click();
     expect(await page.getByLabel("Key", { exact: true }).inputValue()).toBe("new/1");
-    await page.getByRole("button", { name: "Cancel" }).click();
+    await page.getByRole("button", { name: "Discard" }).click();
   });
 
   test("repeats failed requests by itself once the store responds", async () => {
