@@ -5,6 +5,10 @@
 import { env } from "cloudflare:workers";
 import { afterAll, vi } from "vitest";
 
+// The first replica imports this within `blockConcurrencyWhile`, which ends after 30 s. On a busy machine, Vitest can take longer
+// to load the modules, and all later imports of them would then hang.
+await import("../../src/roles/object.ts");
+
 const usualVars = { ...env };
 
 afterAll(() => {
