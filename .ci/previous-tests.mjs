@@ -18,17 +18,23 @@ import { join, relative, resolve } from "node:path";
 const commit = "ec958c1d";
 const folders = ["test/client/", "test/cli/"];
 
-/** The tests that must fail, as "FILE: TITLE". Each needs a reason why no application breaks, or a line in the changelog. */
-const intendedDifferences = [
-  // It compares a whole event, which now also has `last`.
-  "test/client/json.test.ts: A watch parses JSON, and names a key whose value is none",
-];
+/** The tests that must fail, as "FILE: TITLE". */
+const intendedDifferences = readFileSync(".ci/intended-differences.txt", "utf8")
+  .split("\n")
+  .filter((line) => line.startsWith("test/"));
 
 /** The titles of intended differences that would hang until their timeout, as patterns. They do not run. */
-const skipped = [];
+const skipped = [
+  // Only replicas before 0.13 are in that state.
+  "fails for a replica that stays unsupported",
+];
 
 /** The files in these folders whose present version is needed. */
-const presentHelpers = [];
+const presentHelpers = [
+  // These run the recorded programs of the previous release, and no longer those of older ones.
+  "test/cli/recorded-commands.slow.test.ts",
+  "test/client/releases.cluster.test.ts",
+];
 
 /** The paths and names that these tests may import, and that have moved since. */
 const moves = {};
