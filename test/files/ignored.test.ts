@@ -79,16 +79,18 @@ describe.each([
   });
 
   test.each<Row>([{ ttl: 300 }, { "expiry date": date }, { max_age: 12 }, { expires: "05/29" }])(
-    "%j beside a chosen column is refused, and ignored once the format is chosen",
+    "%j beside a chosen column is refused, also if the format is stated, until it has another name",
     async (fields) => {
-      const file = write({ name: "a", ip: "1", ...fields });
-      const options = { valueColumn: "ip" };
-      const message = expect.stringContaining(`to ignore it, choose the format ${format}`);
-      await expect(read(file, options)).rejects.toMatchObject({ message, options: ["format"] });
-      expect(await read(file, { ...options, format })).toEqual({
-        keys: [{ key: "a", value: "1" }],
-        warnings: { ignored: { [Object.keys(fields)[0]]: 1 } },
-      });
+      const row = { name: "a", ip: "1" };
+      for (const options of [{ valueColumn: "ip" }, { valueColumn: "ip", format }]) {
+        await expect(read(write({ ...row, ...fields }), options)).rejects.toThrow(
+          "to ignore it, remove it or name it unused",
+        );
+        expect(await read(write({ ...row, unused: Object.values(fields)[0] }), options)).toEqual({
+          keys: [{ key: "a", value: "1" }],
+          warnings: { ignored: { unused: 1 } },
+        });
+      }
     },
   );
 

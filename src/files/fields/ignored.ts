@@ -43,12 +43,12 @@ export function checkIgnored(
     if (!canKeep) throw new InvalidFile(message);
     throw needsFormat(`${message}; to store keys and values as they are, choose the format list`);
   }
-  if (!statesTime(field, fields) || (isNamed && isStated)) return;
+  if (!statesTime(field, fields)) return;
   const doubt = `${quoteValue(field.name)} may say when the key expires`;
   const remedy = "convert it to seconds in ttl, or to a time in expires";
   if (!isNamed) throw new InvalidFile(`${doubt}: ${remedy}, or else remove it`);
-  throw needsFormat(
-    `${doubt}, or be other data: to ignore it, choose the format ${format}; to use it, ${remedy}, and name the chosen columns key and value instead of choosing them`,
+  throw new InvalidFile(
+    `${doubt}, or be other data: to ignore it, remove it or name it unused; to use it, ${remedy}, and name the chosen columns key and value instead of choosing them`,
   );
 }
 
