@@ -72,6 +72,16 @@ const codes: Readonly<Record<ProblemCode, readonly [status: number, retryable: b
   storage_full: [507, false],
 };
 
+/** The codes that do not mean that nothing was written. */
+const outcomes: Partial<Record<ProblemCode, string>> = {
+  internal_error: "reads `not_applied`, writes `unknown`",
+  outcome_unknown: "`unknown`",
+  result_forgotten: "`unknown`",
+  retry_after_restore: "`unknown`",
+  retry_with_other_permissions: "`unknown`",
+  response_discarded: "`applied`",
+};
+
 /** The list of errors in docs/reference/api-reference.md, by code. An arrow marks those that are retryable. */
 const documented = new Map(
   [...reference.matchAll(/^- (\d{3}) `(\w+)`( ↻)?: .+?(?:\. Outcome: (.+))?$/gm)].map(
@@ -106,11 +116,7 @@ describe.each(entries)("%s", (code, [status, retryable]) => {
 
   test("is documented with its status, and whether it is retryable", () => {
     expect(documented.get(code)).toMatchObject({ status, retryable });
-    const outcome =
-      code === "internal_error"
-        ? "reads `not_applied`, writes `unknown`"
-        : `\`${code === "outcome_unknown" ? "unknown" : "not_applied"}\``;
-    expect(documented.get(code)?.outcome).toBe(outcome);
+    expect(documented.get(code)?.outcome).toBe(outcomes[code] ?? "`not_applied`");
   });
 });
 
