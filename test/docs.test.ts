@@ -97,6 +97,20 @@ test("The changelog begins with the version of the package", () => {
   ).toBe(version);
 });
 
+test("The source has each error that the table of breaking changes quotes", () => {
+  const source = filesOf("src")
+    .filter((name) => /(?<!\.generated)\.tsx?$/.test(name))
+    .map((name) => readFileSync(join(root, name), "utf8"))
+    .join("\n");
+  const page = readFileSync(join(root, "docs/guides/upgrade.md"), "utf8");
+  const [table] = /^\| Find in your code \|.*\n(?:\|.*\n)+/m.exec(page)!;
+  const quotes = table.split("\n").flatMap((row) => row.split("|")[2]?.match(/`[^`]+`/g) ?? []);
+  // An ellipsis stands for a part that varies, or that is left out.
+  const parts = quotes.flatMap((quote) => quote.slice(1, -1).split("…"));
+  expect(parts).not.toEqual([]);
+  expect(parts.filter((part) => !source.includes(part.trim()))).toEqual([]);
+});
+
 test("docs/reference/settings.md has a row for each environment variable and secret", () => {
   const names = ["settings.ts", "secrets.ts"].flatMap((file) => {
     const source = readFileSync(join(root, "src/protocol", file), "utf8");
