@@ -27,7 +27,7 @@ const maxLength = { record: 100_000, result: 1000, error: 200 };
 const validName = /^(?!\.\.?$)[\w.:@|+-]{1,128}$/;
 
 /**
- * Runs a command once, and returns the same receipt for each call with this id within 24 hours.
+ * Runs a command once, and returns the same receipt for each call with this id and command within 24 hours.
  * After a timeout or a failure of both objects it throws, and the outcome is unknown: retry with the same id.
  */
 export async function send(env: CombinerEnv, record: string, id: string, command: Command) {
@@ -93,15 +93,25 @@ async function runBatch(tx: Tx, recordKey: string, batch: readonly Call[]): Prom
   const receipts: Receipt[] = [];
   for (const { key, command } of batch) {
     // A transaction sees its own writes, so this also finds a duplicate within the batch.
-    let receipt = await tx.get(key);
-    if (receipt === null) {
-      [json, receipt] = runCommand(json, command);
-      tx.put(key, receipt, { ttl: "24h", contentType: "application/json" });
+    let first = await tx.get<{ hash: string; receipt: Receipt }>(key, "json");
+    const hash = await hashOf(command);
+    if (first === null) {
+      const [record, receipt] = runCommand(json, command);
+      json = record;
+      first = { hash, receipt: JSON.parse(receipt) };
+      tx.put(key, first, { ttl: "24h" });
     }
-    receipts.push(JSON.parse(receipt));
+    receipts.push(
+      first.hash === hash ? first.receipt : { error: "another command has used this id" },
+    );
   }
   if (json !== before) tx.put(recordKey, json, { contentType: "application/json" });
   return receipts;
+}
+
+async function hashOf(command: Command): Promise<string> {
+  const bytes = new TextEncoder().encode(JSON.stringify(command));
+  return new Uint8Array(await crypto.subtle.digest("SHA-256", bytes)).toBase64();
 }
 
 /** The logic gets copies, so a command that throws changes nothing, and a second attempt starts afresh. */
