@@ -92,15 +92,37 @@ test("[H12] The last event of a reply arrives within 3 s if the follower misses 
     expect((await reading).longestPauseMs).toBeLessThanOrEqual(3000);
   }));
 
-test("[H12] A watch that resumes at a follower which misses changes leaves it again", () =>
+/** The follower still reaches its leader, and so names it until the election timeout. */
+const loseCalls = (world: World) =>
+  world.degrade({ from: "*", to: "weur", callers: "objects", kind: "loss", degree: 1 });
+
+test.each([
+  ["a new isolate", false, 1],
+  ["a new isolate", false, 2],
+  ["an isolate that knows the leader", true, 1],
+  ["an isolate that knows the leader", true, 2],
+])("[H12] %s resumes no watch at a follower that gets no calls (%#)", (_, isWarm, seed) =>
   inWorld(async (world) => {
+    if (isWarm) await world.ask("weur", "PUT", "/keys/warm", { body: "x", isolate: 2 });
     const reading = read(world);
-    // The follower still reaches its leader, and so names it until the election timeout.
-    const fault = { from: "*", to: "weur", callers: "objects", kind: "loss", degree: 1 } as const;
-    await reply(world, 80, () => world.degrade(fault));
+    const keys = await reply(world, 80, () => loseCalls(world));
+    await put(world, "reply/end");
+    expect(await reading).toMatchObject({ keys, connections: 2 });
+    expect((await reading).longestPauseMs).toBeLessThanOrEqual(3000);
+  }, seed),
+);
+
+test("[H12] A watch that resumes at a follower of release 0.13 which gets no calls leaves it again", async () => {
+  const { objectClass } = await importRelease("0.13");
+  await inWorld(async (world) => {
+    world.upgrade(objectClass);
+    await put(world, "start");
+    const reading = read(world);
+    await reply(world, 80, () => loseCalls(world));
     await put(world, "reply/end");
     expect((await reading).longestPauseMs).toBeLessThanOrEqual(6000);
-  }));
+  });
+});
 
 test("[H12] A busy WebSocket is closed within 2 s if its follower hangs", () =>
   inWorld(async (world) => {
