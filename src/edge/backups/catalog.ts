@@ -226,7 +226,7 @@ export async function readManifest(
 }
 
 export function backupNotFound(namespace: string, id: string): Problem {
-  const detail = `there is no complete backup ${id} of ${namespace}; GET /v1/ns/${namespace}/backups lists them`;
+  const detail = `there is no complete backup ${id} of ${namespace}; GET /v1/ns/${namespace}/backups lists them, but those from before a deletion can need the root token`;
   return new Problem("backup_not_found", detail);
 }
 
