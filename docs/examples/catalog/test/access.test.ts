@@ -1,5 +1,6 @@
 import { exports } from "cloudflare:workers";
 import { expect, test } from "vitest";
+import { products } from "../worker/products.ts";
 import { namespaceOf, openTenant } from "../worker/store.ts";
 import { createTenant, send, sendAsAdmin } from "./helpers.ts";
 
@@ -40,4 +41,20 @@ test("the cookie of a login session works until the API key is replaced", async 
 
   await sendAsAdmin("POST", `${tenant.id}/key`);
   expect((await exports.default.fetch(url, { headers })).status).toBe(401);
+});
+
+test("an open watch delivers changes until the API key is replaced", async () => {
+  const tenant = await createTenant();
+  const response = await tenant.send("GET", "events?from=0");
+  await tenant.save("mug");
+  let events = "";
+  for await (const text of response.body!.pipeThrough(new TextDecoderStream())) {
+    events += text;
+    expect(events).not.toContain("products/secret");
+    if (!text.includes("products/mug")) continue;
+    await sendAsAdmin("POST", `${tenant.id}/key`);
+    const secret = { sku: "SECRET", name: "Secret", priceCents: 1 };
+    await products(openTenant(tenant.id).kv).put("secret", secret);
+  }
+  expect(events).toContain("products/mug");
 });

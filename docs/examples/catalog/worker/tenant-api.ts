@@ -46,9 +46,20 @@ tenantApi.put("/session", (c) => {
 
 tenantApi.get("/products", async (c) => c.json(await listProducts(c.var.tenant)));
 
-tenantApi.get("/events", (c) => {
+tenantApi.get("/events", async (c) => {
+  const { tenant, apiKey } = c.var;
   const { from } = parse(WatchQuery, c.req.query());
-  return forwardWatch(c.var.tenant.id, { prefix: productPrefix, from }, c.req.raw);
+  const watch = await forwardWatch(tenant.id, { prefix: productPrefix, from }, c.req.raw);
+  // A watch can stay open for days, so each chunk checks the API key again.
+  // If the stream ends here, the page reconnects, and gets 401 or 503.
+  const guard = new TransformStream({
+    async transform(chunk, stream) {
+      const settings = await authenticate(tenant.shared, tenant.id, apiKey).catch(() => null);
+      if (settings === null) stream.terminate();
+      else stream.enqueue(chunk);
+    },
+  });
+  return new Response(watch.body?.pipeThrough(guard), watch);
 });
 
 tenantApi.get("/products/:id", async (c) => {
