@@ -17,7 +17,7 @@ export type { RedisSetOptions } from "./redis/set.ts";
 export interface RedisScanOptions {
   /** A glob pattern, like `sess:*`. */
   readonly MATCH?: string;
-  /** Accepted without effect. */
+  /** The most keys of a page. Default 100. */
   readonly COUNT?: number | undefined;
   /** All values have the type `string`. */
   readonly TYPE?: string | undefined;
@@ -71,12 +71,14 @@ export function asRedis(kv: QuorumKV, ...given: PrefixArguments): RedisClient {
       const options = scan ?? {};
       checkNames("scanIterator", options, ["MATCH", "COUNT", "TYPE"]);
       checkGuards("scanIterator", options, ["MATCH"]);
-      const { MATCH = "*", TYPE = "" } = options;
+      const { MATCH = "*", COUNT, TYPE = "" } = options;
       if (!["", "string"].includes(TYPE.toLowerCase())) return;
       const pattern = parsePattern(MATCH);
+      const page: string[] = [];
       for await (const key of listUserKeys(kv.uncached(), prefix, pattern.prefix)) {
-        if (pattern.matches(key)) yield [key];
+        if (pattern.matches(key) && page.push(key) >= (Number(COUNT) || 100)) yield page.splice(0);
       }
+      if (page.length > 0) yield page;
     },
   };
 }

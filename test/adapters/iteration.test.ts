@@ -52,7 +52,7 @@ const adapters: Record<string, (client: QuorumKV, base: string) => Promise<unkno
   async Redis(client, base) {
     const redis = asRedis(client, base, { all: true });
     for (const key of keys) await redis.set(key, "1");
-    return keysIn(redis.scanIterator());
+    return (await Array.fromAsync(redis.scanIterator())).flat();
   },
 };
 

@@ -13,7 +13,7 @@ test("null counts as no options", async () => {
   await asKVNamespace(kv, none).put("a", "1", none);
   await asUpstash(kv, "u/", none).set("b", "1", none);
   await quorumkvDriver({ client: kv, all: true }).setItem("c", "1", none);
-  expect(await Array.fromAsync(asRedis(kv).scanIterator(none))).toEqual([["a"], ["c"], ["u/b"]]);
+  expect(await Array.fromAsync(asRedis(kv).scanIterator(none))).toEqual([["a", "c", "u/b"]]);
   expect(() => new QuorumKVLimits(kv, "l/", none)).not.toThrow();
   expect(() => [asMemcached(kv, "m/", none), fastifyStore(kv, "f/", none)]).not.toThrow();
 });

@@ -1,5 +1,14 @@
 /** Writes many keys with few requests: a Worker may send only a limited number of them. */
-import { type PutOptions, type QuorumKV, QuorumKVError } from "../../client/index.ts";
+import { bytesPerKey, Rounds } from "../../bulk-rounds.ts";
+import { afterUnknownAttempt } from "../../client/error.ts";
+import {
+  hasCode,
+  type PutOptions,
+  type QuorumKV,
+  QuorumKVError,
+  type Transaction,
+} from "../../client/index.ts";
+import { connectionOf } from "../../client/quorumkv.ts";
 
 export interface Item {
   readonly key: string;
@@ -14,70 +23,103 @@ const maxBytes = 1024 * 1024;
 /** More than an operation needs besides its key and value: metadata has up to 1024 bytes. */
 const attributeBytes = 1200;
 
-/** Stores the items in their order, so that the last one counts if several have the same key. */
+/** The write of one key, alone or in a transaction. */
+interface Write {
+  readonly key: string;
+  /** The bytes of its key and value. */
+  readonly bytes: number;
+  /** Returns true if it has deleted a value. */
+  send(): Promise<boolean>;
+  add(transaction: Transaction): unknown;
+}
+
+/** Stores the items. The last one counts if several have the same key. */
 export async function putAll(kv: QuorumKV, items: readonly Item[]): Promise<void> {
-  const sizeOf = ({ key, value }: Item): number => bytesOf(key) + bytesOf(value);
-  for (const part of inParts(items, sizeOf)) {
-    if (part.length === 1) {
-      await kv.put(part[0].key, part[0].value, part[0].options);
-      continue;
-    }
-    const transaction = kv.txn();
+  const writes = items.values().map(({ key, value, options }): Write => ({
+    key,
+    bytes: bytesOf(key) + bytesOf(value),
+    send: () => kv.put(key, value, options).then(() => false),
     // A single write also replaces lone surrogates, which a transaction would refuse.
-    for (const { key, value, options } of part) transaction.put(key, value.toWellFormed(), options);
-    try {
-      await transaction.commit();
-    } catch (error) {
-      if (!needsMoreRights(error)) throw error;
-      for (const { key, value, options } of part) await kv.put(key, value, options);
-    }
-  }
+    add: (transaction) => transaction.put(key, value.toWellFormed(), options),
+  }));
+  await writeAll(kv, writes);
 }
 
 /** Returns for each key if it had a value. */
-export async function deleteAll(kv: QuorumKV, keys: readonly string[]): Promise<boolean[]> {
-  const deleted: boolean[] = [];
-  for (const part of inParts(keys, bytesOf)) {
-    if (part.length === 1) {
-      deleted.push((await kv.delete(part[0])).deleted);
-      continue;
-    }
-    const transaction = kv.txn();
-    for (const key of part) transaction.delete(key);
-    try {
-      const { results } = await transaction.commit();
-      deleted.push(...results.map((result) => "deleted" in result && result.deleted > 0));
-    } catch (error) {
-      if (!needsMoreRights(error)) throw error;
-      for (const key of part) deleted.push((await kv.delete(key)).deleted);
-    }
-  }
-  return deleted;
+export function deleteAll(kv: QuorumKV, keys: readonly string[]): Promise<boolean[]> {
+  const writes = keys.values().map((key): Write => ({
+    key,
+    bytes: bytesOf(key),
+    send: async () => (await kv.delete(key)).deleted,
+    add: (transaction) => transaction.delete(key),
+  }));
+  return writeAll(kv, writes);
 }
 
-/** A token that can only write may send no transactions, but single writes. */
-const needsMoreRights = (error: unknown): boolean =>
-  error instanceof QuorumKVError && error.code === "forbidden";
+/** @throws QuorumKVError with the outcome `unknown` if any key may have been written. `details.written` counts those that were. */
+async function writeAll(kv: QuorumKV, writes: Iterable<Write>): Promise<boolean[]> {
+  let [written, isUncertain] = [0, false];
+  const send = async (part: readonly Write[]): Promise<boolean[]> => {
+    const deleted = (part.length > 1 && (await commit(kv, part))) || [];
+    written += deleted.length;
+    for (const write of part.slice(deleted.length)) {
+      deleted.push(await write.send());
+      written++;
+    }
+    return deleted;
+  };
+  const rounds = new Rounds(connectionOf(kv).maxParallel, (part: readonly Write[]) => ({
+    bytes: part.reduce((sum, { bytes }) => sum + bytes + bytesPerKey, 0),
+    claims: part.map(({ key }) => key),
+  }));
+  const results = rounds.runAll(inParts(writes), (part) =>
+    send(part).catch((error: unknown) => {
+      isUncertain ||= error instanceof QuorumKVError && error.outcome === "unknown";
+      throw error;
+    }),
+  );
+  try {
+    return (await Array.fromAsync(results)).flat();
+  } catch (error) {
+    if (!(error instanceof QuorumKVError) || (written === 0 && !isUncertain)) throw error;
+    const message = afterUnknownAttempt(error.message);
+    throw Object.assign(error, {
+      outcome: "unknown",
+      message,
+      details: { ...error.details, written },
+    });
+  }
+}
+
+/** Returns null for a token that can only write. It may send no transactions, but single writes. */
+async function commit(kv: QuorumKV, part: readonly Write[]): Promise<boolean[] | null> {
+  const transaction = kv.txn();
+  for (const write of part) write.add(transaction);
+  try {
+    const { results } = await transaction.commit();
+    return results.map((result) => "deleted" in result && result.deleted > 0);
+  } catch (error) {
+    if (hasCode(error, "forbidden")) return null;
+    throw error;
+  }
+}
 
 /** Returns the size of a text in JSON. */
 const bytesOf = (text: string): number => new TextEncoder().encode(JSON.stringify(text)).length;
 
-/** Splits items into lists that each fit into a transaction, or have a single item, which can be longer. */
-function* inParts<Each>(
-  items: readonly Each[],
-  sizeOf: (item: Each) => number,
-): Generator<readonly [Each, ...Each[]]> {
-  let part: Each[] = [];
+/** Splits writes into lists that each fit into a transaction, or have a single write, which can be longer. */
+function* inParts(writes: Iterable<Write>): Generator<readonly Write[]> {
+  let part: Write[] = [];
   let bytes = 0;
-  for (const item of items) {
-    const size = sizeOf(item) + attributeBytes;
+  for (const write of writes) {
+    const size = write.bytes + attributeBytes;
     if (part.length === maxOperations || (part.length > 0 && bytes + size > maxBytes)) {
-      yield part as [Each, ...Each[]];
+      yield part;
       part = [];
       bytes = 0;
     }
-    part.push(item);
+    part.push(write);
     bytes += size;
   }
-  if (part.length > 0) yield part as [Each, ...Each[]];
+  if (part.length > 0) yield part;
 }

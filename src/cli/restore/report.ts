@@ -101,7 +101,7 @@ export class Report {
         : "Nothing was changed.",
     ];
     if (uncertain > 0) {
-      lines.push(`One more write, of ${formatKeys(uncertain)}, may or may not be applied.`);
+      lines.push(`The writes of another ${formatKeys(uncertain)} may or may not be applied.`);
     }
     if (resume !== undefined)
       lines.push(`To continue${isFull ? " once the namespace has room" : ""}, run: ${resume}`);

@@ -69,12 +69,14 @@ test("after an outage, the printed commands continue and undo the restore", asyn
     cli.beforeWrite(2, async () => problem("not_applied")),
   );
   expect(result.code).toBe(1);
+  // The second round has two writes, of which either can be the one that fails.
+  const count = await countOld(cli);
+  expect([128 + 44, 128 + 128]).toContain(count);
   expect(result.stderr).toContain(
-    "the restore has stopped: down\nIt has restored 128 keys (0 created, 128 changed, 0 deleted) of 300.\nTo continue",
+    `the restore has stopped: down\nIt has restored ${count} keys (0 created, ${count} changed, 0 deleted) of 300.\nTo continue`,
   );
-  expect(await countOld(cli)).toBe(128);
   const continued = await cli.run([...commandAfter("To continue", result), "--yes"]);
-  expect(continued.stderr).toContain("restored 172 keys");
+  expect(continued.stderr).toContain(`restored ${300 - count} keys`);
   expect(await countOld(cli)).toBe(300);
   await cli.output([...commandAfter("To undo it", result), "--yes"]);
   expect(await cli.values()).toEqual(numbered(300, "new"));
@@ -85,7 +87,7 @@ test("a first write with an unknown outcome is not reported as no change", async
   const lose = cli.beforeWrite(1, (send) => send().then(() => problem("unknown")));
   const { code, stdout, stderr } = await cli.restore(good, ["--json"], lose);
   expect(code).toBe(5);
-  expect(stderr).toContain("One more write, of 128 keys, may or may not be applied");
+  expect(stderr).toContain("The writes of another 128 keys may or may not be applied");
   expect(JSON.parse(stdout.trimEnd().split("\n").at(-1)!)).toMatchObject({
     done: false,
     changed: 0,
@@ -98,13 +100,13 @@ test("a first write with an unknown outcome is not reported as no change", async
 test("Ctrl-C lets the current write finish, and counts it", async () => {
   const { cli, good } = await withChanged(300);
   const others = process.listeners("SIGINT");
-  const interrupt = cli.beforeWrite(2, async () =>
+  const interrupt = cli.beforeWrite(1, async () =>
     process.listeners("SIGINT").find((each) => !others.includes(each))!("SIGINT"),
   );
   const { code, stderr } = await cli.restore(good, [], interrupt);
   expect(code).toBe(130);
-  expect(stderr).toMatch(/by SIGINT\nIt has restored 256 keys .*\nTo continue.*\nTo undo it/);
-  expect(await countOld(cli)).toBe(256);
+  expect(stderr).toMatch(/by SIGINT\nIt has restored 128 keys .*\nTo continue.*\nTo undo it/);
+  expect(await countOld(cli)).toBe(128);
 });
 
 test("a restore whose revision leaves the history stops, and can be undone", async () => {
