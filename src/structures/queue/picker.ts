@@ -1,6 +1,8 @@
 /** Chooses the jobs that a consumer claims: the oldest ones, or random ones while other consumers compete for them. */
+import { connectionOf } from "../../client/quorumkv.ts";
+import { nextRoundSize } from "../../client/rounds.ts";
 import { pause } from "../../client/time.ts";
-import { maxSteps } from "../batches.ts";
+import { maxSteps, toBatches } from "../batches.ts";
 import type { DueJobs } from "./due-jobs.ts";
 import { isSuspect, type ListedJob, minListed } from "./layout.ts";
 import type { Patience } from "./patience.ts";
@@ -8,6 +10,15 @@ import { type Claim, jobTimeout, type Transitions } from "./transitions.ts";
 
 /** A claim has three operations for each job. */
 const maxBatch = Math.floor(maxSteps / 3);
+
+/**
+ * The parallel claims of one pick are a _round_. It should take at most `extraMs` longer than a single claim, because other
+ * clients wait that long too. It should have at most `characters` of job data, and `growth` times the jobs of the previous round.
+ */
+const round = { extraMs: 200, characters: 4_000_000, growth: 4 } as const;
+
+/** A consumer that is alone claims further jobs from one list for this long. */
+const maxListAgeMs = 5000;
 
 /** The number of listed jobs: the usual one, and with rivals that for each wanted job, up to the store's limit. */
 const listed = { min: minListed, perJob: 24, max: 1000 } as const;
@@ -20,6 +31,8 @@ export interface PickOptions {
   readonly wanted: () => number;
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
+  /** Receives each claim as soon as it has succeeded, also if another request of the pick then hangs or fails. */
+  readonly onClaim?: (claim: Claim) => void;
   /** Aborts the write of the claim too, which can cost its jobs an attempt. */
   readonly commitSignal?: AbortSignal | undefined;
   /** Limits the claim of a consumer instead. */
@@ -46,8 +59,14 @@ export class Picker<Data> {
   nextDueMs = Infinity;
   /** The lost claims since this consumer was last alone. */
   #conflicts = 0;
-  /** The receipts that the last claim has left to others, if it had no conflict. */
-  #untouched: readonly string[] = [];
+  /** The jobs that the last claim has left to others, if it had no conflict. */
+  #untouched: readonly ListedJob[] = [];
+  /** The time, by `performance.now`, until which `#untouched` can replace a list. */
+  #reuseUntilMs = -Infinity;
+  /** The most jobs of the next pick, if there are no rivals. */
+  #roundSize = maxBatch;
+  /** The duration of the last single claim, or of a faster round since then. */
+  #claimMs = 0;
   #hasListed = false;
   /** The receipt of the suspect for which the consumer lets its jobs run out. */
   #awaited: string | undefined;
@@ -66,6 +85,14 @@ export class Picker<Data> {
    * the newer ones too. The drains that requests start would otherwise never end under steady traffic.
    */
   async pick(options: PickOptions): Promise<Picked | null> {
+    // A claim has its receipt as a condition, so an outdated list can only cause a conflict.
+    if (
+      performance.now() < this.#reuseUntilMs &&
+      this.#untouched.length >= this.#countFor(options)
+    ) {
+      const picked = await this.#takeSome(this.#untouched, options, true);
+      if (picked) return picked;
+    }
     const idsOf = (jobs: readonly ListedJob[]): Set<string> => new Set(jobs.map(({ id }) => id));
     for (let seen: ReadonlySet<string> | undefined, hasYielded = false; ;) {
       const { due, isAll } = await this.list(options);
@@ -82,8 +109,18 @@ export class Picker<Data> {
     }
   }
 
-  async #takeSome(due: readonly ListedJob[], options: PickOptions): Promise<Picked | null> {
-    const count = Math.min(options.wanted(), maxBatch);
+  /** Rivals would lose whole rounds to each other, so each sends one claim at a time. */
+  #countFor({ wanted }: PickOptions): number {
+    return Math.min(wanted(), this.#hasRivals ? maxBatch : this.#roundSize);
+  }
+
+  async #takeSome(
+    due: readonly ListedJob[],
+    options: PickOptions,
+    isReused = false,
+  ): Promise<Picked | null> {
+    this.#untouched = [];
+    const count = this.#countFor(options);
     let start = due.findIndex(({ text }) => text === this.#awaited);
     if (start < 0)
       start = this.#hasRivals ? count * Math.floor((Math.random() * due.length) / count) : 0;
@@ -96,8 +133,9 @@ export class Picker<Data> {
     if (suspect >= 0) chosen.length = Math.max(1, suspect);
     const picked = await this.#take(chosen, options);
     const taken = picked.claims.length + picked.dead.length;
-    if (taken < chosen.length) this.#conflicts++;
-    else this.#untouched = due.toSpliced(start, chosen.length).map(({ text }) => text);
+    if (taken === chosen.length) this.#untouched = due.toSpliced(start, chosen.length);
+    // A job of an older list is more likely to be cancelled, so its loss is no sign of a rival.
+    else if (!isReused) this.#conflicts++;
     return taken > 0 ? picked : null;
   }
 
@@ -112,11 +150,12 @@ export class Picker<Data> {
     isBusy,
     timeoutMs,
     signal,
+    onClaim,
     dueJobs,
     patience,
   }: PickOptions): Promise<{ due: ListedJob[]; isAll: boolean }> {
     const { kv, keys, clock } = this.#jobs;
-    const wide = this.#hasRivals ? Math.min(listed.max, wanted() * listed.perJob) : 0;
+    const wide = Math.min(listed.max, this.#hasRivals ? wanted() * listed.perJob : this.#roundSize);
     const range = { prefix: keys.due, limit: Math.max(listed.min, wide), values: true } as const;
     dueJobs?.beginList();
     // The first list of a drain outlasts a stop, so that an unavailable store does not look like an empty queue.
@@ -138,22 +177,21 @@ export class Picker<Data> {
     const due = skips ? allDue.filter((job) => !canWait(job)) : allDue;
     if (skips) dueJobs?.skip(allDue.filter(canWait));
     const isAlone =
-      this.#untouched.length > 0 && this.#untouched.every((text, i) => due[i]?.text === text);
+      this.#untouched.length > 0 && this.#untouched.every(({ text }, i) => due[i]?.text === text);
     if (isAlone || due.length === 0) this.#conflicts = 0;
     this.#untouched = [];
+    // The turn of a suspect depends on the moment of the list.
+    const canReuse = isAlone && onClaim !== undefined && !allDue.some(isSuspect);
+    this.#reuseUntilMs = canReuse ? performance.now() + maxListAgeMs : -Infinity;
     this.nextDueMs = first.find(({ dueMs }) => dueMs > nowMs)?.dueMs ?? Infinity;
     return { due, isAll };
   }
 
-  async #take(
-    chosen: readonly ListedJob[],
-    { timeoutMs, signal, commitSignal, patience }: PickOptions,
-  ): Promise<Picked> {
-    const jobs = this.#jobs;
+  async #take(chosen: readonly ListedJob[], options: PickOptions): Promise<Picked> {
+    const [jobs, { timeoutMs, signal }] = [this.#jobs, options];
     const { name, retriesMs } = jobs.settings;
-    const spent = chosen.filter(({ attempts }) => attempts > retriesMs.length);
-    if (spent.length === 0)
-      return { claims: await jobs.claim(chosen, timeoutMs, commitSignal, patience), dead: [] };
+    const spent = chosen.filter(({ attempts }) => attempts > retriesMs.length).slice(0, maxBatch);
+    if (spent.length === 0) return { claims: await this.#claim(chosen, options), dead: [] };
     const bury = async (job: ListedJob): Promise<Picked["dead"]> => {
       // A job has a failure here if its consumer allowed more retries than this one.
       const error = job.failure
@@ -162,5 +200,30 @@ export class Picker<Data> {
       return (await jobs.fail(job, () => ({ signal }), error)) ? [{ job, error }] : [];
     };
     return { claims: [], dead: (await Promise.all(spent.map(bury))).flat() };
+  }
+
+  /** Sends the claims of one round, and sizes the next round. Throws only after all claims have ended. */
+  async #claim(
+    chosen: readonly ListedJob[],
+    { timeoutMs, commitSignal, patience, onClaim }: PickOptions,
+  ): Promise<Claim[]> {
+    const startMs = Date.now();
+    this.#roundSize = maxBatch;
+    const claiming = toBatches(chosen, 3, () => 0).map(async (batch) => {
+      const claims = await this.#jobs.claim(batch, timeoutMs, commitSignal, patience);
+      for (const claim of claims) onClaim?.(claim);
+      return claims;
+    });
+    await Promise.allSettled(claiming);
+    const claims = (await Promise.all(claiming)).flat();
+    this.#claimMs = Math.min(Date.now() - startMs, claiming.length > 1 ? this.#claimMs : Infinity);
+    const characters = claims.reduce((sum, { json }) => sum + json.length, 1);
+    const max = Math.min(
+      maxBatch * connectionOf(this.#jobs.kv).maxParallel,
+      Math.floor(claims.length * Math.min(round.growth, round.characters / characters)),
+    );
+    const fitting = nextRoundSize(claims.length, startMs + this.#claimMs, max, round.extraMs);
+    if (fitting > maxBatch) this.#roundSize = fitting;
+    return claims;
   }
 }
