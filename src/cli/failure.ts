@@ -109,5 +109,7 @@ function exitCodeOf({ code, outcome, status, details }: QuorumKVError): number {
   // An import finds them in a file.
   if (usageCodes.has(code) && !("imported" in details)) return exitCodes.usage;
   if (conflictCodes.has(code)) return exitCodes.conflict;
-  return status === 404 && code !== "bad_response" ? exitCodes.notFound : exitCodes.failed;
+  // A wrong URL, or a store that lacks the operation, says nothing about a key.
+  if (code === "bad_response" || code === "route_not_found") return exitCodes.failed;
+  return status === 404 ? exitCodes.notFound : exitCodes.failed;
 }

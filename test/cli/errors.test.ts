@@ -65,6 +65,7 @@ describe("Exit codes", () => {
     [4, 409, { code: "lock_held" }],
     [5, 500, { code: "outcome_unknown", outcome: "unknown" }],
     [1, 403, { code: "forbidden" }],
+    [1, 404, { code: "route_not_found" }],
     [2, 400, { code: "bad_parameter" }],
   ])("%i for status %i", async (code, status, fields) => {
     const fetch = problem(status, fields);
