@@ -12,11 +12,12 @@ export interface Wait {
 /** The round trip between the client's region and each replica. */
 export const distanceMs = 100;
 
-const client: Region = "sam";
+export const client: Region = "sam";
 const url = "https://kv.example";
 
-export function measureWaits(operations: readonly Operation[]): Promise<Wait[]> {
-  const world = new World({
+/** Returns a world in which the client and its Worker are `distanceMs` from each replica. */
+export const distantWorld = (): World =>
+  new World({
     regions: ["enam", "wnam", "weur"],
     weather: {
       jitter: 0,
@@ -25,6 +26,9 @@ export function measureWaits(operations: readonly Operation[]): Promise<Wait[]> 
     },
     vars: { SLEEP_AFTER_MS: "1000" },
   });
+
+export function measureWaits(operations: readonly Operation[]): Promise<Wait[]> {
+  const world = distantWorld();
   return world.run(async () => {
     const store = await connectToStore(url, (address, init = {}) =>
       world.fetch(client, init.method ?? "GET", address.slice(url.length), init),
