@@ -6,13 +6,15 @@ import { backlog, deployed, drainRate, jobs, signUps } from "./scale-loads.ts";
 import { type Store, withStore } from "./store.ts";
 
 test(
-  "Eight consumers finish a backlog five times as fast as one, with at most 3.5 requests a job",
+  "Eight consumers finish 200 jobs within 11 s, with at most 3.5 requests a job, and one needs 2.1",
   { tags: "long" },
   async () => {
     const [one, eight] = [await backlog(200, 1), await backlog(200, 8)];
     // One of the requests is the `enqueue`.
     expect(eight.requests - 1).toBeLessThanOrEqual(3.5);
-    expect(one.drainMs / eight.drainMs).toBeGreaterThanOrEqual(5);
+    expect(one.requests - 1).toBeLessThanOrEqual(2.1);
+    // A fifth of the time of one consumer that lists before each claim, as competing consumers do.
+    expect(eight.drainMs).toBeLessThanOrEqual(11_000);
   },
 );
 
