@@ -5,7 +5,7 @@ import {
   Connection,
   type ConnectionOptions,
 } from "./connection.ts";
-import { checkNames, checkOptions } from "./options.ts";
+import { checkNames, checkOptions, connectionOptions } from "./options.ts";
 import { settingsOf, toSource } from "./quorumkv.ts";
 
 export type StoreSource = string | URL | ConnectionOptions | Binding;
@@ -19,7 +19,8 @@ export function connectToStore(
 ): Connection {
   const source = toSource(given, options);
   const connection = new Connection(source, null, options);
-  checkOptions(connection, name, ...settingsOf(source, options));
+  const [settings, otherNames] = settingsOf(source, options);
+  checkOptions(connection, name, settings, connectionOptions + otherNames);
   return connection;
 }
 

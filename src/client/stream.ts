@@ -39,7 +39,7 @@ export async function withStream<Result>(
   };
   try {
     if ((length ?? 0) > maxStreamBytes) throw tooLarge();
-    return await until(end.signal, use({ read }));
+    return await until(end.signal, use(read));
   } catch (error) {
     end.abort(error);
     cancel(source, iterator).catch(ignore);
@@ -49,15 +49,13 @@ export async function withStream<Result>(
   }
 }
 
-export interface StreamReader {
-  /** Returns at least one byte, or undefined after the last. */
-  read(): Promise<Uint8Array | undefined>;
-}
+/** Returns at least one byte, or undefined after the last. */
+export type StreamReader = () => Promise<Uint8Array | undefined>;
 
-export async function readAll(reader: StreamReader): Promise<Uint8Array<ArrayBuffer>> {
+export async function readAll(read: StreamReader): Promise<Uint8Array<ArrayBuffer>> {
   const blocks: Uint8Array[] = [];
   let size = 0;
-  for (let part; (part = await reader.read());) {
+  for (let part; (part = await read());) {
     while (part.length > 0) {
       const offset = size % streamBlockBytes;
       if (offset === 0) blocks.push(new Uint8Array(streamBlockBytes));
@@ -102,8 +100,12 @@ async function* bytesOf(iterator: AsyncIterator<unknown>, signal: AbortSignal): 
     }
   } catch (cause) {
     signal.throwIfAborted();
-    const message = `the stream has failed: ${String(cause)}`;
-    throw new QuorumKVError(message, { code: "bad_value" }, {}, { cause });
+    throw new QuorumKVError(
+      `the stream has failed: ${String(cause)}`,
+      { code: "bad_value" },
+      {},
+      { cause },
+    );
   }
 }
 
@@ -122,8 +124,10 @@ async function* withLength(parts: Parts, length: number | undefined): Parts {
 }
 
 function tooLarge(): QuorumKVError {
-  const message = `the value has more than ${maxStreamBytes} bytes; split it over several keys`;
-  return new QuorumKVError(message, { code: "value_too_large", status: 413 });
+  return new QuorumKVError(
+    `the value has more than ${maxStreamBytes} bytes; split it over several keys`,
+    { code: "value_too_large", status: 413 },
+  );
 }
 
 /** An async iterable, with the members that it has if it is a stream of Node. */

@@ -22,10 +22,10 @@ export const isWorthStreaming = (length: number | undefined): length is number =
 /** The body of a request that has only one attempt. */
 export class Upload {
   declare readonly length: number;
-  readonly #reader: StreamReader;
+  readonly #read: StreamReader;
 
-  constructor(reader: StreamReader, length: number) {
-    this.#reader = reader;
+  constructor(read: StreamReader, length: number) {
+    this.#read = read;
     this.length = length;
   }
 
@@ -39,9 +39,9 @@ export class Upload {
     const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
       onWait(true);
       // The stream may reuse its buffer for the next part.
-      const part = new Uint8Array((await this.#reader.read())!);
+      const part = new Uint8Array((await this.#read())!);
       left -= part.length;
-      if (left === 0) await this.#reader.read();
+      if (left === 0) await this.#read();
       onWait(false);
       controller.enqueue(part);
       if (left === 0) controller.close();

@@ -20,18 +20,13 @@ import {
 } from "../timeouts.ts";
 import type { Endpoint } from "./endpoint.ts";
 
-export interface AttemptTimes {
-  /** The parameter `timeout` for the store; undefined for its default. */
-  readonly storeMs: number | undefined;
-  /** The time that the upload and the wait for a lock may take. */
-  readonly busyMs: number;
-  /** The time that the client waits for the headers of the response, in addition to `busyMs`. */
-  readonly responseMs: number;
-}
+type AttemptTimes = readonly [storeMs: number | undefined, busyMs: number, responseMs: number];
 
 /**
  * @param retryLeftMs the rest of `retryMs`.
  * @param callLeftMs the time until the deadline of the call.
+ * @returns the parameter `timeout` for the store, or undefined for its default; the time that the upload and the wait for a
+ *   lock may take; and the further time that the client waits for the headers of the response.
  */
 export function planAttempt(
   { remote }: Endpoint,
@@ -47,11 +42,11 @@ export function planAttempt(
   // The store needs longer for a large value, which a short `retryMs` must not rule out.
   const storeMs = Math.max(minStoreMs, Math.min(leftMs + uploadMs, shareMs));
   const acceptsTimeout = isDataPath(path) && path !== "/watch";
-  return {
-    storeMs: acceptsTimeout && storeMs < maxStoreMs ? Math.floor(storeMs) : undefined,
-    busyMs: waitMs + uploadMs,
-    responseMs: acceptsTimeout ? Math.min(maxAttemptMs, leftMs + minAttemptMs) : silenceTimeoutMs,
-  };
+  return [
+    acceptsTimeout && storeMs < maxStoreMs ? Math.floor(storeMs) : undefined,
+    waitMs + uploadMs,
+    acceptsTimeout ? Math.min(maxAttemptMs, leftMs + minAttemptMs) : silenceTimeoutMs,
+  ];
 }
 
 /** Updates the travel time from a response. It rises at once and falls slowly, since a new connection takes longer. */

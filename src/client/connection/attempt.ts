@@ -31,6 +31,7 @@ let workerLoadMs = "__vitest_worker__" in globalThis && "Cloudflare" in globalTh
  *
  * @param responseMs the timeout for the headers of the response.
  * @param onPart receives the size of each part of the response's body.
+ * @param onServed receives a result that names its size, before its download.
  * @throws the reason of the call's signal, or a QuorumKVError if the request cannot be sent.
  */
 export async function sendOnce(
@@ -38,6 +39,7 @@ export async function sendOnce(
   { method, path, query, headers, body, isWrite, isStreamed, signal, onHeaders }: StoreRequest,
   responseMs: number,
   onPart: (bytes: number) => void,
+  onServed: (response: Response, bytes: number) => void,
 ): Promise<Response | QuorumKVError> {
   const timeout = new AbortController();
   const end = signalOfAttempt(signal!, timeout.signal, isStreamed);
@@ -72,6 +74,8 @@ export async function sendOnce(
     workerLoadMs = 0;
     onHeaders!(response.headers);
     const hasSucceeded = isResult(response, method, isDataPath(path));
+    const length = Number(response.headers.get("Content-Length"));
+    if (hasSucceeded && length) onServed(response, length);
     if (hasSucceeded && isStreamed && !end.aborted)
       return keepAbortable(response, signal!, timeout);
     const isForeign = response.ok && !hasSucceeded;

@@ -5,15 +5,20 @@
  * requests has overflowed meanwhile. The client has then caused that refusal itself. So the request waits until its namespace has served a part of
  * the window, and the window has room. That retry adds no overload, and needs no retry budget. Each window allows one such retry.
  *
+ * A replica returns about 1 MiB at once, and the store refuses the reads that do not fit for too long. The client learns the size of a
+ * response only when it arrives. So a window has overflowed too if the client has received that much during the refused attempt.
+ * The reads of such a burst retry, after any error, only as fast as their responses arrive.
+ *
  * The platform sheds excess large writes with an unknown outcome, so they wait before their first attempt.
  */
 import { deadlineOf } from "../deadline.ts";
 import { isRetryable, QuorumKVError } from "../error.ts";
-import { bytesPerWeight, largeWeight, maxWeight } from "../limits.ts";
+import { bytesPerWeight, fullWeight, largeWeight, maxBytesPerGet, maxWeight } from "../limits.ts";
 import { isUpload, type StoreRequest } from "../request.ts";
 import { namespaceOf } from "../response.ts";
+import { nextRoundSize } from "../rounds.ts";
 import { pause } from "../time.ts";
-import { minAttemptMs, largeWriteProbeMs } from "../timeouts.ts";
+import { largeWriteProbeMs, maxStoreMs, minAttemptMs, minRetryMs } from "../timeouts.ts";
 import type { OpenRequest, OpenRequests } from "./open-requests.ts";
 import type { SharedState } from "./shared-state.ts";
 
@@ -23,121 +28,167 @@ import type { SharedState } from "./shared-state.ts";
  */
 const largeLimit = (waitedMs: number): number => 400 + Math.min(400, waitedMs / 2);
 
-export const burstRemedy =
+const burstRemedy =
   "there are too many parallel calls: start fewer at once, use get([keys]) or txn() for several keys, or raise the timeout";
 
-type Counts = readonly [window: OpenRequests, served: number, overflows: number];
+/** The counters of a window when an attempt left. */
+interface Counts extends Pick<OpenRequests, "served" | "overflows" | "bytes"> {
+  readonly window: OpenRequests;
+  /** The weight of the attempt's _burst_: all requests that were open together with it. Valid once the attempt has ended. */
+  weight: number;
+  /** True if the client has received more during this attempt of a read than a replica returns at once. */
+  isHeavy?: boolean;
+}
 
 /** The place of one request, with all its attempts, in the windows of its client. */
-export class BurstPlace {
-  readonly #shared: SharedState;
-  readonly #signal: AbortSignal;
-  readonly #weight: number;
-  /** The windows that count this request. */
-  readonly #windows: readonly OpenRequests[];
-  /** The windows that can still allow a retry. */
-  #unused: readonly OpenRequests[];
-  /** The counts of those windows when the last attempt left. */
-  #before: readonly Counts[] = [];
-  #attempt: OpenRequest | undefined;
-  /** The namespace that the last response has named. */
-  #namespace: string | undefined;
-
-  constructor(shared: SharedState, { body }: StoreRequest, signal: AbortSignal) {
-    const { windows, largeWrites } = shared;
-    const weight = Math.min(maxWeight, 1 + Math.floor((body?.length ?? 0) / bytesPerWeight));
-    this.#shared = shared;
-    this.#signal = signal;
-    // A request that waits for the caller's stream can stay open without loading the store.
-    this.#weight = isUpload(body) ? 0 : weight;
-    this.#windows = this.#weight < largeWeight ? windows : [...windows, largeWrites];
-    this.#unused = windows;
-  }
-
-  /** True if the request must call `waitToBegin`. */
-  get isPaced(): boolean {
-    return this.#weight >= largeWeight && this.#shared.largeWrites.weight >= largeLimit(0);
-  }
-
-  /** True if the client's own requests can explain a refusal of the last attempt. */
-  get isExcess(): boolean {
-    return this.#exceeded.length > 0;
-  }
-
-  /** False if the overflow may be due to the requests of another tenant, or to cancelled ones, which the store never serves. */
-  get isOwnExcess(): boolean {
-    return this.#exceeded.some(
-      ([window, served]) => window === this.#windows[0] && window.served > served,
-    );
-  }
-
-  /** Requests can overtake each other, so an overflow after the attempt has left counts too. */
-  get #exceeded(): Counts[] {
-    return this.#before.filter(([window, , overflows]) => window.overflows > overflows);
-  }
-
+export interface BurstPlace {
+  /** The time from which `retryMs` counts: the first failure, or the last progress of a burst that a read has waited for. */
+  failedAtMs?: number;
   /** Counts the next attempt as open, unless it is counted already. */
-  take(): void {
-    if (this.#attempt) return;
-    this.#before = this.#unused.map((window) => [window, window.served, window.overflows]);
-    this.#attempt = { weight: this.#weight, sentMs: Date.now() };
-    for (const window of this.#windows) window.add(this.#attempt);
-  }
+  take(): void;
+  /** Ends the attempt, with its result and the size of its response if it has any. */
+  readonly release: (result?: Response | QuorumKVError, bytes?: number) => void;
+  /**
+   * Counts the next attempt as open once its burst has room and `mayLeave` is true. Returns false when `retryMs` is over, or
+   * before the deadline, because a write that its deadline cuts off has an unknown outcome.
+   */
+  takeWhen(mayLeave: () => boolean, retryMs: number): Promise<boolean>;
+  /**
+   * Waits for a retry if the client's own requests can explain a refusal, and adds the remedy to that error.
+   *
+   * @param retryAtMs the Unix time of an ordinary retry.
+   * @returns true if the retry may leave now, and false if the request is left to an ordinary retry.
+   * @throws the refusal if the call has too little time left.
+   */
+  waitToRetry(refusal: QuorumKVError, retryAtMs: number, retryMs: number): Promise<boolean>;
+}
 
-  /** @param result that of the attempt, if it has one. */
-  release(result?: Response | QuorumKVError): void {
-    if (!this.#attempt) return;
-    this.#namespace = result && namespaceOf(result);
-    const isServed = result !== undefined && !isRetryable(result);
-    for (const window of this.#windows) window.remove(this.#attempt, isServed, this.#namespace);
-    this.#attempt = undefined;
-  }
+/** A request that waits for the caller's stream can stay open without loading the store. */
+const weightOf = (body: StoreRequest["body"]): number =>
+  isUpload(body) ? 0 : Math.min(maxWeight, 1 + Math.floor((body?.length ?? 0) / bytesPerWeight));
 
-  /** @throws `overloaded` if the call has too little time left. */
-  async waitToBegin(): Promise<void> {
-    const { largeWrites } = this.#shared;
-    const startMs = Date.now();
-    const hasRoom = (): boolean =>
-      largeWrites.weight < largeLimit(Date.now() - startMs) ||
-      largeWrites.idleMs >= largeWriteProbeMs;
-    const deadline = deadlineOf(this.#signal)!;
-    const fields = { code: "overloaded", outcome: deadline.outcome, retryable: true } as const;
-    if (await this.#takeWhen(hasRoom, Infinity)) return;
-    throw new QuorumKVError(`the write was not sent; ${burstRemedy}`, { ...fields, status: 503 });
-  }
+/**
+ * Runs the attempts of a request, once a large write has room.
+ *
+ * @throws `overloaded` if that takes too much of the call's time.
+ */
+export async function withBurstPlace(
+  { windows, largeWrites, retryBudget }: SharedState,
+  { body, isWrite }: StoreRequest,
+  signal: AbortSignal,
+  run: (place: BurstPlace) => Promise<Response>,
+): Promise<Response> {
+  const deadline = deadlineOf(signal)!;
+  const own = windows[0]!;
+  const weight = weightOf(body);
+  const counting = weight < largeWeight ? windows : [...windows, largeWrites];
+  /** The windows that can still allow a retry, with their counts when the last attempt left. */
+  let before = windows.map((window) => ({ window }) as Counts);
+  let attempt: OpenRequest | undefined;
+  /** The time at which the last attempt left, or the request began. */
+  let sentMs = Date.now();
+  /** The namespace that the last response has named. */
+  let namespace: string | undefined;
+  let firstExceeded: Counts | undefined;
 
   /**
-   * @param retryAtMs the Unix time of an ordinary retry, which this wait does not delay.
-   * @param retryEndMs the Unix time at which `retryMs` is over.
-   * @returns false if the call has too little time left.
+   * Returns the weight of open requests below which a read may retry: as many as the store serves in the time of a round, and at
+   * most what a replica returns at once. Returns Infinity if the responses of the whole burst are less than that.
    */
-  waitToRetry(retryAtMs: number, retryEndMs: number): Promise<boolean> {
-    // All bindings share the budget, so the burst of one leaves half of it to the other tenants.
-    const share = this.#exceeded[0]?.[0] === this.#windows[0] ? 0.5 : 1;
-    // In the shared window, the successes of other namespaces say nothing about this one.
-    const hasProgress = ([window, served]: Counts): boolean =>
-      window.hasServedSince(served, window === this.#windows[0] ? undefined : this.#namespace);
-    const mayRetry = (): boolean => {
-      const [free] = this.#exceeded.find((each) => hasProgress(each) && !each[0].isFull) ?? [];
-      if (!free) return Date.now() >= retryAtMs && this.#shared.retryBudget.trySpend(share);
-      this.#unused = this.#unused.filter((window) => window !== free);
-      return true;
-    };
-    return this.#takeWhen(mayRetry, retryEndMs);
-  }
+  const readLimit = ({ window, served, bytes, weight: burst }: Counts): number => {
+    const count = window.served - served;
+    // If nothing arrives within the store's timeout, the responses may be too large to share the link.
+    const fitting =
+      (maxBytesPerGet * count) / (window.bytes - bytes) ||
+      (Date.now() - sentMs < maxStoreMs ? Infinity : 1);
+    return !isWrite && burst > fitting ? nextRoundSize(count, sentMs, fitting) : Infinity;
+  };
 
-  /** Gives up before the deadline, because a write that its deadline cuts off has an unknown outcome. */
-  async #takeWhen(mayLeave: () => boolean, untilMs: number): Promise<boolean> {
-    const { endMs } = deadlineOf(this.#signal)!;
-    const lastMs = Math.min(untilMs, endMs - Math.min(minAttemptMs, (endMs - Date.now()) / 2));
-    while (Date.now() < lastMs) {
-      if (mayLeave()) {
-        this.take();
-        return true;
+  /** Requests can overtake each other, so an overflow after the attempt has left counts too. */
+  const isExceeded = (each: Counts): boolean =>
+    each.isHeavy || each.window.overflows > each.overflows;
+
+  /** In the shared window, the successes of other namespaces say nothing about this one. */
+  const hasProgress = ({ window, served }: Counts): boolean =>
+    window.servedBy(window === own ? undefined : namespace) > served;
+
+  const hasRoom = (each: Counts): boolean =>
+    each.window.weight < Math.min(fullWeight, readLimit(each));
+
+  /** Requests after the burst do not keep a read waiting. */
+  const isCrowded = (each: Counts): boolean =>
+    each.window === own && own.served - each.served < each.weight && own.weight >= readLimit(each);
+
+  const place: BurstPlace = {
+    take() {
+      if (attempt) return;
+      before = before.map(({ window }) => ({
+        window,
+        served: window.served,
+        overflows: window.overflows,
+        bytes: window.bytes,
+        weight: window.weight - window.sent,
+      }));
+      attempt = { weight, sentMs: (sentMs = Date.now()) };
+      for (const window of counting) window.add(attempt);
+    },
+    release(result, bytes) {
+      if (!attempt) return;
+      namespace = result && namespaceOf(result);
+      const isServed = result && !isRetryable(result);
+      for (const window of counting) window.remove(attempt, isServed, namespace, bytes);
+      for (const each of before) {
+        each.weight += each.window.sent;
+        each.isHeavy = !isWrite && each.window.bytes - each.bytes > maxBytesPerGet;
       }
-      const turnMs = this.#windows.at(-1)!.takePollTurn();
-      await pause(Math.min(turnMs, Math.ceil(lastMs - Date.now())), this.#signal);
-    }
-    return false;
+      attempt = undefined;
+    },
+    async takeWhen(mayLeave, retryMs) {
+      const { endMs } = deadline;
+      const lastMs =
+        endMs - Math.min(isWrite ? minAttemptMs : minRetryMs, (endMs - Date.now()) / 2);
+      for (;;) {
+        const leftMs = Math.min(lastMs, (place.failedAtMs ?? 0) + retryMs) - Date.now();
+        if (!(leftMs > 0)) return false;
+        const mustWait = before.some(isCrowded);
+        if (!mustWait && mayLeave()) {
+          place.take();
+          return true;
+        }
+        await pause(Math.ceil(Math.min(counting.at(-1)!.takePollTurn(), leftMs)), signal);
+        if (mustWait) place.failedAtMs = Math.max(place.failedAtMs!, own.servedSentMs);
+      }
+    },
+    async waitToRetry(refusal, retryAtMs, retryMs) {
+      const exceeded = before.find(isExceeded);
+      if ((firstExceeded ??= exceeded)) refusal.message += `; ${burstRemedy}`;
+      if (!exceeded) return false;
+      // All bindings share the budget, so the burst of one leaves half of it to the other tenants.
+      const share = exceeded.window === own ? 0.5 : 1;
+      const mayRetry = (): boolean => {
+        const free = before.find((each) => isExceeded(each) && hasProgress(each) && hasRoom(each));
+        before = before.filter((each) => each !== free);
+        return !!free || (Date.now() >= retryAtMs && retryBudget.trySpend(share));
+      };
+      if (await place.takeWhen(mayRetry, retryMs)) return true;
+      // Another tenant or a cancelled burst must not cost this request an ordinary retry that is due later.
+      const isOwn = exceeded.window === own && hasProgress(exceeded);
+      if (isOwn || Date.now() > retryAtMs) throw refusal;
+      return false;
+    },
+  };
+
+  const mayBegin = (): boolean =>
+    largeWrites.weight < largeLimit(Date.now() - sentMs) ||
+    Math.abs(Date.now() - largeWrites.sentMs) >= largeWriteProbeMs;
+  if (weight >= largeWeight && !mayBegin() && !(await place.takeWhen(mayBegin, Infinity))) {
+    throw new QuorumKVError(`the write was not sent; ${burstRemedy}`, {
+      code: "overloaded",
+      outcome: deadline.outcome,
+      retryable: true,
+      status: 503,
+    });
   }
+  place.take();
+  return run(place).finally(place.release);
 }
