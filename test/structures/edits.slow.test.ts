@@ -27,6 +27,8 @@ async function rewrite(store: Store, options = {}, kv = store.kv): Promise<strin
   for (let cursor: string | null = null; ;) {
     const before = store.requests.length;
     const page: Awaited<ReturnType<ReturnType<typeof users>["rewrite"]>> = await users(kv).rewrite({
+      // The default in a Worker.
+      limit: 100,
       ...options,
       cursor,
     });

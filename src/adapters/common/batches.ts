@@ -1,5 +1,5 @@
 /** Writes many keys with few requests: a Worker may send only a limited number of them. */
-import { bytesPerKey, Rounds } from "../../bulk-rounds.ts";
+import { bytesPerKey, Rounds } from "../../structures/bulk-rounds.ts";
 import { afterUnknownAttempt } from "../../client/error.ts";
 import {
   hasCode,

@@ -100,13 +100,13 @@ test("a first write with an unknown outcome is not reported as no change", async
 test("Ctrl-C lets the current write finish, and counts it", async () => {
   const { cli, good } = await withChanged(300);
   const others = process.listeners("SIGINT");
-  const interrupt = cli.beforeWrite(1, async () =>
+  const interrupt = cli.beforeWrite(2, async () =>
     process.listeners("SIGINT").find((each) => !others.includes(each))!("SIGINT"),
   );
   const { code, stderr } = await cli.restore(good, [], interrupt);
   expect(code).toBe(130);
-  expect(stderr).toMatch(/by SIGINT\nIt has restored 128 keys .*\nTo continue.*\nTo undo it/);
-  expect(await countOld(cli)).toBe(128);
+  expect(stderr).toMatch(/by SIGINT\nIt has restored 256 keys .*\nTo continue.*\nTo undo it/);
+  expect(await countOld(cli)).toBe(256);
 });
 
 test("a restore whose revision leaves the history stops, and can be undone", async () => {

@@ -4,7 +4,7 @@
  * Each round waits for the previous one, and its size follows from that one's time (client/rounds.ts). So a slow link, a slow
  * leader or a failover makes the next round smaller, down to one batch.
  */
-import { nextRoundSize } from "./client/rounds.ts";
+import { nextRoundSize } from "../client/rounds.ts";
 
 const maxRoundBytes = 1_000_000;
 
