@@ -123,3 +123,18 @@ test("A claim from an earlier list does not create a deleted namespace again", (
     expect(await jobs(store.open({ intercept })).drain(() => {})).toMatchObject({ done: 3 });
     expect((await store.world.ask("enam", "GET", "/v1/ns/shop")).status).toBe(404);
   }));
+
+test("After its machine was suspended, a consumer holds the jobs of an earlier list for their timeout", () =>
+  withStore(async (store) => {
+    const retried = queue("jobs", z.number(), { timeout: "1m" });
+    await enqueue(store, 6);
+    const ran: number[] = [];
+    const note = ({ data }: { data: number }) => void ran.push(data);
+    await retried(store.open()).drain(async (job) => {
+      note(job);
+      // A suspension leaves the monotonic clock behind the store's.
+      if (job.data === 2) performance.now = () => store.world.agenda.nowMs - 120_000;
+      if (job.data === 3) await retried(store.open()).drain(note);
+    });
+    expect(ran).toEqual(range(6));
+  }));

@@ -90,6 +90,8 @@ export class Picker<Data> {
       performance.now() < this.#reuseUntilMs &&
       this.#untouched.length >= this.#countFor(options)
     ) {
+      // The machine may have been suspended since the list.
+      await this.#jobs.refreshClock(() => ({ signal: options.signal }));
       const picked = await this.#takeSome(this.#untouched, options, true);
       if (picked) return picked;
     }
