@@ -11,6 +11,9 @@ const maxRoundBytes = 1_000_000;
 /** The time that a round should take. With longer rounds, a slow leader counts as overloaded, and refuses other clients' writes. */
 const writeRoundMs = 750;
 
+/** The time that a round may take beyond that of a single batch. Near the leader, almost all of a round is spent in its queue. */
+const maxQueueMs = 400;
+
 /** The condition and the write of a small key take about this many bytes. */
 export const bytesPerKey = 200;
 
@@ -24,11 +27,14 @@ export interface Load {
 export class Rounds<Batch> {
   readonly #maxParallel: number;
   readonly #loadOf: (batch: Batch) => Load;
+  readonly #beginsAlone: boolean;
   #maxBytes: number;
+  #targetMs = writeRoundMs;
 
   /** @param firstBytes the size of the first round. By default, one batch measures the link alone. */
   constructor(maxParallel: number, loadOf: (batch: Batch) => Load, firstBytes = 0) {
     this.#maxBytes = firstBytes;
+    this.#beginsAlone = firstBytes === 0;
     this.#maxParallel = maxParallel;
     this.#loadOf = loadOf;
   }
@@ -54,7 +60,10 @@ export class Rounds<Batch> {
     }
     const startMs = Date.now();
     const results = await Promise.allSettled(batches.slice(0, count).map(run));
-    if (total > 0) this.#maxBytes = nextRoundSize(total, startMs, maxRoundBytes, writeRoundMs);
+    if (total === 0) return results;
+    if (this.#beginsAlone)
+      this.#targetMs = Math.min(this.#targetMs, Date.now() - startMs + maxQueueMs);
+    this.#maxBytes = nextRoundSize(total, startMs, maxRoundBytes, this.#targetMs);
     return results;
   }
 
