@@ -17,7 +17,7 @@ export type { RedisSetOptions } from "./redis/set.ts";
 export interface RedisScanOptions {
   /** A glob pattern, like `sess:*`. */
   readonly MATCH?: string;
-  /** The most keys of a page. Default 100. */
+  /** The keys that are examined for a page. Default 100. */
   readonly COUNT?: number | undefined;
   /** All values have the type `string`. */
   readonly TYPE?: string | undefined;
@@ -75,8 +75,11 @@ export function asRedis(kv: QuorumKV, ...given: PrefixArguments): RedisClient {
       if (!["", "string"].includes(TYPE.toLowerCase())) return;
       const pattern = parsePattern(MATCH);
       const page: string[] = [];
+      let examined = 0;
       for await (const key of listUserKeys(kv.uncached(), prefix, pattern.prefix)) {
-        if (pattern.matches(key) && page.push(key) >= (Number(COUNT) || 100)) yield page.splice(0);
+        if (pattern.matches(key)) page.push(key);
+        // As in Redis, `COUNT` limits the examined keys, so a rare match does not wait for others.
+        if (++examined % (Number(COUNT) || 100) === 0 && page.length > 0) yield page.splice(0);
       }
       if (page.length > 0) yield page;
     },

@@ -128,6 +128,15 @@ test("A scan of Redis yields pages of COUNT keys", () =>
     ]);
   }));
 
+test("`scanIterator` yields a rare match without waiting for a full page", () =>
+  withStore(async ({ kv }) => {
+    await setItems(kv, ["a-rare", ...names(250), "z-rare"]);
+    const pages = await Array.fromAsync(
+      asRedis(kv, "", { all: true }).scanIterator({ MATCH: "*-rare" }),
+    );
+    expect(pages).toEqual([["a-rare"], ["z-rare"]]);
+  }));
+
 test("A rewrite of 400 records takes at most 16 round trips", () =>
   withStore(async (store) => {
     await fillRows(store, 400);

@@ -1,6 +1,6 @@
 /** Writes many keys with few requests: a Worker may send only a limited number of them. */
 import { bytesPerKey, Rounds } from "../../structures/bulk-rounds.ts";
-import { afterUnknownAttempt } from "../../client/error.ts";
+import { raiseOutcome } from "../../client/error.ts";
 import {
   hasCode,
   type PutOptions,
@@ -58,7 +58,7 @@ export function deleteAll(kv: QuorumKV, keys: readonly string[]): Promise<boolea
 
 /** @throws QuorumKVError with the outcome `unknown` if any key may have been written. `details.written` counts those that were. */
 async function writeAll(kv: QuorumKV, writes: Iterable<Write>): Promise<boolean[]> {
-  let [written, isUncertain] = [0, false];
+  let written = 0;
   const send = async (part: readonly Write[]): Promise<boolean[]> => {
     const deleted = (part.length > 1 && (await commit(kv, part))) || [];
     written += deleted.length;
@@ -72,22 +72,14 @@ async function writeAll(kv: QuorumKV, writes: Iterable<Write>): Promise<boolean[
     bytes: part.reduce((sum, { bytes }) => sum + bytes + bytesPerKey, 0),
     claims: part.map(({ key }) => key),
   }));
-  const results = rounds.runAll(inParts(writes), (part) =>
-    send(part).catch((error: unknown) => {
-      isUncertain ||= error instanceof QuorumKVError && error.outcome === "unknown";
-      throw error;
-    }),
-  );
   try {
-    return (await Array.fromAsync(results)).flat();
+    return (await Array.fromAsync(rounds.runAll(inParts(writes), send))).flat();
   } catch (error) {
-    if (!(error instanceof QuorumKVError) || (written === 0 && !isUncertain)) throw error;
-    const message = afterUnknownAttempt(error.message);
-    throw Object.assign(error, {
-      outcome: "unknown",
-      message,
-      details: { ...error.details, written },
-    });
+    // The first round has one part, so without a written key there is no other error.
+    if (!(error instanceof QuorumKVError) || (written === 0 && error.outcome !== "unknown"))
+      throw error;
+    raiseOutcome(error, "unknown");
+    throw Object.assign(error, { details: { ...error.details, written } });
   }
 }
 
