@@ -51,8 +51,9 @@ export function until<Result>(
 /** Waits, or throws the reason of the signal when it aborts. */
 export function pause(ms: number, signal?: AbortSignal): Promise<void> {
   let timer: Timer = null;
-  const end = new Promise<void>((resolve) => (timer = setTimeout(resolve, ms)));
-  return until(signal, end).finally(() => stop(timer));
+  return until(signal, new Promise<void>((resolve) => (timer = setTimeout(resolve, ms)))).finally(
+    () => stop(timer),
+  );
 }
 
 /**

@@ -119,3 +119,62 @@ test("A refused read keeps its ordinary retry while later reads leave no room", 
   };
   expect(await finish(burst(20, read))).toEqual([]);
 });
+
+/** Returns a client whose requests for `slow` take 7 s, and whose first request for `lost` fails after the given time. */
+function clientWithLoss(store: Store, lossMs: number, timeout: string) {
+  let isLost = true;
+  const fetch = async (url: string) => {
+    if (url.includes("/slow")) await pause(7000);
+    if (!url.includes("/lost") || !isLost) return store.fetch();
+    isLost = false;
+    await pause(lossMs);
+    throw new TypeError("fetch failed");
+  };
+  return new QuorumKV({ fetch }, { timeout, warn: () => {} });
+}
+
+test("An open write does not delay the retry of a read", async () => {
+  const store = new Store();
+  store.bytes = 2_000_000;
+  const kv = clientWithLoss(store, 300, "10s");
+  const startMs = Date.now();
+  const calls = [kv.get("a"), kv.get("lost").then(() => Date.now() - startMs)];
+  void pause(10).then(() => kv.delete("slow").catch(() => {}));
+  expect((await finish(Promise.all(calls)))[1]).toBeLessThan(600);
+});
+
+test("A read that waits for a slow one keeps enough time for its retry", async () => {
+  const store = new Store();
+  store.bytes = 2_000_000;
+  const kv = clientWithLoss(store, 300, "2s");
+  void pause(10).then(() => kv.get("slow", { timeout: 10 }));
+  expect(await finish(burst(2, (i) => kv.get(i ? "lost" : "a")))).toEqual([]);
+});
+
+test("A read that keeps failing ends although the client's other reads continue", async () => {
+  const store = new Store();
+  store.admits = () => true;
+  store.latencyMs = 4000;
+  const fetch = (url: string) =>
+    url.includes("/lost")
+      ? pause(4000).then(() => Promise.reject(new TypeError("fetch failed")))
+      : store.fetch();
+  const [kv, startMs] = [new QuorumKV({ fetch }, { warn: () => {} }), Date.now()];
+  let failedMs = Infinity;
+  kv.get("lost").catch(() => (failedMs = Date.now() - startMs));
+  const read = async (i: number) => {
+    for (await pause(500 * i); Date.now() - startMs < Math.min(failedMs, 120_000);)
+      await kv.get("a");
+  };
+  await finish(burst(8, read));
+  expect(failedMs).toBeLessThan(40_000);
+});
+
+test("count and deletePrefix follow a signal that their options inherit", async () => {
+  const [store, reason] = [new Store(), new Error("aborted")];
+  const [kv, options] = [store.client(), Object.create({ signal: AbortSignal.abort(reason) })];
+  const errors = await finish(
+    burst(2, (i) => (i ? kv.count(options) : kv.deletePrefix("a", options))),
+  );
+  expect([errors, store.requests]).toEqual([[reason, reason], 0]);
+});

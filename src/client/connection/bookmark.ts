@@ -25,6 +25,6 @@ export function nextBookmark(
 /** Compares the epochs of two bookmarks, and then the revisions. */
 function isNewer(bookmark: string, than: string | null): boolean {
   const [, epoch = 0, revision = 0] = bookmark.split(".").map(Number);
-  const [, oldEpoch = 0, oldRevision = 0] = (than ?? "").split(".").map(Number);
+  const [, oldEpoch = 0, oldRevision = 0] = than?.split(".").map(Number) ?? [];
   return epoch > oldEpoch || (epoch === oldEpoch && revision > oldRevision);
 }

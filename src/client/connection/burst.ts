@@ -13,7 +13,14 @@
  */
 import { deadlineOf } from "../deadline.ts";
 import { isRetryable, QuorumKVError } from "../error.ts";
-import { bytesPerWeight, fullWeight, largeWeight, maxBytesPerGet, maxWeight } from "../limits.ts";
+import {
+  bytesPerWeight,
+  fullWeight,
+  largeWeight,
+  maxBurstWaits,
+  maxBytesPerGet,
+  maxWeight,
+} from "../limits.ts";
 import { isUpload, type StoreRequest } from "../request.ts";
 import { namespaceOf } from "../response.ts";
 import { nextRoundSize } from "../rounds.ts";
@@ -50,9 +57,9 @@ export interface BurstPlace {
   readonly release: (result?: Response | QuorumKVError, bytes?: number) => void;
   /**
    * Counts the next attempt as open once its burst has room and `mayLeave` is true. Returns false when `retryMs` is over, or
-   * before the deadline, because a write that its deadline cuts off has an unknown outcome.
+   * `marginMs` before the deadline: an attempt needs time, and a write that its deadline cuts off has an unknown outcome.
    */
-  takeWhen(mayLeave: () => boolean, retryMs: number): Promise<boolean>;
+  takeWhen(mayLeave: () => boolean, retryMs: number, marginMs?: number): Promise<boolean>;
   /**
    * Waits for a retry if the client's own requests can explain a refusal, and adds the remedy to that error.
    *
@@ -63,28 +70,29 @@ export interface BurstPlace {
   waitToRetry(refusal: QuorumKVError, retryAtMs: number, retryMs: number): Promise<boolean>;
 }
 
-/** A request that waits for the caller's stream can stay open without loading the store. */
-const weightOf = (body: StoreRequest["body"]): number =>
-  isUpload(body) ? 0 : Math.min(maxWeight, 1 + Math.floor((body?.length ?? 0) / bytesPerWeight));
-
 /**
  * Runs the attempts of a request, once a large write has room.
  *
  * @throws `overloaded` if that takes too much of the call's time.
  */
 export async function withBurstPlace(
-  { windows, largeWrites, retryBudget }: SharedState,
+  { windows, reads, largeWrites, retryBudget }: SharedState,
   { body, isWrite }: StoreRequest,
   signal: AbortSignal,
   run: (place: BurstPlace) => Promise<Response>,
 ): Promise<Response> {
   const deadline = deadlineOf(signal)!;
   const own = windows[0]!;
-  const weight = weightOf(body);
-  const counting = weight < largeWeight ? windows : [...windows, largeWrites];
+  // A request that waits for the caller's stream can stay open without loading the store.
+  const weight = isUpload(body)
+    ? 0
+    : Math.min(maxWeight, 1 + Math.floor((body?.length ?? 0) / bytesPerWeight));
+  const counting = isWrite ? [...windows] : [reads, ...windows];
+  if (weight >= largeWeight) counting.push(largeWrites);
   /** The windows that can still allow a retry, with their counts when the last attempt left. */
   let before = windows.map((window) => ({ window }) as Counts);
   let attempt: OpenRequest | undefined;
+  let attempts = 0;
   /** The time at which the last attempt left, or the request began. */
   let sentMs = Date.now();
   /** The namespace that the last response has named. */
@@ -115,13 +123,16 @@ export async function withBurstPlace(
   const hasRoom = (each: Counts): boolean =>
     each.window.weight < Math.min(fullWeight, readLimit(each));
 
-  /** Requests after the burst do not keep a read waiting. */
+  /** Neither writes, such as the wait for a lock, nor the requests after the burst keep a read waiting. */
   const isCrowded = (each: Counts): boolean =>
-    each.window === own && own.served - each.served < each.weight && own.weight >= readLimit(each);
+    each.window === own &&
+    own.served - each.served < each.weight &&
+    reads.weight >= readLimit(each);
 
   const place: BurstPlace = {
     take() {
       if (attempt) return;
+      attempts++;
       before = before.map(({ window }) => ({
         window,
         served: window.served,
@@ -143,10 +154,9 @@ export async function withBurstPlace(
       }
       attempt = undefined;
     },
-    async takeWhen(mayLeave, retryMs) {
+    async takeWhen(mayLeave, retryMs, marginMs = minAttemptMs) {
       const { endMs } = deadline;
-      const lastMs =
-        endMs - Math.min(isWrite ? minAttemptMs : minRetryMs, (endMs - Date.now()) / 2);
+      const lastMs = endMs - Math.min(marginMs, (endMs - Date.now()) / 2);
       for (;;) {
         const leftMs = Math.min(lastMs, (place.failedAtMs ?? 0) + retryMs) - Date.now();
         if (!(leftMs > 0)) return false;
@@ -156,7 +166,8 @@ export async function withBurstPlace(
           return true;
         }
         await pause(Math.ceil(Math.min(counting.at(-1)!.takePollTurn(), leftMs)), signal);
-        if (mustWait) place.failedAtMs = Math.max(place.failedAtMs!, own.servedSentMs);
+        if (mustWait && attempts <= maxBurstWaits)
+          place.failedAtMs = Math.max(place.failedAtMs!, own.servedSentMs);
       }
     },
     async waitToRetry(refusal, retryAtMs, retryMs) {
@@ -170,7 +181,7 @@ export async function withBurstPlace(
         before = before.filter((each) => each !== free);
         return !!free || (Date.now() >= retryAtMs && retryBudget.trySpend(share));
       };
-      if (await place.takeWhen(mayRetry, retryMs)) return true;
+      if (await place.takeWhen(mayRetry, retryMs, isWrite ? minAttemptMs : minRetryMs)) return true;
       // Another tenant or a cancelled burst must not cost this request an ordinary retry that is due later.
       const isOwn = exceeded.window === own && hasProgress(exceeded);
       if (isOwn || Date.now() > retryAtMs) throw refusal;

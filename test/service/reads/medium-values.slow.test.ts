@@ -95,3 +95,15 @@ test("In an outage, the gets of omitted values do not fail one request after the
     expect(await getEach(kv, keys, 100_000)).toHaveLength(62);
     expect(Date.now() - startMs).toBeLessThan(2500);
   }));
+
+test("Omitted values still share requests after other gets were aborted", () =>
+  withValues(64, 100_000, async (store, keys) => {
+    const controller = new AbortController();
+    const kv = store.open({
+      mergeGets: true,
+      intercept: (_, send) => send().finally(() => controller.abort()),
+    });
+    const get = (i: number) => kv.get(keys[i]!, i < 12 ? { signal: controller.signal } : {});
+    const read = async () => expect(await burst(64, get)).toHaveLength(12);
+    expect(await store.count(read)).toBe(7);
+  }));
