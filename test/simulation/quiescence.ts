@@ -24,10 +24,6 @@ export async function checkQuiescence(
   healthy: readonly Host[],
   client: SimulatedClient,
 ): Promise<void> {
-  // An attempt that the edge has given up may still wait for the time of a lost replica (X6), and is proposed then.
-  const voters = votersOf(simulation.configuration).length;
-  if (healthy.length < voters && doClocksDiffer(healthy))
-    await simulation.runFor(simulation.timing.callMs);
   await awaitQuiescence(simulation, healthy);
   // A last message may have arrived without its response.
   await simulation.runFor(marginMs);
@@ -42,6 +38,16 @@ export async function checkQuiescence(
   simulation.coverage.record("ten quiescent minutes without activity");
   await checkWakeUp(simulation, healthy, client);
   await checkReadsAsleep(simulation, healthy, client);
+}
+
+/** An attempt that the edge has given up may still wait for the time of a lost replica (X6), and is proposed then. */
+export async function awaitAbandonedAttempts(
+  simulation: Simulation,
+  healthy: readonly Host[],
+): Promise<void> {
+  const voters = votersOf(simulation.configuration).length;
+  if (healthy.length < voters && doClocksDiffer(healthy))
+    await simulation.runFor(simulation.timing.callMs);
 }
 
 export async function awaitQuiescence(
