@@ -86,6 +86,9 @@ async function runWithLock(lock: Lock, ttlMs: number, command: readonly string[]
 const suspended =
   "the command was ended: quorumkv was suspended for half of the TTL, and could not renew the lock";
 
+const lostMeanwhile =
+  "the lock was lost while the command ran: check its result, and handle exit code 4 in scripts";
+
 function lockLost({ signal }: Lock, effect: string): Failure {
   const { message, cause } = signal.reason as Error;
   const reason = cause instanceof Error ? `${message}: ${cause.message}` : message;
@@ -98,7 +101,7 @@ async function release(context: Context, end: () => Promise<void>): Promise<void
     await end();
   } catch (error) {
     if (hasCode(error, "precondition_failed", "namespace_not_found"))
-      throw new Failure("lock_lost", exitCodes.conflict, "the lock was lost while the command ran");
+      throw new Failure("lock_lost", exitCodes.conflict, lostMeanwhile);
     const reason = (error as Error).message;
     await context.tell(`the lock was not released, and expires after its TTL: ${reason}`);
   }
