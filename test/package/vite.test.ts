@@ -10,8 +10,8 @@ import { workerExamples } from "../support/manual/worker-examples.ts";
 import { createProject, run, tools, userEnv } from "./user-project.ts";
 
 const vite = "vite@8.4.6";
-const plugin = "@cloudflare/vite-plugin@1.72.0";
-const plugin2 = "@cloudflare/vite-plugin@2.0.0-beta.v.12";
+const plugin = "@cloudflare/vite-plugin@1.72.1";
+const plugin2 = "@cloudflare/vite-plugin@2.2.3";
 
 const token = "a-root-token-only-for-these-tests";
 const headers = { Authorization: `Bearer ${token}` };
