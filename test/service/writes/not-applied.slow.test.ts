@@ -308,8 +308,9 @@ describe("A refused request", () => {
   }
 
   test.each(harmless)("changes nothing: %s in %j", (_, existences, status, scenario) =>
-    refuse(existences, scenario, (failure) => {
+    refuse(existences, scenario, (failure, before, after) => {
       expect(failure).toMatchObject({ status, outcome: "not_applied" });
+      expect(after).toEqual(before);
     }),
   );
 
@@ -355,6 +356,7 @@ describe("A refused request", () => {
         expect(lost.map(({ status, outcome }) => `${status} ${outcome}`)).toEqual(
           Array(4).fill("409 not_applied"),
         );
+        expect(lost.filter(({ detail }) => detail.includes("created"))).toEqual([]);
       }),
   );
 });
