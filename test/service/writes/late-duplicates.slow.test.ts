@@ -274,7 +274,8 @@ test.for([
 test.for([1, 2, 500])("[O7] A KV-Sequence that is %i too high does not pass a deletion", (lead) =>
   withOldNamespace({}, async (world) => {
     const sequence = Number((await createNamespace(world)).headers.get("KV-Sequence"));
-    const requests = [deleteNamespace(world)];
+    // A revocation would delay the deletion until the writes have ended.
+    const requests = [world.succeed("enam", "DELETE", "?confirm=shop&revoke_tokens=false")];
     for (let i = 0; i < 30; i++, await world.pause(10)) {
       const ahead = { "KV-Request-Id": `k${i}`, "KV-Sequence": String(sequence + lead) };
       requests.push(world.ask("enam", "PUT", `/keys/k${i}`, { body: "1", headers: ahead }));
