@@ -63,6 +63,16 @@ function start(): Leader {
   return leader;
 }
 
+test("[P10] The log gets a comparison in place of the condition", () => {
+  const leader = start();
+  const log = { last: { index: leader.state.appliedIndex }, slice: () => [] };
+  const raft = { role: "leader", log } as never;
+  const commands = [txn({ if: [leader.list("r/")] })];
+  expect(
+    decideListedRanges(commands, raft, leader.machine, leader.storage.state.table),
+  ).toMatchObject([{ if: [{ key: "r/", condition: { type: "range" } }] }]);
+});
+
 test("[P10] A command that may have the condition does not compile as a logged one", () => {
   // @ts-expect-error Only the leader's decision converts it.
   const logged: LoggedCommand = txn({});

@@ -213,6 +213,17 @@ test("A created_ms that is older than any token, as if in seconds, opens no back
     expect(await statusOf(world, token, `/backups/${id}`)).toBe(404);
   }));
 
+test("A revocation after the deletion leaves a backup to the readers of its time", () =>
+  inStore(async (world) => {
+    const reader = bearer((await createToken(world, { namespaces: ["sh*"], can: ["read"] })).token);
+    const id = await backUp(world);
+    await world.succeed("enam", "DELETE", keeping, root);
+    await world.ask("enam", "DELETE", "?confirm=shop&revoke_tokens=true", root);
+    await world.pause(revocationMs);
+    expect(await statusOf(world, reader, `/backups/${id}`)).toBe(200);
+    expect(await statusOf(world, await tokenFor(world, "shop"), `/backups/${id}`)).toBe(404);
+  }));
+
 test.each([
   ["one name", (world: World) => tokenFor(world, "shop")],
   ["two names", (world: World) => tokenFor(world, "other", "shop")],
