@@ -273,4 +273,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/tokens/reused-name.slow.test.ts",
     named: "interrupted after its commit",
   },
+  {
+    name: "deletion-undoes-revocation",
+    what: "a later deletion makes revoked tokens valid again",
+    in: "revokedMsOf",
+    find: ": revokedMs",
+    replace: ": undefined",
+    caughtBy: "test/service/tokens/deletions.slow.test.ts",
+    named: "stay revoked",
+  },
 ];

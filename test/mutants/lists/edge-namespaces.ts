@@ -27,7 +27,7 @@ export const mutants: readonly Mutant[] = [
     find: 'if (creation !== "unconfirmed") group.request.effects.add("created");',
     replace: "",
     caughtBy: "test/service/writes/not-applied.slow.test.ts",
-    named: "names what stays: put with an Idempotency-Key",
+    named: "names the creation: put with an Idempotency-Key",
   },
   {
     name: "resumption-is-impatient",
@@ -72,7 +72,7 @@ export const mutants: readonly Mutant[] = [
     find: "(each) => each !== null",
     replace: "() => false",
     caughtBy: "test/service/writes/not-applied.slow.test.ts",
-    named: "names what stays: large restore without settings",
+    named: "names the creation: large restore without settings",
   },
   {
     name: "loser-has-created-namespace",
@@ -90,7 +90,7 @@ export const mutants: readonly Mutant[] = [
     find: "> emptyRevision",
     replace: ">= emptyRevision",
     caughtBy: "test/service/writes/not-applied.slow.test.ts",
-    named: "names what stays: large restore without settings",
+    named: "names the creation: large restore without settings",
   },
   {
     name: "unconfirmed-creation-makes-write-unknown",
@@ -148,13 +148,13 @@ export const mutants: readonly Mutant[] = [
     named: "if two share a region",
   },
   {
-    name: "deletion-undoes-revocation",
-    what: "a later deletion makes revoked tokens valid again",
+    name: "revocation-forgets-deletion",
+    what: "a revocation for a deleted namespace removes the record of its deletion",
     in: "updateDeletion",
     find: "...stored, ",
     replace: "deletedAt: 0, ",
     caughtBy: "test/service/tokens/deletions.slow.test.ts",
-    named: "stay revoked",
+    named: "A revocation after the deletion",
   },
   {
     name: "interrupted-deletion-not-recorded",

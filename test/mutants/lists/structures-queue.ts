@@ -284,7 +284,7 @@ export const mutants: readonly Mutant[] = [
   },
   {
     name: "cancel-ignores-claim",
-    what: "a job that was claimed commits although it is cancelled",
+    what: "a job that is claimed during its cancellation keeps its receipt",
     in: "Transitions.cancel",
     find: "tx.require({ key, exists: true });",
     replace: "{}",
