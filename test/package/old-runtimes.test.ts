@@ -37,7 +37,7 @@ test("the store works in the oldest supported wrangler", async () => {
   copyFileSync(join(import.meta.dirname, "programs/old-runtime.mjs"), join(project, "index.ts"));
 
   const wrangler = join(project, "node_modules/.bin/wrangler");
-  const { url } = await startWranglerDev(project, wrangler, "dev");
+  const { url } = await startWranglerDev(project, [wrangler, "dev"]);
   await expect.poll(async () => (await fetch(url)).text()).toBe("ready");
   expect(await (await fetch(url, { method: "POST" })).json()).toEqual({
     read: { by: "ann" },

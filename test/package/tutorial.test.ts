@@ -14,7 +14,7 @@ import { expect, inject, onTestFinished, test } from "vitest";
 import packageJson from "../../package.json" with { type: "json" };
 import { eventually } from "../support/eventually.ts";
 import { install, root, run, runWithStderr } from "./user-project.ts";
-import { type DevServer, startWranglerDev } from "./wrangler-dev.ts";
+import { type DevServer, runDevScript } from "./wrangler-dev.ts";
 
 const page = readFileSync(join(root, "docs/guides/tutorial.md"), "utf8");
 const versions: Readonly<Record<string, string>> = packageJson.devDependencies;
@@ -107,10 +107,7 @@ class Terminal {
   }
 
   async #startServer(): Promise<void> {
-    // The first write may be slow on a busy machine.
-    const args = ["run", "dev", "--", "--var", "CLIENT_TIMEOUT:50s"];
-    this.server = await startWranglerDev(this.#folder, "npm", ...args);
-    await run(this.#folder, "npm", "pkg", "set", "--json", `quorumkv.port=${this.server.port}`);
+    this.server = await runDevScript(this.#folder);
     expect((await fetch(`${this.server.url}/kv/ui`)).status).toBe(200);
   }
 }
