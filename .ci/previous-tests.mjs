@@ -14,8 +14,8 @@ import {
 } from "node:fs";
 import { join, relative, resolve } from "node:path";
 
-/** Release 0.13. */
-const commit = "ec958c1d";
+/** Release 0.14. */
+const commit = "1c91823d";
 const folders = ["test/client/", "test/cli/"];
 
 /** The tests that must fail, as "FILE: TITLE". */
@@ -24,17 +24,10 @@ const intendedDifferences = readFileSync(".ci/intended-differences.txt", "utf8")
   .filter((line) => line.startsWith("test/"));
 
 /** The titles of intended differences that would hang until their timeout, as patterns. They do not run. */
-const skipped = [
-  // Only replicas before 0.13 are in that state.
-  "fails for a replica that stays unsupported",
-];
+const skipped = [];
 
 /** The files in these folders whose present version is needed. */
-const presentHelpers = [
-  // These run the recorded programs of the previous release, and no longer those of older ones.
-  "test/cli/recorded-commands.slow.test.ts",
-  "test/client/releases.cluster.test.ts",
-];
+const presentHelpers = [];
 
 /** The paths and names that these tests may import, and that have moved since. */
 const moves = {};

@@ -88,12 +88,12 @@ test("`npm run docs` has written the figures that pages quote from benchmarks", 
   expect(outdatedPages().map(([path]) => path)).toEqual([]);
 });
 
-test("The changelog begins with the version of the package", () => {
+test("The newest release in the changelog is the version of the package", () => {
   const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
     version: string;
   };
   expect(
-    /^## (?!Unreleased$)(.+)$/m.exec(readFileSync(join(root, "CHANGELOG.md"), "utf8"))?.[1],
+    /^## (?!.* \(unreleased\)$)(\S+)/m.exec(readFileSync(join(root, "CHANGELOG.md"), "utf8"))?.[1],
   ).toBe(version);
 });
 

@@ -271,6 +271,7 @@ function defineTests(release: (typeof releases)[number]): void {
       "0.11": "4102444801.056",
       "0.12": "4102444800.321",
       "0.13": "4102444800.366",
+      "0.14": "4102444800.754",
     }[release];
     expect(await names()).toContain(`{"name":"${namespace}","created":${created}`);
     const tag = (await client.get("a")).headers.get("ETag")!;
