@@ -1,7 +1,10 @@
 /** Reads what a namespace holds, so that a question can say what an operation deletes and what remains. */
 import type { Connection } from "../client/connection.ts";
 import { QuorumKVError } from "../client/error.ts";
-import { type Connector, read } from "./operation.ts";
+import type { Query } from "../client/request.ts";
+import type { History as HistoryBody } from "../protocol/bodies.ts";
+import { call } from "./call.ts";
+import type { Connector } from "./operation.ts";
 
 export interface KeyCount {
   readonly count: number;
@@ -20,14 +23,8 @@ export async function countKeys(
   signal?: AbortSignal,
 ): Promise<KeyCount> {
   for (let request = 1, count = 0, cursor: string | null = null; ; request++) {
-    const query = { count: true, prefix, cursor };
-    const part: KeyCount & { cursor?: string } = await read(
-      connection,
-      "/keys",
-      "count",
-      signal,
-      query,
-    );
+    const query: Query = { count: true, prefix, cursor };
+    const part = await call(connection, "listKeys", { query, signal, field: "count" });
     count += part.count;
     cursor = part.cursor ?? null;
     if (cursor === null || request === maxCountRequests)
@@ -35,12 +32,7 @@ export async function countKeys(
   }
 }
 
-export interface History {
-  /** The retention time of replaced values, in seconds; null without a history. */
-  readonly keep: number | null;
-  readonly readable_from: number | null;
-  /** The present revision. */
-  readonly revision: number;
+export interface History extends HistoryBody {
   /** False if the namespace was never created, or was deleted. */
   readonly exists: boolean;
 }
@@ -50,8 +42,7 @@ export async function readHistory(connection: Connection, signal?: AbortSignal):
   const onHeaders = (headers: Headers): void => {
     exists = headers.get("KV-Served-By")?.split("/")[1] !== "none";
   };
-  const request = { method: "GET", path: "/history", isWrite: false, signal, onHeaders } as const;
-  return { ...(await connection.json<History>(request, "keep")), exists };
+  return { ...(await call(connection, "getHistory", { signal, onHeaders })), exists };
 }
 
 /** The time in which a read for a warning is retried, in ms. */

@@ -2,7 +2,6 @@
 import type { Connection } from "../client/connection.ts";
 import type { ErrorCode } from "../client/error-codes.ts";
 import { hasCode, QuorumKVError } from "../client/error.ts";
-import type { Query } from "../client/request.ts";
 
 /** Opens connections. The CLI's `Context` and the dashboard's `Store` implement it. */
 export interface Connector {
@@ -54,16 +53,6 @@ export class AdminError extends Error {
   }
 }
 
-/** Reads JSON. @param member a member that every result has. */
-export const read = <Result>(
-  connection: Connection,
-  path: string,
-  member: keyof Result & string,
-  signal?: AbortSignal,
-  query: Query = {},
-): Promise<Result> =>
-  connection.json({ method: "GET", path, query, isWrite: false, signal }, member);
-
 /** Returns a handler for `catch` that replaces the errors of the store with one of these codes by a result. */
 export const recover =
   <const Result>(result: Result, ...codes: readonly ErrorCode[]) =>
@@ -75,6 +64,3 @@ export const recover =
 /** True if a failed write may have been applied. */
 export const mayBeApplied = (error: unknown): boolean =>
   !(error instanceof QuorumKVError) || error.outcome === "unknown";
-
-/** The fields of a write that the client may retry after any failure. */
-export const idempotent = { isWrite: true, isIdempotent: true } as const;

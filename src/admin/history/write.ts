@@ -1,9 +1,8 @@
 import type { Connection } from "../../client/connection.ts";
 import { QuorumKVError } from "../../client/error.ts";
 import { toAsciiJson } from "../../client/json.ts";
-import { keyPath } from "../../client/key-path.ts";
-import { createId, type StoreRequest } from "../../client/request.ts";
-import { idempotent } from "../operation.ts";
+import { createId } from "../../client/request.ts";
+import { type RequestOptions, send } from "../call.ts";
 import { fitsInTransaction } from "./batches.ts";
 import type { Step } from "./plan.ts";
 
@@ -25,13 +24,16 @@ export async function writeSteps(
   values: ReadonlyMap<string, Uint8Array>,
 ): Promise<WriteResult> {
   const first = steps[0]!;
-  const request = fitsInTransaction(first)
-    ? toTransaction(steps, values)
-    : toPut(first, values.get(first.name)!);
   // The key makes retries safe.
-  const headers = { ...request.headers, "Idempotency-Key": createId() };
+  const once = { headers: { "Idempotency-Key": createId() }, isIdempotent: true };
   try {
-    await connection.send({ ...request, headers, ...idempotent });
+    if (fitsInTransaction(first)) {
+      await send(connection, "transact", { ...once, json: toTransaction(steps, values) });
+    } else {
+      const put = toPut(first, values.get(first.name)!);
+      const headers = { ...put.headers, ...once.headers };
+      await send(connection, "putKey", { ...put, ...once, headers, key: first.name });
+    }
     return { type: "written" };
   } catch (error) {
     if (!(error instanceof QuorumKVError)) throw error;
@@ -51,9 +53,7 @@ interface Positions {
   readonly operation?: number;
 }
 
-type Write = Omit<StoreRequest, "isWrite">;
-
-function toTransaction(steps: readonly Step[], values: ReadonlyMap<string, Uint8Array>): Write {
+function toTransaction(steps: readonly Step[], values: ReadonlyMap<string, Uint8Array>): object {
   const conditions = steps.map(({ name, current }) => ({
     key: name,
     revision: current?.revision ?? 0,
@@ -71,15 +71,12 @@ function toTransaction(steps: readonly Step[], values: ReadonlyMap<string, Uint8
           lease: earlier.lease,
         },
   );
-  const body = JSON.stringify({ if: conditions, then: operations });
-  return { method: "POST", path: "/txn", body };
+  return { if: conditions, then: operations };
 }
 
-function toPut({ name, earlier, current }: Step, value: Uint8Array): Write {
+function toPut({ earlier, current }: Step, value: Uint8Array): RequestOptions {
   const { content_type: contentType, metadata, expires, lease } = earlier!;
   return {
-    method: "PUT",
-    path: keyPath("keys", name),
     query: { expires, lease },
     headers: {
       ...(current === null ? { "If-None-Match": "*" } : { "If-Match": `"${current.revision}"` }),

@@ -2,7 +2,9 @@
 import type { Connection } from "../../client/connection.ts";
 import { QuorumKVError } from "../../client/error.ts";
 import type { ImportResult } from "../../files/report/summary.ts";
-import { header, type Piece, type PieceResult } from "../replace.ts";
+import type { Import } from "../../protocol/bodies.ts";
+import { call } from "../call.ts";
+import { header, type Piece } from "../replace.ts";
 import { type ImportLine, keyOf } from "./lines.ts";
 import { type ImportControl, type Imported, importRequest, ImportRun, trailer } from "./run.ts";
 
@@ -14,11 +16,7 @@ const maxBytes = 8 * 1024 * 1024;
 const maxLines = 10_000;
 
 /** The result of a dry run, in which `imported` counts the keys that an import would write. */
-export interface PreviewResult extends ImportResult {
-  readonly dry_run: true;
-  /** The first keys. */
-  readonly keys: readonly { readonly key: string }[];
-}
+export type PreviewResult = Import & Required<Pick<Import, "dry_run" | "keys">>;
 
 /**
  * Adds keys to the existing ones.
@@ -56,8 +54,8 @@ export async function previewKeys(
   let keys: PreviewResult["keys"] = [];
   const sum = await sendBatches(lines, async (body) => {
     const request = importRequest(body, { dry_run: true, replace });
-    const result = await connection.json<PreviewResult>(request, "imported");
-    if (keys.length === 0) keys = result.keys;
+    const result = await call(connection, "import", request);
+    if (keys.length === 0) keys = result.keys!;
     return result;
   });
   return { dry_run: true, ...sum, keys };
@@ -87,8 +85,8 @@ export async function* piecesOf(lines: AsyncIterable<ImportLine>): AsyncGenerato
   for await (const { lines: batch, isLast } of batchesOf(lines)) {
     const send: Piece["send"] = (connection, fields) => {
       const request = { ...importRequest(toBody(batch), {}), ...fields };
-      const member = isLast ? "imported" : "received";
-      return withPlaces(connection.json<PieceResult>(request, member), batch);
+      const field = isLast ? "imported" : "received";
+      return withPlaces(call(connection, "import", { ...request, field }), batch);
     };
     yield { isLast, send };
   }

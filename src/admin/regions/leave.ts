@@ -1,8 +1,9 @@
 import type { Connection } from "../../client/connection.ts";
 import { pause } from "../../client/time.ts";
+import type { Members } from "../../protocol/bodies.ts";
 import type { MemberStatus } from "../../protocol/management.ts";
+import { call } from "../call.ts";
 import { Stopped } from "../operation.ts";
-import type { StoreRequest } from "../../client/request.ts";
 import { chooseRegion, findDisplaced, planMove, type RegionMove, type Step } from "./plan.ts";
 
 /** A new member that the namespace needs after a failure. A second run cannot find that out. */
@@ -25,19 +26,10 @@ const regionsOfVoters = (members: readonly MemberStatus[]): readonly string[] =>
  * @throws Error if a change was refused or cancelled. It is a `Stopped<Repair>` if the namespace then needs a new member.
  */
 export async function leaveRegion(connection: Connection, move: RegionMove): Promise<boolean> {
-  const send = (method: StoreRequest["method"], path = "", body?: object) =>
-    connection.json<{ readonly done?: boolean; readonly members: readonly MemberStatus[] }>(
-      {
-        method,
-        path: `/cluster/members${path}`,
-        query: { deleted: true },
-        body: body && JSON.stringify(body),
-        isWrite: method !== "GET",
-      },
-      "members",
-    );
+  const query = { deleted: true };
+  const readMembers = (): Promise<Members> => call(connection, "getMembers", { query });
   const changed = new Set<string>();
-  let { members } = await send("GET");
+  let { members } = await readMembers();
   const displaced = findDisplaced(members, move.from);
   const plan = (): readonly Step[] => planMove(members, move, displaced).steps;
   try {
@@ -47,17 +39,20 @@ export async function leaveRegion(connection: Connection, move: RegionMove): Pro
       if (step.type === "wait") {
         polls++;
         await pause(pollMs);
-        ({ members } = await send("GET"));
+        ({ members } = await readMembers());
         continue;
       }
       if (changed.has(step.id)) throw new Error(`the change of replica ${step.id} was cancelled`);
       changed.add(step.id);
       const voters = regionsOfVoters(members).length;
       const result = await (step.type === "cancel"
-        ? send("DELETE", `/${encodeURIComponent(step.id)}`)
-        : send("POST", "", { region: step.region, replaces: step.id }));
+        ? call(connection, "removeMember", { id: step.id, query })
+        : call(connection, "addMember", {
+            json: { region: step.region, replaces: step.id },
+            query,
+          }));
       // The members in the response to an unfinished change can be from before it.
-      ({ members } = result.done === true ? result : await send("GET"));
+      ({ members } = result.done ? result : await readMembers());
       // The request that cancels a learner also removes a voter, which the learner may have become meanwhile.
       const remaining = regionsOfVoters(members);
       if (step.type === "cancel" && remaining.length < voters) {
