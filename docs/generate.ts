@@ -1,4 +1,4 @@
-/** `npm run docs`: writes the tables of the manual and the OpenAPI document from the code of the API, llms.txt from the index, and the figures that pages quote from benchmarks. */
+/** `npm run docs`: writes the tables of the manual from the code of the API, llms.txt from the index, and the figures that pages quote from benchmarks. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { advice } from "../src/edge/openapi/advice.ts";
@@ -51,9 +51,6 @@ const formatNames = (named: readonly { readonly name: string }[]): string =>
 const escapeText = (text: string): string => text.replaceAll(/[*|<]/g, String.raw`\$&`);
 
 if (import.meta.main) {
-  // Tests import this file, and should not wait for a compiler to load.
-  const { formatOpenApiModule, generateDocument, openApiModulePath } = await import("./openapi.ts");
-  writeFileSync(openApiModulePath, formatOpenApiModule(generateDocument()));
   writeFigures();
   const index = readFileSync(join(import.meta.dirname, "README.md"), "utf8");
   writeFileSync(join(import.meta.dirname, "llms.txt"), formatLlmsText(index));

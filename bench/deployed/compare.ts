@@ -6,7 +6,7 @@
  * `--rounds N` (5), `--seconds S` per load (2), `--only TEXT` for the loads with that text in their name.
  */
 import { execFileSync } from "node:child_process";
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { cpSync, globSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
 import { parseArgs } from "node:util";
 import { type Load, measure } from "../load/measure.ts";
@@ -62,9 +62,10 @@ try {
   const archive = join(folder, "source.tar");
   execFileSync("git", ["archive", "--output", archive, commit, "src", "bench"], { cwd: root });
   execFileSync("tar", ["-xf", archive], { cwd: folder });
-  // Older commits lack this file.
+  // Older commits lack the first file. Git has no generated modules, and no measured request loads them.
   const distant = "bench/deployed/distant-replica.ts";
-  copyFileSync(join(root, distant), join(folder, distant));
+  for (const path of [distant, ...globSync("src/**/*.generated.ts", { cwd: root })])
+    cpSync(join(root, path), join(folder, path));
   const trees = [".", relative(root, folder)];
   for (const [kind, loads] of Map.groupBy(comparisons, ({ store }) => store)) {
     for (let round = 0; round < Number(values.rounds); round++) {

@@ -1,16 +1,11 @@
-/**
- * `npm run build:ui`: bundles the dashboard into src/edge/ui/assets.generated.ts. That file is committed,
- * so that the Worker builds with any wrangler.toml, also one without assets or a build step.
- */
+/** Bundles the dashboard into a module of the Worker, so that a store needs no static assets in its wrangler.toml. */
 import { createHash } from "node:crypto";
-import { globSync, readFileSync, writeFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { build } from "esbuild";
 import { build as bundle } from "rolldown";
 
 const root = join(import.meta.dirname, "../..");
-
-export const assetsPath = join(root, "src/edge/ui/assets.generated.ts");
 
 /** Returns the license of a bundled package as a comment. */
 function noticeOf(name: string): string {
@@ -20,7 +15,7 @@ function noticeOf(name: string): string {
   return `${text.replaceAll(/^/gm, "// ").replaceAll(/ +$/gm, "")}\n`;
 }
 
-const head = `// Written by \`npm run build:ui\` from src/ui.\n${["diff", "jose", "preact"].map(noticeOf).join("")}`;
+const head = `// Written by \`npm run generate\` from src/ui.\n${["diff", "jose", "preact"].map(noticeOf).join("")}`;
 
 const hashOf = (text: string): string =>
   createHash("sha256").update(text).digest("base64url").slice(0, 16);
@@ -72,5 +67,3 @@ export async function buildAssets(): Promise<UiAssets> {
     sources: chunks.flatMap(({ moduleIds }) => moduleIds.map((id) => relative(root, id))),
   };
 }
-
-if (import.meta.main) writeFileSync(assetsPath, (await buildAssets()).module);

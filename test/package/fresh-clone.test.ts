@@ -1,13 +1,14 @@
 // @module-tag long
 /** Each `npx quorumkv` of README.md works as the first command in a clone of the last commit. An older Node gets one message. */
 import { execFile } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { expect, inject, onTestFinished, test } from "vitest";
 import { startCluster } from "../../src/cluster/start.ts";
 import { createProject, root, run, userEnv } from "./user-project.ts";
+import { startWranglerDev } from "./wrangler-dev.ts";
 
 /** Creates a clone without node_modules, and with an empty npm cache. */
 async function createClone(nodeFolder = dirname(process.execPath)) {
@@ -43,6 +44,28 @@ test("verify checks a store", async () => {
   const cluster = await startCluster();
   onTestFinished(() => cluster.stop());
   expect((await quorumkv("verify", "--url", cluster.url)).stdout).toContain("linearizable");
+});
+
+test("After npm install, plain wrangler bundles and serves the present source", async () => {
+  const { home, options } = await createClone();
+  const clone = options.cwd;
+  const edit = (path: string, from: string, to: string): void =>
+    writeFileSync(join(clone, path), readFileSync(join(clone, path), "utf8").replace(from, to));
+  await run(clone, "npm", "install");
+
+  edit("src/edge/api-docs/operations.ts", "as OpenAPI 3.1", "as a new document");
+  await run(clone, "npx", "wrangler", "deploy", "--dry-run", "--outdir", join(home, "bundle"));
+  // The operation has the text, and the document has it too.
+  const bundle = readFileSync(join(home, "bundle/worker.js"), "utf8");
+  expect(bundle.match(/as a new document/g)).toHaveLength(2);
+
+  edit("src/ui/index.html", "<title>", "<title>Before the start");
+  writeFileSync(join(clone, ".dev.vars"), `KV_ROOT_TOKEN=${"t".repeat(43)}\n`);
+  const { url } = await startWranglerDev(clone, ["npx", "wrangler", "dev"]);
+  const readPage = async (): Promise<string> => (await fetch(`${url}/ui`)).text();
+  expect(await readPage()).toContain("<title>Before the start");
+  edit("src/ui/index.html", "Before the start", "While it runs");
+  await expect.poll(readPage).toContain("<title>While it runs");
 });
 
 test.each([20, 24])("Node %i gets the required version, and no other error", async (major) => {

@@ -1,14 +1,11 @@
 /** Generates the module with the OpenAPI document. The schemas of responses come from their TypeScript types. */
 import { join } from "node:path";
 import { createGenerator, type Definition } from "ts-json-schema-generator";
-import { createOpenApiDocument, type ResponseSchemas } from "../src/edge/api-docs/document.ts";
-import { operations } from "../src/edge/api-docs/operations.ts";
-import { packDocument } from "../src/edge/openapi/shared-headers.ts";
+import { createOpenApiDocument, type ResponseSchemas } from "../edge/api-docs/document.ts";
+import { operations } from "../edge/api-docs/operations.ts";
+import { packDocument } from "../edge/openapi/shared-headers.ts";
 
-const edge = join(import.meta.dirname, "../src/edge");
-
-/** The file is committed, so that the Worker builds without a build step. */
-export const openApiModulePath = join(edge, "openapi/document.generated.ts");
+const edge = join(import.meta.dirname, "../edge");
 
 export const generateDocument = (): object =>
   JSON.parse(
@@ -16,9 +13,9 @@ export const generateDocument = (): object =>
     addNumberFormat,
   ) as object;
 
-/** Returns the text of that file. The document is a string, which a cold start parses much faster than an object. */
+/** Returns the text of the module. The document is a string, which a cold start parses much faster than an object. */
 export const formatOpenApiModule = (document: object): string => `\
-// Written by \`npm run docs\` from the operations in src/edge/api, and the types in bodies.ts.
+// Written by \`npm run generate\` from the operations in src/edge/api, and the types in bodies.ts.
 
 // oxfmt-ignore
 export const documentJson: string = ${JSON.stringify(packDocument(JSON.stringify(document)))};
