@@ -6,9 +6,9 @@ job_groups=
 before_exit() { :; }
 trap 'stop_jobs; before_exit; rm -rf "$scratch"' EXIT
 
-# Each run of Vitest appends to these files: see record-tests.mjs.
-export TEST_TIMES=$scratch/test-times TEST_FAILURES=$scratch/failed-tests
-touch "$TEST_TIMES" "$TEST_FAILURES"
+# Each run of Vitest appends to these files: see record-tests.mjs and resume-tests.ts.
+export TEST_TIMES=$scratch/test-times TEST_FAILURES=$scratch/failed-tests TEST_SKIPS=$scratch/skipped-tests
+touch "$TEST_TIMES" "$TEST_FAILURES" "$TEST_SKIPS"
 
 # stage NAME COMMAND…: records a failure for `finish`, and lets the script continue. Bash ignores `-e` in
 # COMMAND, so a function must join its commands with `&&`.
@@ -33,6 +33,7 @@ finish() {
   printf '\n=== Times of the stages, some of which overlap\n'
   cat "$scratch/stage-times"
   printf '%5d s  in total\n' $SECONDS
+  awk '{ skips += $1; files += $2 } END { if (NR > 0) printf "\nSkipped %d of %d test files, which have passed with the same inputs.\n", skips, files }' "$TEST_SKIPS"
   if has_failed; then
     printf '\n=== Failures\n'
     cat "$scratch/failed-stages" "$TEST_FAILURES"
