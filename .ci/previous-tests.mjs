@@ -56,18 +56,28 @@ appendFileSync(
   'import { loosenStderr } from "../support/programs/loose-stderr.ts";\nloosenStderr(CliUnderTest.prototype);\n',
 );
 symlinkSync(resolve("node_modules"), join(copy, "node_modules"));
+// The tests' inputs are the files that Git does not ignore.
+git("init", "--quiet", copy);
 
 const report = join(copy, "report.json");
 const selection = filters.length > 0 ? filters : folders;
-const options = ["--reporter=default", "--reporter=json", `--outputFile.json=${report}`];
+const options = [`--outputFile=${report}`];
 if (skipped.length > 0) options.push(`--testNamePattern=^(?!${skipped.join("|")})`);
-spawnSync(process.execPath, ["node_modules/vitest/vitest.mjs", "run", ...selection, ...options], {
-  cwd: copy,
-  env: { ...process.env, PWD: copy },
-  stdio: "inherit",
-});
+const { status: exitCode } = spawnSync(
+  process.execPath,
+  [".ci/resume-tests.ts", ...selection, ...options],
+  {
+    cwd: copy,
+    env: { ...process.env, PWD: copy, PASSED_TESTS: resolve(".vitest/passed") },
+    stdio: "inherit",
+  },
+);
 
-const { testResults: files, numPassedTests } = JSON.parse(readFileSync(report, "utf8"));
+// There is no report if all files have passed before.
+const { testResults: files } =
+  exitCode === 0 && !existsSync(report)
+    ? { testResults: [] }
+    : JSON.parse(readFileSync(report, "utf8"));
 const failures = files.flatMap(({ name, status, assertionResults }) => {
   const failed = assertionResults.filter((test) => test.status === "failed");
   // A file also fails if it cannot be loaded, or in a hook.
@@ -81,7 +91,7 @@ const expected = intendedDifferences.filter((test) =>
 const problems = [
   ...failures.filter((test) => !expected.includes(test)).map((test) => `Fails: ${test}`),
   ...expected.filter((test) => !failures.includes(test)).map((test) => `No longer fails: ${test}`),
-  ...(numPassedTests > 0 ? [] : ["No test has passed."]),
+  ...(exitCode === 0 || failures.length > 0 ? [] : ["Vitest has failed outside of any test."]),
 ];
 console.log(problems.join("\n") || `All ${failures.length} failures are intended differences.`);
 process.exitCode = problems.length > 0 ? 1 : 0;

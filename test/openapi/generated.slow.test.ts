@@ -15,7 +15,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, test } from "vitest";
 import { documentTextAt } from "../../src/edge/openapi/document-text.ts";
-import { generateDocument } from "../../src/package/openapi.ts";
+import { generateDocument } from "../../src/generate/openapi.ts";
 import { inRoot } from "../support/imports.ts";
 
 test("The served OpenAPI document describes the present operations and types", () => {
@@ -31,7 +31,7 @@ test("The generated modules follow the source, and are written only if they chan
   mkdirSync(inCopy("node_modules"));
   for (const name of readdirSync(inRoot("node_modules")).filter((each) => !each.startsWith(".")))
     symlinkSync(inRoot(`node_modules/${name}`), inCopy(`node_modules/${name}`), "junction");
-  const generate = () => promisify(execFile)(process.execPath, [inCopy("src/package/generate.ts")]);
+  const generate = () => promisify(execFile)(process.execPath, [inCopy("src/generate/main.ts")]);
   const read = (path: string): string => readFileSync(inCopy(path), "utf8");
   const edit = (path: string, from: string, to: string): void =>
     writeFileSync(inCopy(path), read(path).replace(from, to));
