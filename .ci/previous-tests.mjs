@@ -74,7 +74,7 @@ const { status: exitCode } = spawnSync(
 );
 
 // There is no report if all files have passed before.
-const { testResults: files } =
+const { testResults: files, numPassedTests } =
   exitCode === 0 && !existsSync(report)
     ? { testResults: [] }
     : JSON.parse(readFileSync(report, "utf8"));
@@ -91,6 +91,7 @@ const expected = intendedDifferences.filter((test) =>
 const problems = [
   ...failures.filter((test) => !expected.includes(test)).map((test) => `Fails: ${test}`),
   ...expected.filter((test) => !failures.includes(test)).map((test) => `No longer fails: ${test}`),
+  ...(numPassedTests === 0 ? ["No test has passed."] : []),
   ...(exitCode === 0 || failures.length > 0 ? [] : ["Vitest has failed outside of any test."]),
 ];
 console.log(problems.join("\n") || `All ${failures.length} failures are intended differences.`);

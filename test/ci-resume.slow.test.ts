@@ -81,7 +81,7 @@ test("A file runs again if its code, a file that it can read or its environment 
   expect((await run({ CI: "true" })).ran).toEqual(all);
   expect((await run({ SOME_SEED: "2" })).ran).toEqual(["plain"]);
 
-  write("docs/guide.md", "An example");
+  write("guide.md", "An example");
   write("test/unit/plain.test.ts", testFile("plain"));
   expect((await run()).ran).toEqual(["plain", "reads"]);
 
