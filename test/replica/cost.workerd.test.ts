@@ -18,7 +18,7 @@ const table = `
 |---|--:|--:|--:|--:|--:|--:|--:|
 | 256 deletes, one after the other | 528 | 272 | 587 | 633 | 0 | 0 | 297063 |
 | 4 deletes of 1,000 keys each, and their compaction | 12 | 8 | 119 | 452 | 9 | 4 | 6688 |
-| the erasure of these deletes, after eviction | 0 | 0 | 48 | 1109 | 3 | 3 | 0 |
+| the erasure of these deletes, after eviction | 0 | 0 | 45 | 1073 | 3 | 3 | 0 |
 | 256 puts, one after the other | 528 | 272 | 555 | 588 | 0 | 0 | 342221 |
 | the same, with \`ttl\` | 528 | 272 | 555 | 574 | 0 | 0 | 377088 |
 | the same, reported by a follower | 784 | 272 | 556 | 590 | 0 | 0 | 429312 |
