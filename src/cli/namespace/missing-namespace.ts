@@ -2,6 +2,7 @@
  * Names a namespace that does not exist. The store reads such a namespace as an empty one, so a mistyped name would look
  * like a missing key.
  */
+import { send } from "../../admin/call.ts";
 import { hasCode, QuorumKVError } from "../../client/error.ts";
 import type { Context } from "../context.ts";
 import { exitCodes, Failure, namespaceOf } from "../failure.ts";
@@ -68,15 +69,11 @@ async function isMissing(context: Context, namespace: string, error: Error): Pro
 
 /** Asks the store with one short request. Returns false if the store does not say, as in an outage or without permission. */
 export function askIfMissing(context: Context, namespace: string): Promise<boolean> {
-  const request = { method: "GET", path: "", query: { timeout: "2s" }, isWrite: false } as const;
-  return context
-    .connect(namespace, 0)
-    .send(request)
-    .then(
-      async (response) => {
-        await response.body?.cancel();
-        return false;
-      },
-      (refusal: unknown) => hasCode(refusal, "namespace_not_found"),
-    );
+  return send(context.connect(namespace, 0), "getNamespace", { query: { timeout: "2s" } }).then(
+    async (response) => {
+      await response.body?.cancel();
+      return false;
+    },
+    (refusal: unknown) => hasCode(refusal, "namespace_not_found"),
+  );
 }

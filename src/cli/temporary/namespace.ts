@@ -1,3 +1,4 @@
+import { send } from "../../admin/call.ts";
 import type { Connection } from "../../client/connection.ts";
 import { QuorumKVError } from "../../client/error.ts";
 import { nameVerification } from "../../protocol/limits.ts";
@@ -52,9 +53,8 @@ export function withTemporaryNamespace<Result>(
 
 /** Returns the error if the namespace could not be created. */
 async function create(connection: Connection): Promise<QuorumKVError | null> {
-  const body = "{}";
   try {
-    await connection.send({ method: "PUT", path: "", body, isWrite: true, isIdempotent: true });
+    await send(connection, "createNamespace", { json: {} });
     return null;
   } catch (error) {
     if (error instanceof QuorumKVError) return error;
@@ -68,9 +68,8 @@ const retryDeletionMs = 70_000;
 /** Does not replace the error of a command that has failed. */
 async function remove(context: Context, namespace: string): Promise<void> {
   const query = { confirm: namespace };
-  const request = { method: "DELETE", path: "", query, isWrite: true, isIdempotent: true } as const;
   try {
-    await context.connect(namespace, retryDeletionMs).send(request);
+    await send(context.connect(namespace, retryDeletionMs), "deleteNamespace", { query });
   } catch (error) {
     if (error instanceof QuorumKVError && error.code === "namespace_not_found") return;
     await context.tell(

@@ -1,3 +1,4 @@
+import { send } from "../../admin/call.ts";
 import { QuorumKVError, rootCause } from "../../client/error.ts";
 import { pause } from "../../client/time.ts";
 import type { Context } from "../context.ts";
@@ -58,9 +59,7 @@ export function withNamespaceOnceReady<Result>(
 async function probe(context: Context, signal: AbortSignal): Promise<void> {
   const query = { prefix: "verify-" };
   try {
-    await context
-      .connect(null, 0)
-      .send({ method: "GET", path: "/ns", query, isWrite: false, signal });
+    await send(context.connect(null, 0), "listNamespaces", { query, signal });
   } catch (error) {
     if (!(error instanceof QuorumKVError) || error.retryable || isStartupError(error)) throw error;
   }

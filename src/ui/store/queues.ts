@@ -1,3 +1,4 @@
+import { call } from "../../admin/call.ts";
 import type { Connection } from "../../client/connection.ts";
 import type { CallOptions } from "../../client/deadline.ts";
 import { hasCode } from "../../client/error.ts";
@@ -68,10 +69,12 @@ function beginTransaction(connection: Connection, options: CallOptions): QueueTr
     put: (key, value, { contentType, metadata } = {}) =>
       operations.push({ op: "put", key, value, content_type: contentType, metadata }),
     async commit() {
-      const body = JSON.stringify({ if: conditions, then: operations });
-      const request = { method: "POST", path: "/txn", body, ...writeFields(options) } as const;
+      const request = { json: { if: conditions, then: operations }, ...writeFields(options) };
       try {
-        return await connection.json<TransactionOutcome>(request, "results");
+        return (await call(connection, "transact", {
+          ...request,
+          field: "results",
+        })) as TransactionOutcome;
       } catch (error) {
         if (!hasCode(error, "precondition_failed")) throw error;
         const failed = (error.details["failed"] as number[]).map((i) => conditions[i]!.key);

@@ -1,3 +1,4 @@
+import { send } from "../../admin/call.ts";
 import type { Connection } from "../../client/connection.ts";
 
 export interface SearchProgress {
@@ -22,12 +23,9 @@ export async function searchKeys(
   let read = 0;
   for (const prefix of new Set(roots)) {
     if (roots.some((other) => other !== prefix && prefix.startsWith(other))) continue;
-    const response = await connection.send({
-      method: "GET",
-      path: "/keys",
+    const response = await send(connection, "listKeys", {
       query: { prefix },
       headers: { Accept: "application/x-ndjson" },
-      isWrite: false,
       isStreamed: true,
       signal,
     });

@@ -1,3 +1,4 @@
+import { send } from "../../admin/call.ts";
 import type { Connection } from "../../client/connection.ts";
 import { pause } from "../../client/time.ts";
 import type { Attempt } from "../model/latency.ts";
@@ -21,23 +22,21 @@ export async function runWriteTest(
   report: (attempts: readonly Attempt[]) => void,
   signal: AbortSignal,
 ): Promise<void> {
-  const path = `/keys/${testKey}`;
   let attempts: readonly Attempt[] = [];
   for (let n = 1; !signal.aborted; n++) {
     const startedMs = Date.now();
     const finished = attempts.slice(-maxAttempts);
     report([...finished, { startedMs, tookMs: null, hasFailed: false }]);
-    const hasFailed = await connection
-      // The key must not stay if the page is closed.
-      .send({ method: "PUT", path, query: { ttl: "10m" }, body: String(n), isWrite: true })
-      .then(
-        () => false,
-        () => true,
-      );
+    // The key must not stay if the page is closed.
+    const options = { key: testKey, query: { ttl: "10m" }, body: String(n) };
+    const hasFailed = await send(connection, "putKey", options).then(
+      () => false,
+      () => true,
+    );
     const tookMs = Date.now() - startedMs;
     attempts = [...finished, { startedMs, tookMs, hasFailed }];
     report(attempts);
     await pause(Math.max(0, intervalMs - tookMs), signal).catch(() => {});
   }
-  await connection.send({ method: "DELETE", path, isWrite: true }).catch(() => {});
+  await send(connection, "deleteKey", { key: testKey }).catch(() => {});
 }

@@ -1,6 +1,8 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { call } from "../../admin/call.ts";
 import { identifyToken, listRevoked, revokeToken } from "../../admin/tokens.ts";
+import type { BodyOf } from "../../protocol/bodies.ts";
 import { tokenNamePattern, tokenNameRule } from "../../protocol/token-id.ts";
 import { formatTime } from "../model/format.ts";
 import { describeScope, scopeOf } from "../model/scope.ts";
@@ -12,12 +14,8 @@ import { useLoad } from "../parts/hooks.ts";
 import { Checkbox } from "../parts/inputs.tsx";
 import { Waiting } from "../parts/loading.tsx";
 import { NeedsPermission } from "../parts/permission.tsx";
-import { sendForJson } from "../store/read.ts";
 
-interface NewToken {
-  readonly token: string;
-  readonly id: string;
-}
+type NewToken = BodyOf<"createToken">;
 
 /** Creates and revokes access tokens. */
 export function Tokens(): VNode {
@@ -153,11 +151,8 @@ function CreateDialog({ onDone, onClose }: CreateDialogProps): VNode {
     const lines = prefixes.split("\n").filter((line) => line !== "");
     const names = namespaces.split(/[\s,]+/).filter((name) => name !== "");
     const wanted = { namespaces: names, prefixes: lines.length === 0 ? [""] : lines, can, ttl };
-    const body = JSON.stringify({ ...wanted, name: tokenName || undefined });
-    // The store keeps nothing, so a token whose response was lost does no harm.
-    onDone(
-      await sendForJson(store.root, { method: "POST", path: "/tokens", body, isWrite: false }),
-    );
+    const json = { ...wanted, name: tokenName || undefined };
+    onDone(await call(store.root, "createToken", { json }));
   };
   return (
     <ConfirmDialog title="New token" action="Create" onConfirm={create} onClose={onClose}>

@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
+import { hasCode } from "../../../client/error.ts";
 import { collectionOfStates, collectionsOf } from "../../../structures/collection/inspect.ts";
 import { toSentence } from "../../model/format.ts";
 import { findIndexKeys } from "../../model/index-keys.ts";
@@ -12,7 +13,6 @@ import { Waiting } from "../../parts/loading.tsx";
 import { withCommands } from "../../parts/text.tsx";
 import type { LiveChange } from "../../store/changes.ts";
 import { isMissing } from "../../store/namespaces.ts";
-import { hasCode } from "../../store/read.ts";
 import { DeleteKeysDialog } from "./delete-keys.tsx";
 import { IncompleteIndexes } from "./index-notices.tsx";
 import { RestoreKeys } from "./restore-keys.tsx";

@@ -1,6 +1,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useId, useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
+import { hasCode } from "../../../client/error.ts";
 import { collectionsWrittenBy } from "../../../structures/collection/inspect.ts";
 import { indentJson } from "../../model/content.ts";
 import { formatBytes, formatTime } from "../../model/format.ts";
@@ -12,7 +13,6 @@ import { readFile } from "../../parts/files.ts";
 import { focusNew } from "../../parts/focus.ts";
 import { useAction } from "../../parts/hooks.ts";
 import { loadValue, saveValue } from "../../store/keys.ts";
-import { hasCode } from "../../store/read.ts";
 import { Conflict, type RefusedSave } from "./conflict.tsx";
 import { IndexWarning } from "./index-notices.tsx";
 

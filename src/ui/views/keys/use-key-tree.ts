@@ -1,6 +1,7 @@
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { countKeys } from "../../../admin/facts.ts";
 import type { Connection } from "../../../client/connection.ts";
+import { hasCode } from "../../../client/error.ts";
 import { type Total, updateTotal } from "../../model/total.ts";
 import {
   addLifetimes,
@@ -15,7 +16,6 @@ import { useRetry } from "../../parts/hooks.ts";
 import { followChanges, type LiveChange } from "../../store/changes.ts";
 import { findFolders, listFolder, listKeysFrom } from "../../store/folders.ts";
 import { hasKeys } from "../../store/keys.ts";
-import { hasCode } from "../../store/read.ts";
 
 /** The pause before each round of requests for lifetimes, in ms. */
 const lifetimesMs = 1000;

@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
+import { hasCode } from "../../../client/error.ts";
 import { collectionsWrittenBy } from "../../../structures/collection/inspect.ts";
 import { toVisibleText } from "../../model/characters.ts";
 import { decodeText, previewOf } from "../../model/content.ts";
@@ -21,7 +22,6 @@ import { Loading } from "../../parts/loading.tsx";
 import { KeyText } from "../../parts/text.tsx";
 import { followKey, type LiveChange } from "../../store/changes.ts";
 import { type EarlierValue, deleteValue, loadValue } from "../../store/keys.ts";
-import { hasCode } from "../../store/read.ts";
 import { Attributes } from "./attributes.tsx";
 import { Content } from "./content.tsx";
 import { DownloadButton } from "./download.tsx";
