@@ -1,6 +1,7 @@
 import { CommanderError } from "commander";
 import { AdminError, causeOf } from "../admin/operation.ts";
 import { QuorumKVError } from "../client/error.ts";
+import type { ProblemBody } from "../protocol/problem.ts";
 import { inTermsOfCli, withoutNoChange } from "./connection/store-messages.ts";
 
 /** The exit codes, as docs/reference/cli.md describes them. */
@@ -52,7 +53,8 @@ export function describeError(thrown: unknown, options: readonly string[] = []):
   if (error instanceof QuorumKVError) {
     const { code, outcome, status, retryable, details } = error;
     // The client has changed the advice in the message of a held lock to its own syntax.
-    const original = code === "lock_held" ? String(details["detail"]) : error.message;
+    const original =
+      code === "lock_held" ? String((details as Partial<ProblemBody>).detail) : error.message;
     const message = inTermsOfCli(original, { namespace: namespaceOf(error) ?? "NAME", options });
     const problem = { ...details, code, outcome, status, retryable, detail: message };
     const advice = code === "unauthorized" ? "; set QUORUMKV_TOKEN" : "";
@@ -84,7 +86,8 @@ function toFailure({ code, message, cause }: AdminError): Failure {
 
 /** Returns the namespace in the path of the failed request, if the error names it. */
 export function namespaceOf(error: unknown): string | undefined {
-  const path = error instanceof QuorumKVError ? error.details["instance"] : undefined;
+  const path =
+    error instanceof QuorumKVError ? (error.details as Partial<ProblemBody>).instance : undefined;
   return /\/v1\/ns\/([\w.-]+)/.exec(typeof path === "string" ? path : "")?.[1];
 }
 

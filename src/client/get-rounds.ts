@@ -4,6 +4,7 @@
  * The store omits the values that do not fit into a response, and names their sizes. The caller appends those keys to its
  * queue again, and the sizes then tell how many fit into a request.
  */
+import type { ReadKey, StoredValue } from "../protocol/json/entries.ts";
 import {
   maxBytesPerGet,
   maxKeysPerGet,
@@ -12,7 +13,6 @@ import {
   maxSharedValueBytes,
 } from "./limits.ts";
 import { nextRoundSize } from "./rounds.ts";
-import type { JsonEntry } from "./value.ts";
 
 export interface WantedKey {
   readonly name: string;
@@ -20,7 +20,8 @@ export interface WantedKey {
   size?: number;
 }
 
-export type JsonGet = JsonEntry & Required<WantedKey> & { readonly found: boolean };
+/** A key in the response to a batch get. It has the attributes of a value only if it was found. */
+export type JsonGet = ReadKey & StoredValue;
 
 /** True if a response has omitted a value that can share a further request with others. */
 export const fitsAnotherGet = (json: JsonGet | undefined): boolean | undefined =>

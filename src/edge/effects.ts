@@ -8,7 +8,8 @@
  * them and the replicas discard them. A change of the leader is none, since it can happen at any time.
  */
 import type { Context } from "hono";
-import { Problem, type RequestOutcome } from "./problem.ts";
+import type { RequestOutcome } from "../protocol/problem.ts";
+import { Problem } from "./problem.ts";
 
 /** The subject and the participle of the sentence that describes each effect. */
 const descriptions = {

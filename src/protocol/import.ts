@@ -1,4 +1,4 @@
-/** The progress of an import, as the store reports it to its clients. */
+/** The progress and the result of an import, as the store reports them to its clients. */
 import type { Integer } from "./json/value.ts";
 import { type RevisionRange, RevisionSet } from "./revision-set.ts";
 
@@ -7,6 +7,41 @@ export const maxKeptNames = 10_000;
 
 /** The most ranges in the parameter `written`. They fit into half of the 16 KB that a URL may have. */
 const maxRanges = 1500;
+
+/** The result of an import. */
+export interface ImportResult extends Differences {
+  readonly imported: number;
+  readonly skipped: { readonly leased: number; readonly expired: number };
+  readonly revision: number;
+}
+
+export interface Differences {
+  /** Columns and fields that were ignored, with the number of keys that have them. */
+  readonly ignored?: Readonly<Record<string, number>>;
+  /** Keys that occur again in the file: the last one replaces the others. */
+  readonly repeated?: number;
+  /** Keys that begin or end with a space. */
+  readonly spaced?: number;
+  /** Keys whose expiry is more than ten years ahead: they never expire. */
+  readonly distant_expiry?: number;
+  /** Keys whose expiry is 0: they never expire. */
+  readonly zero_expiry?: number;
+  /** Values that have a JSON content type, but are not JSON. */
+  readonly invalid_json?: number;
+  /** Values that look like base64, in a file that does not say so. They are imported as text. */
+  readonly unmarked_base64?: number;
+  /** The key of the last row of a table, if it is a label like "Total". The row is imported. */
+  readonly total_row?: string;
+  readonly partial?: PartialDump;
+}
+
+/** A dump that says that its store has more keys. */
+export interface PartialDump {
+  /** The keys in the file. */
+  readonly keys: number;
+  /** The keys in the store, if the dump counts them. */
+  readonly total?: number;
+}
 
 /** How far one request of an import has come. Results and errors have only the fields that apply. */
 export interface ImportProgress {

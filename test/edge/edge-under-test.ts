@@ -3,8 +3,9 @@ import { createApp } from "../../src/edge/app.ts";
 import { regionLocations } from "../../src/cluster/worker/local-network.ts";
 import type { EdgeBindings } from "../../src/edge/env.ts";
 import { loadAllLazyCode } from "../../src/lazy.ts";
-import type { RequestOutcome, ProblemCode } from "../../src/edge/problem.ts";
+import type { ProblemCode } from "../../src/edge/problem.ts";
 import type { Region } from "../../src/edge/group/regions.ts";
+import type { RequestOutcome } from "../../src/protocol/problem.ts";
 import { MemoryBucket } from "../support/edge/memory-bucket.ts";
 import { FakeGroup, type FakeTable } from "../support/edge/fake-group.ts";
 

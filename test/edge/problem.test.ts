@@ -1,11 +1,7 @@
 import { describe, expect, test } from "vitest";
 import reference from "../../docs/reference/api-reference.md?raw";
-import {
-  type RequestOutcome,
-  Problem,
-  type ProblemCode,
-  problemKinds,
-} from "../../src/edge/problem.ts";
+import { Problem, type ProblemCode, problemKinds } from "../../src/edge/problem.ts";
+import type { RequestOutcome } from "../../src/protocol/problem.ts";
 
 /** Every code. The compiler checks that none is missing. */
 const codes: Readonly<Record<ProblemCode, readonly [status: number, retryable: boolean]>> = {

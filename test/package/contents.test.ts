@@ -38,6 +38,16 @@ test("the package has the build and the whole manual, and no source files", () =
   ]);
 });
 
+test("the declarations of the client refer to no module of the server", () => {
+  const reached = new Set(["dist/types/client/index.d.ts"]);
+  for (const path of reached) {
+    for (const [, name] of packed.get(path)!.matchAll(/"(\.[^"]*)\.js"/g))
+      reached.add(posix.join(posix.dirname(path), `${name}.d.ts`));
+  }
+  const folders = new Set(reached.values().map((path) => path.split("/")[2]));
+  expect(folders).toEqual(new Set(["client", "protocol"]));
+});
+
 // test/docs.test.ts checks the sections that the links name.
 test("each relative link and image of a packed page leads to a packed file", () => {
   const links = [...packed]

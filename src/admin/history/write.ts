@@ -2,6 +2,7 @@ import type { Connection } from "../../client/connection.ts";
 import { QuorumKVError } from "../../client/error.ts";
 import { toAsciiJson } from "../../client/json.ts";
 import { createId } from "../../client/request.ts";
+import type { ProblemFields } from "../../protocol/problem.ts";
 import { type RequestOptions, send } from "../call.ts";
 import { fitsInTransaction } from "./batches.ts";
 import type { Step } from "./plan.ts";
@@ -38,7 +39,7 @@ export async function writeSteps(
   } catch (error) {
     if (!(error instanceof QuorumKVError)) throw error;
     // The errors of a PUT have no positions.
-    const { failed = [0], operation = 0 } = error.details as Positions;
+    const { failed = [0], operation = 0 } = error.details as ProblemFields;
     if (error.code === "precondition_failed") {
       return { type: "mismatch", steps: failed.map((i) => steps[i]!) };
     }
@@ -46,11 +47,6 @@ export async function writeSteps(
     if (error.code === "lease_not_found" && lease !== null) return { type: "leaseEnded", lease };
     throw error;
   }
-}
-
-interface Positions {
-  readonly failed?: readonly number[];
-  readonly operation?: number;
 }
 
 function toTransaction(steps: readonly Step[], values: ReadonlyMap<string, Uint8Array>): object {

@@ -1,8 +1,8 @@
 /** Imports a file of any size, which the caller has read into the lines of an export. */
 import type { Connection } from "../../client/connection.ts";
 import { QuorumKVError } from "../../client/error.ts";
-import type { ImportResult } from "../../files/report/summary.ts";
 import type { Import } from "../../protocol/bodies.ts";
+import type { ImportResult } from "../../protocol/import.ts";
 import { call } from "../call.ts";
 import { header, type Piece } from "../replace.ts";
 import { type ImportLine, keyOf } from "./lines.ts";

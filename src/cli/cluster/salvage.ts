@@ -1,11 +1,7 @@
 /** Code that the export and the rebuild from a damaged replica share. */
 import { hasCode } from "../../client/error.ts";
+import type { KeyRange } from "../../kv/key-range.ts";
 import type { Context } from "../context.ts";
-
-export interface KeyRange {
-  readonly from: string;
-  readonly to: string | null;
-}
 
 /** Repeats a request while a replica verifies or copies its keys. Each request continues that work. */
 export async function untilReady<Result>(

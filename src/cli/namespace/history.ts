@@ -2,6 +2,7 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { findRevision } from "../../admin/history/plan.ts";
 import { QuorumKVError } from "../../client/error.ts";
+import type { ProblemFields } from "../../protocol/problem.ts";
 import type { Context } from "../context.ts";
 import { parseCount, type ReadOptions } from "../arguments/parse.ts";
 
@@ -55,7 +56,8 @@ export async function explainMissingHistory<Result>(
   try {
     return await read();
   } catch (error) {
-    const hasNoHistory = isCompacted(error) && error.details["compact_revision"] === null;
+    const hasNoHistory =
+      isCompacted(error) && (error.details as ProblemFields).compact_revision === null;
     if (!hasNoHistory) throw error;
     throw new QuorumKVError(describeMissingHistory(context.namespace), error, error.details);
   }

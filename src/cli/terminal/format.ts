@@ -1,7 +1,7 @@
 import type { MetadataOptions } from "../../client/metadata.ts";
-import type { Entry, JsonValue } from "../../client/value.ts";
+import type { Entry } from "../../client/value.ts";
 import { parseExactJson } from "../../protocol/json/text.ts";
-import { toJsonValue } from "../../protocol/json/value.ts";
+import { type JsonValue, toJsonValue } from "../../protocol/json/value.ts";
 import { escapeControls } from "../io.ts";
 
 /**

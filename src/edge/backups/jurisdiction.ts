@@ -1,4 +1,5 @@
 import { jurisdictionOf } from "../../protocol/limits.ts";
+import type { RequestOutcome } from "../../protocol/problem.ts";
 import {
   backupWriterId,
   backupWriterPath,
@@ -7,7 +8,7 @@ import {
 } from "../../protocol/replica-call.ts";
 import { anyRegion } from "../../protocol/settings.ts";
 import type { EdgeBindings } from "../env.ts";
-import { Problem, type ProblemCode, type RequestOutcome } from "../problem.ts";
+import { Problem, type ProblemCode } from "../problem.ts";
 import { refuseCreation, ReplicaGroupClient } from "../group/calls/client.ts";
 import { bucketOrThrow } from "./bucket.ts";
 import {

@@ -1,8 +1,9 @@
 import { accountLimitIn, reportsSubrequestLimit } from "../../protocol/platform-errors.ts";
 import { logError, logErrorOf } from "../../protocol/error-log.ts";
 import { jurisdictionOf } from "../../protocol/limits.ts";
+import type { RequestOutcome } from "../../protocol/problem.ts";
 import { backupCleanupPath } from "../../protocol/replica-call.ts";
-import { Problem, type RequestOutcome } from "../problem.ts";
+import { Problem } from "../problem.ts";
 import { accountLimitOf } from "../group/calls/account-limit.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
 import { deleteBackup, type Manifest, readCatalog } from "./catalog.ts";

@@ -1,3 +1,4 @@
+import type { Differences } from "../../protocol/import.ts";
 import { encodesText, isBase64 } from "../dumps/base64.ts";
 import { maxNameChars, maxNames } from "../fields/names.ts";
 import { KeySet } from "./key-set.ts";
@@ -50,32 +51,4 @@ export class ImportSummary {
       ...(texts > 0 && 2 * texts >= values && { unmarked_base64: values }),
     };
   }
-}
-
-export interface Differences {
-  /** Columns and fields that were ignored, with the number of keys that have them. */
-  readonly ignored?: Readonly<Record<string, number>>;
-  /** Keys that occur again in the file: the last one replaces the others. */
-  readonly repeated?: number;
-  /** Keys that begin or end with a space. */
-  readonly spaced?: number;
-  /** Keys whose expiry is more than ten years ahead: they never expire. */
-  readonly distant_expiry?: number;
-  /** Keys whose expiry is 0: they never expire. */
-  readonly zero_expiry?: number;
-  /** Values that have a JSON content type, but are not JSON. */
-  readonly invalid_json?: number;
-  /** Values that look like base64, in a file that does not say so. They are imported as text. */
-  readonly unmarked_base64?: number;
-  /** The key of the last row of a table, if it is a label like "Total". The row is imported. */
-  readonly total_row?: string;
-  readonly partial?: PartialDump;
-}
-
-/** A dump that says that its store has more keys. */
-export interface PartialDump {
-  /** The keys in the file. */
-  readonly keys: number;
-  /** The keys in the store, if the dump counts them. */
-  readonly total?: number;
 }

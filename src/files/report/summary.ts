@@ -1,12 +1,6 @@
+import type { ImportResult, PartialDump } from "../../protocol/import.ts";
 import { quoteValue } from "../../protocol/json/quote.ts";
-import type { Counted, Differences, PartialDump } from "./report.ts";
-
-/** The result of an import. */
-export interface ImportResult extends Differences {
-  readonly imported: number;
-  readonly skipped: { readonly leased: number; readonly expired: number };
-  readonly revision: number;
-}
+import type { Counted } from "./report.ts";
 
 const labels: Readonly<Record<Counted, string>> = {
   repeated: "repeated keys, of which the last value counts",

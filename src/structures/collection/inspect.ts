@@ -2,6 +2,8 @@
 import { sha256 } from "../../client/sha256.ts";
 import type { Connection } from "../../client/connection.ts";
 import type { StoreRequest } from "../../client/request.ts";
+import type { ReadKeys } from "../../protocol/bodies.ts";
+import type { ReadKey } from "../../protocol/json/entries.ts";
 import { encodeParts, type Parts } from "../keys.ts";
 
 export const repairManual = "docs/reference/collections.md#repair-the-indexes";
@@ -73,20 +75,13 @@ function parseIndexes(text: string): Map<string, boolean> {
   }
 }
 
-interface LookedUp {
-  readonly found: boolean;
-  /** Absent for a binary or large value too. */
-  readonly value?: string;
-  readonly version?: number;
-}
-
 /** Reads the first `maxLookups` keys, in their order. */
 export async function lookUp(
   connection: Connection,
   keys: readonly string[],
   options: ReadOptions,
-): Promise<LookedUp[]> {
-  const pages: Promise<{ keys: LookedUp[] }>[] = [];
+): Promise<ReadKey[]> {
+  const pages: Promise<ReadKeys>[] = [];
   for (let i = 0; i < Math.min(keys.length, maxLookups); i += keysPerRequest) {
     const body = JSON.stringify({ keys: keys.slice(i, i + keysPerRequest) });
     const request = { ...options, method: "POST", path: "/get", body, isWrite: false } as const;

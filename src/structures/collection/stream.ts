@@ -2,6 +2,7 @@
 import { type QuorumKV, QuorumKVError, type LevelOptions } from "../../client/index.ts";
 import { connectionOf } from "../../client/quorumkv.ts";
 import { ignore } from "../../client/time.ts";
+import type { ListedKey, StreamEnd } from "../../protocol/bodies.ts";
 import { parseJson } from "../json.ts";
 import type { Limits } from "../options.ts";
 import type { ListedEntry, Listing } from "./entries.ts";
@@ -39,9 +40,8 @@ export async function streamEntries(
       );
       rest = lines.pop()!;
       for (const line of lines) {
-        const { name, value, revision, done } = Object(parseJson(line)) as ListedEntry & {
-          done?: boolean;
-        };
+        const { name, value, revision, done } = Object(parseJson(line)) as Required<ListedKey> &
+          StreamEnd;
         if (done) return { entries, revision };
         if (name) entries.push({ name, value, revision });
       }

@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { causeOf } from "../../admin/operation.ts";
 import { QuorumKVError } from "../../client/error.ts";
+import type { ProblemBody } from "../../protocol/problem.ts";
 import { useApp } from "./context.ts";
 import { ReplicasLink } from "./replicas-link.tsx";
 import { withCommands } from "./text.tsx";
@@ -54,7 +55,9 @@ function describeError(error: unknown): ErrorDescription {
   }
   const { code, outcome, details, retryable } = error;
   const isForbidden = code === "forbidden";
-  const title = details["title"] ?? (code === "connection_failed" ? "No connection" : "Failed");
+  const title =
+    (details as Partial<ProblemBody>).title ??
+    (code === "connection_failed" ? "No connection" : "Failed");
   const advice =
     outcome === "unknown"
       ? ". The change may have been applied, or may be applied later: read the current state first."

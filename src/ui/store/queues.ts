@@ -6,6 +6,7 @@ import { type ListEntry, type ListResult, Reader } from "../../client/reader.ts"
 import type { TransactionOutcome } from "../../client/transaction.ts";
 import type { Entry } from "../../client/value.ts";
 import { writeFields } from "../../client/write.ts";
+import type { ProblemFields } from "../../protocol/problem.ts";
 import {
   type ListedLetter,
   type QueueClient,
@@ -77,7 +78,7 @@ function beginTransaction(connection: Connection, options: CallOptions): QueueTr
         })) as TransactionOutcome;
       } catch (error) {
         if (!hasCode(error, "precondition_failed")) throw error;
-        const failed = (error.details["failed"] as number[]).map((i) => conditions[i]!.key);
+        const failed = (error.details as ProblemFields).failed!.map((i) => conditions[i]!.key);
         return { succeeded: false, revision: null, results: [], failed };
       }
     },

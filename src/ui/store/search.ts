@@ -1,5 +1,6 @@
 import { send } from "../../admin/call.ts";
 import type { Connection } from "../../client/connection.ts";
+import type { ListedKey, StreamEnd } from "../../protocol/bodies.ts";
 
 export interface SearchProgress {
   /** The keys that contain the text. */
@@ -48,7 +49,4 @@ export async function searchKeys(
 }
 
 /** A key, or the end of the list. */
-interface SearchLine {
-  readonly name?: string;
-  readonly error?: { readonly detail: string };
-}
+type SearchLine = Partial<ListedKey & StreamEnd>;

@@ -1,6 +1,7 @@
 import type { Connector } from "../../admin/operation.ts";
 import { Connection } from "../../client/connection.ts";
 import { connectionError } from "../../client/error.ts";
+import type { ProblemBody } from "../../protocol/problem.ts";
 
 export interface StoreOptions {
   /** The URL of the store, without a slash at the end. */
@@ -81,7 +82,7 @@ export class Store {
 async function readReason(response: Response): Promise<string> {
   const text = await response.text();
   try {
-    return (JSON.parse(text) as { readonly detail: string }).detail;
+    return (JSON.parse(text) as ProblemBody).detail;
   } catch {
     return text;
   }

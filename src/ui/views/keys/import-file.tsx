@@ -8,6 +8,7 @@ import { replaceKeys } from "../../../admin/replace.ts";
 import { QuorumKVError } from "../../../client/error.ts";
 import { statedFormats } from "../../../files/formats.ts";
 import { describeDifferences } from "../../../files/report/summary.ts";
+import type { ProblemFields } from "../../../protocol/problem.ts";
 import { collectionsWrittenBy } from "../../../structures/collection/inspect.ts";
 import { formatCount, toSentence } from "../../model/format.ts";
 import { useApp } from "../../parts/context.ts";
@@ -127,7 +128,8 @@ function ImportDialog({ namespace, file, onKept, onClose }: ImportDialogProps): 
   const losses = useLosses(namespace, "the file");
   const isChecked = data?.settled === fields && data.replace === replace && error === null;
   const columnsId = useId();
-  const columns = error instanceof QuorumKVError ? error.details["columns"] : undefined;
+  const columns =
+    error instanceof QuorumKVError ? (error.details as ProblemFields).columns : undefined;
   return (
     <ConfirmDialog
       title="Import a file"
