@@ -36,7 +36,7 @@ interface Description<Name extends ParameterName, Id extends string = string> {
    * openapi/body-fields.ts describes the fields.
    */
   readonly body?: z.ZodMiniType | "bytes" | "ndjson";
-  /** Responses other than errors, by status. openapi/bodies.ts has the types of JSON bodies. */
+  /** Responses other than errors, by status. protocol/bodies.ts has the types of JSON bodies. */
   readonly responses: Readonly<Record<number, OperationResponse>>;
   /** True if the length of the response is not known in advance, so that there is no `HEAD`. */
   readonly isStream?: boolean;
