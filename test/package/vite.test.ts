@@ -11,7 +11,7 @@ import { createProject, run, tools, userEnv } from "./user-project.ts";
 
 const vite = "vite@8.4.6";
 const plugin = "@cloudflare/vite-plugin@1.72.1";
-const plugin2 = "@cloudflare/vite-plugin@2.2.3";
+const plugin2 = "@cloudflare/vite-plugin@2.4.0";
 
 const token = "a-root-token-only-for-these-tests";
 const headers = { Authorization: `Bearer ${token}` };
