@@ -6,7 +6,7 @@ import { downloadBackup, exportKeys } from "../../src/admin/export.ts";
 import { countKeys } from "../../src/admin/facts.ts";
 import { restoreMissing } from "../../src/admin/history/restore.ts";
 import { restoreBackup } from "../../src/admin/replace.ts";
-import { identifyToken, listRevoked, revokeToken } from "../../src/admin/tokens.ts";
+import { claimsOf, identifyToken, listRevoked, revokeToken } from "../../src/admin/tokens.ts";
 import { AdminUnderTest, pass, refusal } from "./store-under-test.ts";
 
 let store: AdminUnderTest;
@@ -174,16 +174,24 @@ describe("A revocation", () => {
   const create = (more: object = {}) =>
     store.createToken({ namespaces: [store.namespace], can: ["read"], ...more });
 
-  test.each([
-    ["lists the name of the token", false, { name: "billing" }],
-    ["also works in a store that refuses the name", true, {}],
-  ])("%s", async (_, isRefused, listed) => {
+  test("lists the name of the token", async () => {
     const { token, id } = await create({ name: "billing" });
-    store.intercept = async (request, send) =>
-      isRefused && request.includes("tokenName") ? refusal("bad_parameter", 400) : send();
     await revokeToken(store.connect(null), await identifyToken(store, token));
-    expect((await listRevoked(store.connect(null))).revoked).toEqual([{ id, ...listed }]);
+    expect((await listRevoked(store.connect(null))).revoked).toEqual([{ id, name: "billing" }]);
   });
+
+  // The store accepts such a token from a backend, and ignores its name.
+  test.each(["ann@example.com", "", "a".repeat(65)])(
+    "works for a token with the invalid name %j",
+    async (name) => {
+      const { token, id } = await create();
+      const [header, , signature] = token.split(".");
+      const claims = Buffer.from(JSON.stringify({ ...claimsOf(token), token_name: name }));
+      const named = [header, claims.toString("base64url"), signature].join(".");
+      await revokeToken(store.connect(null), await identifyToken(store, named));
+      expect((await listRevoked(store.connect(null))).revoked).toEqual([{ id }]);
+    },
+  );
 
   test("takes no name that a token cannot have", async () => {
     const { status } = await store.fetch(
