@@ -1,6 +1,6 @@
 import type { Expiry } from "../../kv/command.ts";
 import { parseDuration } from "../../protocol/duration.ts";
-import { maxPastExpiryMs, maxTtlMs, minTtlMs } from "../../protocol/limits.ts";
+import { maxPastExpiryMs, maxSenderLagMs, maxTtlMs, minTtlMs } from "../../protocol/limits.ts";
 import { invalidValue } from "./invalid-value.ts";
 import { parameters } from "./parameters.ts";
 import { Problem, type ProblemCode } from "../problem.ts";
@@ -41,7 +41,8 @@ export function parseTimestamp(text: string, code: ProblemCode, name = "expires"
   // A product with 1000 would be inexact, and some times that a response has shown would lose 1 ms.
   const expiresMs = Number(`${seconds}${fraction.slice(0, 3).padEnd(3, "0")}`);
   const leftMs = expiresMs - Date.now();
-  if (leftMs >= -maxPastExpiryMs && leftMs <= maxTtlMs) return expiresMs;
+  // An update writes back the expiry of the longest TTL, which the leader has computed with its own clock.
+  if (leftMs >= -maxPastExpiryMs && leftMs <= maxTtlMs + maxSenderLagMs) return expiresMs;
   throw invalidValue(code, name, text, parameters.expires.accepted);
 }
 

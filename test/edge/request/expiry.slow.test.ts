@@ -101,6 +101,7 @@ describe("an expiry time", () => {
     `${now + 1}.5`,
     `${now + 1}.123456`,
     `${now + maxTtlS}`,
+    `${now + maxTtlS + 10}`,
     `${now + maxTtlS - 1}.999999`,
   ])("may be %s", async (expires) => {
     const store = new StoreUnderTest();
@@ -125,6 +126,15 @@ describe("an expiry time", () => {
     ).toBe(bad);
   });
 
+  test("can be written back after the longest TTL, through a Worker whose clock is behind", async () => {
+    const store = new StoreUnderTest();
+    await store.send("PUT", `/keys/a?ttl=${maxTtlS}`);
+    const expires = await expiresOf(store);
+    vi.setSystemTime(Date.now() - 500);
+    expect((await store.send("PUT", `/keys/a?expires=${expires}`)).ok).toBe(true);
+    expect(await expiresOf(store)).toBe(expires);
+  });
+
   test("can be written back exactly as it was shown", async () => {
     vi.setSystemTime(Date.UTC(2030, 0, 1));
     const store = new StoreUnderTest();
@@ -140,8 +150,8 @@ describe("an expiry time", () => {
     "-1",
     "3600",
     `${now - 2 * 86_400 - 1}`,
-    `${now + maxTtlS}.001`,
-    `${now + maxTtlS + 1}`,
+    `${now + maxTtlS + 10}.001`,
+    `${now + maxTtlS + 11}`,
     `${startMs + 1000}`,
     `${now + 1}s`,
     "2027-01-02",
@@ -231,7 +241,7 @@ describe("in a transaction", () => {
         { expires: 3600 },
         { expires: startS - 2 * 86_400 - 1 },
         { expires: startMs },
-        { expires: startS + maxTtlS + 1 },
+        { expires: startS + maxTtlS + 11 },
         { expires: String(startS + 1) },
         { expires: -1 },
         { lease: 1 },
