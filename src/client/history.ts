@@ -17,8 +17,6 @@ import {
 export interface HistoryOptions<Type = ListedType | undefined> extends CallOptions {
   /** The form of the values. Default `text`. */
   readonly type?: Type;
-  /** @deprecated It is never called, since the list misses no value. */
-  readonly onGap?: ((gap: { readonly from: number; readonly to: number }) => unknown) | undefined;
 }
 
 export interface HistoryEntry<Value = string> extends Entry<Value> {
@@ -55,7 +53,7 @@ export async function* history(
 ): Entries<unknown> {
   const options = given ?? {};
   const connection = connectionOf(kv);
-  checkOptions(connection, "history", options, "type onGap timeout signal");
+  checkOptions(connection, "history", options, "type timeout signal");
   const type = checkType(options.type, listedTypes);
   const limits = { timeout: options.timeout, signal: options.signal };
   const readLarge = async (revision: number): Promise<ArrayBuffer> => {

@@ -116,7 +116,7 @@ async function* batchesOf(lines: AsyncIterable<ImportLine>): AsyncGenerator<Batc
 
 const encoder = new TextEncoder();
 
-/** Omits the line ends of Windows, for which a store of release 0.13 would check a part of the file for damage. */
+/** Omits trailing whitespace: a file can have kinds of it that JSON does not allow. */
 const toBody = (lines: readonly ImportLine[], ...added: readonly string[]): Uint8Array =>
   encoder.encode([...lines.map(({ text }) => text.trimEnd()), ...added].join("\n"));
 

@@ -116,16 +116,3 @@ test("Keeping keys costs no further call in an empty namespace", () =>
     const plainMs = await timeOf("", "k/");
     expect(await timeOf("&overwrite=false&attempt=x.0.1", "m/")).toBeLessThan(1.1 * plainMs);
   }));
-
-test("A store that cannot keep keys gets only an import that overwrites", () =>
-  inShop(async (store) => {
-    // Release 0.13 refuses both parameters as unknown.
-    const fetch: Fetch = (url, init) =>
-      store.fetch(url.replaceAll(/\b(overwrite|attempt)=/g, "new_$1="), init);
-    const lines = [line("a", "1")];
-    const refusal = await importLines(store, lines, "", { fetch });
-    expect(refusal.detail).toMatch(/cannot keep existing keys.*--overwrite/);
-    expect(await read(store, "a")).toBe("shop");
-    expect(await importLines(store, lines, "--overwrite", { fetch })).toMatchObject({ code: 0 });
-    expect(await read(store, "a")).toBe("1");
-  }));

@@ -134,7 +134,7 @@ test("Other transactions leave no record, and a removed value is erased within t
     expect(world.replicas().map((each) => findInRows(each, /Lovelace/g).size)).toEqual([0, 0, 0]);
   }));
 
-test("The previous release applies these entries alike, and its leader's loss is an error", () =>
+test("The previous release applies these entries alike", () =>
   new Deployment("present").run(async (store) => {
     const { world } = store;
     const take = (key: string) => transact(world, { then: [get(key), remove(key)] });
@@ -142,9 +142,9 @@ test("The previous release applies these entries alike, and its leader's loss is
     await put(world, "large", 1_200_000);
     store.deploy(previousRelease, (name) => (name === "shop/3" ? previousRelease : "present"));
     expect([await take("a"), await take("a")]).toEqual([[10], [10]]);
-    expect(await take("large")).toBe("out_of_bounds not_applied");
+    expect(await take("large")).toBe("response_too_large not_applied");
     store.deploy("present", () => previousRelease);
-    expect([await take("b"), await take("b")]).toEqual([[10], "response_discarded applied"]);
+    expect([await take("b"), await take("b")]).toEqual([[10], [10]]);
     await world.pause(15_000);
     const { replicas } = JSON.parse((await world.succeed("enam", "GET", "/cluster")).text);
     expect(new Set(replicas.map(({ stateHash }: { stateHash: string }) => stateHash)).size).toBe(1);

@@ -265,7 +265,7 @@ describe("With the previous release", () => {
       const { world } = store;
       store.deploy(previousRelease, (name) => (name === "shop/4" ? previousRelease : "present"));
       await payOthers(world);
-      expect(await send(world, token, "payment")).toBe("409 retry_after_restore unknown");
+      expect(await send(world, token, "payment")).toBe(forgotten);
       await asRoot(world, "POST", "/cluster/members", '{"region":"enam","replaces":"3"}');
       await world.pause(30_000);
       await expectAgreement(world);
@@ -283,20 +283,23 @@ describe("With the previous release", () => {
       await expectAgreement(world);
     }));
 
-  test("a rollback keeps the keys, and the next upgrade erases the expired uses", () =>
+  test("a rollback keeps the keys, and erases the expired uses", () =>
     inDeployment(async (store, token) => {
       const { world } = store;
       await payOthers(world, 100);
-      // A replica that replays its log with the previous release adds no uses.
       await asRoot(world, "POST", "/compact");
       store.deploy(previousRelease);
       expect(await send(world, token, "payment")).toBe("replayed");
+      expect(Math.min(...storedUses(world))).toBeGreaterThan(0);
       await world.pause(60 * hourMs);
       await expectAgreement(world);
-      expect(Math.min(...storedUses(world))).toBeGreaterThan(0);
-      store.deploy("present");
-      await asRoot(world, "DELETE", "/keys/a");
-      await world.pause(25 * hourMs);
       expect(storedUses(world)).toEqual([0, 0, 0]);
+    }));
+
+  test("a Worker of release 0.13 does not report a forgotten write as not applied", () =>
+    inDeployment(async (store, token) => {
+      store.deploy("0.13", () => "present");
+      await payOthers(store.world);
+      expect(await send(store.world, token, "payment")).toBe("409 retry_after_restore unknown");
     }));
 });

@@ -10,9 +10,6 @@ export const prefix = "log/";
 const usualErrors =
   /^(no_leader|unavailable|outcome_unknown|overloaded|timeout|connection_failed|retry_after_restore|bad_time_floor)$/;
 
-/** A Worker of the previous release does not know appends. */
-const mixedErrors = /^(route_not_found|bad_body)$/;
-
 /** Numbers the stores, since the clients of one process share what they know about a URL. */
 let stores = 0;
 
@@ -137,9 +134,8 @@ export class LogClients {
   }
 
   #checkError({ code, message, outcome }: QuorumKVError): void {
-    const { history, plan } = this.#scene;
+    const { history } = this.#scene;
     history.count(`appends: ${code}, ${outcome}`);
-    if (!usualErrors.test(code) && !(plan.worker && mixedErrors.test(code)))
-      history.find("error", `an append gets ${code}: ${message}`);
+    if (!usualErrors.test(code)) history.find("error", `an append gets ${code}: ${message}`);
   }
 }

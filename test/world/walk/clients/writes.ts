@@ -96,8 +96,7 @@ export class Writes {
     await this.#writer.send(at, {
       method: "DELETE",
       path: "/keys",
-      // The walk also runs the previous release, so it asks for all keys as the client does.
-      query: query.prefix === "" ? { ...query, start: "%00" } : query,
+      query: query.prefix === "" ? { ...query, all: "true" } : query,
       txn: { if: [], then: [{ op: "delete_prefix", ...query }] },
       toAnswer: (call) => answerWith(call, call.json.deleted, call.json.deleted > 0),
     });

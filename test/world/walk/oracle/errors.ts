@@ -46,7 +46,7 @@ const hasOtherSender = ({ writes }: History, call: Call): boolean =>
       attempts.some((each) => each.call.token !== call.token),
   );
 
-export function checkErrors(history: History, isMixed: boolean): void {
+export function checkErrors(history: History): void {
   for (const call of history.calls) {
     const { name, status, json } = call;
     const isExplained =
@@ -58,10 +58,7 @@ export function checkErrors(history: History, isMixed: boolean): void {
       (json?.code === "namespace_not_found" && mayMissNamespace(history, call)) ||
       (json?.code === "bad_time_floor" && mayRefuseFloor(history, call)) ||
       (json?.code === "retry_with_other_permissions" && hasOtherSender(history, call)) ||
-      (json?.code === "response_discarded" && isMixed) ||
-      (name.includes(" HEAD ") && status < 500) ||
-      // The time in `expires` can pass while a write is on its way.
-      /"?expires"? must be/.test(json?.detail ?? "");
+      (name.includes(" HEAD ") && status < 500);
     if (!isExplained) history.find("error", describeError(call));
   }
 }

@@ -19,8 +19,8 @@ import { checkWatch } from "./watches.ts";
 import { checkUnchanged } from "./writes.ts";
 
 /** Adds each broken guarantee to the findings of the history. */
-export function checkHistory(history: History, { coldStartMs, worker }: Plan): void {
-  checkErrors(history, worker !== undefined);
+export function checkHistory(history: History, { coldStartMs }: Plan): void {
+  checkErrors(history);
   checkAvailability(history, sufficientMs(coldStartMs));
   checkTokens(history);
   const writes = history.writes.flatMap((sent) => toWrites(history, sent));
