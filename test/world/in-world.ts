@@ -18,7 +18,6 @@ export async function inWorld<T>(
     regions: replicas,
     weather: { roundTripMs, jitter: 0 },
     ...more,
-    vars: { OPEN_STORE: "on", ...more.vars },
   });
   return world.run(async () => {
     for (const from of replicas) await world.succeed(from, "PUT", "/keys/a", { body: "1" });
