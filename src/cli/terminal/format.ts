@@ -1,5 +1,6 @@
 import type { MetadataOptions } from "../../client/metadata.ts";
 import type { Entry } from "../../client/value.ts";
+import type { ListedKey } from "../../protocol/bodies.ts";
 import { parseExactJson } from "../../protocol/json/text.ts";
 import { type JsonValue, toJsonValue } from "../../protocol/json/value.ts";
 import { escapeControls } from "../io.ts";
@@ -35,7 +36,7 @@ export const exactMetadata = ({ metadata, metadataJson }: MetadataOptions): unkn
   typeof metadataJson === "string" ? parseExactJson(metadataJson) : metadata;
 
 /** Describes a value with the fields that it has in lists of the HTTP API. */
-export const describeEntry = (name: string, entry: Entry<ArrayBuffer>): object => ({
+export const describeEntry = (name: string, entry: Entry<ArrayBuffer>): ListedKey => ({
   name,
   revision: entry.revision,
   create_revision: entry.createRevision,

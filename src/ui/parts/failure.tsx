@@ -63,7 +63,7 @@ function describeError(error: unknown): ErrorDescription {
       ? ". The change may have been applied, or may be applied later: read the current state first."
       : "";
   return {
-    title: isForbidden ? "Not allowed" : (title as string),
+    title: isForbidden ? "Not allowed" : title,
     detail: detail + advice,
     isForbidden,
     isRetryable: retryable,

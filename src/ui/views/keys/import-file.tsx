@@ -181,7 +181,7 @@ function ImportDialog({ namespace, file, onKept, onClose }: ImportDialogProps): 
         ))}
       </div>
       <datalist id={columnsId}>
-        {(columns as readonly string[] | undefined)?.map((each) => (
+        {columns?.map((each) => (
           <option key={each} value={each} />
         ))}
       </datalist>
