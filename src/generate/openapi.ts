@@ -24,7 +24,7 @@ export const documentJson: string = ${JSON.stringify(packDocument(JSON.stringify
 /** The generator has its own TypeScript 6, because TypeScript 7 has no stable compiler API. */
 function readSchemas(): ResponseSchemas {
   const { definitions } = createGenerator({
-    path: join(edge, "../{edge/problem,protocol/bodies}.ts"),
+    path: join(edge, "../protocol/{problem,bodies}.ts"),
     // Strict, and without the types of a host, which take seconds to parse. `npm run types` checks the files.
     tsconfig: join(edge, "../kv/tsconfig.json"),
     skipTypeCheck: true,
