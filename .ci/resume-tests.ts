@@ -59,6 +59,10 @@ class PassRecorder implements Reporter {
   /** An unhandled error fails no file, and files share their workers, so any file of the run can have caused it. */
   onTestRunEnd(): void {
     if (this.#isStopped || vitest.state.getUnhandledErrors().length === 0) return;
+    this.deletePasses();
+  }
+
+  deletePasses(): void {
     for (const { path } of this.passes.values()) rmSync(path, { force: true });
   }
 }
@@ -118,4 +122,7 @@ if (open.length > 0) {
   await vitest.standalone();
   await vitest.runTestSpecifications(open, true);
 }
+const hasPassed = !process.exitCode;
 await vitest.exit();
+// A failed teardown belongs to no file.
+if (hasPassed && process.exitCode) recorder.deletePasses();

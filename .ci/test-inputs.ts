@@ -24,6 +24,9 @@ export interface Inputs {
 const configuration =
   /^(?:package(?:-lock)?\.json|vitest\.config\.mts|\.ci\/(?:resume-tests|test-inputs)\.ts)$|tsconfig\.json$/;
 
+/** npm lists the installed versions here, which can differ from the lock file. */
+const installedPackages = "node_modules/.package-lock.json";
+
 /** Node loads these modules without an import: see `simulatedRuntime` and `nativeImports` in vitest.config.mts. */
 const preloaded = ["test/world/cloudflare-workers.ts", "test/world/register.ts"];
 
@@ -136,7 +139,7 @@ export function inputsOf({ path, setupFiles, runsInNode }: TestFile): Inputs {
     readsFiles
       ? readsTests || !/^test\/.*\.test\.ts$/.test(other)
       : configuration.test(other) || folders.some((folder) => other.startsWith(folder));
-  const paths = [...imported.union(new Set(tree.filter(canRead)))];
+  const paths = [...imported.union(new Set(tree.filter(canRead))), installedPackages];
 
   const named = new Set(paths.flatMap((each) => contentOf(each).variables));
   const parts = [

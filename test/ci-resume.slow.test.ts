@@ -105,6 +105,14 @@ test("A run with an unhandled error records no pass", async () => {
   expect(await run()).toMatchObject({ code: 1, ran: ["rejects"] });
 });
 
+test("A run whose teardown fails records no pass", async () => {
+  const { write, run } = createProject({ passes: testFile("passes") });
+  write("vitest.config.mts", 'export default { test: { globalSetup: "setup.ts" } };');
+  write("setup.ts", 'export function teardown() { throw new Error("no teardown"); }');
+  expect(await run()).toMatchObject({ code: 1, ran: ["passes"] });
+  expect(await run()).toMatchObject({ code: 1, ran: ["passes"] });
+});
+
 test("A file whose inputs are edited while it runs has not passed with the earlier inputs", async () => {
   const { write, run } = createProject({
     edits: testFile("edits", 'fs.writeFileSync("input.txt", "new");', 'import fs from "node:fs";'),

@@ -1,5 +1,5 @@
 /**
- * `npm run generate`: writes the dashboard's bundle and the OpenAPI document, which the Worker imports. Git ignores both, so
+ * `npm run build:bundles`: writes the dashboard's bundle and the OpenAPI document, which the Worker imports. Git ignores both, so
  * each command that builds or runs the Worker calls this program first. It ends at once if the source is unchanged.
  */
 import { hash } from "node:crypto";
@@ -41,7 +41,7 @@ const sources = globSync("src/**/*.{ts,tsx,css,html,json}").filter(
 // The source is read first, so the next call notices an edit during this one.
 const sourceHash = hashOf([
   "package.json",
-  "package-lock.json",
+  "node_modules/.package-lock.json",
   "tsconfig.json",
   ...sources.toSorted(),
 ]);

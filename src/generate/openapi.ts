@@ -15,7 +15,7 @@ export const generateDocument = (): object =>
 
 /** Returns the text of the module. The document is a string, which a cold start parses much faster than an object. */
 export const formatOpenApiModule = (document: object): string => `\
-// Written by \`npm run generate\` from the operations in src/edge/api, and the types in bodies.ts.
+// Written by \`npm run build:bundles\` from the operations in src/edge/api, and the types in bodies.ts.
 
 // oxfmt-ignore
 export const documentJson: string = ${JSON.stringify(packDocument(JSON.stringify(document)))};

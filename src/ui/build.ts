@@ -15,7 +15,7 @@ function noticeOf(name: string): string {
   return `${text.replaceAll(/^/gm, "// ").replaceAll(/ +$/gm, "")}\n`;
 }
 
-const head = `// Written by \`npm run generate\` from src/ui.\n${["diff", "jose", "preact"].map(noticeOf).join("")}`;
+const head = `// Written by \`npm run build:bundles\` from src/ui.\n${["diff", "jose", "preact"].map(noticeOf).join("")}`;
 
 const hashOf = (text: string): string =>
   createHash("sha256").update(text).digest("base64url").slice(0, 16);

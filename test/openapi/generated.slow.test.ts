@@ -1,4 +1,4 @@
-/** `npm run generate`, in a copy of the source. */
+/** `npm run build:bundles`, in a copy of the source. */
 import { execFile } from "node:child_process";
 import {
   cpSync,

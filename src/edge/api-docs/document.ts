@@ -25,7 +25,7 @@ export interface ResponseSchemas {
 }
 
 /**
- * Describes the API as OpenAPI 3.1. `npm run generate` stores the result in document.generated.ts. The Worker serves
+ * Describes the API as OpenAPI 3.1. `npm run build:bundles` stores the result in document.generated.ts. The Worker serves
  * that file and does not import this one, because the libraries would slow every cold start.
  */
 export function createOpenApiDocument(
