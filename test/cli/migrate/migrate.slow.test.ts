@@ -216,6 +216,23 @@ describe("migrate", () => {
     expect(await migration.copy()).toBe("copied 2 keys, deleted 0, compared 3");
   });
 
+  test.each([[["session"]], [["a", "session"]]])(
+    "without its state files, revives none of %j unless it may overwrite",
+    async (names) => {
+      const migration = new Migration();
+      for (const name of names) migration.source.items.set(name, { value: "1" });
+      await migration.copy();
+      for (const ending of ["", ".keys"]) rmSync(migration.state + ending);
+      await migration.cli.output(["del", "session"]);
+      for (let run = 0; run < 2; run++) {
+        const { code, stderr } = await migration.run();
+        expect([code, stderr]).toEqual([4, expect.stringContaining("add --overwrite")]);
+      }
+      expect(await migration.content()).toHaveLength(names.length - 1);
+      expect(await migration.copy("--overwrite")).toContain("copied 1 key");
+    },
+  );
+
   test("without its list of keys, copies no missing key once others have written", async () => {
     const migration = new Migration();
     for (const name of ["a", "session"]) migration.source.items.set(name, { value: "1" });
@@ -652,6 +669,13 @@ class NewStore {
 const beginsAgain = expect.stringContaining("quorumkv: beginning again, since ");
 
 describe("migrate into a namespace that may not be that of the last run", () => {
+  test("needs no state file for a namespace that was created with a history", async () => {
+    const store = new NewStore();
+    expect((await store.run("ns", "create", store.namespace, "--history", "1d")).code).toBe(0);
+    await store.copy("a");
+    expect(await store.values()).toBe("a 1");
+  });
+
   test("knows its own values in a namespace that it has created", async () => {
     const store = new NewStore();
     await store.copy("a", "b", "c");
@@ -700,7 +724,7 @@ describe("migrate into a namespace that may not be that of the last run", () => 
     await store.migrate();
     const file = join(folder, "backup.ndjson");
     writeFileSync(file, backup);
-    await store.run("import", "--replace", file);
+    await store.run("import", "--replace", "--no-safety-backup", file);
     const { code, stderr } = await store.migrate();
     expect([code, stderr]).toEqual([0, expect.stringContaining("does not have: b\n")]);
     expect(await store.values()).toBe("a 1, b 1");
