@@ -23,7 +23,7 @@ export const erasureStages = [
   "downloads",
   /** The replica rewrites the blocks that have tombstones and old versions. */
   "tables",
-  /** The replica removes values from the stored changes, which serve watches. */
+  /** The replica removes values from the stored changes, which serve watches. It also has this stage while it searches the stored responses. */
   "changes",
   /** The replica removes entries from the log. */
   "log",
@@ -38,4 +38,6 @@ export type ErasureStage = (typeof erasureStages)[number];
 export interface ErasureProgress {
   readonly stage: ErasureStage;
   readonly storageBytes: number;
+  /** In the stage `done`: the expiry of the last stored response that has a value, as Unix time in ms. Left out without one. */
+  readonly responsesUntilMs?: number;
 }

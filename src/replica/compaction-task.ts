@@ -38,6 +38,13 @@ export interface CompactionTaskPorts extends ErasurePorts {
   readonly scheduleAlarm: () => void;
 }
 
+/** The search of the stored responses after the erasure of an index. Each poll does a step. */
+interface ResponseSearch {
+  readonly index: number;
+  readonly steps: Iterator<undefined, number>;
+  untilMs?: number | undefined;
+}
+
 export class CompactionTask implements SlowTask {
   readonly erasure: Erasure;
   readonly #ports: CompactionTaskPorts;
@@ -49,6 +56,7 @@ export class CompactionTask implements SlowTask {
   #isRunning = false;
   /** True if a snapshot export was open after the last event. */
   #wasExporting = false;
+  #search: ResponseSearch | null = null;
 
   constructor(ports: CompactionTaskPorts) {
     this.#ports = ports;
@@ -101,7 +109,18 @@ export class CompactionTask implements SlowTask {
       this.#plannedMs = clock.nowMs() + watchdogMs;
       this.run();
     }
-    return { stage: this.erasure.stageOf(index), storageBytes: storage.usedBytes };
+    const progress = { stage: this.erasure.stageOf(index), storageBytes: storage.usedBytes };
+    return progress.stage === "done" ? { ...progress, ...this.#searchResponses(index) } : progress;
+  }
+
+  /** A stored response must outlast the erasure, because it can be the only copy of a value for a retry. */
+  #searchResponses(index: number): Partial<ErasureProgress> {
+    // The result for a later index also holds for an earlier one, so simultaneous compactions share a search.
+    if (this.#search === null || this.#search.index < index)
+      this.#search = { index, steps: this.#ports.storage.state.idempotencyRecords.searchValues() };
+    const untilMs = (this.#search.untilMs ??= this.#search.steps.next().value);
+    if (untilMs === undefined) return { stage: "changes" };
+    return untilMs > 0 ? { responsesUntilMs: untilMs } : {};
   }
 
   async #runSlices(): Promise<void> {
