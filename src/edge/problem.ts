@@ -76,6 +76,8 @@ export const problemKinds = {
   backup_locked: { status: 409, title: "Backup locked", retryable: false },
   backup_damaged: { status: 409, title: "Backup damaged", retryable: false },
   wrong_piece: { status: 409, title: "Wrong piece", retryable: false },
+  overwrite_required: { status: 409, title: "Overwrite required", retryable: false },
+  history_not_kept: { status: 409, title: "History not kept", retryable: false },
   too_many_keys: { status: 409, title: "Too many keys", retryable: false },
   compacted: { status: 410, title: "Compacted", retryable: false },
   response_discarded: { status: 410, title: "Response discarded", retryable: false },

@@ -44,6 +44,8 @@ export type ProblemCode =
   | "backup_locked"
   | "backup_damaged"
   | "wrong_piece"
+  | "overwrite_required"
+  | "history_not_kept"
   | "too_many_keys"
   | "compacted"
   | "response_discarded"

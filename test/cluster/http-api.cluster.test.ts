@@ -612,7 +612,7 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
   },
   "parameters of /import: key_column": async () => {
     const table = Buffer.from("code,country\ncolumns/AT,Österreich\n", "latin1");
-    const query = "key_column=code&value_column=country&encoding=windows-1252";
+    const query = "key_column=code&value_column=country&encoding=windows-1252&overwrite";
     expect((await api.send("POST", `/import?${query}`, table)).json).toMatchObject({ imported: 1 });
     expect((await api.send("GET", "/keys/columns/AT")).text).toBe("Österreich");
   },
@@ -1091,6 +1091,9 @@ const elsewhere: Readonly<Record<string, string>> = {
   "parameters of /v1/ns/{namespace}: backups": "test/client/namespaces.slow.test.ts",
   "parameters of /v1/ns/{namespace}: revoke_tokens": "test/cluster/access.cluster.test.ts",
   "errors: wrong_piece": "test/edge/export/restore.slow.test.ts",
+  "errors: overwrite_required": "test/service/data/unnamed-losses.slow.test.ts",
+  "errors: history_not_kept": "test/service/data/unnamed-losses.slow.test.ts",
+  "parameters of /import: drop_history": "test/service/data/unnamed-losses.slow.test.ts",
   "errors: storage_full": "test/edge/group/attempts/outcomes.test.ts",
   "errors: too_many_keys": "limits: deleted keys",
   "errors: too_many_leases": "test/edge/api/leases.test.ts",

@@ -75,6 +75,8 @@ const membersOf: Partial<Record<ProblemCode, readonly (readonly string[])[]>> = 
   revisions_exhausted: [[], ["imported"]],
   backup_damaged: [[], ["imported"]],
   backup_not_found: [[], ["imported"]],
+  overwrite_required: [["imported"], ["imported", "earlier", "skip"]],
+  history_not_kept: [["imported"]],
   wrong_piece: [["expected_piece", "imported"]],
 };
 

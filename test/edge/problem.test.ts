@@ -46,6 +46,8 @@ const codes: Readonly<Record<ProblemCode, readonly [status: number, retryable: b
   retry_with_other_permissions: [409, false],
   revisions_exhausted: [409, false],
   wrong_piece: [409, false],
+  overwrite_required: [409, false],
+  history_not_kept: [409, false],
   too_many_keys: [409, false],
   compacted: [410, false],
   response_discarded: [410, false],

@@ -199,7 +199,8 @@ class Search {
       () => this.#ask("DELETE", `/leases/${lease()}`),
       () => kv.deletePrefix(draws.pick(["notes/a", "notes/%"])),
       () => kv.txn().delete(key()).put(key(), value()).commit(),
-      () => this.#ask("POST", "/import", JSON.stringify([{ key: key(), value: value() }])),
+      () =>
+        this.#ask("POST", "/import?overwrite", JSON.stringify([{ key: key(), value: value() }])),
       () => items(kv).delete(draws.pick(ids)),
       enqueue,
       enqueue,

@@ -92,6 +92,30 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await page.getByText("This namespace has no keys yet").waitFor();
   });
 
+  test("replaces keys without a safety backup only after that choice is ticked", async () => {
+    const { page } = dashboard;
+    const kv = await dashboard.createNamespace("unsaved");
+    await kv.put("a", "1");
+    const header = '{"format":"quorumkv-export","version":1,"namespace":"x","revision":0}';
+    const buffer = Buffer.from(
+      `${header}\n{"key":"b","value":"2"}\n{"done":true,"count":1,"revision":0}\n`,
+    );
+    await dashboard.open("#/unsaved/keys");
+    await page.getByRole("switch", { name: "Edit mode" }).click();
+    await page
+      .getByLabel("Import a file")
+      .setInputFiles({ name: "x.ndjson", mimeType: "text/plain", buffer });
+    await page.getByLabel("Delete all other keys").check();
+    await page.getByText("This cannot be undone, because backups are not set up").waitFor();
+    await page.getByLabel("to confirm").fill("unsaved");
+    const replace = page.getByRole("button", { name: "Replace all keys" });
+    expect(await replace.isDisabled()).toBe(true);
+    await page.getByLabel("Replace without a safety backup").check();
+    await replace.click();
+    await page.getByText("1 key imported").waitFor();
+    expect([await kv.get("a"), await kv.get("b")]).toEqual([null, "2"]);
+  });
+
   test("warns that a deletion cannot be undone if backups are not set up", async () => {
     const { page, kv } = dashboard;
     await dashboard.createNamespace("doomed");

@@ -42,7 +42,7 @@ describe.skipIf(browserPath === null)("The dashboard of a large store", () => {
   const fill = (namespace: string, keys: readonly (readonly [string, string])[]): Promise<void> =>
     store.send(
       "POST",
-      `${namespace}/import`,
+      `${namespace}/import?overwrite`,
       JSON.stringify(keys.map(([key, value]) => ({ key, value }))),
     );
 

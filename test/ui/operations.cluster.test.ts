@@ -210,13 +210,16 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await dashboard.open("#/shop/backups");
     await editMode();
     await button("Restore").click();
-    await dialog.getByText("its history, if it has more than 1,500 keys").waitFor();
+    await dialog.getByText("1,500 keys, with every write that the backup lacks").waitFor();
+    expect(await dialog.getByText("Delete the history").count()).toBe(0);
     await button("Cancel").click();
     await shop.put("later", "1");
     await button("Restore").click();
     await dialog.getByText("1,501 keys, with every write that the backup lacks").waitFor();
     await dialog.getByText("its history", { exact: true }).waitFor();
     await page.getByLabel("to confirm").fill("shop");
+    expect(await button("Replace all keys").isDisabled()).toBe(true);
+    await page.getByLabel("Delete the history").check();
     await page.route(/safety=true/, (route) => route.fulfill({ status: 400, body: "mock" }));
     await button("Replace all keys").click();
     await dialog.getByText("the safety backup has failed").waitFor();

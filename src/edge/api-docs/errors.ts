@@ -121,6 +121,8 @@ const ownErrors: Readonly<Record<string, Codes>> = {
     "revisions_exhausted",
     "too_many_leases",
     "wrong_piece",
+    "overwrite_required",
+    "history_not_kept",
   ],
   createBackup: [...noReplica, "namespace_not_found", "backup_not_found"],
   continueBackup: [...noReplica, "namespace_not_found"],

@@ -4,6 +4,7 @@ import { findBackups } from "../../admin/backups.ts";
 import { countKeys, readHistory } from "../../admin/facts.ts";
 import { Stopped } from "../../admin/operation.ts";
 import type { Guarded, GuardOptions, Stage } from "../../admin/safety.ts";
+import { hasCode } from "../../client/error.ts";
 import { formatBytes, formatCount } from "../model/format.ts";
 import { allows } from "../model/scope.ts";
 import { formatTotal } from "../model/total.ts";
@@ -18,7 +19,7 @@ import { hasKeys } from "../store/keys.ts";
 export interface Losses {
   /** Lists what will be lost, and offers a safety backup. */
   readonly notice: VNode;
-  /** False until `notice` describes the namespace. */
+  /** False until `notice` describes the namespace, and the user has accepted the losses that need it. */
   readonly isReady: boolean;
   /** Runs the operation as the user has confirmed it, shows its stages, and offers its undo afterwards. */
   readonly guard: <Result>(
@@ -38,6 +39,11 @@ const maxKeptKeys = 1500;
 export function useLosses(namespace: string, source: "the backup" | "the file" | null): Losses {
   const { store, scope, undo } = useApp();
   const [isWanted, setWanted] = useState(true);
+  // Each has the name of a namespace, so that it does not hold for another target.
+  const [withoutBackup, setWithoutBackup] = useState<string | null>(null);
+  const [withoutHistory, setWithoutHistory] = useState<string | null>(null);
+  const [refusedForHistory, setRefusedForHistory] = useState<string | null>(null);
+  const dropHistory = withoutHistory === namespace;
   const settled = useSettled(namespace, 400);
   const { data, isLoading, reload } = useLoad(
     async (signal) => {
@@ -88,10 +94,12 @@ export function useLosses(namespace: string, source: "the backup" | "the file" |
     };
     report(unchanged);
     try {
-      return await operate({ signal, onProgress, earlier, safety: isWanted && obstacle === null });
+      const safety = isWanted && obstacle === null;
+      return await operate({ signal, onProgress, earlier, safety, dropHistory });
     } catch (error) {
       const { effect } = error as Stopped<Guarded>;
       if (error instanceof Stopped) {
+        if (hasCode(error.cause, "history_not_kept")) setRefusedForHistory(namespace);
         if (effect.outcome !== "unknown") keep(null);
         attempts.current.set(namespace, { effect, point });
         report(effect.outcome === "unknown" ? unknown : unchanged);
@@ -103,7 +111,11 @@ export function useLosses(namespace: string, source: "the backup" | "the file" |
   if (isEmpty && source !== null)
     return { isReady, guard, notice: <p>{namespace} has no keys to lose.</p> };
   const { total, history, backups } = data;
-  const isHistoryLost = source === null || (total?.count ?? 0) > maxKeptKeys;
+  // Only the store knows the size of the values.
+  const asksForHistory =
+    refusedForHistory === namespace ||
+    (source !== null && Boolean(history?.keep) && (total?.count ?? 0) > maxKeptKeys);
+  const asksForBackup = source !== null && obstacle !== null;
   const notice = (
     <>
       <div class="notice bad">
@@ -118,14 +130,37 @@ export function useLosses(namespace: string, source: "the backup" | "the file" |
               ? `its locks, and its leases except those in ${source}`
               : "its leases and locks"}
           </li>
-          {history?.keep === null ? null : (
-            <li>its history{isHistoryLost ? "" : ", if it has more than 1,500 keys or 32 MiB"}</li>
-          )}
+          {asksForHistory || (source === null && history?.keep !== null) ? (
+            <li>its history</li>
+          ) : null}
         </ul>
         {source === null && backups?.length
           ? `It keeps its ${formatCount(backups.length, "backup")}.`
           : null}
       </div>
+      {asksForHistory ? (
+        <>
+          <Checkbox
+            isChecked={dropHistory}
+            onChange={(is) => setWithoutHistory(is ? namespace : null)}
+          >
+            Delete the history
+          </Checkbox>
+          <p class="hint">
+            The history cannot keep more than 1,500 replaced keys or 32 MiB. To keep it, return to
+            an earlier time with <code>quorumkv restore</code>, import without deleting other keys,
+            or restore into a new namespace.
+          </p>
+        </>
+      ) : null}
+      {asksForBackup ? (
+        <Checkbox
+          isChecked={withoutBackup === namespace}
+          onChange={(is) => setWithoutBackup(is ? namespace : null)}
+        >
+          Replace without a safety backup
+        </Checkbox>
+      ) : null}
       {obstacle === null ? (
         <Checkbox isChecked={isWanted} onChange={setWanted}>
           Make a safety backup first
@@ -138,7 +173,9 @@ export function useLosses(namespace: string, source: "the backup" | "the file" |
       </p>
     </>
   );
-  return { isReady, guard, notice };
+  const isAccepted =
+    (!asksForHistory || dropHistory) && (!asksForBackup || withoutBackup === namespace);
+  return { isReady: isAccepted, guard, notice };
 }
 
 const describeStage = (stage: Exclude<Stage, { stage: "backed_up" | "committing" }>): string =>

@@ -171,7 +171,7 @@ test.each([
   ["import", '[{"key":"a","value":"new"}]'],
   ["import", '{"a":"new"}'],
   [
-    "import --replace",
+    "import --replace --no-safety-backup",
     '{"format":"quorumkv-export","version":1,"namespace":"a","revision":1}\n{"done":true,"count":0,"revision":1}\n',
   ],
 ])("%s stores nothing if its input fails after %j", async (line, start) => {

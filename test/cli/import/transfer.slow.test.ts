@@ -500,9 +500,10 @@ describe("import --replace", () => {
     const first = '{"format":"quorumkv-export","version":1,"namespace":"a","revision":1}';
     const text = [first, ...keys.map(line), '{"done":true,"count":13,"revision":1}'].join("\n");
     await cli.output(["put", "old", "1"]);
-    expect((await cli.run(["import", "--replace"], { stdin: [text.slice(0, -2)] })).code).toBe(1);
+    const replace = ["import", "--replace", "--no-safety-backup"];
+    expect((await cli.run(replace, { stdin: [text.slice(0, -2)] })).code).toBe(1);
     expect(await cli.output(["ls"])).toBe("old\n");
-    const { stderr } = await cli.run(["import", "--replace"], { stdin: [text] });
+    const { stderr } = await cli.run(replace, { stdin: [text] });
     expect(stderr).toMatch(
       /^quorumkv: the store is .*\nquorumkv: warning: replacing [^]*\nquorumkv: imported 13 keys\n$/,
     );

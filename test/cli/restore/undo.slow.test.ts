@@ -115,7 +115,9 @@ test("An export with --prefix can be imported, but replaces no namespace", async
   const file = await (await open()).output(["export", "--prefix", "o/"]);
   const cli = await open({ kept: "1" });
   for (const text of [file, `[${file.trim().replaceAll("\n", ",\n")}]`]) {
-    const { stderr } = await cli.run(["import", "--replace"], { stdin: [text] });
+    const { stderr } = await cli.run(["import", "--replace", "--no-safety-backup"], {
+      stdin: [text],
+    });
     expect(stderr).toContain("only the keys with a prefix");
     for (const query of ["replace", "replace&dry_run", "replace&restore=a&piece=1"]) {
       await expect(cli.send("POST", `/import?${query}`, text)).rejects.toThrow("with a prefix");
@@ -123,14 +125,14 @@ test("An export with --prefix can be imported, but replaces no namespace", async
   }
   await cli.output(["import"], { stdin: [file] });
   expect(await cli.values()).toEqual({ kept: "1", "o/1": "old", "o/2": "old" });
-  await cli.send("POST", "/import", file);
+  await cli.send("POST", "/import?overwrite", file);
 });
 
 test.each([
   "del --prefix o/",
   "del o/1 o/2",
   "import",
-  "import --replace",
+  "import --replace --no-safety-backup",
   "restore --revision 1 --yes",
   "ns delete NS --yes",
   "ns create NS --history none --yes",

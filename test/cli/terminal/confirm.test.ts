@@ -42,7 +42,7 @@ describe("On a terminal", () => {
         ["del", "--prefix", "tmp/"],
         ["del", "--all"],
         ["ns", "delete", namespace],
-        ["import", "--replace", import.meta.filename],
+        ["import", "--replace", "--no-safety-backup", import.meta.filename],
       ]) {
         const { code, stderr } = await cli.run(args, { terminals, stdin });
         expect(code, args.join(" ")).toBe(1);
@@ -105,7 +105,7 @@ describe("On a terminal", () => {
     expect((await create("none", "y")).stdout).toMatch(/^history +none$/m);
   });
 
-  test.each(["del --all", "ns delete NAME", "import --replace"])(
+  test.each(["del --all", "ns delete NAME", "import --replace --no-safety-backup"])(
     "%s asks again if keys were added after it has counted them",
     async (line) => {
       const { cli, namespace, left } = await open();
@@ -141,7 +141,9 @@ describe("On a terminal", () => {
   test("the rest of the typed input belongs to the command", async () => {
     const { cli, left } = await open();
     const stdin = ["y\n", file];
-    expect((await cli.run(["import", "--replace"], { terminals, stdin })).code).toBe(0);
+    expect(
+      (await cli.run(["import", "--replace", "--no-safety-backup"], { terminals, stdin })).code,
+    ).toBe(0);
     expect(await left()).toEqual(["new"]);
   });
 
@@ -169,7 +171,10 @@ describe("Without a terminal", () => {
     async (some) => {
       const { cli, left } = await open();
       const stdin = [file];
-      const replaced = await cli.run(["import", "--replace"], { terminals: some, stdin });
+      const replaced = await cli.run(["import", "--replace", "--no-safety-backup"], {
+        terminals: some,
+        stdin,
+      });
       expect([replaced.code, replaced.stderr]).toEqual([0, expect.not.stringContaining("?")]);
       expect(await left()).toEqual(["new"]);
       expect((await cli.run(["del", "--prefix", "n"], { terminals: some })).code).toBe(0);

@@ -109,27 +109,38 @@ const files = {
     return forward(binding, "PUT", `${kvValues}/${key}`, body, headers);
   },
   "an import of an export": (binding, key) =>
-    forward(binding, "POST", "/v1/ns/shop/import", streamOf(exportOf(key), broken)),
+    forward(binding, "POST", "/v1/ns/shop/import?overwrite", streamOf(exportOf(key), broken)),
   "a restore": (binding, key) =>
     forward(binding, "POST", "/v1/ns/shop/import?replace", streamOf(exportOf(key), broken)),
   "an import of JSON": (binding, key) => {
     const body = streamOf(`[{"key":"${key}","value":"new"}`, broken);
-    return forward(binding, "POST", "/v1/ns/shop/import", body);
+    return forward(binding, "POST", "/v1/ns/shop/import?overwrite", body);
   },
   "an import of gzip": async (binding, key) => {
     const body = streamOf((await gzip(`key,value\n${key},new\n`)).slice(0, -4), broken);
-    return forward(binding, "POST", "/v1/ns/shop/import", body);
+    return forward(binding, "POST", "/v1/ns/shop/import?overwrite", body);
   },
   "an import of CSV": (binding, key) =>
-    forward(binding, "POST", "/v1/ns/shop/import", streamOf(`key,value\n${key},ne`, broken)),
+    forward(
+      binding,
+      "POST",
+      "/v1/ns/shop/import?overwrite",
+      streamOf(`key,value\n${key},ne`, broken),
+    ),
   "an import of JSON Lines": (binding, key) => {
     const body = streamOf(`{"key":"${key}","value":"new"}\n{"key":"b","value":"1"}\n`, broken);
-    return forward(binding, "POST", "/v1/ns/shop/import?format=list", body);
+    return forward(binding, "POST", "/v1/ns/shop/import?format=list&overwrite", body);
   },
   "an import of CSV with a length": (binding, key) => {
     const text = `key,value\n${key},ne`;
     const headers = { "Content-Length": String(text.length + 1) };
-    return forward(binding, "POST", "/v1/ns/shop/import", streamOf(text, broken), headers);
+    return forward(
+      binding,
+      "POST",
+      "/v1/ns/shop/import?overwrite",
+      streamOf(text, broken),
+      headers,
+    );
   },
 };
 
@@ -143,7 +154,7 @@ const wholeFiles = {
 
 for (const [name, create] of Object.entries(wholeFiles))
   files[name] = async (binding, key) =>
-    forward(binding, "POST", "/v1/ns/shop/import", streamOf(await create(key)));
+    forward(binding, "POST", "/v1/ns/shop/import?overwrite", streamOf(await create(key)));
 
 export default {
   async fetch(request, env, context) {

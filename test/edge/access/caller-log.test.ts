@@ -106,7 +106,7 @@ describe("Removals", () => {
     ["many missing keys in Workers KV", () => deleteInWorkersKv(keys(200).slice(1))],
     ["a lease without keys", () => revokeLease([])],
     ["a dry run", () => importOwn("?replace&dry_run")],
-    ["an import that adds keys", () => importOwn("")],
+    ["an import that adds keys", () => importOwn("?overwrite")],
     ["a namespace without new settings", () => succeed("PUT", "")],
     ["the progress of a compaction", () => succeed("POST", "/compact?index=1")],
     ["a missing backup", () => store.send("DELETE", "/backups/2027-01-31T03-00-00Z-1")],

@@ -343,7 +343,7 @@ export class RandomRequests {
     const file = `${head}\n${line}\n{"done":true,"count":1,"revision":1}\n`;
     return this.pick<ModelRequest>([
       { method: "GET", path: "/export", needs: [["read", everyKey]] },
-      { method: "POST", path: "/import", body: file, needs: [["write", everyKey]] },
+      { method: "POST", path: "/import?overwrite", body: file, needs: [["write", everyKey]] },
       { method: "POST", path: "/import?replace", body: file, needs: [["write", everyKey]] },
       { method: "GET", path: "/history", needs: [["read", "any"]] },
       { method: "GET", path: "", needs: [["read", "any"]], orNeeds: ["admin", everyKey] },

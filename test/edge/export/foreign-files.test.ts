@@ -189,7 +189,9 @@ describe("The response reports", () => {
       ignored: { id: 2, color: 1 },
     });
     const array = '[{"key":"a","value":"x","color":"red","size":null}]';
-    expect(await jsonIn(await importFile(store, array))).toMatchObject({ ignored: { color: 1 } });
+    expect(await jsonIn(await importFile(store, array, "?overwrite"))).toMatchObject({
+      ignored: { color: 1 },
+    });
   });
 
   test("keys that occur again, of which the last value counts", async () => {

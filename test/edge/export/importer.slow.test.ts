@@ -47,7 +47,7 @@ describe("an import", () => {
     const { body } = await filled();
     const other = new StoreUnderTest();
     await other.put("mine");
-    await imported(other, body);
+    await imported(other, body, "?overwrite");
     expect(await other.valueOf("mine")).toBe("value");
     const old = (await other.get("k1")).headers;
     const { revision } = await jsonIn<{ revision: number }>(

@@ -30,6 +30,7 @@ const parameterRows: Readonly<Record<string, Row>> = {
   cursor: ["GET /keys?cursor=X", "abc", "exactly as received"],
   delimiter: ["GET /keys?delimiter=X", "", "at least one character"],
   deleted: ["GET /cluster/members?deleted=X", "yes", flags],
+  drop_history: ["POST /import?replace&drop_history=X", "yes", flags],
   dry_run: ["POST /import?dry_run=X", "yes", flags],
   end: ["GET /keys?end=X", longText, "at most 2048 bytes"],
   expires: ["PUT /keys/a?expires=X", "tomorrow", "a Unix time in seconds"],

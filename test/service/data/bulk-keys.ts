@@ -13,7 +13,10 @@ export const importLines = (
   lines: readonly string[],
   { from = "enam", isolate = 0 }: { from?: Region; isolate?: number } = {},
 ): Promise<TimedResponse> =>
-  world.succeed(from, "POST", "/import?format=jsonl", { body: lines.join("\n"), isolate });
+  world.succeed(from, "POST", "/import?format=jsonl&overwrite", {
+    body: lines.join("\n"),
+    isolate,
+  });
 
 /** Runs `work` while other clients put and get a key ten times a second. Returns the statuses of their failed requests. */
 export async function failuresDuring(

@@ -15,7 +15,7 @@ async function fill(world: World, count: number): Promise<void> {
   const lines = Array.from({ length: count }, (_, i) =>
     JSON.stringify({ key: keyOf(i), value: valueOf(i) }),
   );
-  await world.succeed("enam", "POST", "/import?format=jsonl", { body: lines.join("\n") });
+  await world.succeed("enam", "POST", "/import?format=jsonl&overwrite", { body: lines.join("\n") });
   await world.pause(5000);
   world.deploy();
   await world.succeed("enam", "PUT", "/keys/z", { body: "1" });

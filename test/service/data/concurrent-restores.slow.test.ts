@@ -65,7 +65,7 @@ test("The CLI waits a minute for an abandoned restore, and then takes its place"
     await store.send("POST", "/import?replace&restore=monday&piece=1", header);
     const beganMs = store.world.agenda.nowMs;
     const stdin = [header + keyAndEnd("new")];
-    const { code } = await store.cli("import - -n shop --replace", { stdin });
+    const { code } = await store.cli("import - -n shop --replace --no-safety-backup", { stdin });
     expect([code, await store.send("GET", "/keys/a")]).toEqual([0, "new"]);
     expect(store.world.agenda.nowMs - beganMs).toBeGreaterThan(59_000);
     expect(store.world.agenda.nowMs - beganMs).toBeLessThan(100_000);

@@ -96,7 +96,7 @@ test("A late request does not bring a deleted namespace back with the parts of a
   inWorld({}, async (world) => {
     await world.succeed("enam", "DELETE", "/v1/ns/shop?confirm=shop");
     const body = linesOf(1, 1_100_000).join();
-    await world.ask("enam", "POST", "/import?format=jsonl&attempt=a.0.1", { body });
+    await world.ask("enam", "POST", "/import?format=jsonl&overwrite&attempt=a.0.1", { body });
     expect((await world.ask("enam", "GET", "/v1/ns/shop")).status).toBe(404);
   }));
 

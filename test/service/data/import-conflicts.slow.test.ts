@@ -113,6 +113,6 @@ test("Keeping keys costs no further call in an empty namespace", () =>
       return Date.now() - startMs;
     };
     await store.send("PUT", "/keys/a", "awake");
-    const plainMs = await timeOf("", "k/");
+    const plainMs = await timeOf("&overwrite", "k/");
     expect(await timeOf("&overwrite=false&attempt=x.0.1", "m/")).toBeLessThan(1.1 * plainMs);
   }));

@@ -141,7 +141,9 @@ test("An import ends with an unknown outcome if the replicas stay silent", () =>
       for (const id of ["1", "2", "3"]) world.strike(id, "silent");
     });
     const body = linesOf(900, 200).join("\n");
-    const { text, ms } = await world.ask("enam", "POST", "/import?format=jsonl", { body });
+    const { text, ms } = await world.ask("enam", "POST", "/import?format=jsonl&overwrite", {
+      body,
+    });
     expect(JSON.parse(text)).toMatchObject({ outcome: "unknown", imported: 128 });
     expect(ms).toBeLessThan(25_000);
   }));

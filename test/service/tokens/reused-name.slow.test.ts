@@ -80,7 +80,7 @@ describe.each(["off", "on"])("With batchers %s", (BATCHERS) => {
     ["POST /locks/b?ttl=10"],
     ["DELETE /locks/held?token=HELD"],
     ["PUT /locks/held?token=HELD"],
-    ["POST /import", file],
+    ["POST /import?overwrite", file],
     ["POST /import?replace", file],
     ["PUT /history?keep=1h"],
     ["PUT ", '{"history":"1h"}'],

@@ -391,7 +391,7 @@ describe("A request that loses its replicas after any write", () => {
     ["put", "deleted", put("1")],
     ["release", "existing", release(deleteLockKey)],
     ["restore", "existing", post("/import?replace", lines(headerWithHistory, item, trailer))],
-    ["import", "existing", post("/import", lines(...manyKeys))],
+    ["import", "existing", post("/import?overwrite", lines(...manyKeys))],
     ["configuration", "missing", configure],
     ["configuration", "existing", configure],
     ["deletion", "existing", ({ name, ns }) => ["DELETE", `${ns}?confirm=${name}`]],

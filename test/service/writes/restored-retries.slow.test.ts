@@ -92,7 +92,7 @@ describe.each<IdHeader>(["Idempotency-Key", "KV-Request-Id"])("A retry with its 
       await account.restore(saved);
       // So many keys cause a checkpoint.
       const keys = Array.from({ length: 300 }, (_, i) => [`k${i}`, ""]);
-      await world.succeed("enam", "POST", "/import", {
+      await world.succeed("enam", "POST", "/import?overwrite", {
         body: JSON.stringify(Object.fromEntries(keys)),
       });
       await world.pause(2000);

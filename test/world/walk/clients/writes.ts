@@ -181,6 +181,7 @@ export class Writes {
     await this.#writer.send(at, {
       method: "POST",
       path: "/import",
+      query: { overwrite: "true" },
       body,
       txn: { if: [], then: puts },
       toAnswer: ({ json }) => ({

@@ -1,0 +1,81 @@
+/** Finds what an import would destroy although its request has not named it. */
+import { maxKeptState } from "../../kv/history.ts";
+import { allKeys, type KeyRange } from "../../kv/key-range.ts";
+import type { ListResult } from "../../protocol/client.ts";
+import { maxListKeys } from "../../protocol/limits.ts";
+import { Deadline } from "../deadline.ts";
+import { omitUndefined } from "../defined.ts";
+import type { ReplicaGroupClient } from "../group/calls/client.ts";
+import { execute } from "../group/execute.ts";
+import { Problem } from "../problem.ts";
+
+/** A check of the history is not repeated within this time, in ms, which saves a small restore a round trip. */
+const recentMs = 1000;
+
+export class Losses {
+  readonly #group: ReplicaGroupClient;
+  readonly #timeoutMs: number;
+  #checkedMs = -Infinity;
+
+  constructor(group: ReplicaGroupClient, timeoutMs: number) {
+    this.#group = group;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /** @throws Problem if the namespace has keys, which an import without `overwrite` must not touch. */
+  async requireNoKeys(): Promise<void> {
+    if ((await this.#list(allKeys, 1)).items.length === 0) return;
+    const detail =
+      "the namespace has keys: add overwrite=false to keep those that have another value, or overwrite=true to replace them";
+    throw new Problem("overwrite_required", detail);
+  }
+
+  /** Returns whether a replacement of all keys would delete the history. The rule is that of `History.addAll`. */
+  async includeHistory(at?: number): Promise<boolean> {
+    this.#checkedMs = Date.now();
+    let [keys, bytes] = [0, 0];
+    for (let range: KeyRange | null = allKeys; range !== null;) {
+      const { items, isKept, rest }: ListResult = await this.#list(range, maxListKeys, at);
+      if (!isKept) return false;
+      keys += items.length;
+      for (const item of items)
+        if (item.type === "key" && item.found.large === null) bytes += item.found.size;
+      if (keys > maxKeptState.keys || bytes > maxKeptState.bytes) return true;
+      range = rest;
+    }
+    return false;
+  }
+
+  /**
+   * Repeats that check at the end of an upload, during which the namespace can have grown. The restore itself may have turned
+   * the history on, so a history that has begun with too many keys does not count.
+   */
+  async includeHistoryByNow(): Promise<boolean> {
+    if (Date.now() - this.#checkedMs < recentMs || !(await this.includeHistory())) return false;
+    const deadline = new Deadline(this.#timeoutMs);
+    const { result } = await execute(this.#group, { type: "retention" }, { deadline });
+    if (result.type !== "retention" || result.from === null) return false;
+    try {
+      return !(await this.includeHistory(result.from));
+    } catch (error) {
+      // The history has just dropped its oldest revision, so it is older than the restore.
+      if (error instanceof Problem && error.code === "compacted") return true;
+      throw error;
+    }
+  }
+
+  async #list(range: KeyRange, limit: number, at?: number): Promise<ListResult> {
+    const list = { type: "list", order: "ascending", fold: null, values: false } as const;
+    const request = { ...list, range, limit, ...omitUndefined({ at }) };
+    const deadline = new Deadline(this.#timeoutMs);
+    const { result } = await execute(this.#group, request, { deadline });
+    if (result.type !== "listed") throw new Error(`a list has the result ${result.type}`);
+    return result;
+  }
+}
+
+export const historyNotKept = (): Problem =>
+  new Problem(
+    "history_not_kept",
+    `this replacement would delete the history, because the namespace has more than ${maxKeptState.keys} keys or ${maxKeptState.bytes / 1024 ** 2} MiB of values. To keep the history, return to an earlier time with "quorumkv restore", import with overwrite instead of replace, or restore into a new namespace. To delete it, add drop_history (--drop-history in the CLI)`,
+  );
