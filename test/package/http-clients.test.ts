@@ -56,7 +56,7 @@ const generators = [
       import { getKey, import_, putKey } from "./hey";
       await putKey({ baseUrl, path: { namespace, key }, body: file });
       const { data } = await getKey({ baseUrl, path: { namespace, key }, parseAs: "blob" });
-      await import_({ baseUrl, path: { namespace }, query: { overwrite: true }, body: exported });`,
+      await import_({ baseUrl, path: { namespace }, query: { overwrite: "true" }, body: exported });`,
   },
   {
     name: "orval",
@@ -65,7 +65,7 @@ const generators = [
       import { _import, getKey, putKey } from "./store";
       await putKey(namespace, key, file);
       const { data } = await getKey(namespace, key);
-      await _import(namespace, exported, { overwrite: true });`,
+      await _import(namespace, exported, { overwrite: "true" });`,
   },
   {
     name: "openapi-fetch",
@@ -75,7 +75,7 @@ const generators = [
       import type { paths } from "./quorumkv";
       const api = createClient<paths>({ baseUrl });
       ${exampleWith("api-reference.md", "bodySerializer")}
-      await api.POST("/v1/ns/{namespace}/import", { params: { ...params, query: { overwrite: true } }, body: "", bodySerializer: () => exported });`,
+      await api.POST("/v1/ns/{namespace}/import", { params: { ...params, query: { overwrite: "true" } }, body: "", bodySerializer: () => exported });`,
   },
 ];
 
