@@ -1,7 +1,7 @@
 /**
  * Refuses a snapshot that does not fit beside the present state. Otherwise the storage would become
  * full, the replica would restart without the chunks, and the leader would send them again, all of
- * which is billed. After one refusal, this instance refuses all further chunks.
+ * which is billed. After one refusal, this instance refuses all further chunks, and the replica has itself replaced.
  */
 
 import type { Message } from "../../../raft/messages.ts";
