@@ -73,6 +73,7 @@ export interface RestoreTable {
   /** Stores a new restore, which has no staged keys yet. */
   begin(restore: Restore): void;
   stageKeys(rows: readonly (readonly [key: string, row: Row])[]): void;
+  getStaged(key: string): Row | null;
   /** Replaces all present keys by the staged ones, without writing them again. */
   install(): void;
   /** Deletes the restore and its staged keys. */

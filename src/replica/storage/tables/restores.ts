@@ -5,6 +5,7 @@
  */
 
 import type { Restore, RestoreTable } from "../../../kv/staging/restores.ts";
+import type { Row } from "../../../kv/table.ts";
 import type { KeyedRow } from "../../ports.ts";
 import type { Generations } from "./generations.ts";
 
@@ -33,6 +34,10 @@ export class StoredRestores implements RestoreTable {
 
   stageKeys(rows: readonly KeyedRow[]): void {
     for (const [key, row] of rows) this.#generations.staged!.put(key, row);
+  }
+
+  getStaged(key: string): Row | null {
+    return this.#generations.staged!.get(key);
   }
 
   install(): void {
