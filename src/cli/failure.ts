@@ -103,6 +103,7 @@ const usageCodes: ReadonlySet<string> = new Set([
 const conflictCodes: ReadonlySet<string> = new Set([
   "precondition_failed",
   "lock_held",
+  "key_locked",
   "not_a_lock",
   "out_of_bounds",
 ]);

@@ -57,6 +57,7 @@ export const problemKinds = {
   method_not_allowed: { status: 405, title: "Method not allowed", retryable: false },
   membership_conflict: { status: 409, title: "Membership conflict", retryable: false },
   lock_held: { status: 409, title: "Lock held", retryable: true },
+  key_locked: { status: 409, title: "Key locked", retryable: false },
   not_a_lock: { status: 409, title: "Not a lock", retryable: false },
   not_a_number: { status: 409, title: "Not a number", retryable: false },
   out_of_range: { status: 409, title: "Number out of range", retryable: false },

@@ -20,6 +20,7 @@ export type ProblemCode =
   | "unauthorized"
   | "forbidden"
   | "origin_not_allowed"
+  | "key_locked"
   | "key_not_found"
   | "namespace_not_found"
   | "lease_not_found"
@@ -80,7 +81,7 @@ export interface ProblemFields extends ImportProgress {
   readonly succeeded?: boolean;
   /** A refused transaction: the position of the operation that failed. */
   readonly operation?: Integer;
-  /** `out_of_bounds`: the key of the counter. */
+  /** `out_of_bounds`: the key of the counter. `key_locked` of a transaction: the key of the lock. */
   readonly key?: string;
   /** `out_of_bounds`: the present value of the counter. */
   readonly value?: Integer;

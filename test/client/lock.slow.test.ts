@@ -158,7 +158,7 @@ test("The signal aborts when the key of a lock is put again", async () => {
   useVirtualTime();
   const { kv } = new ClientUnderTest();
   const lock = await kv.lock("job", { ttl: 1 });
-  await kv.put("job", "data");
+  await kv.put("job", "data", { ifRevision: lock.token });
   await lossOf(lock.signal, 0);
   const reason = "another client holds the lock, or has changed its key";
   expect(lock.signal.reason).toEqual(new Error(reason));

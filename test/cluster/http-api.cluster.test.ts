@@ -955,6 +955,10 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     await api.send("POST", "/locks/e1?ttl=60s");
     await api.fails("lock_held", "POST", "/v1/ns/default/locks/e1?ttl=60s");
   },
+  "errors: key_locked": async () => {
+    await api.send("POST", "/locks/locked?ttl=60s");
+    await api.fails("key_locked", "PUT", "/v1/ns/default/keys/locked");
+  },
   "errors: not_a_lock": async () => {
     await api.put("e2", "a value");
     await api.fails("not_a_lock", "POST", "/v1/ns/default/locks/e2?ttl=60s&wait=10s");

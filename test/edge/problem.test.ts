@@ -34,6 +34,7 @@ const codes: Readonly<Record<ProblemCode, readonly [status: number, retryable: b
   membership_conflict: [409, false],
   lock_held: [409, true],
   not_a_number: [409, false],
+  key_locked: [409, false],
   not_a_lock: [409, false],
   out_of_range: [409, false],
   out_of_bounds: [409, false],

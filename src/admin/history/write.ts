@@ -10,7 +10,7 @@ import type { Step } from "./plan.ts";
 /** The result of a write. Unless it is `written`, nothing was changed. */
 export type WriteResult =
   | { readonly type: "written" }
-  /** The keys of these steps are not in the state that the steps expect. */
+  /** The keys of these steps are not in the state that the steps expect, or are held locks. */
   | { readonly type: "mismatch"; readonly steps: readonly Step[] }
   | { readonly type: "leaseEnded"; readonly lease: string };
 
@@ -43,6 +43,7 @@ export async function writeSteps(
     if (error.code === "precondition_failed") {
       return { type: "mismatch", steps: failed.map((i) => steps[i]!) };
     }
+    if (error.code === "key_locked") return { type: "mismatch", steps: [steps[operation]!] };
     const lease = steps[operation]?.earlier?.lease ?? null;
     if (error.code === "lease_not_found" && lease !== null) return { type: "leaseEnded", lease };
     throw error;

@@ -52,10 +52,10 @@ describe("A key that is to be locked", () => {
 
   test("is no longer awaited once somebody has put a value that does not expire", async () => {
     const store = new StoreUnderTest();
-    await lock(store);
+    const { token } = await jsonIn<Lock>(await lock(store));
     const waiter = lock(store, "ttl=10s&wait=60s");
     await waitForWatch(store);
-    await store.put("jobs/nightly", "data");
+    await store.put("jobs/nightly", "data", { "If-Match": `"${token}"` });
     expect(await lineOf(await waiter)).toBe("409 not_a_lock");
   });
 });
@@ -64,18 +64,20 @@ describe("A lock without a KV-Lock-Id", () => {
   const key = "jobs/nightly";
   const inTransaction = (operation: object) => (store: StoreUnderTest) =>
     store.transact({ then: [operation] });
+  const shorten = (store: StoreUnderTest, token: number) =>
+    store.transact({ if: [{ key, create_revision: token }], then: [{ op: "touch", key, ttl: 1 }] });
 
-  test.each<[string, (store: StoreUnderTest) => Promise<Response>]>([
+  test.each<[string, (store: StoreUnderTest, token: number) => Promise<Response>]>([
     ["its key", (store) => store.delete(key)],
     ["a prefix", (store) => store.send("DELETE", "/keys?prefix=jobs/")],
     ["all keys", (store) => store.send("DELETE", "/keys?all")],
     ["its key in a transaction", inTransaction({ op: "delete", key })],
     ["a prefix in a transaction", inTransaction({ op: "delete_prefix", prefix: "jobs/" })],
-    ["its key by a short TTL", inTransaction({ op: "touch", key, ttl: 1 })],
+    ["its key by a short TTL", shorten],
   ])("stays closed after the deletion of %s until the holder releases it", async (_, remove) => {
     const store = new StoreUnderTest();
     const { token } = await jsonIn<Lock>(await lock(store));
-    expect((await remove(store)).ok).toBe(true);
+    expect((await remove(store, token)).ok).toBe(true);
     store.pass(2000);
     expect((await store.get(key)).status).toBe(404);
     const refusal = { code: "lock_held", detail: expect.stringMatching(`token=${token}$`) };
@@ -273,7 +275,8 @@ describe("A lock", () => {
     const store = new StoreUnderTest();
     const { token } = await jsonIn<Lock>(await lock(store));
     const other = await jsonIn<Lock>(await store.send("POST", "/leases?ttl=5s"));
-    await store.send("PUT", `/keys/jobs/nightly?lease=${other.lease}`, { body: "ann" });
+    const headers = { "If-Match": `"${token}"` };
+    await store.send("PUT", `/keys/jobs/nightly?lease=${other.lease}`, { body: "ann", headers });
     store.pass(4_000);
     expect(await lineOf(await renew(store, token))).toBe("412 precondition_failed");
     store.pass(1_000);

@@ -91,13 +91,59 @@ test("The holder of a restored lock knows of its loss before a standby gets the 
     await next.release();
   }));
 
-test("A lock that the export lacks is free at once", () =>
-  inWorld({}, async (world) => {
+describe("[U3] A held lock that the export lacks", () => {
+  /** Exports the keys, and returns a function that restores them. */
+  async function save(world: World): Promise<() => Promise<unknown>> {
     const body = (await world.succeed("enam", "GET", "/export")).text;
-    expect((await acquire(world, "first")).status).toBe(200);
-    await world.succeed("enam", "POST", "/import?replace", { body });
-    expect((await acquire(world, "next")).status).toBe(200);
-  }));
+    return () => world.succeed("enam", "POST", "/import?replace", { body });
+  }
+
+  test("stays held until its former holder releases it", () =>
+    inWorld({}, async (world) => {
+      const restore = await save(world);
+      const { token, lease } = await acquire(world);
+      await world.succeed("enam", "PUT", `/keys/attached?lease=${lease}`, { body: "1" });
+      await restore();
+      expect((await acquire(world)).status).toBe(409);
+      expect((await world.ask("enam", "GET", "/keys/attached")).status).toBe(404);
+      for (const method of ["PUT", "DELETE"])
+        expect((await world.ask("enam", method, `/locks/job?token=${token}`)).status).toBe(412);
+      expect((await acquire(world)).token).toBeGreaterThan(token);
+    }));
+
+  test("stays held through further restores, which do not prolong it", () =>
+    inWorld({ vars: { SLEEP_AFTER_MS: "1000" } }, async (world) => {
+      const restore = await save(world);
+      await acquire(world);
+      for (const _ of [1, 2, 3]) {
+        await restore();
+        expect((await acquire(world)).status).toBe(409);
+        await world.pause(ttlMs / 3);
+      }
+      expect((await acquire(world)).status).toBe(200);
+    }));
+
+  test("outlasts the shorter lock of an earlier holder in the export", () =>
+    inWorld({}, async (world) => {
+      const { token } = JSON.parse((await world.succeed("enam", "POST", "/locks/job?ttl=3s")).text);
+      const restore = await save(world);
+      await world.succeed("enam", "DELETE", `/locks/job?token=${token}`);
+      await acquire(world);
+      await restore();
+      await world.pause(5000);
+      expect((await acquire(world)).status).toBe(409);
+    }));
+
+  test("does not replace the exported value of its key", () =>
+    inWorld({}, async (world) => {
+      await world.succeed("enam", "PUT", "/keys/job", { body: "data" });
+      const restore = await save(world);
+      await world.succeed("enam", "DELETE", "/keys/job");
+      await acquire(world);
+      await restore();
+      expect((await world.succeed("enam", "GET", "/keys/job")).text).toBe("data");
+    }));
+});
 
 test.each(["", "?ttl=1h", "?lease=ID"])(
   "A request for a lock leaves the restored value of job%s",

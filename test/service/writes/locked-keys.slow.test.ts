@@ -1,0 +1,57 @@
+/** The release of a lock deletes its key, so a value that is written to that key would be lost. */
+import { expect, test } from "vitest";
+import { withStore } from "../../structures/store.ts";
+
+const locked = { code: "key_locked", status: 409, outcome: "not_applied" };
+
+test("[U1] Each write to the key of a held lock is refused, and the holder keeps the lock", () =>
+  withStore(async ({ kv, world }) => {
+    const lock = await kv.lock("job", { ttl: "10s", holder: "7" });
+    const read = { key: "job", revision: lock.token };
+    for (const write of [
+      () => kv.put("job", "data"),
+      () => kv.put("job", "data", { idempotencyKey: "twice" }),
+      () => kv.put("job", "data", { idempotencyKey: "twice" }),
+      () => kv.put("job", "x".repeat(2_000_000)),
+      () => kv.touch("job", { ttl: "1h" }),
+      () => kv.increment("job"),
+      () => kv.increment("job", 1, { max: 10 }),
+      () => kv.update("job", () => "data"),
+      () => kv.txn().check(read).put("job", "data").commit(),
+    ])
+      await expect(write()).rejects.toMatchObject(locked);
+    await expect(kv.txn().put("other", "1").put("job", "data").commit()).rejects.toMatchObject({
+      ...locked,
+      details: { key: "job", operation: 1 },
+    });
+    await world.pause(15_000);
+    expect([lock.signal.aborted, await kv.get("other")]).toEqual([false, null]);
+    await lock.release();
+    await kv.put("job", "data");
+  }));
+
+test("[U1] A write passes if its condition names the lock, and keeps the result of a failed condition", () =>
+  withStore(async ({ kv, world }) => {
+    const acquire = async (key: string): Promise<{ token: number; lease: string }> =>
+      JSON.parse((await world.succeed("enam", "POST", `/locks/${key}?ttl=10s`)).text);
+    const put = async (path: string, headers = {}): Promise<number> =>
+      (await world.ask("enam", "PUT", `/keys/${path}`, { body: "done", headers })).status;
+    const [x, y] = [await acquire("x"), await acquire("y")];
+    expect(await put("x", { "If-None-Match": "*" })).toBe(412);
+    expect(await put("x", { "If-Match": `"${y.token}"` })).toBe(412);
+    for (const status of [201, 200]) expect(await put(`progress?lease=${x.lease}`)).toBe(status);
+    expect(await put("x", { "If-Match": `"${x.token}"` })).toBe(200);
+    await kv.txn().check({ key: "y", createRevision: y.token }).put("y", "done").commit();
+    await world.pause(15_000);
+    expect([await kv.get("x"), await kv.get("y")]).toEqual(["done", "done"]);
+  }));
+
+test.each(["", "&attempt=nightly.0.1"])("An import?overwrite=true%s names the held lock", (query) =>
+  withStore(async ({ kv, world }) => {
+    const lock = await kv.lock("job");
+    const body = ["a", "b", "job"].map((key) => `{"key":"${key}","value":"1"}\n`).join("");
+    const { text } = await world.ask("enam", "POST", `/import?overwrite=true${query}`, { body });
+    expect(JSON.parse(text)).toMatchObject({ ...locked, key: "job" });
+    await lock.release();
+  }),
+);
