@@ -80,6 +80,7 @@ const names = [
   "lock held after the deletion of its key",
   "lock renewed",
   "lock renewed too late",
+  "write to a held lock refused",
   "list with common prefixes",
   "list with a next page",
   "read before the leader's first commit",

@@ -7,6 +7,7 @@ import {
   mayBeApplied,
   type WatchEvent,
 } from "../history.ts";
+import { lockKeys } from "../clients/values.ts";
 import type { Row, Rows } from "../model.ts";
 import { matches, show, type Shown, shownInJson } from "../shown.ts";
 import { minute } from "../time.ts";
@@ -106,7 +107,7 @@ export class WriteOrder {
           );
         const step =
           base % rebuildJump > 0 && revision === base + 1
-            ? this.#restored(revision)
+            ? this.#restored(before, revision)
             : deletions.has(revision)
               ? this.#deleted(revision, writes)
               : this.#changed(before, revision, writes[0]);
@@ -128,7 +129,7 @@ export class WriteOrder {
       row.expiry.least = row.expiry.most = expiresMs;
   }
 
-  #restored(revision: number): Partial<Step> {
+  #restored(before: Step, revision: number): Partial<Step> {
     const { restores } = this.#history;
     const answered = restores.find(({ call }) => call.json?.revision === revision);
     const unknown = restores.filter(
@@ -167,7 +168,36 @@ export class WriteOrder {
         lease,
       });
     }
+    for (const key of lockKeys) {
+      const lock = this.#lockAtRestore(before, key, rows.get(key), revision);
+      if (lock === "unknown") return step;
+      if (lock !== null) rows.set(key, { ...lock, revision, created: revision, version: 1 });
+    }
     return { ...step, rows };
+  }
+
+  /** Returns the held lock that a restore keeps. Nothing shows the last revisions before a restore, in which a lock can begin or end. */
+  #lockAtRestore(
+    before: Step,
+    key: string,
+    restored: Row | undefined,
+    revision: number,
+  ): Row | null | "unknown" {
+    const seenMs = this.#timeline.seenMs(revision);
+    const writes = [...(before.rows === null ? this.#writes : this.#unknown)].filter(
+      ({ first }) => first.beganMs <= seenMs,
+    );
+    const operations = writes.flatMap(({ txn }) => txn.then);
+    if (operations.some((each) => each.op === "put" && each.key === key)) return "unknown";
+    const row = before.rows?.get(key);
+    if (row === undefined || row.lease === restored?.lease) return null;
+    const mayBeReleased = operations.some((each) =>
+      each.op === "revoke" ? each.lease === row.lease : each.op === "delete" && each.key === key,
+    );
+    const lastsUntilMs = leaseLastsUntil(this.#timeline, row.lease, revision);
+    const isFirstRestore = row.created % restoreJump !== 1;
+    const isAlive = isFirstRestore && lastsUntilMs > seenMs;
+    return isAlive && !mayBeReleased ? row : "unknown";
   }
 
   #deleted(revision: number, writes: readonly Write[]): Partial<Step> {
