@@ -26,10 +26,10 @@ test("[J9] The leader replaces a follower that has no room for a snapshot", asyn
     const usedBytes = vi.spyOn(DurableStorage.prototype, "usedBytes", "get");
     await world.succeed("enam", "PUT", "/keys/a", { body: "3" });
     const known = new Set(usedBytes.mock.contexts);
-    let full: unknown;
+    const started: unknown[] = [];
     usedBytes.mockImplementation(function (this: unknown) {
-      if (!known.has(this)) full ??= this;
-      return this === full ? snapshotRoomBytes : 0;
+      if (!known.has(this) && started.length === 0) started.push(this);
+      return started.includes(this) ? snapshotRoomBytes : 0;
     });
     world.replica("3").isDamaged = true;
     world.strike("3", null);
