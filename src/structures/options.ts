@@ -8,6 +8,7 @@ import {
 import { checkNames } from "../client/options.ts";
 import { toMs } from "../client/time.ts";
 import { tagOf } from "./kinds.ts";
+import { inSteps, type Track } from "./steps.ts";
 import { warnOnce } from "./warnings.ts";
 
 export { checkNames };
@@ -15,8 +16,15 @@ export { checkNames };
 /** Seconds, or a text with a unit, like `500ms`. */
 export type Duration = number | string;
 
-/** Returns the options for the next request of a call. `endMs` is the deadline of the whole call, if it has one. */
-export type Limits = (() => CallOptions) & { readonly endMs?: number };
+/** Returns the options for the next request of a call. */
+export type Limits = (() => CallOptions) & {
+  /** The deadline of the whole call, if it has one. */
+  readonly endMs?: number;
+  /** Set if the call can write more than once. Each commit with these limits counts for its outcome. */
+  readonly track?: Track;
+};
+
+export type TrackedLimits = Limits & { readonly track: Track };
 
 const levelNames = ["consistency", "maxStaleness", "revision", "at"] as const;
 
@@ -109,6 +117,12 @@ export function limitsOf(
   };
   return Object.assign(limits, { endMs });
 }
+
+/** Runs a call that can write more than once, with the result of `limitsOf`. */
+export const withTracking = <Result>(
+  limits: Limits,
+  run: (limits: TrackedLimits) => Promise<Result>,
+): Promise<Result> => inSteps((track) => run(Object.assign(limits, { track })));
 
 /** Returns the options that choose the state of a read, as far as they are set. */
 export const levelOf = (options: LevelOptions): LevelOptions =>

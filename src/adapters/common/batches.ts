@@ -1,6 +1,6 @@
 /** Writes many keys with few requests: a Worker may send only a limited number of them. */
 import { bytesPerKey, Rounds } from "../../structures/bulk-rounds.ts";
-import { raiseOutcome } from "../../client/error.ts";
+import { inSteps, type Track } from "../../structures/steps.ts";
 import {
   hasCode,
   type PutOptions,
@@ -59,11 +59,11 @@ export function deleteAll(kv: QuorumKV, keys: readonly string[]): Promise<boolea
 /** @throws QuorumKVError with the outcome `unknown` if any key may have been written. `details.written` counts those that were. */
 async function writeAll(kv: QuorumKV, writes: Iterable<Write>): Promise<boolean[]> {
   let written = 0;
-  const send = async (part: readonly Write[]): Promise<boolean[]> => {
-    const deleted = (part.length > 1 && (await commit(kv, part))) || [];
+  const send = async (part: readonly Write[], track: Track): Promise<boolean[]> => {
+    const deleted = (part.length > 1 && (await track(commit(kv, part), Boolean))) || [];
     written += deleted.length;
     for (const write of part.slice(deleted.length)) {
-      deleted.push(await write.send());
+      deleted.push(await track(write.send()));
       written++;
     }
     return deleted;
@@ -73,12 +73,12 @@ async function writeAll(kv: QuorumKV, writes: Iterable<Write>): Promise<boolean[
     claims: part.map(({ key }) => key),
   }));
   try {
-    return (await Array.fromAsync(rounds.runAll(inParts(writes), send))).flat();
+    const parts = await inSteps((track) =>
+      Array.fromAsync(rounds.runAll(inParts(writes), (part) => send(part, track))),
+    );
+    return parts.flat();
   } catch (error) {
-    // The first round has one part, so without a written key there is no other error.
-    if (!(error instanceof QuorumKVError) || (written === 0 && error.outcome !== "unknown"))
-      throw error;
-    raiseOutcome(error, "unknown");
+    if (!(error instanceof QuorumKVError) || error.outcome === "not_applied") throw error;
     throw Object.assign(error, { details: { ...error.details, written } });
   }
 }

@@ -9,7 +9,7 @@
 import { type QuorumKV, QuorumKVError } from "../../client/index.ts";
 import type { Attempt } from "../attempt.ts";
 import { parseJson } from "../json.ts";
-import type { Limits } from "../options.ts";
+import type { Limits, TrackedLimits } from "../options.ts";
 import { warn } from "../warnings.ts";
 import type { Layout } from "./layout.ts";
 
@@ -129,7 +129,7 @@ async function firstRecordKey<Value>(
 export async function beginBuild<Value>(
   kv: QuorumKV,
   layout: Layout<Value>,
-  limits: Limits,
+  limits: TrackedLimits,
 ): Promise<number | null> {
   const [key, indexes] = [layout.statesKey, [...layout.indexes.keys()]];
   const building = Object.fromEntries(indexes.map((index) => [index, "building"]));
@@ -144,7 +144,8 @@ export async function beginBuild<Value>(
       .txn(limits())
       .check({ key, revision: stored?.revision ?? 0 })
       .check({ key: existing, exists: true });
-    const { succeeded, revision } = await txn.put(key, { ...building, ...states }).commit();
+    const commit = txn.put(key, { ...building, ...states }).commit();
+    const { succeeded, revision } = await limits.track(commit, (outcome) => outcome.succeeded);
     if (succeeded) return revision;
   }
 }
@@ -153,20 +154,23 @@ export async function beginBuild<Value>(
 export async function beginRewrite<Value>(
   kv: QuorumKV,
   layout: Layout<Value>,
-  limits: Limits,
+  limits: TrackedLimits,
 ): Promise<number> {
   let old: States = {};
+  let isChanged = false;
   const change = (stored: string | null): string | undefined => {
     old = parseStates(stored);
     const indexes = [...layout.indexes.keys()];
     const isSame = Object.keys(old).toSorted().join() === indexes.toSorted().join();
-    if (stored !== null && isSame) return undefined;
+    isChanged = stored === null || !isSame;
+    if (!isChanged) return undefined;
     return JSON.stringify(
       Object.fromEntries(indexes.map((index) => [index, old[index] ?? "building"])),
     );
   };
   const options = { contentType: "application/json", ...limits() };
-  const { revision } = (await kv.update(layout.statesKey, change, options))!;
+  const updating = kv.update(layout.statesKey, change, options);
+  const { revision } = (await limits.track(updating, () => isChanged))!;
   for (const message of warningsFor(layout, old)) warn(kv, message);
   return revision;
 }
@@ -182,7 +186,7 @@ export async function continueBuilding<Value>(
   layout: Layout<Value>,
   revision: number,
   isDone: boolean,
-  limits: Limits,
+  limits: TrackedLimits,
 ): Promise<States> {
   const key = layout.statesKey;
   for (;;) {
@@ -196,7 +200,7 @@ export async function continueBuilding<Value>(
     if (!isDone) return states;
     // The indexes of other code keep their states. The condition of `insert` expects the order of the definition.
     const all = { ...allComplete(layout), ...states, ...allComplete(layout) };
-    if ((await kv.txn(limits()).check({ key, revision }).put(key, all).commit()).succeeded)
-      return all;
+    const commit = kv.txn(limits()).check({ key, revision }).put(key, all).commit();
+    if ((await limits.track(commit, (outcome) => outcome.succeeded)).succeeded) return all;
   }
 }

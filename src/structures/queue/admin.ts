@@ -14,6 +14,7 @@ import { maxSteps, toBatches } from "../batches.ts";
 import { parseJson } from "../json.ts";
 import { decodeId, encodeId } from "../keys.ts";
 import type { Limits } from "../options.ts";
+import { inSteps } from "../steps.ts";
 import { type DeadLetter, type FailedAttempt, minListed, QueueKeys } from "./layout.ts";
 import { formatTime, parseReceipt } from "./receipt.ts";
 
@@ -171,20 +172,22 @@ export class QueueAdmin {
       values: true,
       consistency: "linearizable",
     } as const;
-    for (let count = 0, cursor: string | null = null; ;) {
-      const page: ListResult<unknown, ListEntry> = await this.#kv.list({
-        ...range,
-        cursor,
-        ...this.#limits(),
-      });
-      const letters = page.keys.filter(({ revision }) => revision <= upTo);
-      for (const batch of toBatches(letters, 3, ({ size }) => size)) {
-        count += await this.retryLetters(batch);
-        onProgress?.(count);
+    return inSteps(async (track) => {
+      for (let count = 0, cursor: string | null = null; ;) {
+        const page: ListResult<unknown, ListEntry> = await this.#kv.list({
+          ...range,
+          cursor,
+          ...this.#limits(),
+        });
+        const letters = page.keys.filter(({ revision }) => revision <= upTo);
+        for (const batch of toBatches(letters, 3, ({ size }) => size)) {
+          count += await track(this.retryLetters(batch), Boolean);
+          onProgress?.(count);
+        }
+        if (page.list_complete) return count;
+        ({ cursor } = page);
       }
-      if (page.list_complete) return count;
-      ({ cursor } = page);
-    }
+    });
   }
 
   countDead(): Promise<number> {
@@ -215,13 +218,16 @@ export class QueueAdmin {
   /** Passes the dead letters once, and returns the number that it has deleted. */
   async deleteAllDead({ upTo = Infinity, onProgress }: Pass = {}): Promise<number> {
     const range = { prefix: this.#keys.dead, limit: maxSteps };
-    for (let count = 0, cursor: string | null = null; ;) {
-      const page: ListResult = await this.#kv.list({ ...range, cursor, ...this.#limits() });
-      count += await this.deleteLetters(page.keys.filter(({ revision }) => revision <= upTo));
-      onProgress?.(count);
-      if (page.list_complete) return count;
-      ({ cursor } = page);
-    }
+    return inSteps(async (track) => {
+      for (let count = 0, cursor: string | null = null; ;) {
+        const page: ListResult = await this.#kv.list({ ...range, cursor, ...this.#limits() });
+        const letters = page.keys.filter(({ revision }) => revision <= upTo);
+        count += await track(this.deleteLetters(letters), Boolean);
+        onProgress?.(count);
+        if (page.list_complete) return count;
+        ({ cursor } = page);
+      }
+    });
   }
 
   /** Skips a letter that has changed. */

@@ -3,6 +3,7 @@ import { connectionOf } from "../../client/quorumkv.ts";
 import { nextRoundSize } from "../../client/rounds.ts";
 import { pause } from "../../client/time.ts";
 import { maxSteps, toBatches } from "../batches.ts";
+import type { Track } from "../steps.ts";
 import type { DueJobs } from "./due-jobs.ts";
 import { isSuspect, type ListedJob, minListed } from "./layout.ts";
 import type { Patience } from "./patience.ts";
@@ -27,6 +28,7 @@ const listed = { min: minListed, perJob: 24, max: 1000 } as const;
 const yieldMs = 1000;
 
 export interface PickOptions {
+  readonly track: Track;
   /** Returns the most jobs to claim. It can grow during a list. */
   readonly wanted: () => number;
   readonly timeoutMs: number;
@@ -190,7 +192,7 @@ export class Picker<Data> {
   }
 
   async #take(chosen: readonly ListedJob[], options: PickOptions): Promise<Picked> {
-    const [jobs, { timeoutMs, signal }] = [this.#jobs, options];
+    const [jobs, { timeoutMs, signal, track }] = [this.#jobs, options];
     const { name, retriesMs } = jobs.settings;
     const spent = chosen.filter(({ attempts }) => attempts > retriesMs.length).slice(0, maxBatch);
     if (spent.length === 0) return { claims: await this.#claim(chosen, options), dead: [] };
@@ -199,7 +201,12 @@ export class Picker<Data> {
       const error = job.failure
         ? new Error(job.failure.error)
         : jobTimeout(name, job.id, timeoutMs, ", or its consumer has stopped");
-      return (await jobs.fail(job, () => ({ signal }), error)) ? [{ job, error }] : [];
+      return (await track(
+        jobs.fail(job, () => ({ signal }), error),
+        Boolean,
+      ))
+        ? [{ job, error }]
+        : [];
     };
     return { claims: [], dead: (await Promise.all(spent.map(bury))).flat() };
   }
@@ -207,12 +214,12 @@ export class Picker<Data> {
   /** Sends the claims of one round, and sizes the next round. Throws only after all claims have ended. */
   async #claim(
     chosen: readonly ListedJob[],
-    { timeoutMs, commitSignal, patience, onClaim }: PickOptions,
+    { timeoutMs, track, commitSignal, patience, onClaim }: PickOptions,
   ): Promise<Claim[]> {
     const startMs = Date.now();
     this.#roundSize = maxBatch;
     const claiming = toBatches(chosen, 3, () => 0).map(async (batch) => {
-      const claims = await this.#jobs.claim(batch, timeoutMs, commitSignal, patience);
+      const claims = await this.#jobs.claim(batch, timeoutMs, track, commitSignal, patience);
       for (const claim of claims) onClaim?.(claim);
       return claims;
     });
