@@ -384,7 +384,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "late-claims-use-up-attempts",
     what: "one call of claim turns all jobs into dead letters",
-    in: "Queue.claim",
+    in: "Queue.#claim",
     find: "if (job)",
     replace: "if (false)",
     caughtBy: "test/structures/late-claims.slow.test.ts",
@@ -393,7 +393,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "claim-returns-ended-claim",
     what: "claim returns a job that another consumer may have",
-    in: "Queue.claim",
+    in: "Queue.#claim",
     find: "this.#jobs.checkHold(claim);",
     replace: "",
     caughtBy: "test/structures/late-claims.slow.test.ts",
