@@ -252,6 +252,21 @@ describe("The store for @fastify/rate-limit", () => {
     expect(await request()).toMatchObject({ current: 2 });
   });
 
+  test("counts alone for alike limiters with stores of their own, in whichever order they are created", async () => {
+    const { kv } = new ClientUnderTest();
+    const startServer = (...prefixes: string[]) => {
+      const plugin = new (fastifyStore(kv, "limits/"))({});
+      return prefixes.map((prefix) =>
+        plugin.child({ max: 3, routeInfo: {}, store: fastifyStore(kv, prefix) }),
+      );
+    };
+    const [signIn] = startServer("sign-in/", "search/");
+    const [otherSearch, otherSignIn] = startServer("search/", "sign-in/");
+    await count(signIn!, "ann");
+    expect(await count(otherSearch!, "ann")).toMatchObject({ current: 1 });
+    expect(await count(otherSignIn!, "ann")).toMatchObject({ current: 2 });
+  });
+
   test("counts alone for each registration with another rule", async () => {
     const Store = fastifyStore(new ClientUnderTest().kv, "limits/");
     await count(new Store({ max: 100, timeWindow: 60_000 }), "ann");
