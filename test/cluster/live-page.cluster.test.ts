@@ -12,8 +12,14 @@ import { workerExamples } from "../support/manual/worker-examples.ts";
 
 const source = join(import.meta.dirname, "../../src");
 
+/** The stock is public, and both files share one import. */
+const publicLive = workerExamples
+  .get("live.ts")!
+  .replace(/^import .*/, "")
+  .replace(/return session .*/, "return true;");
+
 const contents = `
-  ${workerExamples.get("live.ts")!.replace("export default", "const live =")}
+  ${publicLive.replace("export default", "const live =")}
   ${workerExamples.get("stock.ts")}
   export default {
     async fetch(request, env, ctx) {

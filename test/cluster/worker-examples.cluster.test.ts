@@ -16,6 +16,8 @@ const KV_ROOT_TOKEN = "t".repeat(32);
 const KV_TOKEN_KEYS = "k".repeat(32);
 const headers = { Authorization: `Bearer ${KV_ROOT_TOKEN}` };
 
+const login = { Cookie: "session=ann" };
+
 /** One Worker with all examples that contain a store, since each would have replicas of its own. */
 const combined = `
   import { QuorumKV } from "quorumkv";
@@ -184,21 +186,45 @@ async function readEvents(url: string, until: string, init?: object): Promise<st
 }
 
 test("the live page gets its keys without a token, and resumes after its last event", async () => {
-  for (const key of ["stock/a", "secret", "stock/b"])
+  for (const key of ["sessions/ann", "stock/a", "secret", "stock/b"])
     await put(`localhost/kv/v1/ns/default/keys/${key}`);
-  const all = await readEvents("live/events?from=0", "stock/b");
+  const all = await readEvents("live/events?from=0", "stock/b", { headers: login });
   expect(all.match(/(?<="key":")[^"]+/g)).toContain("stock/a");
   expect(all).not.toContain("secret");
   const lastId = /data: .*stock\/a.*\nid: (\d+)\n\n(?![^]*stock\/a)/.exec(all)![1];
   const rest = await readEvents("live/events?from=0", "stock/b", {
-    headers: { "Last-Event-ID": lastId },
+    headers: { ...login, "Last-Event-ID": lastId },
   });
   expect(rest).toContain("stock/b");
   expect(rest).not.toContain("stock/a");
 });
 
+test("a logout ends the watch of the live page before its next change", async () => {
+  const keys = "localhost/kv/v1/ns/default/keys";
+  const cookie = { headers: { Cookie: "theme=dark; session=bob" } };
+  await put(`${keys}/sessions/bob`);
+  await put(`${keys}/stock/before`);
+  const chunks = (await send("live/events?from=0", cookie)).body!.pipeThrough(
+    new TextDecoderStream(),
+  );
+  let text = "";
+  for await (const chunk of chunks) {
+    const wasLoggedIn = !text.includes("stock/before");
+    text += chunk;
+    expect(text).not.toContain("stock/after");
+    if (!wasLoggedIn || !text.includes("stock/before")) continue;
+    await statusOf(`${keys}/sessions/bob`, { method: "DELETE", headers });
+    await put(`${keys}/stock/after`);
+  }
+  expect(text).toContain("stock/before");
+  expect(await statusOf("live/events", cookie)).toBe(401);
+  for (const key of ["before", "after"])
+    await statusOf(`${keys}/stock/${key}`, { method: "DELETE", headers });
+});
+
 test("the script of the live page shows the current values, and then each change", async () => {
   const keys = "localhost/kv/v1/ns/default/keys";
+  await put(`${keys}/sessions/ann`);
   await put(`${keys}/stock/gig`, "20");
   const shown = new Map<string, string | null>();
   const listeners = new Map<string, (event: { data: string }) => void>();
@@ -221,7 +247,7 @@ test("the script of the live page shows the current values, and then each change
   shown.clear();
   await statusOf(`${keys}/stock/gig`, { method: "DELETE", headers });
   await put(`${keys}/stock/play`, "19");
-  const events = await readEvents(`live${watched}`, '"value":"19"}\n');
+  const events = await readEvents(`live${watched}`, '"value":"19"}\n', { headers: login });
   for (const [, type, data] of events.matchAll(/^event: (\w+)\ndata: (.*)$/gm))
     listeners.get(type!)?.({ data: data! });
   expect(Object.fromEntries(shown)).toEqual({ "stock/gig": null, "stock/play": "19" });
