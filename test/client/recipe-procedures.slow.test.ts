@@ -201,7 +201,7 @@ describe("After a restore", () => {
   });
 });
 
-test("A deleted namespace is among those that the recovery of a lost store restores", () =>
+test("A deleted namespace is among those that have backups", () =>
   deployed(async (store) => {
     await store.open().put("a", "1");
     await store.cli("backup create");

@@ -329,7 +329,7 @@ export async function listFiles(
 }
 
 /** Generates the names of the objects below a prefix, without it, in pages of at most 1,000. */
-async function* listNames(bucket: R2Bucket, prefix: string): AsyncGenerator<string[]> {
+export async function* listNames(bucket: R2Bucket, prefix: string): AsyncGenerator<string[]> {
   let cursor: string | undefined;
   do {
     const page = await retrying(() => bucket.list({ prefix, ...(cursor && { cursor }) }));

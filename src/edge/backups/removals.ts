@@ -1,0 +1,146 @@
+/**
+ * Keeps revocations and deletions in the bucket, so that they outlast the loss of the registry. Each is an empty object:
+ *
+ *     _quorumkv/token/ID/MS       a revoked token, which expires at this Unix time in ms
+ *     _quorumkv/owner/shop/MS     the tokens for `shop` that were created up to this time are revoked
+ *     _quorumkv/deleted/shop/MS   `shop` did not exist at this time, so a later backup belongs to its next owner
+ *
+ * The highest time of a subject counts. So no object is overwritten, which a bucket lock would refuse. The registry
+ * decides first: a request writes the object in the background, and the cron trigger adds those that are missing.
+ */
+import pMap from "p-map";
+import { logErrorOf } from "../../protocol/error-log.ts";
+import { internalTimeoutMs, isVerification, systemNamespace } from "../../protocol/limits.ts";
+import { readRevocationTimes, revoke } from "../access/revoked-list.ts";
+import { Deadline } from "../deadline.ts";
+import type { EdgeBindings } from "../env.ts";
+import type { ReplicaGroupClient } from "../group/calls/client.ts";
+import { revocationsRestoredKey, revokedMsOf } from "../group/discovery/registry-keys.ts";
+import { revokeAll, updateDeletion } from "../namespaces/registry/deletions.ts";
+import { readName } from "../namespaces/registry/records.ts";
+import { readNote, saveNote } from "../namespaces/registry/requests.ts";
+import { bucketOf, bucketsOf, ignoreLock, retrying } from "./bucket.ts";
+import { type Backup, listNames, readCatalog } from "./catalog.ts";
+
+type Kind = "token" | "owner" | "deleted";
+
+/** The highest time of each subject. */
+type Removals = Readonly<Record<Kind, Map<string, number>>>;
+
+/** No namespace has this name, so each release skips the folder when it looks for backups. */
+const folder = `${systemNamespace}/`;
+
+const parallel = { concurrency: 6 };
+
+const bucketFor = (env: EdgeBindings, kind: Kind, subject: string): R2Bucket | null =>
+  kind === "token" ? (bucketsOf(env)[0] ?? null) : bucketOf(env, subject);
+
+async function keep(env: EdgeBindings, kind: Kind, subject: string, ms: number): Promise<void> {
+  const bucket = bucketFor(env, kind, subject);
+  if (bucket === null || (kind !== "token" && isVerification(subject))) return;
+  await retrying(() => bucket.put(`${folder}${kind}/${subject}/${ms}`, "")).catch(ignoreLock);
+}
+
+async function readRemovals(env: EdgeBindings): Promise<Removals> {
+  const removals: Removals = { token: new Map(), owner: new Map(), deleted: new Map() };
+  for (const bucket of bucketsOf(env))
+    for await (const names of listNames(bucket, folder))
+      for (const name of names) {
+        const [, kind, subject = "", ms] = /^(token|owner|deleted)\/(.+)\/(\d+)$/.exec(name) ?? [];
+        const times = removals[kind as Kind] as Map<string, number> | undefined;
+        times?.set(subject, Math.max(times.get(subject) ?? 0, Number(ms)));
+      }
+  return removals;
+}
+
+const inBackground = ({ request }: ReplicaGroupClient, keeping: Promise<void>): void =>
+  request.waitUntil(
+    keeping.catch(logErrorOf("the copy of a revocation or deletion to the bucket")),
+  );
+
+/** Copies the revocation of a token to the bucket, in the background. */
+export const keepRevocation = (registry: ReplicaGroupClient, id: string, expiresMs: number): void =>
+  inBackground(registry, keep(registry.env, "token", id, expiresMs));
+
+/** Copies the registry's record of a deletion to the bucket, in the background. A failed or late request so copies nothing wrong. */
+export function keepDeletion(registry: ReplicaGroupClient, namespace: string): void {
+  const [{ env }, nowMs] = [registry, Date.now()];
+  if (bucketOf(env, namespace) === null) return;
+  const copy = async (): Promise<void> => {
+    const deadline = new Deadline(internalTimeoutMs);
+    const { entry, record, deletion } = await readName(registry, namespace, deadline);
+    const revokedMs = deletion && revokedMsOf(deletion.value, 0);
+    if (revokedMs) await keep(env, "owner", namespace, revokedMs);
+    if (entry === null && record !== null) await keep(env, "deleted", namespace, nowMs);
+  };
+  inBackground(registry, copy());
+}
+
+/** Returns the subjects whose time is higher in `source`. */
+const newerIn = (
+  source: ReadonlyMap<string, number>,
+  target: ReadonlyMap<string, number>,
+  afterMs = 0,
+): [string, number][] =>
+  [...source].filter(([subject, ms]) => ms > Math.max(afterMs, target.get(subject) ?? 0));
+
+/** Adds the revocations that only the bucket has to the registry. Returns what both had before. */
+async function adopt(registry: ReplicaGroupClient): Promise<[Removals, Omit<Removals, "deleted">]> {
+  const [kept, known] = await Promise.all([
+    readRemovals(registry.env),
+    readRevocationTimes(registry),
+  ]);
+  const tokens = newerIn(kept.token, known.token, Date.now());
+  await pMap(tokens, ([id, ms]) => revoke(registry, id, ms), parallel);
+  const revokeOwner = ([name, ms]: [string, number]): Promise<unknown> =>
+    updateDeletion(registry, name, (old) => revokeAll(old, ms), new Deadline(internalTimeoutMs));
+  await pMap(newerIn(kept.owner, known.owner), revokeOwner, parallel);
+  return [kept, known];
+}
+
+/** Revokes the tokens that a lost store had revoked, before the first restore of a backup gives them data. */
+export async function restoreRevocations(registry: ReplicaGroupClient): Promise<void> {
+  const reading = readNote(registry, revocationsRestoredKey, new Deadline(internalTimeoutMs));
+  // An outage of the registry must not stop a restore. No access token is accepted meanwhile.
+  if ((await reading.catch(() => undefined)) !== null) return;
+  await adopt(registry);
+  await saveNote(registry, revocationsRestoredKey, {}, new Deadline(internalTimeoutMs));
+}
+
+/** The Unix time in ms at which the last of these backups began; 0 without one. */
+export const lastBeginOf = (backups: readonly Backup[]): number =>
+  backups.reduce((last, { beganMs, createdMs }) => Math.max(last, beganMs ?? createdMs), 0);
+
+/**
+ * Gives the registry and the bucket what only the other has, and removes the objects of expired tokens.
+ *
+ * @param deleted the `lastBeginOf` of each namespace that was deleted at `deletedMs`.
+ */
+export async function reconcileRemovals(
+  registry: ReplicaGroupClient,
+  deleted: ReadonlyMap<string, number>,
+  deletedMs: number,
+): Promise<void> {
+  const [{ env }, [kept, known], nowMs] = [registry, await adopt(registry), Date.now()];
+  const keepAll = (kind: Kind, missing: [string, number][], atMs?: number): Promise<unknown> =>
+    pMap(missing, ([subject, ms]) => keep(env, kind, subject, atMs ?? ms), parallel);
+  await keepAll("token", newerIn(known.token, kept.token, nowMs));
+  await keepAll("owner", newerIn(known.owner, kept.owner));
+  await keepAll("deleted", newerIn(deleted, kept.deleted), deletedMs);
+  const expired = [...kept.token].filter(([id, ms]) => ms < nowMs && !known.token.has(id));
+  const keys = expired.slice(0, 1000).map(([id, ms]) => `${folder}token/${id}/${ms}`);
+  if (keys.length > 0) await retrying(() => bucketsOf(env)[0]!.delete(keys)).catch(ignoreLock);
+}
+
+/** Leaves out the namespaces that were deleted after their last backup. */
+export async function withoutDeleted(
+  env: EdgeBindings,
+  names: readonly string[],
+): Promise<string[]> {
+  const { deleted } = await readRemovals(env);
+  const hasOwner = async (name: string): Promise<boolean> =>
+    !deleted.has(name) ||
+    lastBeginOf((await readCatalog(bucketOf(env, name)!, name)).backups) > deleted.get(name)!;
+  const isListed = await pMap(names, hasOwner, parallel);
+  return names.filter((_, i) => isListed[i]);
+}

@@ -1,0 +1,143 @@
+/** The recovery of docs/guides/backups.md after the loss of a whole store: only its bucket and its secrets are left. */
+import { expect, test } from "vitest";
+import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
+import { bearer, createToken } from "../../world/access-control.ts";
+import { Tenants } from "../../world/tenants.ts";
+
+type Work = (store: Tenants, bucket: MemoryBucket) => Promise<void>;
+
+/** Runs `before` in a store with backups of `shop` and `gone`, and `after` in its successor. */
+async function loseStore(before: Work, after: Work): Promise<void> {
+  const bucket = new MemoryBucket();
+  let lostMs = 0;
+  await new Tenants({ backups: bucket.binding }).run(["shop", "gone"], async (store) => {
+    await store.backUp();
+    await before(store, bucket);
+    await store.world.pause(10_000);
+    lostMs = Date.now();
+  });
+  await new Tenants({ backups: bucket.binding }).run([], async (store) => {
+    await store.world.pause(Math.max(0, lostMs - Date.now()));
+    await after(store, bucket);
+  });
+}
+
+/** Returns the restored namespaces. */
+async function recover(store: Tenants): Promise<string[]> {
+  const names = (await store.cli("backup namespaces --skip-deleted")).stdout.trim().split("\n");
+  for (const name of names)
+    expect(await store.cli(`backup restore -n ${name}`)).toMatchObject({ code: 0 });
+  return names;
+}
+
+const deleteGone = (store: Tenants) => store.send("DELETE", "/v1/ns/gone?confirm=gone");
+
+const statusFor = async ({ world }: Tenants, token: string, name: string): Promise<number> =>
+  (await world.ask("enam", "GET", `/v1/ns/${name}/keys/a`, bearer(token))).status;
+
+/** Revokes a token of `shop` and deletes `gone`. Returns the statuses that a valid and both revoked tokens get. */
+async function remove(store: Tenants): Promise<(store: Tenants) => Promise<number[]>> {
+  const [valid, revoked] = [await createToken(store.world), await createToken(store.world)];
+  const former = await createToken(store.world, { namespaces: ["gone"] });
+  await store.send("DELETE", `/v1/tokens/${revoked.id}`);
+  await deleteGone(store);
+  return async (next) => [
+    await statusFor(next, valid.token, "shop"),
+    await statusFor(next, revoked.token, "shop"),
+    await statusFor(next, former.token, "gone"),
+  ];
+}
+
+let statuses: Awaited<ReturnType<typeof remove>>;
+
+const expectRemoved: Work = async (store) => {
+  expect(await recover(store)).toEqual(["shop"]);
+  expect(await statuses(store)).toEqual([200, 401, 401]);
+};
+
+test("Deleted namespaces stay deleted, and revoked tokens stay revoked", () =>
+  loseStore(async (store) => void (statuses = await remove(store)), expectRemoved));
+
+test("A failing bucket stops no revocation and no deletion, and the next cron run records them", () =>
+  loseStore(async (store, bucket) => {
+    bucket.before = () => {
+      throw new Error("Network connection lost.");
+    };
+    statuses = await remove(store);
+    await store.world.pause(60_000);
+    expect(await statuses(store)).toEqual([200, 401, 401]);
+    store.world.errors.length = 0;
+    bucket.before = () => {};
+    await store.backUp();
+  }, expectRemoved));
+
+test("The cron trigger revokes the tokens in a store that is restored from files", () =>
+  loseStore(
+    async (store) => void (statuses = await remove(store)),
+    async (store) => {
+      await store.send("PUT", "/v1/ns/shop/keys/a", "1");
+      await store.backUp();
+      expect(await statuses(store)).toEqual([200, 401, 401]);
+    },
+  ));
+
+test.each([true, false])("A name has a new owner, who has a backup: %s", async (hasBackup) => {
+  let next = "";
+  await loseStore(
+    async (store) => {
+      statuses = await remove(store);
+      await store.send("PUT", "/v1/ns/gone/keys/a", "next");
+      next = (await createToken(store.world, { namespaces: ["gone"] })).token;
+      if (hasBackup) await store.backUp();
+    },
+    async (store) => {
+      expect(await recover(store)).toEqual(hasBackup ? ["gone", "shop"] : ["shop"]);
+      expect(await statuses(store)).toEqual([200, 401, 401]);
+      if (hasBackup)
+        expect(await store.send("GET", "/v1/ns/gone/keys/a", undefined, next)).toBe("next");
+    },
+  );
+});
+
+test("A deletion that keeps the tokens keeps them after the loss, and its backup can be restored by name", async () => {
+  let token = "";
+  await loseStore(
+    async (store) => {
+      ({ token } = await createToken(store.world, { namespaces: ["gone"] }));
+      await store.send("DELETE", "/v1/ns/gone?confirm=gone&revoke_tokens=false");
+    },
+    async (store) => {
+      const { stdout, stderr } = await store.cli("backup namespaces --skip-deleted");
+      expect([stdout, stderr]).toEqual(["shop\n", expect.stringContaining("namespace gone")]);
+      await store.cli("backup restore -n gone");
+      expect(await statusFor(store, token, "gone")).toBe(200);
+    },
+  );
+});
+
+test("The deletion of a name that the new store does not know hides no backup", () =>
+  loseStore(
+    async () => {},
+    async (store) => {
+      await expect(deleteGone(store)).rejects.toThrow();
+      await store.world.pause(10_000);
+      expect(await recover(store)).toEqual(["gone", "shop"]);
+    },
+  ));
+
+test("The cron trigger writes no record twice, and removes that of an expired token", async () => {
+  const bucket = new MemoryBucket();
+  await new Tenants({ backups: bucket.binding }).run(["shop", "gone"], async (store) => {
+    await store.backUp();
+    await remove(store);
+    await store.world.pause(10_000);
+    await store.backUp();
+    await store.world.pause(3 * 3_600_000);
+    await store.backUp();
+    const kinds = (names: string[]) =>
+      names.flatMap((name) => /_quorumkv\/(\w+)/.exec(name)?.[1] ?? []);
+    const puts = bucket.calls.filter((call) => call.startsWith("put "));
+    expect(kinds(puts)).toEqual(["token", "owner", "deleted"]);
+    expect(kinds(bucket.keys)).toEqual(["deleted", "owner"]);
+  });
+});
