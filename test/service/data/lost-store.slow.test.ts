@@ -2,12 +2,14 @@
 import { expect, test } from "vitest";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { bearer, createToken } from "../../world/access-control.ts";
+import { importRelease } from "../../world/releases.ts";
 import { Tenants } from "../../world/tenants.ts";
+import type { OtherWorker } from "../../world/world.ts";
 
 type Work = (store: Tenants, bucket: MemoryBucket) => Promise<void>;
 
 /** Runs `before` in a store with backups of `shop` and `gone`, and `after` in its successor. */
-async function loseStore(before: Work, after: Work): Promise<void> {
+async function loseStore(before: Work, after: Work, worker?: OtherWorker): Promise<void> {
   const bucket = new MemoryBucket();
   let lostMs = 0;
   await new Tenants({ backups: bucket.binding }).run(["shop", "gone"], async (store) => {
@@ -16,10 +18,13 @@ async function loseStore(before: Work, after: Work): Promise<void> {
     await store.world.pause(10_000);
     lostMs = Date.now();
   });
-  await new Tenants({ backups: bucket.binding }).run([], async (store) => {
-    await store.world.pause(Math.max(0, lostMs - Date.now()));
-    await after(store, bucket);
-  });
+  await new Tenants({ backups: bucket.binding, ...(worker && { worker }) }).run(
+    [],
+    async (store) => {
+      await store.world.pause(Math.max(0, lostMs - Date.now()));
+      await after(store, bucket);
+    },
+  );
 }
 
 /** Returns the restored namespaces. */
@@ -125,6 +130,16 @@ test("The deletion of a name that the new store does not know hides no backup", 
     },
   ));
 
+test("Release 0.14 ignores the records in the bucket", async () =>
+  loseStore(
+    async (store) => void (await remove(store)),
+    async (store) => {
+      expect((await store.cli("backup namespaces")).stdout).toBe("gone\nshop\n");
+      expect(await store.cli("backup restore -n shop")).toMatchObject({ code: 0 });
+    },
+    await importRelease("0.14"),
+  ));
+
 test("The cron trigger writes no record twice, and removes that of an expired token", async () => {
   const bucket = new MemoryBucket();
   await new Tenants({ backups: bucket.binding }).run(["shop", "gone"], async (store) => {
@@ -138,6 +153,6 @@ test("The cron trigger writes no record twice, and removes that of an expired to
       names.flatMap((name) => /_quorumkv\/(\w+)/.exec(name)?.[1] ?? []);
     const puts = bucket.calls.filter((call) => call.startsWith("put "));
     expect(kinds(puts)).toEqual(["token", "owner", "deleted"]);
-    expect(kinds(bucket.keys)).toEqual(["deleted", "owner"]);
+    expect(kinds([...bucket.objects.keys()])).toEqual(["owner", "deleted"]);
   });
 });

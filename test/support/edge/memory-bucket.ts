@@ -22,8 +22,9 @@ export class MemoryBucket {
     this.#pageSize = pageSize;
   }
 
+  /** All keys besides the store's records of revocations and deletions, which belong to no backup. */
   get keys(): string[] {
-    return [...this.objects.keys()].toSorted();
+    return [...this.objects.keys()].filter((key) => !key.startsWith("_quorumkv/")).toSorted();
   }
 
   /** As the binding of an edge. */
@@ -80,7 +81,9 @@ export class MemoryBucket {
   list({ prefix = "", delimiter, cursor = "", include = [] }: R2ListOptions = {}) {
     return this.#call(`list ${prefix}`, () => {
       const found = new Map<string, StoredObject | null>();
-      for (const key of this.keys.filter((each) => each.startsWith(prefix))) {
+      for (const key of [...this.objects.keys()]
+        .filter((each) => each.startsWith(prefix))
+        .toSorted()) {
         const end = delimiter === undefined ? -1 : key.indexOf(delimiter, prefix.length);
         if (end === -1) found.set(key, this.objects.get(key)!);
         else found.set(key.slice(0, end + 1), null);
