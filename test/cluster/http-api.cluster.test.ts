@@ -205,6 +205,7 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     await api.answers("/backups", "GET 200", "HEAD 200");
     await api.answers(`/backups/${id}`, "GET 200", "HEAD 200", "POST 201");
     await api.answers(`/backups/${id}/0001.ndjson.gz`, "GET 200", "HEAD 200");
+    expect((await api.ask("GET", "/v1/backups?deleted=false")).json.namespaces).not.toEqual([]);
     const { json: all } = await api.ask("GET", "/v1/backups");
     expect(all).toEqual({ namespaces: [{ name: "default" }] });
     await api.answers(`/backups/${id}`, "DELETE 204", "GET 404");
@@ -1060,6 +1061,7 @@ const elsewhere: Readonly<Record<string, string>> = {
   "endpoints: /problems/{name}": "test/edge/api-docs/document.test.ts",
   "endpoints: /readyz": "endpoints: /livez",
   "endpoints: /v1/backups": "endpoints: …/backups",
+  "parameters of /v1/backups: deleted": "endpoints: …/backups",
   "endpoints: /v1/ns/{namespace}": "endpoints: /v1/ns",
   "endpoints: /v1/tokens": "test/edge/access/tokens.slow.test.ts",
   "endpoints: /v1/tokens/{id}": "test/edge/access/tokens.slow.test.ts",
