@@ -3,10 +3,12 @@ import { locationHints } from "../../protocol/settings.ts";
 import { openRegistry } from "../access/group-access.ts";
 import { Deadline } from "../deadline.ts";
 import { readLeftRegions, setRegionLeft } from "../namespaces/registry/left-regions.ts";
+import { requestIdHeaders } from "../openapi/headers.ts";
 import { type ApiOperation, jsonResponse, operation } from "../operation.ts";
 import { Problem } from "../problem.ts";
 import { invalidValue } from "../request/invalid-value.ts";
 import { readQuery } from "../request/query.ts";
+import { readRequestId, retryParameters } from "../request/retry.ts";
 import { toJsonResponse } from "../response/json.ts";
 
 const leftRegionsOperation = (
@@ -21,6 +23,7 @@ const leftRegionsOperation = (
     summary,
     needs: ["root"],
     example: `curl ${method === "GET" ? "{url}/v1/left-regions" : `-X ${method} {url}/v1/left-regions/weur`}`,
+    ...(method !== "GET" && { query: retryParameters, headers: requestIdHeaders }),
     responses: { 200: jsonResponse("all left regions") },
     read: (c, names) => readQuery(c.req.url, names),
     async handle(c) {
@@ -33,7 +36,7 @@ const leftRegionsOperation = (
         throw invalidValue("bad_parameter", "the region", region, locationHints.join(", "));
       const regions = await (region === undefined
         ? readLeftRegions(registry, deadline)
-        : setRegionLeft(registry, region, method === "PUT", deadline));
+        : setRegionLeft(registry, region, method === "PUT", deadline, await readRequestId(c)));
       return toJsonResponse(c, { regions });
     },
   });

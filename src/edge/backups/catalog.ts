@@ -294,17 +294,22 @@ export async function deleteBackup(bucket: R2Bucket, namespace: string, id: stri
 }
 
 /**
- * Deletes all backups of a namespace, complete or not, with three requests for 1,000 objects. A manifest is listed before
+ * Deletes all backups of a namespace below a revision, complete or not, with three requests for 1,000 objects. A manifest is listed before
  * its files. Returns false if there was none.
  */
-export async function deleteAllBackups(bucket: R2Bucket, namespace: string): Promise<boolean> {
+export async function deleteAllBackups(
+  bucket: R2Bucket,
+  namespace: string,
+  belowRevision: number,
+): Promise<boolean> {
+  const isMeant = (id: string): boolean => (parseId(id)?.revision ?? Infinity) < belowRevision;
   let hasDeleted = false;
   const prefix = `${namespace}/`;
   for await (const names of listNames(bucket, prefix)) {
-    const manifests = names.filter((name) => name.endsWith(".json") && parseId(name.slice(0, -5)));
+    const manifests = names.filter((name) => name.endsWith(".json") && isMeant(name.slice(0, -5)));
     const files = names.filter((name) => {
       const [, id = "", file = ""] = /^(.*)\/(.*)$/.exec(name) ?? [];
-      return parseId(id) !== null && ownName.test(file);
+      return isMeant(id) && ownName.test(file);
     });
     for (const batch of [manifests, files].filter(({ length }) => length > 0)) {
       await retrying(() => bucket.delete(batch.map((name) => prefix + name)));

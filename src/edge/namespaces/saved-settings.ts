@@ -11,6 +11,7 @@ import {
   statusTimeoutMs,
   votersOrThrow,
 } from "../group/discovery/members.ts";
+import type { RetryFields } from "../request/retry.ts";
 import { toSeconds } from "../request/expiry.ts";
 import { ensureNamespace, keepHistory, readHistory } from "./ensure.ts";
 import { listAllEntries } from "./registry/list.ts";
@@ -72,6 +73,7 @@ function saveMembers(
  *
  * @param source the namespace of the backup.
  * @param timeoutMs the time for each step.
+ * @param retry the fields of a step of the restore's request.
  * @throws Problem if that is impossible in time. No key has changed.
  */
 export async function restoreSettings(
@@ -79,6 +81,7 @@ export async function restoreSettings(
   source: string,
   saved: SavedSettings,
   timeoutMs: number,
+  retry: RetryFields,
 ): Promise<void> {
   if (Object.keys(saved).join() === "created") return;
   const { namespace } = group;
@@ -98,7 +101,7 @@ export async function restoreSettings(
     if (existence === "exists") {
       if (keepMs === undefined || keepMs <= ((await readHistory(group, step())) ?? 0)) return;
       // The registry may be lost, too.
-      return await keepHistory(group, keepMs, step());
+      return await keepHistory(group, keepMs, step(), retry);
     }
     // A namespace that was saved without a history must not get the default one.
     const initial = { keepMs: group.settings.defaultHistoryMs === null ? keepMs : wanted.keepMs };
@@ -107,6 +110,7 @@ export async function restoreSettings(
       group,
       existence === "missing" ? { ...wanted, ...initial } : initial,
       step(),
+      retry,
     );
     const { title } = saved;
     if (title === undefined || source !== namespace) return;

@@ -23,7 +23,8 @@ export const requestHeaders = {
 export type RequestHeader = keyof typeof requestHeaders;
 
 export const readHeaders = ["KV-Consistency", "KV-Bookmark"] as const;
-export const retryHeaders = ["Idempotency-Key", "KV-Request-Id", "KV-Sequence"] as const;
+export const requestIdHeaders = ["KV-Request-Id", "KV-Sequence"] as const;
+export const retryHeaders = ["Idempotency-Key", ...requestIdHeaders] as const;
 
 /** Response headers that browsers show to pages of other origins. */
 export const responseHeaders = {

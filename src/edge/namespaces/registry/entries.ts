@@ -14,7 +14,8 @@ import { Problem } from "../../problem.ts";
 import type { ReplicaGroupClient } from "../../group/calls/client.ts";
 import { entryKeyOf, entryPrefix } from "../../group/discovery/registry-keys.ts";
 import { linearizable } from "../../request/consistency.ts";
-import { send, toJsonPut, write } from "./requests.ts";
+import type { RetryFields } from "../../request/retry.ts";
+import { roundOf, send, toJsonPut, write } from "./requests.ts";
 
 export interface RegistryEntry {
   readonly namespace: string;
@@ -83,30 +84,32 @@ export async function updateEntry(
   namespace: string,
   changes: Partial<Pick<RegistryEntry, "title" | "placement">>,
   deadline: Deadline,
+  retry: RetryFields = {},
 ): Promise<void> {
-  for (let n = 0; n < maxUpdates; n++) {
+  for (let round = 0; ; round++) {
     const entry = await findEntry(registry, namespace, deadline);
     if (entry === null) break;
     const changed = { ...entry, ...changes };
     const isSame = changed.title === entry.title && changed.placement === entry.placement;
-    if (isSame || (await replaceEntry(registry, changed, deadline))) return;
+    // Without a recorded result, a late copy of the request would undo a later change.
+    if (isSame && retry.requestId === undefined) return;
+    if (await replaceEntry(registry, changed, deadline, roundOf(retry, round))) return;
   }
   const detail = `${namespace} was deleted or registered at the same time: look whether it exists, and try again`;
   throw new Problem("unavailable", detail);
 }
-
-/** Other updates of the same entry are rare, so more than a few attempts would show a mistake. */
-const maxUpdates = 3;
 
 /** Replaces an entry. Returns false if it was changed or removed since it was read. */
 export async function replaceEntry(
   registry: ReplicaGroupClient,
   entry: RegistryEntry,
   deadline: Deadline,
+  retry: RetryFields = {},
 ): Promise<boolean> {
   // Otherwise the namespace may be deleted meanwhile, and would be listed again.
   const condition = { type: "revision", revision: entry.revision } as const;
-  const { result } = await write(registry, "entry", { ...toPut(entry), condition }, deadline);
+  const draft = { ...toPut(entry), condition, ...retry };
+  const { result } = await write(registry, "entry", draft, deadline);
   return result.type === "put";
 }
 

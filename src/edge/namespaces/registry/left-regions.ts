@@ -2,8 +2,10 @@
 import type { Deadline } from "../../deadline.ts";
 import type { ReplicaGroupClient } from "../../group/calls/client.ts";
 import { entryKeyOf, leftRegionsKey } from "../../group/discovery/registry-keys.ts";
+import { execute } from "../../group/execute.ts";
+import type { RetryFields } from "../../request/retry.ts";
 import { type RegistryEntry, toEntry } from "./entries.ts";
-import { getMany, readNote, saveNote, toNote } from "./requests.ts";
+import { getMany, isUnchanged, readNote, roundOf, toJsonPut, toNote } from "./requests.ts";
 
 export const readLeftRegions = async (
   registry: ReplicaGroupClient,
@@ -17,15 +19,19 @@ export async function setRegionLeft(
   region: string,
   isLeft: boolean,
   deadline: Deadline,
+  retry: RetryFields,
 ): Promise<readonly string[]> {
-  for (;;) {
+  for (let round = 0; ; round++) {
     const note = await readNote<string[]>(registry, leftRegionsKey, deadline);
     const before = note?.value ?? [];
-    if (before.includes(region) === isLeft) return before;
-    const after = isLeft
-      ? [...before, region].toSorted()
-      : before.filter((each) => each !== region);
-    if ((await saveNote(registry, leftRegionsKey, after, deadline, note)) !== null) return after;
+    // Without a recorded result, a late copy of the request would undo a later change.
+    if (before.includes(region) === isLeft && retry.requestId === undefined) return before;
+    const others = before.filter((each) => each !== region);
+    const after = isLeft ? [...others, region].toSorted() : others;
+    const put = { ...toJsonPut(leftRegionsKey, after), condition: isUnchanged(note) };
+    const { result } = await execute(registry, { ...put, ...roundOf(retry, round) }, { deadline });
+    // An older revision is the result of an earlier attempt.
+    if (result.type === "put") return result.revision > (note?.revision ?? 0) ? after : before;
   }
 }
 

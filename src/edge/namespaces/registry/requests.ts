@@ -1,5 +1,5 @@
 /** Reads and writes the keys of the registry. The other files in this folder know what they mean. */
-import type { KeyCondition } from "../../../kv/condition.ts";
+import type { Condition, KeyCondition } from "../../../kv/condition.ts";
 import type { OperationResult, TransactionResult, VersionedValue } from "../../../kv/result.ts";
 import type { TransactionSpec } from "../../../kv/transaction.ts";
 import type { Deadline } from "../../deadline.ts";
@@ -10,6 +10,16 @@ import type { ReplicaGroupClient } from "../../group/calls/client.ts";
 import type { RequestDraft, WriteDraft } from "../../group/draft.ts";
 import { type Executed, isOlderMembers } from "../../group/result.ts";
 import { linearizable } from "../../request/consistency.ts";
+import { isFloorRefusal, type RetryFields, stepOf } from "../../request/retry.ts";
+
+/**
+ * Returns the fields for a conditional write that a client's request repeats until its condition holds. All attempts of the
+ * request get the same result in each round, so only one round takes effect. A client knows no sequence number of the registry.
+ */
+export function roundOf(retry: RetryFields, round: number): RetryFields {
+  const { seenSequence: _, floor, ...fields } = stepOf(retry, round);
+  return floor === undefined || fields.notBeforeMs === undefined ? fields : { ...fields, floor: 0 };
+}
 
 export const hasRevision = (key: string, revision: number): KeyCondition => ({
   key,
@@ -91,6 +101,8 @@ export async function orUnavailable<Result>(
   try {
     return await sending;
   } catch (error) {
+    // The client would take the registry's sequence number for that of its namespace.
+    if (isFloorRefusal(error)) throw new Problem(error.code, error.message);
     // The rights of the client may have ended.
     if (!(error instanceof Problem) || error.status < 500 || isOlderMembers(error)) throw error;
     const { namespace } = registry;
@@ -121,6 +133,10 @@ export const toNote = <Value>({ value, modRevision }: VersionedValue): StoredNot
   revision: modRevision,
 });
 
+/** The condition that a note is as it was read. */
+export const isUnchanged = (note: StoredNote<unknown> | null): Condition =>
+  note ? { type: "revision", revision: note.revision } : { type: "absent" };
+
 /**
  * @param value null deletes the note.
  * @param expected the note as it was read, or null if there was none: nothing is saved if it has changed since.
@@ -138,10 +154,8 @@ export async function saveNote(
   const expiring = ttlMs === undefined ? {} : ({ expiry: { type: "ttl", ttlMs } } as const);
   const draft =
     value === null ? ({ type: "delete", key } as const) : { ...toJsonPut(key, value), ...expiring };
-  const condition = expected
-    ? ({ type: "revision", revision: expected.revision } as const)
-    : ({ type: "absent" } as const);
-  const conditional = expected === undefined ? draft : { ...draft, condition };
+  const conditional =
+    expected === undefined ? draft : { ...draft, condition: isUnchanged(expected) };
   const { result } = await execute(registry, conditional, { deadline });
   return result.type === "put" || result.type === "deleted" ? result.revision : null;
 }
