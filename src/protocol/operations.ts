@@ -9,7 +9,7 @@ import type { BodyOf, JsonBodies } from "./bodies.ts";
 /**
  * - `read` changes no data, so a lost response leaves no outcome unknown. Some requests with POST count as reads.
  * - `write` is retried after a lost response only if the store can recognise the retry.
- * - `idempotent` is a write that can be retried after any failure.
+ * - `idempotent` is a write whose copy does no harm, however late it arrives.
  */
 type Effect = "read" | "write" | "idempotent";
 
@@ -31,8 +31,8 @@ export const storeOperations = {
   listBackedUpNamespaces: ["GET", "/backups", "read", "namespaces"],
   getStoreStatus: ["GET", "/status", "read", "namespaces"],
   listLeftRegions: ["GET", "/left-regions", "read", "regions"],
-  leaveRegion: ["PUT", "/left-regions/{region}", "idempotent", "regions"],
-  allowRegion: ["DELETE", "/left-regions/{region}", "idempotent", "regions"],
+  leaveRegion: ["PUT", "/left-regions/{region}", "write", "regions"],
+  allowRegion: ["DELETE", "/left-regions/{region}", "write", "regions"],
   // The store keeps nothing, so a token whose response was lost does no harm.
   createToken: ["POST", "/tokens", "read", "token"],
   listRevokedTokens: ["GET", "/tokens", "read", "revoked"],
@@ -42,15 +42,15 @@ export const storeOperations = {
 /** Their paths are below `/v1/ns/{namespace}`. */
 export const namespaceOperations = {
   getNamespace: ["GET", "", "read", "namespace"],
-  createNamespace: ["PUT", "", "idempotent", "namespace"],
-  deleteNamespace: ["DELETE", "", "idempotent"],
+  createNamespace: ["PUT", "", "write", "namespace"],
+  deleteNamespace: ["DELETE", "", "write"],
   compactNamespace: ["POST", "/compact", "read", "replicas"],
 
   getKey: ["GET", "/keys/{key}", "read"],
   putKey: ["PUT", "/keys/{key}", "write"],
   deleteKey: ["DELETE", "/keys/{key}", "write"],
   listKeys: ["GET", "/keys", "read", "keys"],
-  deleteKeys: ["DELETE", "/keys", "idempotent", "deleted"],
+  deleteKeys: ["DELETE", "/keys", "write", "deleted"],
   transact: ["POST", "/txn", "write", "revision"],
   getMany: ["POST", "/get", "read", "keys"],
   watch: ["GET", "/watch", "read", "revision"],
@@ -59,7 +59,7 @@ export const namespaceOperations = {
   grantLease: ["POST", "/leases", "idempotent", "lease"],
   getLease: ["GET", "/leases/{id}", "read", "lease"],
   keepLeaseAlive: ["PUT", "/leases/{id}", "idempotent", "lease"],
-  revokeLease: ["DELETE", "/leases/{id}", "idempotent", "deleted"],
+  revokeLease: ["DELETE", "/leases/{id}", "write", "deleted"],
 
   getHistory: ["GET", "/history", "read", "keep"],
   keepHistory: ["PUT", "/history", "write", "keep"],

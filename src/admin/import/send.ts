@@ -84,7 +84,7 @@ async function sendBatches(
 export async function* piecesOf(lines: AsyncIterable<ImportLine>): AsyncGenerator<Piece> {
   for await (const { lines: batch, isLast } of batchesOf(lines)) {
     const send: Piece["send"] = (connection, fields) => {
-      const request = { ...importRequest(toBody(batch), {}), ...fields };
+      const request = { ...importRequest(toBody(batch), fields.query!), ...fields };
       const field = isLast ? "imported" : "received";
       return withPlaces(call(connection, "import", { ...request, field }), batch);
     };
