@@ -220,4 +220,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/creation/listing.slow.test.ts",
     named: "a short outage",
   },
+  {
+    name: "late-deletion-takes-next-owner",
+    what: "a late copy of a deletion revokes the tokens of the name's next owner, and deletes its backups",
+    in: "deleteUnlessInCreation",
+    find: "known.includes(revision)",
+    replace: "false",
+    caughtBy: "test/service/writes/late-copies.slow.test.ts",
+    named: "spares the tokens and backups",
+  },
 ];

@@ -16,6 +16,7 @@ import {
   checkStatus,
 } from "./checks/healing.ts";
 import { checkWaiters } from "./checks/locks.ts";
+import { checkLateCopies } from "./checks/late-copies.ts";
 import { checkNextOwner } from "./checks/next-owner.ts";
 import { beginOutage } from "./checks/outage.ts";
 import { checkCancellation, checkProgress, sendFirstAttempts } from "./checks/progress.ts";
@@ -242,6 +243,7 @@ export class Walk {
     await checkHedges(scene, this.#clients);
     await watches.catchUp();
     await checkNextOwner(scene, this.#clients);
+    await checkLateCopies(scene, this.#clients);
   }
 
   async #useHealedGroup(): Promise<void> {

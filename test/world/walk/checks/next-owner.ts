@@ -7,7 +7,7 @@ const secret = "of the earlier owner";
 const readRounds = 10;
 const readIntervalMs = 100;
 
-/** Must be the last step of a walk, because the oracle does not get these requests. */
+/** Must be at the end of a walk, because the oracle does not get these requests. */
 export async function checkNextOwner(scene: Scene, { http }: Clients): Promise<void> {
   const { world, history } = scene;
   const { region, isolate } = scene.rootPlace();
