@@ -9,7 +9,7 @@
  * decides first: a request writes the object in the background, and the cron trigger adds those that are missing.
  */
 import pMap from "p-map";
-import { logErrorOf } from "../../protocol/error-log.ts";
+import { logError, logErrorOf } from "../../protocol/error-log.ts";
 import { internalTimeoutMs, isVerification, systemNamespace } from "../../protocol/limits.ts";
 import { readRevocationTimes, revoke } from "../access/revoked-list.ts";
 import { Deadline } from "../deadline.ts";
@@ -98,13 +98,26 @@ async function adopt(registry: ReplicaGroupClient): Promise<[Removals, Omit<Remo
   return [kept, known];
 }
 
-/** Revokes the tokens that a lost store had revoked, before the first restore of a backup gives them data. */
-export async function restoreRevocations(registry: ReplicaGroupClient): Promise<void> {
+/**
+ * Revokes the tokens that a lost store had revoked, before the first restore gives them data.
+ *
+ * @param isFile true for the import of a file, which must also work while a bucket fails.
+ */
+export async function restoreRevocations(
+  registry: ReplicaGroupClient,
+  isFile: boolean,
+): Promise<void> {
+  if (bucketsOf(registry.env).length === 0) return;
   const reading = readNote(registry, revocationsRestoredKey, new Deadline(internalTimeoutMs));
   // An outage of the registry must not stop a restore. No access token is accepted meanwhile.
   if ((await reading.catch(() => undefined)) !== null) return;
-  await adopt(registry);
-  await saveNote(registry, revocationsRestoredKey, {}, new Deadline(internalTimeoutMs));
+  try {
+    await adopt(registry);
+    await saveNote(registry, revocationsRestoredKey, {}, new Deadline(internalTimeoutMs));
+  } catch (error) {
+    if (!isFile) throw error;
+    logError("the restore of revocations", error);
+  }
 }
 
 /** The Unix time in ms at which the last of these backups began; 0 without one. */
