@@ -25,10 +25,18 @@ import { type Backup, listNames, readCatalog } from "./catalog.ts";
 type Kind = "token" | "owner" | "deleted";
 
 /** The highest time of each subject. */
-type Removals = Readonly<Record<Kind, Map<string, number>>>;
+type Times = Readonly<Record<Kind, Map<string, number>>>;
+
+interface Removals extends Times {
+  /** Each object, also those that a later one has superseded. */
+  readonly objects: { bucket: R2Bucket; kind: Kind; subject: string; ms: number }[];
+}
 
 /** No namespace has this name, so each release skips the folder when it looks for backups. */
 const folder = `${systemNamespace}/`;
+
+const keyOf = (kind: Kind, subject: string, ms: number): string =>
+  `${folder}${kind}/${subject}/${ms}`;
 
 const parallel = { concurrency: 6 };
 
@@ -38,17 +46,24 @@ const bucketFor = (env: EdgeBindings, kind: Kind, subject: string): R2Bucket | n
 async function keep(env: EdgeBindings, kind: Kind, subject: string, ms: number): Promise<void> {
   const bucket = bucketFor(env, kind, subject);
   if (bucket === null || (kind !== "token" && isVerification(subject))) return;
-  await retrying(() => bucket.put(`${folder}${kind}/${subject}/${ms}`, "")).catch(ignoreLock);
+  await retrying(() => bucket.put(keyOf(kind, subject, ms), "")).catch(ignoreLock);
 }
 
 async function readRemovals(env: EdgeBindings): Promise<Removals> {
-  const removals: Removals = { token: new Map(), owner: new Map(), deleted: new Map() };
+  const removals: Removals = {
+    token: new Map(),
+    owner: new Map(),
+    deleted: new Map(),
+    objects: [],
+  };
   for (const bucket of bucketsOf(env))
     for await (const names of listNames(bucket, folder))
       for (const name of names) {
-        const [, kind, subject = "", ms] = /^(token|owner|deleted)\/(.+)\/(\d+)$/.exec(name) ?? [];
-        const times = removals[kind as Kind] as Map<string, number> | undefined;
-        times?.set(subject, Math.max(times.get(subject) ?? 0, Number(ms)));
+        const match = /^(token|owner|deleted)\/(.+)\/(\d+)$/.exec(name);
+        if (match === null) continue;
+        const [kind, subject, ms] = [match[1] as Kind, match[2]!, Number(match[3])];
+        removals[kind].set(subject, Math.max(removals[kind].get(subject) ?? 0, ms));
+        removals.objects.push({ bucket, kind, subject, ms });
       }
   return removals;
 }
@@ -85,7 +100,7 @@ const newerIn = (
   [...source].filter(([subject, ms]) => ms > Math.max(afterMs, target.get(subject) ?? 0));
 
 /** Adds the revocations that only the bucket has to the registry. Returns what both had before. */
-async function adopt(registry: ReplicaGroupClient): Promise<[Removals, Omit<Removals, "deleted">]> {
+async function adopt(registry: ReplicaGroupClient): Promise<[Removals, Omit<Times, "deleted">]> {
   const [kept, known] = await Promise.all([
     readRemovals(registry.env),
     readRevocationTimes(registry),
@@ -125,7 +140,7 @@ export const lastBeginOf = (backups: readonly Backup[]): number =>
   backups.reduce((last, { beganMs, createdMs }) => Math.max(last, beganMs ?? createdMs), 0);
 
 /**
- * Gives the registry and the bucket what only the other has, and removes the objects of expired tokens.
+ * Gives the registry and the bucket what only the other has, and removes superseded objects and those of expired tokens.
  *
  * @param deleted the `lastBeginOf` of each namespace that was deleted at `deletedMs`.
  */
@@ -140,9 +155,19 @@ export async function reconcileRemovals(
   await keepAll("token", newerIn(known.token, kept.token, nowMs));
   await keepAll("owner", newerIn(known.owner, kept.owner));
   await keepAll("deleted", newerIn(deleted, kept.deleted), deletedMs);
-  const expired = [...kept.token].filter(([id, ms]) => ms < nowMs && !known.token.has(id));
-  const keys = expired.slice(0, 1000).map(([id, ms]) => `${folder}token/${id}/${ms}`);
-  if (keys.length > 0) await retrying(() => bucketsOf(env)[0]!.delete(keys)).catch(ignoreLock);
+  const obsolete = kept.objects.filter(
+    ({ kind, subject, ms }) =>
+      ms < kept[kind].get(subject)! ||
+      (kind === "token" && ms < nowMs && !known.token.has(subject)),
+  );
+  for (const [bucket, objects] of Map.groupBy(obsolete, (object) => object.bucket)) {
+    const keys = objects.map(({ kind, subject, ms }) => keyOf(kind, subject, ms));
+    // A call deletes at most 1,000 objects.
+    while (keys.length > 0) {
+      const batch = keys.splice(0, 1000);
+      await retrying(() => bucket.delete(batch)).catch(ignoreLock);
+    }
+  }
 }
 
 /** Leaves out the namespaces that were deleted after their last backup. */

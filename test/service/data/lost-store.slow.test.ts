@@ -86,6 +86,33 @@ test("The cron trigger revokes the tokens in a store that is restored from files
     },
   ));
 
+test("The import of a backup's files revokes the tokens", () => {
+  let file = "";
+  return loseStore(
+    async (store) => {
+      statuses = await remove(store);
+      file = (await store.cli("backup download -n shop")).stdout;
+    },
+    async (store) => {
+      await store.send("POST", "/v1/ns/shop/import?replace", file);
+      expect(await statuses(store)).toEqual([200, 401, 401]);
+    },
+  );
+});
+
+test("A restore needs no other bucket than that of its backup, unless the store was lost", async () => {
+  const [bucket, failing] = [new MemoryBucket(), new MemoryBucket()];
+  failing.before = () => {
+    throw new Error("Network connection lost.");
+  };
+  await new Tenants({ backups: bucket.binding }).run(["shop"], async (store) => {
+    const { id } = JSON.parse(await store.send("POST", "/v1/ns/shop/backups"));
+    store.adapt = (env) => Object.assign(env, { BACKUPS_EU: failing.binding });
+    await store.send("POST", `/v1/ns/shop/import?replace&restore=r&piece=1&backup=shop/${id}`);
+    expect(failing.calls).toEqual([]);
+  });
+});
+
 test.each([true, false])("A name has a new owner, who has a backup: %s", async (hasBackup) => {
   let next = "";
   await loseStore(
@@ -154,5 +181,20 @@ test("The cron trigger writes no record twice, and removes that of an expired to
     const puts = bucket.calls.filter((call) => call.startsWith("put "));
     expect(kinds(puts)).toEqual(["token", "owner", "deleted"]);
     expect(kinds([...bucket.objects.keys()])).toEqual(["owner", "deleted"]);
+  });
+});
+
+test("The cron trigger keeps only the latest records of a name that is deleted repeatedly", async () => {
+  const bucket = new MemoryBucket();
+  await new Tenants({ backups: bucket.binding }).run(["shop"], async (store) => {
+    const records = () => [...bucket.objects.keys()].filter((key) => key.includes("/gone/"));
+    for (let i = 0; i < 3; i++) {
+      await store.send("PUT", "/v1/ns/gone/keys/a", "1");
+      await deleteGone(store);
+      await store.world.pause(10_000);
+    }
+    const latest = records().slice(-2);
+    await store.backUp();
+    expect(records()).toEqual(latest);
   });
 });
