@@ -138,6 +138,31 @@ describe("A restore", () => {
       expect(await store.send("GET", "/keys/a")).toBe("shop");
     }));
 
+  test("that has waited for another one is not repeated by a late copy", () =>
+    inStore(async (store) => {
+      const backup = await createBackup(behind(store).connector, "shop");
+      const [header] = (await store.send("GET", "/export")).split("\n");
+      const link = new DelayingLink(store.world, ["held", "held"]);
+      let hasRival = false;
+      const connect: Connector["connect"] = (name, retryMs, onResponse) => {
+        async function fetch(url: string, init?: RequestInit): Promise<Response> {
+          if (!url.includes("/import")) return store.fetch(url.slice(link.url.length), init);
+          if (!hasRival) {
+            hasRival = true;
+            await store.send("POST", "/v1/ns/copy/import?replace=true&restore=r&piece=1", header);
+          }
+          const response = await link.fetch(url, init);
+          onResponse?.(response);
+          return response;
+        }
+        return new Connection({ url: link.url, fetch, token: rootToken, retryMs, warn() {} }, name);
+      };
+      await restoreBackup({ connect }, backup, "copy", { safety: true });
+      await store.send("PUT", "/v1/ns/copy/keys/a", "later");
+      await link.deliver();
+      expect(await store.send("GET", "/v1/ns/copy/keys/a")).toBe("later");
+    }));
+
   test.each([0, 50, 100, 200, 300])(
     "succeeds beside an attempt that was given up after %i ms",
     (ms) =>
