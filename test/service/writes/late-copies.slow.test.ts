@@ -163,6 +163,20 @@ describe("A restore", () => {
       expect(await store.send("GET", "/v1/ns/copy/keys/a")).toBe("later");
     }));
 
+  test("has an unknown outcome if the store has forgotten its first attempt", () =>
+    inStore(async (store) => {
+      const body = await store.send("GET", "/export");
+      const headers = { ...bearer(rootToken).headers, "KV-Request-Id": "first" };
+      const send = (query: string) =>
+        store.world.ask("enam", "POST", `/import?replace=true${query}`, { headers, body });
+      expect((await send("")).status).toBe(200);
+      await store.send("DELETE", "/v1/ns/shop?confirm=shop");
+      await store.send("PUT", "/keys/a", "later");
+      const { text } = await send("&retry_floor=0");
+      expect(JSON.parse(text)).toMatchObject({ code: "outcome_unknown", outcome: "unknown" });
+      expect(text).not.toContain("unchanged");
+    }));
+
   test.each([0, 50, 100, 200, 300])(
     "succeeds beside an attempt that was given up after %i ms",
     (ms) =>
