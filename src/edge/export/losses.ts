@@ -1,13 +1,17 @@
 /** Finds what an import would destroy although its request has not named it. */
 import { maxKeptState } from "../../kv/history.ts";
 import { allKeys, type KeyRange } from "../../kv/key-range.ts";
-import type { ListResult } from "../../protocol/client.ts";
+import type { ListResult, ReadData } from "../../protocol/client.ts";
 import { maxListKeys } from "../../protocol/limits.ts";
 import { Deadline } from "../deadline.ts";
 import { omitUndefined } from "../defined.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
 import { execute } from "../group/execute.ts";
+import { parseSettings } from "../namespaces/settings.ts";
 import { Problem } from "../problem.ts";
+import type { ExportHeader } from "./format.ts";
+
+type Described = Pick<ExportHeader, "settings">;
 
 /** A check of the history is not repeated within this time, in ms, which saves a small restore a round trip. */
 const recentMs = 1000;
@@ -15,9 +19,16 @@ const recentMs = 1000;
 export class Losses {
   readonly #group: ReplicaGroupClient;
   readonly #timeoutMs: number;
+  readonly #readManifest: (() => Promise<Described>) | undefined;
   #checkedMs = -Infinity;
 
-  constructor(group: ReplicaGroupClient, timeoutMs: number) {
+  /** @param readManifest left out unless the file is part of a backup. */
+  constructor(
+    group: ReplicaGroupClient,
+    timeoutMs: number,
+    readManifest?: () => Promise<Described>,
+  ) {
+    this.#readManifest = readManifest;
     this.#group = group;
     this.#timeoutMs = timeoutMs;
   }
@@ -30,8 +41,19 @@ export class Losses {
     throw new Problem("overwrite_required", detail);
   }
 
-  /** Returns whether a replacement of all keys would delete the history. The rule is that of `History.addAll`. */
-  async includeHistory(at?: number): Promise<boolean> {
+  /**
+   * Returns whether a replacement of all keys would delete the history. An earlier attempt may have turned on the history of
+   * the file, so that history does not count while it is empty.
+   */
+  async includeHistory(header: Described | null): Promise<boolean> {
+    if (!(await this.#exceedsHistory())) return false;
+    const history = ((await this.#readManifest?.()) ?? header)?.settings?.history;
+    const { keepMs, from, revision } = await this.#readRetention();
+    return from !== revision || keepMs !== parseSettings(this.#group.namespace, { history }).keepMs;
+  }
+
+  /** Returns whether there is a history that cannot keep the keys. The rule is that of `History.addAll`. */
+  async #exceedsHistory(at?: number): Promise<boolean> {
     this.#checkedMs = Date.now();
     let [keys, bytes] = [0, 0];
     for (let range: KeyRange | null = allKeys; range !== null;) {
@@ -51,17 +73,23 @@ export class Losses {
    * the history on, so a history that has begun with too many keys does not count.
    */
   async includeHistoryByNow(): Promise<boolean> {
-    if (Date.now() - this.#checkedMs < recentMs || !(await this.includeHistory())) return false;
-    const deadline = new Deadline(this.#timeoutMs);
-    const { result } = await execute(this.#group, { type: "retention" }, { deadline });
-    if (result.type !== "retention" || result.from === null) return false;
+    if (Date.now() - this.#checkedMs < recentMs || !(await this.#exceedsHistory())) return false;
+    const { from } = await this.#readRetention();
+    if (from === null) return false;
     try {
-      return !(await this.includeHistory(result.from));
+      return !(await this.#exceedsHistory(from));
     } catch (error) {
       // The history has just dropped its oldest revision, so it is older than the restore.
       if (error instanceof Problem && error.code === "compacted") return true;
       throw error;
     }
+  }
+
+  async #readRetention(): Promise<Extract<ReadData, { type: "retention" }>> {
+    const deadline = new Deadline(this.#timeoutMs);
+    const { result } = await execute(this.#group, { type: "retention" }, { deadline });
+    if (result.type !== "retention") throw new Error(`unexpected result ${result.type}`);
+    return result;
   }
 
   async #list(range: KeyRange, limit: number, at?: number): Promise<ListResult> {

@@ -111,6 +111,25 @@ describe("A replacement", () => {
       expect(await store.send("GET", "/history")).toContain('"keep":3600');
     }));
 
+  test("is not refused for that history when its first piece is retried", () =>
+    new Tenants().run(["shop"], async (store) => {
+      await fill(store, tooMany);
+      const header = headerOf({ settings: { history: 3600 } });
+      for (let attempt = 0; attempt < 2; attempt++)
+        expect(await post(store, "replace&restore=r&piece=1", header)).toBe("ok");
+      expect(await post(store, "replace&restore=r&piece=2", endOf(1))).toBe("ok");
+    }));
+
+  test("is refused for a new history, unless the file has it and no write has followed", () =>
+    new Tenants().run(["shop"], async (store) => {
+      await fill(store, tooMany);
+      await store.send("PUT", "/history?keep=1h");
+      expect(await post(store, "replace")).toBe("history_not_kept");
+      await store.send("PUT", "/keys/a", "later");
+      const body = headerOf({ settings: { history: 3600 } }) + endOf(1);
+      expect(await post(store, "replace", body)).toBe("history_not_kept");
+    }));
+
   test("is not refused for its own keys when its last piece is retried", () =>
     withHistory(1, async (store) => {
       await post(store, "replace&restore=r&piece=1", headerOf());
@@ -138,6 +157,14 @@ describe("The CLI", () => {
       const { stderr } = await replace(store, "--drop-history");
       expect(stderr).toMatch(/to undo this, run: .* --drop-history\n/);
       expect(await first(store)).toBe("gone");
+    }));
+
+  test("prints an undo command that works if the replacement has turned the history on", () =>
+    new Tenants({ backups: new MemoryBucket().binding }).run(["shop"], async (store) => {
+      const stdin = [headerOf({ settings: { history: 3600 } }) + endOf(tooMany)];
+      const { undo } = JSON.parse((await replace(store, "--json", { stdin })).stdout);
+      expect(await store.cli(undo.replace("quorumkv ", ""))).toMatchObject({ code: 0 });
+      expect(await first(store)).toBe("shop");
     }));
 
   test("passes --drop-history to a store that does not know the parameter", () =>
