@@ -596,9 +596,9 @@ describe("The steps of the manual", () => {
         await follow(count === 1 ? usual!.map(forOne) : usual!);
         expect(wrongKeys((await exported(world)).values)).toEqual(["k199"]);
         expect(wrongKeys(parse(file.text).values)).toEqual(["k199"]);
-        expect((await run("quorumkv import --replace --yes shop-1.ndjson")).stderr).toContain(
-          "cannot replace",
-        );
+        expect(
+          (await run("quorumkv import --replace --yes --no-safety-backup shop-1.ndjson")).stderr,
+        ).toContain("cannot replace");
         expect((await run("quorumkv export --salvage 1 -o README.md")).stderr).toContain(
           "replaces no file",
         );
