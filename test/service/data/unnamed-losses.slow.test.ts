@@ -167,6 +167,22 @@ describe("The CLI", () => {
       expect(await first(store)).toBe("shop");
     }));
 
+  test("is not refused for its own keys after a lost response", () =>
+    withHistory(1, async (store) => {
+      let attempts = 0;
+      const fetch = async (url: string, init?: RequestInit): Promise<Response> => {
+        const response = await store.fetch(url, init);
+        const hasReplaced =
+          url.includes("replace") && (await response.clone().text()).includes('"imported":1501');
+        if (hasReplaced && attempts++ === 0) throw new TypeError("fetch failed");
+        return response;
+      };
+      const stdin = [headerOf() + endOf(tooMany)];
+      const { code } = await replace(store, "--no-safety-backup", { fetch, stdin });
+      expect([code, attempts]).toEqual([0, 2]);
+      expect([await first(store), await first(store, "?revision=1")]).toEqual(["gone", "shop"]);
+    }));
+
   test("passes --drop-history to a store that does not know the parameter", () =>
     withHistory(1, async (store) => {
       const fetch = (url: string, init?: RequestInit): Promise<Response> =>
