@@ -114,3 +114,13 @@ test("Counts stay for five to ten minutes", () => {
   };
   expect([0, 4, 2, 5, 10].map(totalsAfter)).toEqual([[1], [2], [2, 1], [1, 1], [1]]);
 });
+
+test.each([{ type: "touch" }, { type: "increment", by: 1 }])(
+  "Operations %o that pad the retry of an import count for no key",
+  (operation) => {
+    const top = new TopCounts();
+    const then = [{ ...operation, key: "" }, put("a")];
+    count(top, { type: "transaction", requestId: "r", if: [], then, else: [] });
+    expect(keysOf(top)).toEqual({ writes: { a: 1 } });
+  },
+);
