@@ -9,7 +9,6 @@ import type {
   TickCommand,
 } from "../../kv/command.ts";
 import { tokenOfLease } from "../../kv/locks.ts";
-import { maxSweptKeys } from "../../kv/leases.ts";
 import type { MachineState } from "../../kv/state-machine.ts";
 import { minTtlMs } from "../../protocol/limits.ts";
 import type { StateStorage } from "../ports.ts";
@@ -19,6 +18,9 @@ type Tables = Pick<StateStorage, "table" | "leases" | "restores">;
 /** These two limits keep an entry below 1 MiB. A lock with a longer value is kept without it. */
 const maxLocksPerCommand = 100;
 const maxKeptValueBytes = 4096;
+
+/** The key of a lock is searched among this many keys of its lease. */
+const maxSearchedKeys = 10_000;
 
 /** Returns the commands that must precede the end of a restore. No command of a client may be pending. */
 export function commandsToKeepLocks(
@@ -55,10 +57,14 @@ function keptLockOf(
   const { ttlMs, expiresMs } = leases.get(id)!;
   const leftMs = Math.max(expiresMs - nowMs, Math.min(leaseGraceMs, ttlMs));
   if (expiresMs <= state.nowMs || leftMs <= 0) return null;
-  const keys = table.listKeysOfLease(id, maxSweptKeys);
+  const keys = table.listKeysOfLease(id, maxSearchedKeys);
+  const byRevision = Map.groupBy<number | undefined, string>(
+    keys,
+    (each) => table.get(each)!.createRevision,
+  );
   // An earlier restore has given the key another revision than the token.
-  const created = keys.length === 1 ? [token, state.restores?.at(-1)?.revision] : [token];
-  const key = keys.find((each) => created.includes(table.get(each)!.createRevision));
+  const found = byRevision.get(token) ?? byRevision.get(state.restores?.at(-1)?.revision);
+  const key = found?.length === 1 ? found[0] : undefined;
   if (key === undefined) return null;
   const staged = restores.getStaged(key);
   // Of the restored values, only the lock of an earlier holder gives way.

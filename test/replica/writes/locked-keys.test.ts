@@ -98,3 +98,17 @@ test("Writes take one entry unless a pending command may change their own lock",
   await run(bench, [acquire("other"), acquire(), put("plain", "a"), write(), write()]);
   expect(log.last.index).toBe(before + 1);
 });
+
+test("[U3] A restore keeps a lock whose lease has many keys before its own", async () => {
+  const expiry = { type: "lease", lease: "job.h.1" };
+  const attached = Array.from({ length: 300 }, (_, i) =>
+    command({ type: "put", key: `item/${i}`, expiry, ...noValue }),
+  );
+  const session = "s";
+  const counts = { imported: 0, leased: 0, expired: 0 };
+  const bench = await leaderAfter(acquire());
+  expect(new Set(await run(bench, attached))).toEqual(new Set(["put"]));
+  await run(bench, [command({ type: "openPiece", restore: "r", piece: 1, session })]);
+  await run(bench, [command({ type: "endPiece", session, counts, total: 0 })]);
+  expect(await run(bench, [acquire()])).toEqual(["mismatch"]);
+});

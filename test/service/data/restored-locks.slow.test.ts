@@ -123,6 +123,16 @@ describe("[U3] A held lock that the export lacks", () => {
       expect((await acquire(world)).status).toBe(200);
     }));
 
+  test("stays held through a further restore after its holder has attached a key", () =>
+    inWorld({}, async (world) => {
+      const restore = await save(world);
+      const { lease } = await acquire(world);
+      await restore();
+      await world.succeed("enam", "PUT", `/keys/attached?lease=${lease}`, { body: "1" });
+      await restore();
+      expect((await acquire(world)).status).toBe(409);
+    }));
+
   test("outlasts the shorter lock of an earlier holder in the export", () =>
     inWorld({}, async (world) => {
       const { token } = JSON.parse((await world.succeed("enam", "POST", "/locks/job?ttl=3s")).text);
