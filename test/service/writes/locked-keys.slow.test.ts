@@ -55,3 +55,15 @@ test.each(["", "&attempt=nightly.0.1"])("An import?overwrite=true%s names the he
     await lock.release();
   }),
 );
+
+test("Each retry of an import that has met a held lock is refused too", () =>
+  withStore(async ({ kv, world }) => {
+    const lock = await kv.lock("job");
+    const body = ["a", "b", "c", "job"].map((key) => `{"key":"${key}","value":"1"}\n`).join("");
+    for (const attempt of [1, 2, 3, 4]) {
+      const path = `/import?overwrite=true&attempt=nightly.0.${attempt}`;
+      const { text } = await world.ask("enam", "POST", path, { body });
+      expect(JSON.parse(text)).toMatchObject(locked);
+    }
+    await lock.release();
+  }));
