@@ -1160,6 +1160,16 @@ const elsewhere: Readonly<Record<string, string>> = {
   "parameters of /append: ttl": "endpoints: …/append",
   "parameters of /append: retry_floor": "response headers: KV-Sequence",
   "parameters of /append: time_floor": "test/edge/request/request-id.test.ts",
+  "parameters of /v1/ns/{namespace}: retry_floor": "test/service/writes/late-copies.slow.test.ts",
+  "parameters of /v1/ns/{namespace}: time_floor": "test/service/writes/late-copies.slow.test.ts",
+  "parameters of /locks/{key}: retry_floor": "test/service/writes/late-copies.slow.test.ts",
+  "parameters of /locks/{key}: time_floor": "test/service/writes/late-copies.slow.test.ts",
+  "parameters of /import: retry_floor": "test/service/writes/late-copies.slow.test.ts",
+  "parameters of /import: time_floor": "test/service/writes/late-copies.slow.test.ts",
+  "parameters of /v1/left-regions/{region}: retry_floor":
+    "test/service/writes/late-copies.slow.test.ts",
+  "parameters of /v1/left-regions/{region}: time_floor":
+    "test/service/writes/late-copies.slow.test.ts",
   "parameters of /txn: retry_floor": "response headers: KV-Sequence",
   "parameters of /txn: time_floor": "test/edge/request/request-id.test.ts",
   "parameters of /watch: lastEventId": "test/edge/api/watch.test.ts",
