@@ -88,7 +88,7 @@ test("queue delete --all prints its undo command if a later page fails", async (
   );
   const deletion = await cli.run(["queue", "delete", "mails", "--all"], failing);
   await cli.output([...commandAfter("to undo this", deletion), "--yes"]);
-  expect([deletion.code, await cli.values()]).toEqual([1, letters]);
+  expect([deletion.code, await cli.values()]).toEqual([5, letters]);
 });
 
 test("queue delete --all warns of a job that dies after the count", async () => {
