@@ -250,6 +250,9 @@ export class CommandGenerator {
       const operations = Array.from({ length: this.#random.between(1, 5) }, () =>
         this.#operation(id),
       );
+      // No client can name the empty key. Appends and the barriers of imports use it, and store nothing under it.
+      if (key === "n9")
+        operations.push({ type: "increment", key: "", by: 1 }, { type: "delete", key: "" });
       return [
         {
           type: "transaction",
