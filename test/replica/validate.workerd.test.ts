@@ -2,6 +2,7 @@ import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
 import { maxDeleteRangeKeys } from "../../src/kv/command.ts";
 import { allKeys } from "../../src/kv/key-range.ts";
+import type { PeerResponse } from "../../src/protocol/peer.ts";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import { maxValueBytes } from "../../src/protocol/limits.ts";
 import { type PeerRequest, peerVersions } from "../../src/protocol/peer.ts";
@@ -247,7 +248,9 @@ describe("An unknown version", () => {
     const group = new GroupUnderTest();
     const { term } = await group.settled();
     const response = await group.fetch("2", "POST", replicaPaths.peer, toBytes(callIn(group)));
-    expect(fromBytes(await response.arrayBuffer())).toEqual({
+    // The replica reports the time before the first election only if that was recent.
+    const { leaderlessMs: _, ...fields } = fromBytes(await response.arrayBuffer()) as PeerResponse;
+    expect(fields).toEqual({
       version: 9,
       term,
       messages: [],
