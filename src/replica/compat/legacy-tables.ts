@@ -19,7 +19,7 @@
  */
 
 import type { KeyRange } from "../../kv/key-range.ts";
-import { allKeys, compareKeys } from "../../kv/key-range.ts";
+import { allKeys, isInRange, compareKeys } from "../../kv/key-range.ts";
 import type { SortOrder } from "../../kv/table.ts";
 import type { IdempotencyRecord } from "../../kv/dedup/idempotency.ts";
 import type { ExecutionResult } from "../../kv/result.ts";
@@ -302,11 +302,19 @@ class LegacyReplacedRecords implements LegacyLevel<Uint8Array> {
     this.#sql = sql;
   }
 
-  *versions({ from, to }: KeyRange): Generator<Version<Uint8Array>, void, undefined> {
-    const start = parsePosition(from);
+  *versions(range: KeyRange, order: SortOrder): Generator<Version<Uint8Array>, void, undefined> {
+    const [start, last] = [parsePosition(range.from), parsePosition(range.to ?? "")];
     if (start === null) return;
     // A range of all these records has an end without a number.
-    const end = parsePosition(to ?? "")?.untilRevision || Number.MAX_SAFE_INTEGER;
+    const end = last?.untilRevision || Number.MAX_SAFE_INTEGER;
+    if (order === "descending") {
+      for (const row of indexedRows(this.#sql, replacedRows, [end, last?.key ?? ""], order)) {
+        const record = replacedRecordOf(row);
+        if (!isInRange(record.key, range)) return;
+        yield record;
+      }
+      return;
+    }
     for (const row of indexedRows(this.#sql, replacedRows, [start.untilRevision, start.key])) {
       if (row.until_revision >= end) return;
       yield replacedRecordOf(row);
@@ -592,23 +600,27 @@ const positionAfter = ({ column }: LegacyIndexTable, row: IndexedRow): IndexPosi
   `${row.key}\0`,
 ];
 
-/** Yields the rows of an index from a position on, without their values. */
+/** Yields the rows of an index from a position on, or those before it in descending order, without their values. */
 function indexedRows(
   sql: SqlDatabase,
   index: LegacyIndexTable,
   start: IndexPosition | null,
+  order: SortOrder = "ascending",
 ): Generator<IndexedRow, undefined, undefined> {
   const { table, column, selected } = index;
+  const [operator, direction] = order === "ascending" ? [">=", "ASC"] : ["<", "DESC"];
   const read = (from: IndexPosition | null, maxRows: number): IndexedRow[] =>
     sql
       .exec<IndexedRow>(
         `SELECT ${selected} FROM ${table}
-         WHERE ${column} IS NOT NULL ${from === null ? "" : `AND (${column}, key) >= (?, ?)`}
-         ORDER BY ${column}, key LIMIT ${maxRows}`,
+         WHERE ${column} IS NOT NULL ${from === null ? "" : `AND (${column}, key) ${operator} (?, ?)`}
+         ORDER BY ${column} ${direction}, key ${direction} LIMIT ${maxRows}`,
         ...(from ?? []),
       )
       .toArray();
-  return readPages(read, start, (last) => positionAfter(index, last));
+  return readPages(read, start, (last): IndexPosition =>
+    order === "ascending" ? positionAfter(index, last) : [last[column]!, last.key],
+  );
 }
 
 /**

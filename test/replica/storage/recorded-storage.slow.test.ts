@@ -30,6 +30,9 @@ test.for(releases)(
       const { log, state } = storage;
       expectIntactStorage(storage);
       applier.apply(log.slice(asIndex(state.machine.storedIndex + 1), log.last.index, Infinity));
+      // A status request estimates the history, also while the tables of 0.1 and 0.2 are not converted.
+      const { retention, revision } = applier.machine.state;
+      if (retention?.keepMs) expect(state.history.estimateBytes(retention, revision)).not.toBeNaN();
       while (state.compactAll() === "preparing");
       while (state.isCompactingAll) state.compactSome();
       const restarted = new StoredMachine(sql).storage;

@@ -2,6 +2,7 @@
  * Estimates the size of the history from samples of its records. A stored sum would be wrong after a rollback to a
  * release that does not maintain it, and a full scan can take minutes.
  */
+import { assert } from "../../../assert.ts";
 import { revisionsPerShortJump } from "../../../kv/epochs.ts";
 
 /** Consecutive revisions are divided into this many parts, of which the first rows are read. */
@@ -32,6 +33,7 @@ export function estimateHistoryBytes(rows: ReplacedRows, gone: number): number {
     if (first === undefined) return Math.round(total);
     const start = first.untilRevision;
     last = rows.lastBefore(start - (start % revisionsPerShortJump) + revisionsPerShortJump);
+    assert(last >= start, "the last replaced row must not precede the first");
     total += estimateRange(rows, start - 1, last);
   }
 }
