@@ -2,10 +2,9 @@ import { reset } from "cloudflare:test";
 import { afterEach, describe, expect, test } from "vitest";
 import { maxDeleteRangeKeys } from "../../src/kv/command.ts";
 import { allKeys } from "../../src/kv/key-range.ts";
-import type { PeerResponse } from "../../src/protocol/peer.ts";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import { maxValueBytes } from "../../src/protocol/limits.ts";
-import { type PeerRequest, peerVersions } from "../../src/protocol/peer.ts";
+import { type PeerRequest, type PeerResponse, peerVersions } from "../../src/protocol/peer.ts";
 import { GroupUnderTest, putRequest, toBatch } from "./group-under-test.ts";
 import { replicaPaths } from "../../src/protocol/replica-call.ts";
 
@@ -249,7 +248,7 @@ describe("An unknown version", () => {
     const { term } = await group.settled();
     const response = await group.fetch("2", "POST", replicaPaths.peer, toBytes(callIn(group)));
     // The replica reports the time before the first election only if that was recent.
-    const { leaderlessMs: _, ...fields } = fromBytes(await response.arrayBuffer()) as PeerResponse;
+    const { leaderlessMs: _, ...fields } = fromBytes<PeerResponse>(await response.arrayBuffer());
     expect(fields).toEqual({
       version: 9,
       term,
