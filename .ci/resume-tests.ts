@@ -12,7 +12,7 @@ import {
   statSync,
   writeFileSync,
 } from "node:fs";
-import { join, posix, relative, sep } from "node:path";
+import { delimiter, join, posix, relative, resolve, sep } from "node:path";
 import {
   createVitest,
   parseCLI,
@@ -89,8 +89,9 @@ function deleteOldPasses(): void {
 
 const { filter, options } = parseCLI(["vitest", "run", ...process.argv.slice(2)]);
 const { CI, NEWEST, NODE_ENV = "test", TEST_TIMES, TEST_SKIPS } = process.env;
-// Vitest's own command sets these.
-Object.assign(process.env, { TEST: "true", VITEST: "true", NODE_ENV });
+// `npx vitest` sets these.
+const PATH = [resolve("node_modules/.bin"), process.env["PATH"]].join(delimiter);
+Object.assign(process.env, { TEST: "true", VITEST: "true", NODE_ENV, PATH });
 
 const recorder = new PassRecorder();
 const reporters = [
