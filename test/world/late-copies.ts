@@ -57,7 +57,7 @@ const effects: Readonly<Record<string, readonly (string | undefined)[]>> = {
   ...namespaceOperations,
 };
 
-/** What happens to the namespace between a call and its late copy. */
+/** The change of the namespace between a call and its late copy. */
 export const sequels = ["is changed", "is deleted", "has a new owner"] as const;
 
 export interface Trial {

@@ -67,7 +67,7 @@ function keptLockOf(
   const key = found?.length === 1 ? found[0] : undefined;
   if (key === undefined) return null;
   const staged = restores.getStaged(key);
-  // Of the restored values, only the lock of an earlier holder gives way.
+  // A restored value stays, unless it is the lock of an earlier holder.
   if (staged !== null && (staged.lease === id || nameOf(staged.lease) !== nameOf(id))) return null;
   const { value, contentType, createRevision } = table.get(key)!;
   return {
