@@ -246,8 +246,16 @@ export class GroupUnderTest {
     return runInDurableObject(this.stub(id), work);
   }
 
-  alarm(id: string): Promise<number | null> {
-    return this.inside(id, (_, state) => state.storage.getAlarm());
+  /** workerd reports no alarm while one is about to ring, so null counts only twice in a row, with no alarm in between. */
+  async alarm(id: string): Promise<number | null> {
+    for (let rungBefore: number | null = null; ;) {
+      const { rung, atMs } = await this.inside(id, async (replica, { storage }) => ({
+        rung: replica.counts.alarmsRung,
+        atMs: await storage.getAlarm(),
+      }));
+      if (atMs !== null || rung === rungBefore) return atMs;
+      rungBefore = rung;
+    }
   }
 
   /** Waits until the replicas have written their state to disk, at the latest before they sleep. */
