@@ -44,20 +44,18 @@ export const withoutIndex = (options: CallOptions): CallOptions =>
   typeof options === "number" ? {} : options;
 
 /**
- * Copies the query of a collection, without the parts of its range that are null.
+ * Copies the query of a collection, without the parts of its range that have no value.
  *
- * @throws QuorumKVError for a part that is undefined, and would select more records.
+ * @throws QuorumKVError for an index that is undefined, and would select other records.
  */
 export function copyQuery<Query extends object>(method: string, query: Query): Query {
   checkObject(`the query of ${method}`, query, "index, where");
   const copy = { ...query } as Record<string, unknown>;
-  for (const name of ["index", "from", "to"]) {
-    if (name in copy && copy[name] === undefined)
-      throw badParameter(
-        `the option ${name} of ${method} cannot be undefined: pass a value, or null for none`,
-      );
-    if (copy[name] === null) delete copy[name];
-  }
+  if ("index" in copy && copy["index"] === undefined)
+    throw badParameter(
+      `the option index of ${method} cannot be undefined: pass a value, or null for none`,
+    );
+  for (const name of ["index", "from", "to"]) if ((copy[name] ?? null) === null) delete copy[name];
   return copy as Query;
 }
 

@@ -15,6 +15,64 @@ test("The error for a held lock shows the option of the client", async () => {
   });
 });
 
+const times = (count, add) => (kv) => {
+  const txn = kv.txn();
+  for (let i = 0; i < count; i++) add(txn, `flags/${i}`);
+  return txn.commit();
+};
+
+test.each([
+  [
+    'max of increment("quota"): must be of type number, not NaN',
+    (kv) => kv.increment("quota", 1, { max: NaN }),
+  ],
+  [
+    'by of increment("b"): must be of type int, not 1.5',
+    (kv) => kv.txn().get("a").otherwise().get("a").increment("b", 1.5).commit(),
+  ],
+  [
+    'contentType of append("log/"): must be printable ASCII characters, not "é"',
+    (kv) => kv.append("log/", "1", { contentType: "é" }),
+  ],
+  [
+    'createRevision.gt of check("a"): must be of type int, not 1.5',
+    (kv) =>
+      kv
+        .txn()
+        .check({ key: "a", createRevision: { gt: 1.5 } })
+        .commit(),
+  ],
+  ["key of put(5): must be of type string, not 5", (kv) => kv.txn().put(5, "").commit()],
+  [
+    "a transaction can have at most 128 operations, not 300: split it, or store the data as one value",
+    times(300, (txn, key) => txn.put(key, "on")),
+  ],
+  [
+    "a transaction can have at most 128 conditions, not 129: split it, or store the data as one value",
+    times(129, (txn, key) => txn.check({ key, exists: true })),
+  ],
+  [
+    "maxStaleness requires consistency=bounded, not any",
+    (kv) => kv.get("a", { consistency: "any", maxStaleness: 1 }),
+  ],
+  [
+    expect.stringMatching(/^idempotencyKey must be 1 to 255 .* not "max_staleness/),
+    (kv) => kv.put("a", "", { idempotencyKey: "max_staleness".repeat(99) }),
+  ],
+  [
+    expect.stringMatching(/^pageSize must be from 1 to 1000/),
+    (kv) => kv.keys({ pageSize: 0 }).next(),
+  ],
+])("An error names the caller's argument: %s", async (message, call) => {
+  await expect(call(new ClientUnderTest().kv)).rejects.toMatchObject({ message, status: 400 });
+});
+
+test("An infinite bound of a counter is no bound", async () => {
+  const { kv } = new ClientUnderTest();
+  expect(await kv.increment("a", 2, { min: -Infinity, max: Infinity })).toBe(2);
+  await expect(kv.increment("a", 2, { max: -Infinity })).rejects.toThrow("not -Infinity");
+});
+
 const hint = "; does the URL lack a base path, like /kv?";
 
 test.each([

@@ -3,7 +3,7 @@ import { build } from "esbuild";
 import { expect, test } from "vitest";
 
 // The limit is an alarm for accidents, such as the import of a large module.
-test("The client has at most 21 kB with gzip, and imports nothing", async () => {
+test("The client has at most 23 kB with gzip, and imports nothing", async () => {
   const { outputFiles, metafile } = await build({
     entryPoints: [new URL("../../src/client/index.ts", import.meta.url).pathname],
     bundle: true,

@@ -104,15 +104,15 @@ test("All writes treat half of an emoji alike", () =>
       await expect(call).rejects.toMatchObject({ status: 0 });
   }));
 
-test("A range of records and once refuse undefined, and take null for none", () =>
+test("An index and once refuse undefined, and the bounds of a range accept it", () =>
   withStore(async ({ kv }) => {
     await records(kv).put("a", 1);
-    for (const name of ["index", "from", "to"])
-      for (const method of ["list", "count"] as const) {
-        const query = records(kv)[method]({ index: "n", [name]: undefined });
-        await expect(query).rejects.toThrow(`${name} of ${method} cannot be undefined`);
-      }
-    expect(await records(kv).count({ index: "n", from: null, to: null })).toBe(1);
+    for (const method of ["list", "count"] as const) {
+      const query = records(kv)[method]({ index: undefined });
+      await expect(query).rejects.toThrow(`index of ${method} cannot be undefined`);
+    }
+    for (const none of [null, undefined])
+      expect(await records(kv).count({ index: "n", from: none, to: none })).toBe(1);
     await expect(jobs(kv).enqueue(1, { once: undefined as never })).rejects.toThrow("once");
     for (const _ of [1, 2]) expect(await jobs(kv).enqueue(1, { once: null })).not.toBeNull();
   }));

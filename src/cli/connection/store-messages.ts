@@ -18,11 +18,13 @@ export function inTermsOfCli(message: string, { namespace, options }: Usage): st
     (text, [http, cli]) => text.replace(http, cli),
     message,
   );
-  // An error about an invalid value begins with its name, like `ttl`, `can.0`, `"lost"` or `Content-Type`.
+  // An error about an invalid value begins with its name, like `ttl`, `can.0`, `"lost"` or `contentType`.
   return advised.replace(
     /^"?([\w-]+)"?(?:\.\d+)?:? (?=must |has \d|is in |leave )/,
     (text, name: string) => {
-      const option = optionsOfFields[name] ?? `--${name.toLowerCase().replaceAll("_", "-")}`;
+      const option =
+        optionsOfFields[name] ??
+        `--${name.replaceAll(/_|(?<=[a-z])(?=[A-Z])/g, "-").toLowerCase()}`;
       return options.includes(option) ? `${option} ` : text;
     },
   );
@@ -41,7 +43,6 @@ const setUpBucket = (args: string): string =>
 
 /** Each advice of the store that needs the HTTP API, and what to do with the CLI instead. */
 const adviceFor = (namespace: string): readonly (readonly [http: RegExp, cli: string])[] => [
-  [/; send JSON like .*/, ""],
   [/: send it as Authorization: Bearer TOKEN/, ""],
   [/^Authorization must have the form: Bearer TOKEN/, "the token is empty, or contains a space"],
   [

@@ -5,7 +5,11 @@
  * record alone. So an entry counts only if the value of its record yields it, and a record removes a unique entry only
  * while that entry names it.
  */
-import { QuorumKVError, type TransactionPutOptions } from "../../client/index.ts";
+import {
+  QuorumKVError,
+  type TouchOptions,
+  type TransactionPutOptions,
+} from "../../client/index.ts";
 import type { Attempt } from "../attempt.ts";
 import { hasAllIndexes, incomplete, statesForWrite } from "./index-states.ts";
 import { entriesOf, indexOf, type Layout } from "./layout.ts";
@@ -63,7 +67,7 @@ export async function touchRecord<Value>(
   tx: Attempt,
   layout: Layout<Value>,
   id: string,
-  expiry: TransactionPutOptions,
+  expiry: TouchOptions,
 ): Promise<boolean> {
   const recordKey = layout.keyOf(id);
   tx.prefetch(layout.statesKey);
