@@ -14,6 +14,7 @@ import { hasCode, QuorumKV, QuorumKVError, type QuorumKVOptions } from "../../sr
 import { Transaction } from "../../src/client/transaction.ts";
 import { Problem, type ProblemCode, problemKinds } from "../../src/edge/problem.ts";
 import { collection, transact } from "../../src/structures/collection.ts";
+import { mirror } from "../../src/structures/mirror.ts";
 import { queue } from "../../src/structures/queue.ts";
 import {
   checkedCall,
@@ -38,7 +39,7 @@ test.each([
   ],
   ["reference/collections", []],
   ["reference/queues", [["mail to", "ann", false]]],
-  ["guides/cache-reads", []],
+  ["guides/read-on-every-request", []],
   ["guides/choose-a-write", []],
   ["guides/handle-outages", []],
   ["guides/recipes", [["leader", "10.0.0.7"]]],
@@ -64,6 +65,7 @@ test.each([
     },
     QuorumKVError,
     hasCode,
+    mirror,
     history,
     collection,
     transact,
@@ -212,14 +214,6 @@ describe("docs/guides/handle-outages.md", () => {
         retryable && status < 500 && !table.includes(`\`${code}\``),
     );
     expect(missing).toEqual([]);
-  });
-
-  test("readPrice falls back to any replica", async () => {
-    const { call, kv, faults, requests } = await load("readPrice");
-    await kv.put("prices/gig", "25");
-    faults.push(problem(503, "no_leader"));
-    expect(await call("gig")).toBe("25");
-    expect(requests.at(-1)!.url).toContain("consistency=any");
   });
 
   test("the client retries a write whose response is lost, also its first one", async () => {

@@ -32,7 +32,7 @@ await saveProduct("p1", { slug: "red-mug", category: "office" }); // "saved"
 (await products(kv).list({ index: "category", where: "kitchen" })).items; // []
 `);
 
-/** The API keys of docs/guides/cache-reads.md#api-keys-with-revocation. */
+/** The API keys of docs/guides/read-on-every-request.md#api-keys-with-revocation. */
 export const apiKeysExample = asExample(`
 /** The store holds only hashes, so an export or a backup contains no usable API key. */
 async function nameOf(apiKey: string): Promise<string> {

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { collection, transact } from "../../src/structures/collection.ts";
+import { mirror } from "../../src/structures/mirror.ts";
 import { queue } from "../../src/structures/queue.ts";
 import { codeOf } from "../structures/store.ts";
 import { run, withoutImports } from "../support/manual/run-examples.ts";
@@ -186,15 +187,24 @@ describeRecipe<{
 type Lead = (signal: AbortSignal, token: number) => Promise<void>;
 
 interface Election {
-  readonly campaign: (address: string, lead: Lead) => Promise<void>;
+  readonly campaign: (
+    key: string,
+    address: string,
+    shutdown: AbortSignal,
+    lead: Lead,
+  ) => Promise<void>;
+  readonly register: (id: string, address: string, shutdown: AbortSignal) => Promise<void>;
 }
 
-describeRecipe<Election>("Leader election", ({ it, inOutage }) => {
+describeRecipe<Election>("Leader election and service registry", ({ it, inOutage }) => {
+  const never = new AbortController().signal;
+
   /** Starts the processes `a` and `b`, of which `a` leads first. */
   async function elect(recipe: RecipeUnderTest<Election>, onAbort: Lead = async () => {}) {
     const processes = { a: await recipe.start(), b: await recipe.start({ from: "weur" }) };
     const events: string[] = [];
     const tokens: number[] = [];
+    const shutdowns = { a: new AbortController(), b: new AbortController() };
     let end: (error?: Error) => void;
     for (const [name, { campaign }] of Object.entries(processes)) {
       const lead: Lead = async (signal, token) => {
@@ -206,13 +216,13 @@ describeRecipe<Election>("Leader election", ({ it, inOutage }) => {
         }).finally(() => events.push(`${name} stops`));
         if (signal.aborted) await onAbort(signal, token);
       };
-      campaign(name, lead).then(
+      campaign("leader", name, shutdowns[name].signal, lead).then(
         () => events.push(`${name} returns`),
         (error: unknown) => events.push(`${name} throws ${(error as Error).message}`),
       );
       await recipe.pause(1);
     }
-    return { ...processes, events, tokens, end: (error?: Error) => end(error) };
+    return { ...processes, events, tokens, shutdowns, end: (error?: Error) => end(error) };
   }
 
   it("keeps a standby waiting without polling, which takes over when the leader returns", async (recipe) => {
@@ -228,6 +238,47 @@ describeRecipe<Election>("Leader election", ({ it, inOutage }) => {
     await recipe.pause(3);
     expect(events.toSorted()).toEqual(["a leads", "a returns", "a stops", "b leads"]);
     expect(await a.kv.get("leader")).toBe("b");
+  });
+
+  it("hands over at the shutdown of the leader, long before the TTL", async (recipe) => {
+    const { events, shutdowns } = await elect(recipe);
+    shutdowns.a.abort();
+    await recipe.pause(3);
+    expect(events.toSorted()).toEqual(["a leads", "a returns", "a stops", "b leads"]);
+  });
+
+  it("ends the wait of a standby at its shutdown, so that it never leads", async (recipe) => {
+    const { a, events, shutdowns, end } = await elect(recipe);
+    shutdowns.b.abort();
+    await recipe.pause(1);
+    expect(events).toEqual(["a leads", "b returns"]);
+    end();
+    await recipe.pause(20);
+    expect([events.slice(2), await a.kv.get("leader")]).toEqual([["a stops", "a returns"], null]);
+  });
+
+  inOutage("shows a mirror the running processes, also after an outage", async (recipe, mode) => {
+    const [a, b] = [await recipe.start(), await recipe.start({ from: "weur" })];
+    const shutdown = new AbortController();
+    const registered = a.register("a", "10.0.0.1", shutdown.signal);
+    void b.register("b", "10.0.0.2", never);
+    await recipe.pause(2);
+    using services = await mirror(recipe.store.kv, { prefix: "services/api/", maxStaleness: "5s" });
+    const addresses = () => [...services.values.values()].toSorted();
+    expect(addresses()).toEqual(["10.0.0.1", "10.0.0.2"]);
+    recipe.beginOutage(mode);
+    await recipe.pause(40);
+    await recipe.endOutage();
+    await recipe.pause(90);
+    expect(addresses()).toEqual(["10.0.0.1", "10.0.0.2"]);
+    shutdown.abort();
+    await registered;
+    await recipe.pause(1);
+    expect(addresses()).toEqual(["10.0.0.2"]);
+    b.disconnect();
+    // The TTL, and the bound of the mirror.
+    await recipe.pause(15 + 5);
+    expect(addresses()).toEqual([]);
   });
 
   it("passes on the error of a leader, and frees the lock", async (recipe) => {
@@ -255,14 +306,16 @@ describeRecipe<Election>("Leader election", ({ it, inOutage }) => {
     const { kv, campaign, loseResponse } = await recipe.start();
     const holders: unknown[] = [];
     loseResponse();
-    await campaign("a", async () => void holders.push(await kv.get("leader")));
+    await campaign("leader", "a", never, async () => void holders.push(await kv.get("leader")));
     expect([holders, await kv.get("leader")]).toEqual([["a"], null]);
   });
 
   it("does not retry an error that needs a fix", async (recipe) => {
     const { kv, campaign } = await recipe.start();
     await kv.put("leader", "no lock");
-    expect(await codeOf(campaign("a", () => expect.unreachable()))).toBe("not_a_lock");
+    expect(await codeOf(campaign("leader", "a", never, () => expect.unreachable()))).toBe(
+      "not_a_lock",
+    );
   });
 
   inOutage("keeps its leader during a failover", async (recipe, mode) => {

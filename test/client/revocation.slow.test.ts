@@ -1,4 +1,4 @@
-/** Runs the recipe for API keys in docs/guides/cache-reads.md on several edges, in virtual time. */
+/** Runs the recipe for API keys in docs/guides/read-on-every-request.md on several edges, in virtual time. */
 import { createHash } from "node:crypto";
 import { transformSync } from "esbuild";
 import { describe, expect, test } from "vitest";
