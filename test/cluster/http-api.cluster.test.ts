@@ -1184,6 +1184,7 @@ const elsewhere: Readonly<Record<string, string>> = {
   "parameters of /cluster/rebuild: deleted": "test/service/placement/left-regions.slow.test.ts",
   "rights: read": "test/edge/access/routes.slow.test.ts",
   "rights: write": "test/edge/access/routes.slow.test.ts",
+  "rights: append": "test/edge/access/append.test.ts",
   "rights: watch": "test/edge/access/routes.slow.test.ts",
   "rights: admin": "test/edge/access/routes.slow.test.ts",
   "rights: monitor": "test/edge/access/routes.slow.test.ts",

@@ -4,8 +4,8 @@ import { NamespaceSet } from "../../protocol/namespace-set.ts";
 /** The most items in each list of a token or of props. */
 export const maxScopeItems = 64;
 
-/** None of them implies another. */
-export const rights = ["read", "write", "watch", "admin", "monitor"] as const;
+/** `write` includes `append`. No other right implies another. */
+export const rights = ["read", "write", "append", "watch", "admin", "monitor"] as const;
 
 export type Right = (typeof rights)[number];
 

@@ -126,6 +126,7 @@ export function Tokens(): VNode {
 const permissions = {
   read: "get and list keys",
   write: "put and delete keys, use locks",
+  append: "only add entries to logs",
   watch: "follow changes",
   monitor: "see health and usage",
   admin: "manage namespaces, replicas and backups",

@@ -274,15 +274,16 @@ export class RandomRequests {
 
   #append(): ModelRequest {
     const prefix = this.pick(["a/", "a/b/", "\uffff"]);
-    const needs: Need[] = [["write", [prefix, prefixEnds[prefix]!]]];
+    const range: Keys = [prefix, prefixEnds[prefix]!];
+    const rights = { needs: [["write", range]], orNeeds: ["append", range] } as const;
     const body = JSON.stringify({ then: [{ op: "append", prefix, value: "own" }] });
     return this.chance(30)
-      ? { method: "POST", path: "/txn", body, needs }
+      ? { method: "POST", path: "/txn", body, ...rights }
       : {
           method: "POST",
           path: `/append?prefix=${encodeURIComponent(prefix)}`,
           body: "own",
-          needs,
+          ...rights,
         };
   }
 
