@@ -65,7 +65,7 @@ export async function* history(
     const page = await readHistoryPage(connection, key, { limit, cursor }, limits);
     for (const each of page.values) {
       const bytes = bytesIn(each) ?? (await readLarge(each.last_revision));
-      yield { ...fromJsonEntry(parseValue(bytes, type), each), replaced: each.replaced };
+      yield { ...fromJsonEntry(parseValue(bytes, type, key), each), replaced: each.replaced };
     }
     ({ cursor } = page);
     if (cursor === null) return;

@@ -1,5 +1,6 @@
 /** Passes the events of a running MCP request to a client that has reconnected. */
 import { type QuorumKV, QuorumKVError } from "../../client/index.ts";
+import { toType } from "../../client/value.ts";
 import { currentWindow, isWorker, startUnref, type Timer } from "./watch-window.ts";
 
 export interface StoredEvent {
@@ -116,7 +117,11 @@ export class Follower {
         if (type !== "put" || isLocal(key)) continue;
         // A watch omits long values.
         const json = typeof value === "string" ? value : await this.#kv.get(key);
-        await this.#deliver({ key, revision, message: JSON.parse(json ?? "{}") as object });
+        await this.#deliver({
+          key,
+          revision,
+          message: toType(json ?? "{}", "json", key) as object,
+        });
       }
     } catch (error) {
       if (error === signal.reason) return;
