@@ -16,14 +16,15 @@ export interface KeyCount {
 /** The store counts 100,000 keys in a request, and bills each as a row that was read. */
 const maxCountRequests = 20;
 
-/** Counts the keys with a prefix, up to two million. A namespace that does not exist has none. */
+/** Counts the keys with a prefix, or those of them before `end`, up to two million. A namespace that does not exist has none. */
 export async function countKeys(
   connection: Connection,
   prefix?: string,
   signal?: AbortSignal,
+  end?: string,
 ): Promise<KeyCount> {
   for (let request = 1, count = 0, cursor: string | null = null; ; request++) {
-    const query: Query = { count: true, prefix, cursor };
+    const query: Query = { count: true, prefix, end, cursor };
     const part = await call(connection, "listKeys", { query, signal, field: "count" });
     count += part.count;
     cursor = part.cursor ?? null;
