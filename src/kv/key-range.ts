@@ -25,6 +25,24 @@ export const containsRange = (outer: KeyRange, inner: KeyRange): boolean =>
   !isBefore(inner.from, outer.from) &&
   (outer.to === null || (inner.to !== null && !isBefore(outer.to, inner.to)));
 
+/** Returns the sorted parts of a range that have no key with one of the prefixes. */
+export const withoutPrefixes = (
+  range: KeyRange,
+  prefixes: readonly string[],
+): readonly KeyRange[] =>
+  prefixes
+    .map(prefixRange)
+    .reduce(
+      (parts, { from, to }) =>
+        parts
+          .flatMap((part) => [
+            intersection(part, { from: "", to: from }),
+            ...(to === null ? [] : [intersection(part, { from: to, to: null })]),
+          ])
+          .filter((part) => part.to === null || isBefore(part.from, part.to)),
+      [range],
+    );
+
 /** The most ranges that `joinRanges` returns. The last one covers all further ranges. */
 const maxJoinedRanges = 64;
 

@@ -50,7 +50,8 @@ async function overwrite({ kv, world }: Store, count: number) {
   await setItems(kv, names(count), "new");
   return async (client: QuorumKV) => {
     const connection = connectionOf(client);
-    const plan = await Plan.create(connection, { revision, prefix: "k", onlyMissing: false });
+    const scope = { revision, prefix: "k", excluded: [], onlyMissing: false };
+    const plan = await Plan.create(connection, scope);
     expect((await applyPlan(connection, plan, {})).change).toBe(count);
   };
 }

@@ -162,8 +162,18 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     });
     await button("Undo …").click();
     await page.getByRole("dialog").getByText("buildIndexes()").waitFor();
+    const excluded = page.getByLabel("Prefixes to leave out");
+    await excluded.fill("0/9");
     await button("Restore").click();
-    await page.getByText("Restored 100 keys").waitFor();
+    await page.getByText("leaves out no key").waitFor();
+    await excluded.fill("o/9\no/8\n");
+    await button("Restore").click();
+    await page.getByText("Restored 78 keys").first().waitFor();
+    expect(await kv.count({ start: "o/8", end: "o/:" })).toBe(0);
+    // The offer stays, because some keys are still missing.
+    await button("Undo …").click();
+    await button("Restore").click();
+    await page.getByText("Restored 22 keys").first().waitFor();
     await page.unrouteAll();
     for (const key of ["o/1", "o/2", "o/later"]) expect(await kv.get(key)).toBe("new");
     expect(await kv.entry("o/99")).toMatchObject({ value, contentType, metadata, expires });
@@ -298,13 +308,15 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     await page.getByRole("textbox", { name: "Namespaces" }).fill("default");
     await page.getByLabel("Name (optional)").fill("billing");
     await page.getByLabel("Key prefixes").fill(`a\n${html}\n`);
+    await page.getByLabel("only add entries").check();
     await confirm();
     await page
-      .getByText(`read permission for keys with the prefix a or ${html} in default`)
+      .getByText(`read, append permissions for keys with the prefix a or ${html} in default`)
       .waitFor();
     const token = await page.locator("pre").innerText();
     const kv = new QuorumKV({ url: cluster.url, token });
     expect(await kv.get("a")).toBe("1");
+    await dashboard.kv.delete((await kv.append("a/", "entry")).key);
     await expect(kv.get("b")).rejects.toMatchObject({ code: "forbidden" });
     const id = await page.locator("main code").innerText();
     await button("Revoke a token").click();

@@ -20,6 +20,10 @@ const fullAdvice =
   "They save the earlier and the present state in files, delete the whole history to make room, and import the earlier values. " +
   "Unlike a restore, the import deletes no newer keys, and skips keys that had a lease. If it finds no room yet, wait or delete unneeded keys, and continue with the import:";
 
+const fullAdviceWithExclusions =
+  "Do not shorten the history yet: that would delete the values to restore. The way out of a full namespace is an import, which cannot leave out a prefix. " +
+  "It deletes no newer keys, but also gives the excluded keys their earlier values: see docs/guides/troubleshooting.md#undo-a-mistake-in-a-full-namespace";
+
 const onlyMissingNote =
   "The import below keeps all existing keys. If some have other values than before, it names them and exits with 4.";
 
@@ -48,12 +52,15 @@ export class Report {
     const { scope, current } = this.#plan;
     const range =
       scope.prefix === undefined ? "" : ` with the prefix "${escapeControls(scope.prefix)}"`;
+    const excluded = scope.excluded.map((each) => `"${escapeControls(each)}"`);
+    const except =
+      excluded.length === 0 ? "" : `, except ${new Intl.ListFormat("en-GB").format(excluded)}`;
     const work =
       countWrites(counts) === 0
         ? "nothing to change"
         : `${counts.create} to create, ${counts.change} to change, ${counts.delete} to delete`;
     await this.#context.tell(
-      `keys of the namespace ${this.#context.namespace}${range}, from revision ${current.revision} back to ${scope.revision}: ${work}`,
+      `keys of the namespace ${this.#context.namespace}${range}${except}, from revision ${current.revision} back to ${scope.revision}: ${work}`,
     );
     if (countWrites(counts) > 0) await this.#context.tell(`warning: ${retriesWarning}`);
   }
@@ -108,13 +115,19 @@ export class Report {
     if (undo !== undefined) lines.push(`To undo it, run: ${undo}`);
     else if (mayHaveWritten && !canUndo)
       lines.push("Without the history, only a backup can undo it.");
-    if (isFull && this.#plan.scope.onlyMissing) lines.push(onlyMissingNote);
-    if (isFull) lines.push(fullAdvice, `  ${this.#commandsWhenFull().join(" &&\n  ")}`);
+    if (isFull) lines.push(...this.#adviceWhenFull());
     if (this.#context.json) {
       const fields = { done: false, unknown: uncertain, continue: resume, undo };
       await this.#printSummary(counts, fields);
     }
     return new Failure(String(problem["code"]), exitCode, lines.join("\n"), { cause });
+  }
+
+  #adviceWhenFull(): readonly string[] {
+    const { excluded, onlyMissing } = this.#plan.scope;
+    if (excluded.length > 0) return [fullAdviceWithExclusions];
+    const commands = `  ${this.#commandsWhenFull().join(" &&\n  ")}`;
+    return [...(onlyMissing ? [onlyMissingNote] : []), fullAdvice, commands];
   }
 
   /** Each command may run only if the previous one has succeeded. */
@@ -178,13 +191,14 @@ export class Report {
 
   /** Leaves out the access token, which must not get into logs, and `--yes`, so that the command asks again. */
   #commandFor(revision: number, needsExtended = false): string {
-    const { prefix, onlyMissing, includeLeased, includeExtended } = this.#plan.scope;
+    const { prefix, excluded, onlyMissing, includeLeased, includeExtended } = this.#plan.scope;
     return formatCommand(
       this.#context,
       "restore",
       quoteOption("-n", this.#context.namespace),
       `--revision ${revision}`,
       ...(prefix === undefined ? [] : [quoteOption("--prefix", prefix)]),
+      ...excluded.map((each) => quoteOption("--exclude", each)),
       ...(onlyMissing ? ["--only-missing"] : []),
       ...(includeLeased ? ["--include-leased"] : []),
       ...(includeExtended || needsExtended ? ["--include-extended"] : []),

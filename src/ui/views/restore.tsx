@@ -47,7 +47,8 @@ export function RestoreDialog({
       {data && (
         <p>
           The backup of {formatTime(timeMs)}, with {formatCount(data.count, "key")}, replaces all
-          keys of the target. To keep those, enter a new name.
+          keys of the target, including logs: it cannot leave out a prefix. To keep those keys,
+          enter a new name.
         </p>
       )}
       <label class="field">

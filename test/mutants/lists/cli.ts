@@ -10,4 +10,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/cli/terminal/scripts.test.ts",
     named: "deletes only the key",
   },
+  {
+    name: "undo-forgets-exclusion",
+    what: "the commands that continue and undo a restore also change the excluded keys",
+    in: "Report.#commandFor",
+    find: 'quoteOption("--exclude", each)',
+    replace: '"--ignore-indexes"',
+    caughtBy: "test/cli/restore/logs.slow.test.ts",
+    named: "leaves the prefixes out",
+  },
 ];

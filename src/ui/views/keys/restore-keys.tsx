@@ -33,7 +33,7 @@ export function RestoreKeys(props: RestoreKeysProps): VNode | null {
 interface RestoreKeysDialogProps extends RestoreKeysProps {
   /** The state that the dialog suggests. */
   readonly revision?: number;
-  /** Called if that state was restored. */
+  /** Called if that state was restored, without leaving out keys. */
   readonly onDone?: () => void;
   readonly onClose: () => void;
 }
@@ -43,10 +43,13 @@ export function RestoreKeysDialog(props: RestoreKeysDialogProps): VNode {
   const { store, notify } = useApp();
   const connection = store.open(namespace);
   const [state, setState] = useState(String(revision ?? ""));
+  const [lines, setLines] = useState("");
+  const excluded = lines.split("\n").filter((line) => line !== "");
   const restore = async ({ signal, report }: Work): Promise<void> => {
     const describe = (count: number): string => `Restored ${formatCount(count, "key")}.`;
     report(describe(0));
     const { create } = await restoreMissing(connection, prefix, state.trim(), {
+      excluded,
       signal,
       onProgress: ({ counts }) => report(describe(counts.create)),
     });
@@ -54,7 +57,7 @@ export function RestoreKeysDialog(props: RestoreKeysDialogProps): VNode {
     if (create === 0 && !isSuggested)
       throw new Error("no key of that state is missing. Choose a state just before the deletion.");
     notify(describe(create));
-    if (isSuggested) onDone?.();
+    if (isSuggested && excluded.length === 0) onDone?.();
   };
   return (
     <ConfirmDialog
@@ -71,6 +74,17 @@ export function RestoreKeysDialog(props: RestoreKeysDialogProps): VNode {
         <span>Revision, or a time like 10m ago</span>
         <input value={state} required onInput={(event) => setState(event.currentTarget.value)} />
       </label>
+      <label class="field">
+        <span>Prefixes to leave out (optional), one on each line</span>
+        <textarea
+          rows={2}
+          value={lines}
+          placeholder={`${prefix}audit/`}
+          autocapitalize="off"
+          spellcheck={false}
+          onInput={(event) => setLines(event.currentTarget.value)}
+        />
+      </label>
       {/* The present keys do not show a collection that was deleted with its indexes. */}
       <div class="notice warning" role="status">
         <p>
@@ -78,7 +92,10 @@ export function RestoreKeysDialog(props: RestoreKeysDialogProps): VNode {
           and unique values can be duplicated.
         </p>
         <Repair />
-        <IgnoreIndexes connection={connection} names={collectionsWrittenBy([prefix])} />
+        <IgnoreIndexes
+          connection={connection}
+          names={collectionsWrittenBy([prefix, ...excluded])}
+        />
       </div>
     </ConfirmDialog>
   );
