@@ -71,6 +71,16 @@ describe.each([
     expect(await contentsOf(store)).toEqual(before);
   });
 
+  test("cannot block a log with the entries of logs below it", async () => {
+    const store = new GuardedStore();
+    const kv = await grant(store, ["append"]);
+    const txn = kv.txn();
+    for (let i = 0; i < 128; i++) txn.append(`audit/9${i}/`, "x");
+    await txn.commit();
+    const { key } = await asRoot(store).append("audit/", "kept");
+    expect(await asRoot(store).get(key)).toBe("kept");
+  });
+
   test("and read can append under a condition, but store no result of a mere read", async () => {
     const store = new GuardedStore();
     const kv = await grant(store, ["read", "append"]);

@@ -106,7 +106,7 @@ test("An append adds data, even if its transaction deletes the key that equals i
   expect(addsData(transaction(append, { type: "delete", key: append.key }), stored)).toBe(true);
 });
 
-test("[Z3] Other keys neither refuse an append nor hide a later entry, and too many refuse it", async () => {
+test("[Z3] Other keys neither refuse an append nor hide a later entry", async () => {
   const bench = await leading();
   const others = Array.from({ length: 100 }, (_, i) => put(`other ${i}`, `log/${i + 1}/title`));
   await write(bench, ...others.slice(1), put("text", "log/title"), put("long", `${futureKey}0`));
@@ -116,6 +116,28 @@ test("[Z3] Other keys neither refuse an append nor hide a later entry, and too m
   expect(await write(bench, transaction(append))).toEqual(["refused"]);
   await write(bench, others[0]!);
   expect(await write(bench, transaction(append))).toEqual(["refused"]);
+});
+
+/** More keys than one scan returns. */
+const manyKeys = (prefix: string): ClientCommand[] =>
+  Array.from({ length: 101 }, (_, i) => put(`${prefix}${i}`, `${prefix}${i}`));
+
+test("[Z3] Many other keys refuse no append, and hide no later entry from one side", async () => {
+  const bench = await leading();
+  await write(bench, ...manyKeys("log/1/"));
+  expect(await write(bench, transaction(append))).toEqual(["log/0000000001000000"]);
+  await write(bench, put("last", "log/2000000000000000"));
+  expect(await write(bench, transaction(append))).toEqual(["refused"]);
+});
+
+test("[Z3] An append never overwrites an entry, even if other keys surround it", async () => {
+  const bench = await leading();
+  const entry = put("entry", "log/0000000001000001");
+  await write(bench, ...manyKeys("log/0000000001000000/"), entry, ...manyKeys("log/9/"));
+  expect(await write(bench, transaction(append), transaction(append))).toEqual([
+    "log/0000000001000000",
+    "refused",
+  ]);
 });
 
 test("[Z3] An append waits for a pending restore, which can bring a later entry", async () => {
