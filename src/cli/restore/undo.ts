@@ -30,6 +30,10 @@ export async function findUndo(context: Context, prefix: string, revision: numbe
   return { command, message: `to undo this${condition}, run: ${command}` };
 }
 
+/** For a deletion of only some keys with the prefix of its undo. */
+export const widerUndoNote =
+  "that restore can also bring back other keys that were deleted since, so check its preview";
+
 /** A restore takes no list of keys, so this undo has their common prefix. */
 export async function tellUndoOfKeys(
   context: Context,
@@ -44,8 +48,5 @@ export async function tellUndoOfKeys(
   }
   const { command, message } = await findUndo(context, prefix, revision);
   await context.tell(message);
-  if (command !== undefined)
-    await context.tell(
-      "that restore can also bring back other keys that were deleted since, so check its preview",
-    );
+  if (command !== undefined) await context.tell(widerUndoNote);
 }

@@ -18,6 +18,8 @@ describe("del --end", () => {
     const result = await cli.run(args, { terminals, stdin: ["y"] });
     expect(result.stderr).toMatch(/delete 2 keys of .* with the prefix "log\/" before "log\/3"\?/);
     expect(await cli.values()).toEqual({ a: "1", "log/3": "1", z: "1" });
+    // The undo has no end, so it covers "log/3" too.
+    expect(result.stderr).toContain("can also bring back other keys that were deleted since");
     await cli.output([...commandAfter("to undo this", result), "--yes"]);
     expect(await cli.values()).toEqual(log);
   });
