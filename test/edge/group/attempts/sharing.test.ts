@@ -33,6 +33,13 @@ test("[W8] Attempts share a call only if they would have the same target and fla
 test("[W8] The retry of a read travels with ambiguous writes", () =>
   expect(nameOf([leader, read, afterRefusal])).toBe(nameOf([leader, write, afterLoss])));
 
+test("[W8] A read that accepts any age does not wait with reads that need a majority", () => {
+  const names = [null, 5000].map((maxStalenessMs) =>
+    nameOf([leader, { ...read, accepts: { revision: 1, maxStalenessMs } }, first]),
+  );
+  expect(new Set([...names, nameOf([leader, read, first])]).size).toBe(3);
+});
+
 test("[W8] An attempt at a named replica has its own call", () =>
   expect(termsOf({ kind: "named", replica: "1", isMissing: null }, write, first)).toBeNull());
 
