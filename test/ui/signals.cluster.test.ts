@@ -66,6 +66,18 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     expect(await cluster.counts()).toMatchObject({ alarmsSet, rowsWritten });
   });
 
+  test("shows the hit rate of the edge cache", async () => {
+    const cached = dashboard.kv.cached("100ms");
+    await dashboard.open("#/default/usage");
+    const panel = dashboard.page.getByRole("region", { name: "Edge cache" });
+    await eventually("the page shows cached reads", async () => {
+      await cached.get("flag");
+      return (await panel.count()) > 0;
+    });
+    expect(await panel.innerText()).toMatch(/[\d.]+ % of \d+ cached reads?/);
+    expect(await dashboard.page.evaluate("document.documentElement.scrollWidth")).toBe(390);
+  });
+
   test("shows why the busiest callers cannot be read", async () => {
     await fail("**/cluster/top*");
     await dashboard.open("#/default/usage");

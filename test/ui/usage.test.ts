@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { parseMetrics, type Sample, stateOf } from "../../src/ui/model/metrics.ts";
 import {
   addReading,
+  cacheUsageOf,
   estimateMonth,
   quantileMs,
   timedOperations,
@@ -132,3 +133,23 @@ test("Failed conditions count as conflicts, and not as errors", () => {
   const counters = parse(requests(1, "PUT /keys/{key} 412"), requests(2, "POST /txn 412"));
   expect(trafficOf(counters)).toMatchObject({ conflicts: 3, rejected: 0, failed: 0 });
 });
+
+test.each([
+  { reads: 999, hits: 0, misses: 0, writes: 0, advice: null },
+  { reads: 1000, hits: 0, misses: 0, writes: 100, advice: "cache" },
+  { reads: 1000, hits: 0, misses: 0, writes: 101, advice: null },
+  { reads: 5000, hits: 3000, misses: 100, writes: 0, advice: null },
+  { reads: 5000, hits: 2000, misses: 3000, writes: 0, advice: "misses" },
+  { reads: 999, hits: 0, misses: 999, writes: 0, advice: null },
+])(
+  "$reads reads with $hits hits and $misses misses, and $writes writes, get the advice $advice",
+  ({ reads, hits, misses, writes, advice }) => {
+    const counters = parse(
+      requests(reads),
+      requests(writes, "PUT /keys/{key} 200"),
+      `cache_reads_total{replica="1",result="hit"} ${hits}`,
+      `cache_reads_total{replica="2",result="miss"} ${misses}`,
+    );
+    expect(cacheUsageOf(counters)).toEqual({ cachedReads: hits + misses, hits, advice });
+  },
+);

@@ -143,6 +143,32 @@ export function quantileMs({ buckets }: Traffic, share: number): number | null {
   return all === 0 ? null : buckets.find(([, count]) => count >= share * all)![0];
 }
 
+/** `cache` if the namespace would gain from cached reads, and `misses` if it gains little from them. */
+export type CacheAdvice = "cache" | "misses";
+
+export interface CacheUsage {
+  readonly cachedReads: number;
+  readonly hits: number;
+  readonly advice: CacheAdvice | null;
+}
+
+/** Fewer reads justify no advice: they cost little, and the first ones of an isolate always miss. */
+const minReads = 1000;
+
+/** A namespace is read mostly if it has this many uncached reads for each write. */
+const readsPerWrite = 10;
+
+export function cacheUsageOf(counters: readonly Sample[]): CacheUsage {
+  const cached = counters.filter(({ name }) => name === "cache_reads_total");
+  const cachedReads = sum(cached);
+  const hits = sum(cached.filter(({ labels }) => labels["result"] === "hit"));
+  const uncached = trafficOf(counters, ["Reads", "Lists"]).requests - cachedReads;
+  const writes = trafficOf(counters, writeOperations).requests;
+  const needsCache = uncached >= Math.max(minReads, cachedReads, readsPerWrite * writes);
+  const hasFewHits = cachedReads >= minReads && hits < cachedReads / 2;
+  return { cachedReads, hits, advice: needsCache ? "cache" : hasFewHits ? "misses" : null };
+}
+
 /** Dollars for 30 days. */
 export interface Bill {
   /** An upper bound: the metrics do not show which requests came through a binding. */
