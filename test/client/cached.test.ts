@@ -142,6 +142,34 @@ describe("A cached client", () => {
     );
   });
 
+  test.each<[number | string | undefined, string | null]>([
+    [undefined, null],
+    [5, "stale-if-error=5"],
+    ["1h", "stale-if-error=3600"],
+    ["5500ms", "stale-if-error=5.5"],
+    ["any", "stale-if-error=any"],
+  ])("sends the second bound %j with each request of a read", async (staleIfError, header) => {
+    client.requests.length = 0;
+    const cached = kv.cached("5s", { staleIfError });
+    await Promise.all([cached.get("a"), cached.get(manyKeys), cached.list(), cached.count()]);
+    const sent = client.requests.map(({ headers }) => new Headers(headers).get("Cache-Control"));
+    expect(new Set(sent)).toEqual(new Set([header]));
+  });
+
+  test.each(["4s", "61m", "always", Infinity, null])("rejects the second bound %j", (bound) => {
+    expect(() => kv.cached("5s", { staleIfError: bound as string })).toThrow(
+      `staleIfError must be "any", or from 5s to 1h, in seconds or with a unit, not "${bound}"`,
+    );
+  });
+
+  test("rejects an unknown option", () => {
+    expect(() => kv.cached("5s", { staleOnError: "1h" } as object)).toThrow("{ staleIfError }");
+  });
+
+  test("adds no field to the lists of the adapter for Workers KV", async () => {
+    expect(await asKVNamespace(kv.cached("5s")).list()).not.toHaveProperty("ageMs");
+  });
+
   test.each(["hit", "miss"])("reports a %s", async (status) => {
     const cached = kv.cached(1);
     const cacheHit = status === "hit";

@@ -496,6 +496,14 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     expect((await api.send("GET", `${bounded}&max_staleness=2s`)).status).toBeLessThan(405);
     await api.fails("bad_parameter", "GET", `/v1/ns/default${bounded}`);
   },
+  "common parameters: stale_if_error": async () => {
+    const bounded = "/keys/q0?consistency=bounded&max_staleness=2s";
+    for (const bound of ["2", "1h", "any"])
+      expect((await api.send("GET", `${bounded}&stale_if_error=${bound}`)).status).toBe(200);
+    for (const bound of ["1s", "61m", "always"])
+      await api.fails("bad_parameter", "GET", `/v1/ns/default${bounded}&stale_if_error=${bound}`);
+    await api.fails("bad_parameter", "GET", "/v1/ns/default/keys/q0?stale_if_error=1h");
+  },
   "common parameters: timeout": async () => {
     for (const timeout of ["800", "800ms", "2s", "50", "5000"]) {
       expect((await api.send("GET", `/keys?prefix=q0&timeout=${timeout}`)).status).toBe(200);
@@ -1188,6 +1196,7 @@ const elsewhere: Readonly<Record<string, string>> = {
   "rights: admin": "test/edge/access/routes.slow.test.ts",
   "rights: monitor": "test/edge/access/routes.slow.test.ts",
   "request headers: Accept": "endpoints: …/keys",
+  "request headers: Cache-Control": "test/service/reads/stale-if-error.slow.test.ts",
   "request headers: Idempotency-Key": "response headers: Idempotency-Replayed",
   "request headers: If-Match": "conditions: If-Match",
   "request headers: If-None-Match": "conditions: write If-None-Match",

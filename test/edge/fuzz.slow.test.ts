@@ -143,6 +143,10 @@ class RequestGenerator {
         ["2s", "500ms"],
         ["0", "x", "2h"],
       ],
+      stale_if_error: [
+        ["1h", "any"],
+        ["0", "x", "2h"],
+      ],
       revision: [
         ["1", "2", "3"],
         ["", "x", "9007199254740992", "9".repeat(16), "9".repeat(17)],

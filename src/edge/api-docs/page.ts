@@ -1,6 +1,7 @@
 import { html } from "hono/html";
 import type { ApiOperation } from "../operation.ts";
 import { type ProblemCode, problemKinds, problemPath } from "../problem.ts";
+import { consistencyParameters } from "../request/consistency.ts";
 import { describeParameter } from "../request/parameters.ts";
 import { renderBody } from "./body-section.ts";
 import { type RequestBody, readRequestBodies } from "../openapi/document-text.ts";
@@ -154,7 +155,7 @@ function acceptedInput({ query: names = [], headers = [] }: ApiOperation) {
   );
   if (headers.includes("KV-Bookmark")) return { query, headers };
   return {
-    query: query.filter((name) => name !== "consistency" && name !== "max_staleness"),
+    query: query.filter((name) => !(consistencyParameters as readonly string[]).includes(name)),
     headers: headers.filter((name) => name !== "KV-Consistency"),
   };
 }

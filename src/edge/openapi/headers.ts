@@ -13,6 +13,8 @@ export const requestHeaders = {
   "KV-Metadata": "JSON to store with the value, in ASCII, at most 1024 bytes",
   "KV-Bookmark": "bookmark of an earlier response, for consistency=session",
   "KV-Consistency": "consistency level; an alternative to the parameter consistency",
+  "Cache-Control":
+    "stale-if-error=SECONDS or stale-if-error=any is an alternative to the parameter stale_if_error; other directives have no effect",
   "Last-Event-ID": "return changes after this revision; takes precedence over lastEventId and from",
   Accept: "application/x-ndjson streams all keys of the range",
   Prefer:
@@ -22,7 +24,7 @@ export const requestHeaders = {
 
 export type RequestHeader = keyof typeof requestHeaders;
 
-export const readHeaders = ["KV-Consistency", "KV-Bookmark"] as const;
+export const readHeaders = ["KV-Consistency", "KV-Bookmark", "Cache-Control"] as const;
 export const requestIdHeaders = ["KV-Request-Id", "KV-Sequence"] as const;
 export const retryHeaders = ["Idempotency-Key", ...requestIdHeaders] as const;
 

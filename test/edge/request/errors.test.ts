@@ -47,6 +47,11 @@ const parameterRows: Readonly<Record<string, Row>> = {
   lastEventId: ["GET /watch?wait=1s&lastEventId=X", "first", revision],
   limit: ["GET /keys?limit=X", "1001", "from 1 to 1000"],
   max_staleness: ["GET /keys/a?consistency=bounded&max_staleness=X", "2h", "from 100 ms to 1 h"],
+  stale_if_error: [
+    "GET /keys/a?consistency=bounded&max_staleness=5s&stale_if_error=X",
+    "4s",
+    "any, or from max_staleness to 1 h",
+  ],
   piece: ["POST /import?replace&restore=a&piece=X", "0", "from 1"],
   prefix: ["GET /keys?prefix=X", longText, "at most 2048 bytes"],
   salvage: ["GET /export?salvage=X", "9", "the id of a damaged replica"],
@@ -112,7 +117,7 @@ const anyText = new Set([
   "step",
   "tokenName",
 ]);
-const anyHeader = new Set(["Accept", "KV-Sequence", "Prefer", "Upgrade"]);
+const anyHeader = new Set(["Accept", "Cache-Control", "KV-Sequence", "Prefer", "Upgrade"]);
 
 function expectNamed(detail: string, name: string, value: unknown, accepted: string): void {
   expect(detail).toContain(name);

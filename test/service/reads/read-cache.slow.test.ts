@@ -539,7 +539,6 @@ describe("Expiry and limits", () => {
       "/keys/b",
       async (world) => put(world, `b?lease=${await grantLease(world)}`, "2"),
     ],
-    ["a result of more than 64 KiB", "/keys/b", (world) => put(world, "b", "x".repeat(65_536))],
     ["a large value", "/keys/b", (world) => put(world, "b", "x".repeat(1_100_000))],
     ["an incomplete list", "/keys?limit=1", (world) => put(world, "b", "2")],
     ["a folded list", "/keys?delimiter=-", (world) => put(world, "b-1", "2")],
@@ -573,7 +572,7 @@ describe("Expiry and limits", () => {
     });
   });
 
-  test("[K6] All namespaces share 8 MiB, and the least recently used results go first", () =>
+  test("[K6] The small results of all namespaces share 8 MiB, and the least recently used results go first", () =>
     active(async (world) => {
       const bases = numbered("/v1/ns/n", 3);
       const body = "x".repeat(60_000);

@@ -15,7 +15,7 @@ const otherPages = [
 ];
 
 /** Parameters that most operations accept. Each has one row, instead of one for each path. */
-const commonParameters = ["consistency", "max_staleness", "timeout"];
+const commonParameters = ["consistency", "max_staleness", "stale_if_error", "timeout"];
 
 /**
  * The rows of all tables and lists about the HTTP API, as `table: id`. A comment before each names it. The
