@@ -217,7 +217,7 @@ describe("migrate", () => {
   });
 
   test.each([[["session"]], [["a", "session"]]])(
-    "without its state files, revives none of %j unless it may overwrite",
+    "without its state files, revives none of %j unless it is told to",
     async (names) => {
       const migration = new Migration();
       for (const name of names) migration.source.items.set(name, { value: "1" });
@@ -226,12 +226,47 @@ describe("migrate", () => {
       await migration.cli.output(["del", "session"]);
       for (let run = 0; run < 2; run++) {
         const { code, stderr } = await migration.run();
-        expect([code, stderr]).toEqual([4, expect.stringContaining("add --overwrite")]);
+        expect([code, stderr]).toEqual([4, expect.stringContaining("add --copy-missing")]);
       }
       expect(await migration.content()).toHaveLength(names.length - 1);
       expect(await migration.copy("--overwrite")).toContain("copied 1 key");
     },
   );
+
+  test("without its state files, revives no key a week later, and its advice keeps newer values", async () => {
+    const migration = new Migration();
+    for (const name of ["a", "b", "session"]) migration.source.items.set(name, { value: "1" });
+    await migration.copy();
+    for (const ending of ["", ".keys"]) rmSync(migration.state + ending);
+    await migration.cli.output(["del", "session"]);
+    vi.setSystemTime(startMs + 7 * 86_400_000);
+    await migration.cli.output(["put", "a", "2"]);
+    const { stderr } = await migration.run();
+    expect(await migration.content()).toHaveLength(2);
+    await migration.run([/add (--[\w-]+)/.exec(stderr)![1]!]);
+    expect((await migration.content()).map(({ value }) => value)).toEqual(["2", "1", "1"]);
+  });
+
+  test.each([
+    ["deleted", ["put trial 1", "del trial"]],
+    ["changed", ["put other 1", "put other 2"]],
+    ["changed a key of the source", ["put a 2", "put a 3"]],
+  ])("copies for the first time after others have %s", async (_, commands) => {
+    const migration = new Migration();
+    for (const name of ["a", "b"]) migration.source.items.set(name, { value: "1" });
+    for (const command of commands) await migration.cli.output(command.split(" "));
+    await migration.run();
+    expect(await migration.cli.output(["get", "b"])).toBe("1");
+  });
+
+  test("needs no state files while the store lacks no key", async () => {
+    const migration = new Migration();
+    migration.source.items.set("a", { value: "1" });
+    await migration.copy();
+    for (const ending of ["", ".keys"]) rmSync(migration.state + ending);
+    for (const value of ["1", "2"]) await migration.cli.output(["put", "other", value]);
+    expect(await migration.copy()).toContain("copied 0 keys");
+  });
 
   test("without its list of keys, copies no missing key once others have written", async () => {
     const migration = new Migration();
@@ -674,6 +709,16 @@ describe("migrate into a namespace that may not be that of the last run", () => 
     expect((await store.run("ns", "create", store.namespace, "--history", "1d")).code).toBe(0);
     await store.copy("a");
     expect(await store.values()).toBe("a 1");
+  });
+
+  test("needs no state file for a namespace that was deleted and created again", async () => {
+    const store = new NewStore();
+    await store.copy("a", "b");
+    for (const ending of ["", ".keys"]) rmSync(store.state + ending);
+    await store.run("ns", "delete", store.namespace, "--confirm", store.namespace);
+    expect((await store.run("ns", "create", store.namespace)).code).toBe(0);
+    await store.copy("a");
+    expect(await store.values()).toBe("a 1, b 1");
   });
 
   test("knows its own values in a namespace that it has created", async () => {
