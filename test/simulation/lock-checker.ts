@@ -1,4 +1,4 @@
-/** The leader has a write to the key of a held lock refused, and no other write (U1, U2). */
+/** The leader has a write to the key of a held lock refused, and no other write (U1, U2). A release deletes only a lock (U4). */
 import {
   type ClientCommand,
   refusedOperation,
@@ -16,6 +16,8 @@ const writtenKeyOf = (step: ClientCommand | TransactionOperation): string | null
 
 /** Returns a sent command with the refusals that the committed one has in place of writes. */
 export function withRefusals(sent: ClientCommand, committed: ClientCommand): ClientCommand {
+  if (sent.type === "releaseLock" && committed.type === "releaseLock" && committed.key === "")
+    return { ...sent, key: "" };
   if (committed.type !== "transaction") return sent;
   if (sent.type === "put") {
     const { requestId, floor, idempotency } = sent;
@@ -46,6 +48,15 @@ export function checkLockedKeys(
   { rows }: ModelState,
   coverage: Coverage,
 ): void {
+  if (sent.type === "releaseLock") {
+    const { createRevision, modRevision, lease } = rows.get(sent.key) ?? {};
+    const isLock =
+      createRevision === sent.token &&
+      (modRevision === sent.token || lease?.split(".")[2] === String(sent.token));
+    check(isLock === (result.type === "deleted"), "locked key", () => {
+      return `${describe(sent)} has the result ${result.type}`;
+    });
+  }
   const isHeld = (step: ClientCommand | TransactionOperation): boolean => {
     const row = rows.get(writtenKeyOf(step) ?? "");
     return row !== undefined && row.lease?.split(".")[2] === String(row.createRevision);

@@ -1,14 +1,17 @@
 /**
- * Refuses a write to the key of a held lock, whose release would delete the new value (U1, U2). The log gets an operation that
- * every release refuses, so retries get the recorded refusal. A deletion passes, and so does a write that names the lock.
+ * Refuses a write to the key of a held lock, which would end the lock (U1, U2). The log gets an operation that every release
+ * refuses, so retries get the recorded refusal. A deletion passes. So does a write that names the lock, and the release of that
+ * lock then leaves the key alone (U4).
  *
  * The leader decides from its applied state. If a pending command may change that decision, the write waits until it is applied.
  */
+import { receiptKey } from "../../kv/appends.ts";
 import {
   type ClientCommand,
   type Command,
   type PutCommand,
   refusedOperation,
+  type ReleaseLockCommand,
   type TransactionCommand,
   type TransactionOperation,
 } from "../../kv/command.ts";
@@ -60,8 +63,8 @@ export class LockedKeys {
   /** Returns the commands as they are to be logged, up to the first one that must wait. The caller must propose them without an await. */
   guard(commands: readonly ClientCommand[]): readonly ClientCommand[] {
     const { raft, machine } = this.#ports;
-    const acquires = commands.some(({ type }) => type === "acquireLock");
-    if (!this.mayAcquire && !acquires && !machine.hasLeases) return commands;
+    const usesLock = commands.some(({ type }) => type === "acquireLock" || type === "releaseLock");
+    if (!this.mayAcquire && !usesLock && !machine.hasLeases) return commands;
     const logged: ClientCommand[] = [];
     const acquired = new Set<string>();
     let inLog: readonly Command[] | null | undefined;
@@ -79,9 +82,21 @@ export class LockedKeys {
         if (pending === null || [...locks].some((lock) => this.#mayEnd(lock, pending))) break;
       }
       if (command.type === "acquireLock") acquired.add(command.key);
-      logged.push(locks.size === 0 ? command : withRefusals(command, locks));
+      if (command.type === "releaseLock") logged.push(this.#guardRelease(command));
+      else logged.push(locks.size === 0 ? command : withRefusals(command, locks));
     }
     return logged;
+  }
+
+  /** If a value has replaced the lock, the release gets a key that never has a value. It finds the lease by the lock's name. */
+  #guardRelease(command: ReleaseLockCommand): ReleaseLockCommand {
+    const { key, token } = command;
+    const row = this.#ports.state.table.get(key);
+    const isReplaced =
+      row?.createRevision === token &&
+      row.modRevision !== token &&
+      tokenOfLease(row.lease ?? "") !== token;
+    return isReplaced ? { ...command, key: receiptKey } : command;
   }
 
   /** Returns the rows of those keys that are locks in the applied state. A lock's lease can have other keys too. */
@@ -144,8 +159,9 @@ const writtenKeyOf = (step: ClientCommand | TransactionOperation): string | null
 const onlyCreates = (command: Command): boolean =>
   command.type === "put" && command.condition?.type === "absent";
 
-/** The keys whose values a command may overwrite. */
+/** The keys whose values a command may overwrite, or delete as a lock. */
 function writtenKeysOf(command: ClientCommand): string[] {
+  if (command.type === "releaseLock") return [command.key];
   const steps = command.type === "transaction" ? [...command.then, ...command.else] : [command];
   return onlyCreates(command) ? [] : steps.flatMap((step) => writtenKeyOf(step) ?? []);
 }

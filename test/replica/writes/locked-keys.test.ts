@@ -64,6 +64,13 @@ for (const [where, batchesOf] of Object.entries(layouts)) {
     expect((await run(bench, ...batchesOf(pending, write())))[1]).toBe(expected);
   });
 
+  test(`[U4] A release keeps the value of a put in ${where}`, async () => {
+    const swap = command({ ...write(), condition: { type: "revision", revision: 1 } });
+    const bench = await leaderAfter(acquire());
+    expect(await run(bench, ...batchesOf(swap, release()))).toEqual(["put", "mismatch"]);
+    expect(await run(bench, [acquire()])).toEqual(["refused"]);
+  });
+
   test(`[U3] A restore keeps the locks after an acquisition and a release in ${where}`, async () => {
     const session = "s";
     const open = command({ type: "openPiece", restore: "r", piece: 1, session });

@@ -46,6 +46,26 @@ test("[U1] A write passes if its condition names the lock, and keeps the result 
     expect([await kv.get("x"), await kv.get("y")]).toEqual(["done", "done"]);
   }));
 
+test.each([0, 15_000])(
+  "[U4] A release after %i ms keeps the value that has replaced its lock",
+  (ms) =>
+    withStore(async ({ kv, world }) => {
+      const keys = ["swapped", "updated", "fenced"];
+      const locks = await Promise.all(keys.map((key) => kv.lock(key, { ttl: "10s" })));
+      await kv.put("swapped", "data", { ifUnchanged: await kv.entry("swapped") });
+      await kv.update("updated", () => "data", { ttl: "1h" });
+      const fence = { key: "fenced", createRevision: locks[2]!.token };
+      await kv.txn().check(fence).put("fenced", "data").commit();
+      await world.pause(ms);
+      for (const lock of locks) await lock.release();
+      for (const key of keys) {
+        expect(await kv.get(key)).toBe("data");
+        await kv.delete(key);
+        await (await kv.lock(key, { wait: 0 })).release();
+      }
+    }),
+);
+
 test.each(["", "&attempt=nightly.0.1"])("An import?overwrite=true%s names the held lock", (query) =>
   withStore(async ({ kv, world }) => {
     const lock = await kv.lock("job");
