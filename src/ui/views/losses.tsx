@@ -127,7 +127,7 @@ export function useLosses(namespace: string, source: "the backup" | "the file" |
           </li>
           <li>
             {source
-              ? `its locks, and its leases except those in ${source}`
+              ? `its leases, except those in ${source}. A held lock stays closed, but cannot be renewed`
               : "its leases and locks"}
           </li>
           {asksForHistory || (source === null && history?.keep !== null) ? (
