@@ -206,7 +206,7 @@ test("A deleted namespace is among those that have backups", () =>
     await store.open().put("a", "1");
     await store.cli("backup create");
     await store.cli("ns delete shop --confirm shop");
-    expect(await store.cli("backup namespaces")).toBe("shop");
+    expect(await store.cli("backup namespaces --include-deleted")).toBe("shop");
   }));
 
 test.each([

@@ -107,3 +107,13 @@ export async function putNew(
   }
   return sha256;
 }
+
+/** Generates the names of the objects below a prefix, without it, in pages of at most 1,000. */
+export async function* listNames(bucket: R2Bucket, prefix: string): AsyncGenerator<string[]> {
+  let cursor: string | undefined;
+  do {
+    const page = await retrying(() => bucket.list({ prefix, ...(cursor && { cursor }) }));
+    yield page.objects.map(({ key }) => key.slice(prefix.length));
+    cursor = page.truncated ? page.cursor : undefined;
+  } while (cursor !== undefined);
+}

@@ -5,7 +5,7 @@ import { savedSettingsSchema } from "../namespaces/saved-settings.ts";
 import { withEffect } from "../effects.ts";
 import { describeCreation } from "../export/source.ts";
 import { Problem } from "../problem.ts";
-import { bucketOf, bucketsOf, isLocked, retrying } from "./bucket.ts";
+import { bucketOf, bucketsOf, isLocked, listNames, retrying } from "./bucket.ts";
 
 /**
  * The objects of the backups in a bucket:
@@ -331,14 +331,4 @@ export async function listFiles(
   const names: string[] = [];
   for await (const page of listNames(bucket, fileKey(namespace, id, ""))) names.push(...page);
   return names.filter((name) => ownName.test(name));
-}
-
-/** Generates the names of the objects below a prefix, without it, in pages of at most 1,000. */
-export async function* listNames(bucket: R2Bucket, prefix: string): AsyncGenerator<string[]> {
-  let cursor: string | undefined;
-  do {
-    const page = await retrying(() => bucket.list({ prefix, ...(cursor && { cursor }) }));
-    yield page.objects.map(({ key }) => key.slice(prefix.length));
-    cursor = page.truncated ? page.cursor : undefined;
-  } while (cursor !== undefined);
 }

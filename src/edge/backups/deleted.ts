@@ -1,3 +1,4 @@
+import pMap from "p-map";
 import { type KeyRange, prefixRange } from "../../kv/key-range.ts";
 import { maxListKeys } from "../../protocol/limits.ts";
 import { Deadline } from "../deadline.ts";
@@ -6,7 +7,9 @@ import type { ReplicaGroupClient } from "../group/calls/client.ts";
 import { recordPrefix } from "../group/discovery/registry-keys.ts";
 import { listEntries, type RegistryPage } from "../namespaces/registry/list.ts";
 import type { RegistryEntry } from "../namespaces/registry/entries.ts";
-import { listBackedUp } from "./catalog.ts";
+import { bucketOf } from "./bucket.ts";
+import { type Backup, listBackedUp, readCatalog } from "./catalog.ts";
+import { readRemovals } from "./removals.ts";
 
 /**
  * Returns the deleted namespaces that still have backups. Only a record in the registry shows a deletion: backups of a
@@ -32,4 +35,21 @@ export async function findDeletedWithBackups(
     ({ rest } = page);
   }
   return deleted;
+}
+
+/** The Unix time in ms at which the last of these backups began; 0 without one. */
+export const lastBeginOf = (backups: readonly Backup[]): number =>
+  backups.reduce((last, { beganMs, createdMs }) => Math.max(last, beganMs ?? createdMs), 0);
+
+/** Leaves out the namespaces that were deleted after their last backup. */
+export async function withoutDeleted(
+  env: EdgeBindings,
+  names: readonly string[],
+): Promise<string[]> {
+  const { deleted } = await readRemovals(env);
+  const hasOwner = async (name: string): Promise<boolean> =>
+    !deleted.has(name) ||
+    lastBeginOf((await readCatalog(bucketOf(env, name)!, name)).backups) > deleted.get(name)!;
+  const isListed = await pMap(names, hasOwner, { concurrency: 6 });
+  return names.filter((_, i) => isListed[i]);
 }

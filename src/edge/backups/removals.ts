@@ -15,12 +15,11 @@ import { readRevocationTimes, revoke } from "../access/revoked-list.ts";
 import { Deadline } from "../deadline.ts";
 import type { EdgeBindings } from "../env.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { revocationsRestoredKey, revokedMsOf } from "../group/discovery/registry-keys.ts";
+import { revokedMsOf } from "../group/discovery/registry-keys.ts";
 import { revokeAll, updateDeletion } from "../namespaces/registry/deletions.ts";
 import { readName } from "../namespaces/registry/records.ts";
 import { readNote, saveNote } from "../namespaces/registry/requests.ts";
-import { bucketOf, bucketsOf, ignoreLock, retrying } from "./bucket.ts";
-import { type Backup, listNames, readCatalog } from "./catalog.ts";
+import { bucketOf, bucketsOf, ignoreLock, listNames, retrying } from "./bucket.ts";
 
 type Kind = "token" | "owner" | "deleted";
 
@@ -49,7 +48,7 @@ async function keep(env: EdgeBindings, kind: Kind, subject: string, ms: number):
   await retrying(() => bucket.put(keyOf(kind, subject, ms), "")).catch(ignoreLock);
 }
 
-async function readRemovals(env: EdgeBindings): Promise<Removals> {
+export async function readRemovals(env: EdgeBindings): Promise<Removals> {
   const removals: Removals = {
     token: new Map(),
     owner: new Map(),
@@ -114,30 +113,28 @@ async function adopt(registry: ReplicaGroupClient): Promise<[Removals, Omit<Time
 }
 
 /**
- * Revokes the tokens that a lost store had revoked, before the first restore gives them data.
+ * Revokes the tokens that a lost store had revoked, before the first check of a token, and before the first restore.
  *
- * @param isFile true for the import of a file, which must also work while a bucket fails.
+ * @param doneKey the key of the registry that shows that this is done.
+ * @param mayFail true if the caller must also work while a bucket fails.
  */
 export async function restoreRevocations(
   registry: ReplicaGroupClient,
-  isFile: boolean,
+  doneKey: string,
+  mayFail: boolean,
 ): Promise<void> {
   if (bucketsOf(registry.env).length === 0) return;
-  const reading = readNote(registry, revocationsRestoredKey, new Deadline(internalTimeoutMs));
+  const reading = readNote(registry, doneKey, new Deadline(internalTimeoutMs));
   // An outage of the registry must not stop a restore. No access token is accepted meanwhile.
   if ((await reading.catch(() => undefined)) !== null) return;
   try {
     await adopt(registry);
-    await saveNote(registry, revocationsRestoredKey, {}, new Deadline(internalTimeoutMs));
+    await saveNote(registry, doneKey, {}, new Deadline(internalTimeoutMs));
   } catch (error) {
-    if (!isFile) throw error;
+    if (!mayFail) throw error;
     logError("the restore of revocations", error);
   }
 }
-
-/** The Unix time in ms at which the last of these backups began; 0 without one. */
-export const lastBeginOf = (backups: readonly Backup[]): number =>
-  backups.reduce((last, { beganMs, createdMs }) => Math.max(last, beganMs ?? createdMs), 0);
 
 /**
  * Gives the registry and the bucket what only the other has, and removes superseded objects and those of expired tokens.
@@ -168,17 +165,4 @@ export async function reconcileRemovals(
       await retrying(() => bucket.delete(batch)).catch(ignoreLock);
     }
   }
-}
-
-/** Leaves out the namespaces that were deleted after their last backup. */
-export async function withoutDeleted(
-  env: EdgeBindings,
-  names: readonly string[],
-): Promise<string[]> {
-  const { deleted } = await readRemovals(env);
-  const hasOwner = async (name: string): Promise<boolean> =>
-    !deleted.has(name) ||
-    lastBeginOf((await readCatalog(bucketOf(env, name)!, name)).backups) > deleted.get(name)!;
-  const isListed = await pMap(names, hasOwner, parallel);
-  return names.filter((_, i) => isListed[i]);
 }

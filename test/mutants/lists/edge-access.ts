@@ -129,4 +129,22 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/tokens/reused-name.slow.test.ts",
     named: "neither reads nor writes",
   },
+  {
+    name: "lost-revocations-unread",
+    what: "revoked tokens work in the successor of a lost store",
+    in: "Revocations.#accepts",
+    find: "!isIncomplete",
+    replace: "true",
+    caughtBy: "test/service/data/lost-store.slow.test.ts",
+    named: "before a restore",
+  },
+  {
+    name: "bucket-delays-each-token",
+    what: "a failing bucket delays each check of a token",
+    in: "Revocations.#readComplete",
+    find: "||= state.isIncomplete",
+    replace: "||= false",
+    caughtBy: "test/service/data/lost-store.slow.test.ts",
+    named: "delays only the first",
+  },
 ];

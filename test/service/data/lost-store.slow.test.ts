@@ -29,7 +29,7 @@ async function loseStore(before: Work, after: Work, worker?: OtherWorker): Promi
 
 /** Returns the restored namespaces. */
 async function recover(store: Tenants): Promise<string[]> {
-  const names = (await store.cli("backup namespaces --skip-deleted")).stdout.trim().split("\n");
+  const names = (await store.cli("backup namespaces")).stdout.trim().split("\n");
   for (const name of names)
     expect(await store.cli(`backup restore -n ${name}`)).toMatchObject({ code: 0 });
   return names;
@@ -62,6 +62,41 @@ const expectRemoved: Work = async (store) => {
 
 test("Deleted namespaces stay deleted, and revoked tokens stay revoked", () =>
   loseStore(async (store) => void (statuses = await remove(store)), expectRemoved));
+
+test.each([false, true])(
+  "Revoked tokens do not work before a restore, after a write: %s",
+  (hasWrite) =>
+    loseStore(
+      async (store) => void (statuses = await remove(store)),
+      async (store, bucket) => {
+        if (hasWrite) await store.send("PUT", "/v1/ns/other/keys/a", "1");
+        for (const each of await Promise.all([statuses(store), statuses(store)]))
+          expect(each).toEqual([404, 401, 401]);
+        bucket.calls.length = 0;
+        await store.world.pause(60_000);
+        expect([await statuses(store), bucket.calls]).toEqual([[404, 401, 401], []]);
+      },
+    ),
+);
+
+test("A failing bucket delays only the first check of a token, and the first restore revokes the tokens", () =>
+  loseStore(
+    async (store) => void (statuses = await remove(store)),
+    async (store, bucket) => {
+      bucket.before = () => {
+        throw new Error("Network connection lost.");
+      };
+      expect((await statuses(store))[0]).toBe(404);
+      bucket.calls.length = 0;
+      await store.world.pause(10_000);
+      expect([(await statuses(store))[0], bucket.calls]).toEqual([404, []]);
+      store.world.errors.length = 0;
+      bucket.before = () => {};
+      await recover(store);
+      await store.world.pause(10_000);
+      expect(await statuses(store)).toEqual([200, 401, 401]);
+    },
+  ));
 
 test("A failing bucket stops no revocation and no deletion, and the next cron run records them", () =>
   loseStore(async (store, bucket) => {
@@ -139,8 +174,9 @@ test("A deletion that keeps the tokens keeps them after the loss, and its backup
       await store.send("DELETE", "/v1/ns/gone?confirm=gone&revoke_tokens=false");
     },
     async (store) => {
-      const { stdout, stderr } = await store.cli("backup namespaces --skip-deleted");
+      const { stdout, stderr } = await store.cli("backup namespaces");
       expect([stdout, stderr]).toEqual(["shop\n", expect.stringContaining("namespace gone")]);
+      expect((await store.cli("backup namespaces --include-deleted")).stdout).toBe("gone\nshop\n");
       await store.cli("backup restore -n gone");
       expect(await statusFor(store, token, "gone")).toBe(200);
     },
