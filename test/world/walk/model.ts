@@ -22,6 +22,8 @@ export interface Row {
   readonly lease: string | null;
   /** If one of several writes with unknown outcomes has written the row: the values that it can have. */
   readonly guesses?: readonly string[];
+  /** True for a lock that a restore may have kept. The row may be absent, and its value is a list of the possible ones. */
+  readonly isUnsure?: boolean;
 }
 
 export type Rows = ReadonlyMap<string, Row>;

@@ -29,6 +29,7 @@ export function matches(row: Row | null | undefined, shown: Shown | null): boole
   const isSame = (name: keyof Row & keyof Shown): boolean =>
     shown[name] === undefined || shown[name] === row[name];
   if (!isSame("revision") || !isSame("created") || !isSame("version")) return false;
+  if (row.isUnsure) return true;
   if (row.guesses !== undefined) return row.guesses.includes(shown.value ?? row.value);
   const { expiresMs } = shown;
   const isExpirySame =

@@ -14,7 +14,8 @@ import { minute } from "../time.ts";
 import { leaseLastsUntil } from "./expiry.ts";
 import type { Write } from "./retries.ts";
 import type { Step, Timeline } from "./timeline.ts";
-import { checkApplied, effectOf, explains } from "./writes.ts";
+import { endsUnsure } from "./unsure.ts";
+import { checkApplied, effectsOf, explains } from "./writes.ts";
 
 /** A restore continues after a multiple of this revision. */
 const restoreJump = 100_000_000_000;
@@ -110,7 +111,7 @@ export class WriteOrder {
             ? this.#restored(before, revision)
             : deletions.has(revision)
               ? this.#deleted(revision, writes)
-              : this.#changed(before, revision, writes[0]);
+              : this.#withoutEnded(this.#changed(before, revision, writes[0]), revision);
         const notBeforeMs = Math.max(before.notBeforeMs, step.notBeforeMs ?? 0);
         if (notBeforeMs > this.#timeline.seenMs(revision))
           history.find(
@@ -120,6 +121,15 @@ export class WriteOrder {
         steps.push({ changed: [], rows: null, cause: "hidden", ...step, revision, notBeforeMs });
         for (const key of step.changed ?? []) this.#pinExpiry(key, step.rows?.get(key));
       }
+  }
+
+  /** Removes the unsure locks whose end an event shows. */
+  #withoutEnded(step: Partial<Step>, revision: number): Partial<Step> {
+    const { rows = null } = step;
+    const ends = this.#events.get(revision)?.filter((event) => endsUnsure(rows, event)) ?? [];
+    if (ends.length === 0) return step;
+    const left = [...rows!].filter(([key]) => !ends.some((event) => event.key === key));
+    return { ...step, rows: new Map(left) };
   }
 
   /** Narrows the expiry of a row to the time that a response has shown. */
@@ -170,8 +180,7 @@ export class WriteOrder {
     }
     for (const key of lockKeys) {
       const lock = this.#lockAtRestore(before, key, rows.get(key), revision);
-      if (lock === "unknown") return step;
-      if (lock !== null) rows.set(key, { ...lock, revision, created: revision, version: 1 });
+      if (lock !== null) rows.set(key, lock);
     }
     return { ...step, rows };
   }
@@ -182,14 +191,25 @@ export class WriteOrder {
     key: string,
     restored: Row | undefined,
     revision: number,
-  ): Row | null | "unknown" {
+  ): Row | null {
     const seenMs = this.#timeline.seenMs(revision);
     const writes = [...(before.rows === null ? this.#writes : this.#unknown)].filter(
       ({ first }) => first.beganMs <= seenMs,
     );
     const operations = writes.flatMap(({ txn }) => txn.then);
-    if (operations.some((each) => each.op === "put" && each.key === key)) return "unknown";
+    const puts = operations.flatMap((each) => (each.op === "put" && each.key === key ? each : []));
     const row = before.rows?.get(key);
+    const value = [row, restored, ...puts].map((each) => each?.value).join(" ");
+    const revisions = { revision, created: revision, version: 1 };
+    const unsure = {
+      value,
+      metadata: null,
+      expiry: null,
+      lease: "?",
+      ...revisions,
+      isUnsure: true,
+    };
+    if (puts.length > 0) return unsure;
     if (row === undefined || row.lease === restored?.lease) return null;
     const mayBeReleased = operations.some((each) =>
       each.op === "revoke" ? each.lease === row.lease : each.op === "delete" && each.key === key,
@@ -197,7 +217,7 @@ export class WriteOrder {
     const lastsUntilMs = leaseLastsUntil(this.#timeline, row.lease, revision);
     const isFirstRestore = row.created % restoreJump !== 1;
     const isAlive = isFirstRestore && lastsUntilMs > seenMs;
-    return isAlive && !mayBeReleased ? row : "unknown";
+    return isAlive && !mayBeReleased ? { ...row, ...revisions } : unsure;
   }
 
   #deleted(revision: number, writes: readonly Write[]): Partial<Step> {
@@ -212,15 +232,15 @@ export class WriteOrder {
   #changed(before: Step, revision: number, write: Write | undefined): Partial<Step> {
     const history = this.#history;
     const { rows } = before;
-    const events = this.#events.get(revision);
+    const events = this.#events.get(revision)?.filter((event) => !endsUnsure(rows, event));
     if (before.cause === "deletion") return { cause: "creation", rows };
     if (rows === null)
       return write === undefined
         ? {}
         : { cause: "write", notBeforeMs: write.first.beganMs, txn: write.txn };
     if (write !== undefined) {
-      const effects = possibleStates(rows).map((each) =>
-        effectOf(this.#timeline, each, write, revision),
+      const effects = possibleStates(rows).flatMap((each) =>
+        effectsOf(this.#timeline, each, write, revision),
       );
       const effect = effects.find((each) => explains(each, write.answer as Answer)) ?? effects[0]!;
       const isVague =
@@ -264,10 +284,11 @@ export class WriteOrder {
     const fitting = (writes: Iterable<Write>) =>
       [...writes]
         .filter(({ first }) => first.beganMs <= this.#timeline.seenMs(revision))
-        .map((write) =>
-          Object.assign({ write }, effectOf(this.#timeline, before.rows!, write, revision)),
-        )
-        .filter(({ changed }) => changed.join() === keys.join())
+        .flatMap((write) => {
+          const effects = effectsOf(this.#timeline, before.rows!, write, revision);
+          const effect = effects.find(({ changed }) => changed.join() === keys.join());
+          return effect === undefined ? [] : Object.assign({ write }, effect);
+        })
         .filter(({ rows }) =>
           events.every(({ type, key }) =>
             matches(rows.get(key), type === "put" ? this.#hints.get(`${key}@${revision}`)! : null),

@@ -3,6 +3,7 @@ import { isUnchanged, rangesOf } from "../model.ts";
 import { show } from "../shown.ts";
 import type { Write } from "./retries.ts";
 import type { Timeline } from "./timeline.ts";
+import { statesOf } from "./unsure.ts";
 
 const hasFailed = ({ answer }: Write): boolean =>
   typeof answer === "object" && ["failed", "else"].includes(answer.branch);
@@ -21,7 +22,9 @@ export function checkRanges(timeline: Timeline, write: Write): void {
   if (ranges.length === 0 || typeof answer !== "object" || answer.revision === null) return;
   const { rows } = timeline.stepAt(answer.revision - Number(answer.hasChanged));
   if (rows === null) return history.count("listed: writes at revisions with unknown keys");
-  const changed = ranges.find((range) => !isUnchanged(range, rows));
+  const changed = ranges.find(
+    (range) => !statesOf(rows, txn).some((each) => isUnchanged(range, each)),
+  );
   if (hasFailed(write))
     history.count(
       `listed: writes that failed with ${changed ? "a changed" : "an unchanged"} range`,

@@ -22,7 +22,9 @@ export function checkRead(timeline: Timeline, read: Read): void {
   const isShown = ({ rows }: Step): boolean => {
     if (rows === null) return true;
     const stored = [...rows.keys()].filter(read.covers);
-    const required = stored.filter((key) => !mayBeHidden(rows.get(key)!));
+    const required = stored.filter(
+      (key) => !rows.get(key)!.isUnsure && !mayBeHidden(rows.get(key)!),
+    );
     const allowed = stored.filter((key) => !mustBeHidden(rows.get(key)!));
     if (typeof shown === "number") return required.length <= shown && shown <= allowed.length;
     return (

@@ -4,6 +4,7 @@ import { matches, show } from "../shown.ts";
 import { healingMs, minute, second } from "../time.ts";
 import { excuseOfPeriod } from "./availability.ts";
 import type { Timeline } from "./timeline.ts";
+import { endsUnsure } from "./unsure.ts";
 
 /** A watch delivers a change or ends within this time. */
 const maxStaleMs = 45 * second;
@@ -51,7 +52,9 @@ export function checkWatch(timeline: Timeline, watch: Watch): void {
       break;
     if (rows === null) continue;
     const keys = step.changed.filter(covers);
-    const got = (received.get(revision) ?? []).toSorted((a, b) => (a.key < b.key ? -1 : 1));
+    const got = (received.get(revision) ?? [])
+      .filter((event) => !endsUnsure(timeline.steps[i - 1]!.rows, event))
+      .toSorted((a, b) => (a.key < b.key ? -1 : 1));
     const isRight = ({ type, key, ...shown }: WatchEvent): boolean =>
       rows.has(key)
         ? type === "put" && matches(rows.get(key), shown)

@@ -5,18 +5,22 @@ import { matches, show } from "../shown.ts";
 import { expiredIn, isSurelyAlive } from "./expiry.ts";
 import type { Write } from "./retries.ts";
 import type { Step, Timeline } from "./timeline.ts";
+import { keepUnsure, statesOf } from "./unsure.ts";
 
-export function effectOf(
+/** The effect of a write for each choice of the unsure locks. */
+export function effectsOf(
   timeline: Timeline,
   rows: Rows,
   { txn, first, last, answer }: Write,
   revision: number,
-): Effect {
+): Effect[] {
   const most = Math.min(
     typeof answer === "object" ? last.endedMs : Infinity,
     timeline.seenMs(revision),
   );
-  return execute(rows, txn, revision, { least: first.beganMs, most });
+  return statesOf(rows, txn).map((state) =>
+    keepUnsure(rows, execute(state, txn, revision, { least: first.beganMs, most })),
+  );
 }
 
 export function explains({ branch, results }: Effect, answer: Answer): boolean {
@@ -66,9 +70,12 @@ export function checkUnchanged(timeline: Timeline, write: Write): void {
   );
   const fits = (step: Step): boolean => {
     if (step.rows === null || [...step.rows.values()].some(({ guesses }) => guesses)) return true;
-    const effect = effectOf(timeline, step.rows, write, step.revision + 1);
+    const effects = effectsOf(timeline, step.rows, write, step.revision + 1);
     const expired = expiredIn(timeline, step, (key) => dependsOn(txn, key), first.beganMs);
-    return effect.changed.length === 0 && explains(effect, answer) && expired === undefined;
+    return (
+      expired === undefined &&
+      effects.some((each) => each.changed.length === 0 && explains(each, answer))
+    );
   };
   if (!steps.some(fits))
     history.find(
