@@ -55,6 +55,14 @@ async function remove(store: Tenants): Promise<(store: Tenants) => Promise<numbe
 
 let statuses: Awaited<ReturnType<typeof remove>>;
 
+/** Lets the new store check its first tokens before the old bucket's objects are copied to its own. */
+const fillLate: Work = async (store, { objects }) => {
+  const copied = new Map(objects);
+  objects.clear();
+  expect(await statuses(store)).toEqual([404, 404, 404]);
+  for (const [key, object] of copied) objects.set(key, object);
+};
+
 const expectRemoved: Work = async (store) => {
   expect(await recover(store)).toEqual(["shop"]);
   expect(await statuses(store)).toEqual([200, 401, 401]);
@@ -114,9 +122,11 @@ test("A failing bucket stops no revocation and no deletion, and the next cron ru
 test("The cron trigger revokes the tokens in a store that is restored from files", () =>
   loseStore(
     async (store) => void (statuses = await remove(store)),
-    async (store) => {
+    async (store, bucket) => {
+      await fillLate(store, bucket);
       await store.send("PUT", "/v1/ns/shop/keys/a", "1");
       await store.backUp();
+      await store.world.pause(10_000);
       expect(await statuses(store)).toEqual([200, 401, 401]);
     },
   ));
@@ -128,8 +138,10 @@ test("The import of a backup's files revokes the tokens", () => {
       statuses = await remove(store);
       file = (await store.cli("backup download -n shop")).stdout;
     },
-    async (store) => {
+    async (store, bucket) => {
+      await fillLate(store, bucket);
       await store.send("POST", "/v1/ns/shop/import?replace", file);
+      await store.world.pause(10_000);
       expect(await statuses(store)).toEqual([200, 401, 401]);
     },
   );
