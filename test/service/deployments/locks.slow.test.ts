@@ -6,7 +6,7 @@ import { Deployment } from "./releases.ts";
 
 afterEach(() => void vi.restoreAllMocks());
 
-test("Followers of the previous release apply refused writes and kept locks, also after a rollback", () =>
+test("Followers of the previous release apply refused writes, releases and kept locks, also after a rollback", () =>
   new Deployment("present").run(async (store) => {
     const { world } = store;
     vi.spyOn(console, "warn").mockImplementation(() => {});
@@ -20,6 +20,10 @@ test("Followers of the previous release apply refused writes and kept locks, als
     expect(JSON.parse((await put()).text).code).toBe("key_locked");
     const txn = JSON.stringify({ then: [{ op: "touch", key: "job", ttl: 60 }] });
     expect(JSON.parse((await store.ask("POST", "/txn", txn)).text).code).toBe("key_locked");
+    const replaced = JSON.parse((await store.ask("POST", "/locks/done?ttl=1h", "")).text).token;
+    const headers = { "If-Match": `"${replaced}"` };
+    await world.succeed("enam", "PUT", "/keys/done", { body: "1", headers });
+    expect((await store.ask("DELETE", `/locks/done?token=${replaced}`)).status).toBe(412);
     expect((await store.ask("POST", "/import?replace", exported)).status).toBe(200);
     await world.pause(5000);
     const { replicas } = JSON.parse((await store.ask("GET", "/cluster")).text) as ClusterStatus;
