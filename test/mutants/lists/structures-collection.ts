@@ -91,10 +91,9 @@ export const mutants: readonly Mutant[] = [
   {
     name: "watch-skips-compacted-changes",
     what: "the watch of a collection continues after `compacted` without a new list",
-    in: "watchRecords",
-    find: "watchRevisions(connectionOf(kv), { prefix, from, signal })",
-    replace:
-      "(async function* () {\n      try { yield* watchRevisions(connectionOf(kv), { prefix, from, signal }); }\n      catch { yield* watchRevisions(connectionOf(kv), { prefix, signal }); }\n    })()",
+    in: "SyncLoop.#follow",
+    find: "await this.#discardCopy()",
+    replace: "copy.revision = (await readRevision(this.#source)).revision",
     caughtBy: "test/structures/seeded.slow.test.ts",
     named: "with seed 1",
   },
