@@ -35,7 +35,19 @@ export const put = (world: World, key: string, body: string): Promise<unknown> =
   world.succeed("enam", "PUT", `/keys/${key}`, { body, isolate: 9 });
 
 /** Can change the URL before it calls `send`. */
-export type Intercept = (url: URL, send: () => Promise<Response>) => Promise<Response>;
+export type Intercept = (
+  url: URL,
+  send: () => Promise<Response>,
+  init: RequestInit,
+) => Promise<Response>;
+
+/** Makes a few keys fill several pages. */
+export const inPagesOf =
+  (size: number, intercept: Intercept): Intercept =>
+  (url, send, init) => {
+    if (url.searchParams.get("limit") === "1000") url.searchParams.set("limit", String(size));
+    return intercept(url, send, init);
+  };
 
 export function clientIn(
   world: World,
@@ -43,9 +55,9 @@ export function clientIn(
   intercept: Intercept = (_, send) => send(),
   from: Region = "weur",
 ): QuorumKV {
-  const fetch = (text: string, init?: RequestInit): Promise<Response> => {
+  const fetch = (text: string, init: RequestInit = {}): Promise<Response> => {
     const url = new URL(text);
-    return intercept(url, () => world.binding(from).fetch(url.href, init));
+    return intercept(url, () => world.binding(from).fetch(url.href, init), init);
   };
   return new QuorumKV({ fetch }, { namespace: "shop", warn() {}, ...options });
 }
