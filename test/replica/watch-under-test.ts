@@ -3,6 +3,7 @@ import { type KeyRange, allKeys } from "../../src/kv/key-range.ts";
 import { toBytes } from "../../src/protocol/codec.ts";
 import { replicaPaths, watchRequestHeader } from "../../src/protocol/replica-call.ts";
 import { type WatchRequest, watchVersion } from "../../src/protocol/watch/messages.ts";
+import { WatchReader } from "../../src/protocol/watch/reader.ts";
 import { respondToWatch } from "../../src/protocol/watch/response.ts";
 import { eventually } from "../support/eventually.ts";
 import type { GroupUnderTest } from "./group-under-test.ts";
@@ -131,5 +132,5 @@ export async function requestWatch(
   const response = await TestSocket.request(group, id, { ...options, isStream: waitMs === null });
   return response.webSocket === null
     ? response
-    : respondToWatch(response.webSocket, waitMs, client);
+    : respondToWatch(new WatchReader(response.webSocket, client), waitMs);
 }

@@ -87,6 +87,10 @@ export class PositionCheck {
     }
   }
 
+  get hasTurn(): boolean {
+    return turnOf(this.#group.known).holder === this.#id;
+  }
+
   end(): void {
     this.#hasEnded = true;
     if (!this.#isRunning) this.#closeSockets();
@@ -125,8 +129,8 @@ export class PositionCheck {
   #takeTurn(): boolean {
     const turn = turnOf(this.#group.known);
     const isFree = this.#minAge.isOver && (turn.until?.isOverdueBy(0) ?? true);
-    if (turn.holder !== this.#id) this.#closeSockets();
-    if (turn.holder !== this.#id && !isFree) return false;
+    if (!this.hasTurn) this.#closeSockets();
+    if (!this.hasTurn && !isFree) return false;
     Object.assign(turn, { holder: this.#id, until: new Deadline(1.5 * this.#intervalMs) });
     return true;
   }

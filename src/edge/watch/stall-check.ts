@@ -1,6 +1,6 @@
 /**
  * Finds out why a busy watch has gone silent (docs/internals/replica-rules.md, H12). Usually its writer has finished, and one
- * call shows that. Otherwise the replica may have failed, which the regular check would notice only after up to 30 s.
+ * call shows that. Otherwise the replica may have failed, which the regular check would notice only after up to 7 s.
  */
 import { isCallerLimit } from "../../protocol/platform-errors.ts";
 import { Deadline, pause } from "../deadline.ts";

@@ -3,6 +3,7 @@ import type { TransactionCommand } from "../../../src/kv/command.ts";
 import { allKeys, type KeyRange, prefixRange } from "../../../src/kv/key-range.ts";
 import { watchProgressIntervalMs, watchWindowEvents } from "../../../src/protocol/limits.ts";
 import { ping, pong, watchVersion } from "../../../src/protocol/watch/messages.ts";
+import { WatchReader } from "../../../src/protocol/watch/reader.ts";
 import { respondToWatch } from "../../../src/protocol/watch/response.ts";
 import type { ChangeFeed } from "../../../src/replica/watch/change-feed.ts";
 import { put } from "../../support/replica/driver-harness.ts";
@@ -75,7 +76,9 @@ async function watch({
 }: WatchOptions): Promise<Response> {
   const request = { version: watchVersion, range, after, waitMs, isStream: true } as const;
   const socket = store.watches.open(feed(), request);
-  return socket instanceof Response ? socket : respondToWatch(socket, waitMs, client);
+  return socket instanceof Response
+    ? socket
+    : respondToWatch(new WatchReader(socket, client), waitMs);
 }
 
 /** The open watches and the pending timers. */
@@ -323,7 +326,9 @@ describe("A stream from a replica that sends nothing any more", () => {
     });
     replica.accept();
     replica.send('{"type":"progress","revision":3}');
-    const reader = new Reader(await respondToWatch(edge, null, new AbortController().signal));
+    const reader = new Reader(
+      await respondToWatch(new WatchReader(edge, new AbortController().signal), null),
+    );
     expect(await reader.take()).toEqual(["retry 1000"]);
     for (const expected of [...Array<string>(responses + 1).fill("progress 3 id 3"), "end"]) {
       expect(await reader.poll()).toEqual([expected]);

@@ -5,6 +5,7 @@ import * as grants from "../../../src/protocol/grants.ts";
 import { maxWatchers } from "../../../src/protocol/limits.ts";
 import { type WatchRequest, watchVersion } from "../../../src/protocol/watch/messages.ts";
 import { WatchReader } from "../../../src/protocol/watch/reader.ts";
+import { WatchReader } from "../../../src/protocol/watch/reader.ts";
 import { respondToWatch } from "../../../src/protocol/watch/response.ts";
 import { Watches } from "../../../src/replica/watch/watches.ts";
 import { put } from "../../support/replica/driver-harness.ts";
@@ -37,7 +38,9 @@ const client = new AbortController().signal;
 async function watch(waitMs: number | null): Promise<Response> {
   const request = requestWith({ waitMs, isStream: true });
   const socket = store.watches.open(store.driver.feed, request);
-  return socket instanceof Response ? socket : respondToWatch(socket, waitMs, client);
+  return socket instanceof Response
+    ? socket
+    : respondToWatch(new WatchReader(socket, client), waitMs);
 }
 
 test("The oldest long poll makes room for a new watch once it has waited for a second", async () => {
@@ -143,7 +146,7 @@ test.each([
   for (const type of types) replica.send(JSON.stringify({ type, revision: 8, last: true }));
   replica.send(JSON.stringify({ type: "compacted", compact_revision: 30 }));
   replica.close(4410, "compacted");
-  const response = await respondToWatch(edge, 0, client);
+  const response = await respondToWatch(new WatchReader(edge, client), 0);
   expect(response.status).toBe(status);
   expect(await response.json()).toMatchObject(body);
 });
