@@ -20,6 +20,7 @@ const paths = {
   "quorumkv/namespaces": [join(root, "src/client/namespaces.ts")],
   "quorumkv/history": [join(root, "src/client/history.ts")],
   "quorumkv/collection": [join(root, "src/structures/collection.ts")],
+  "quorumkv/mirror": [join(root, "src/structures/mirror.ts")],
   "quorumkv/queue": [join(root, "src/structures/queue.ts")],
   "quorumkv/worker": [join(root, "src/package/worker.ts")],
   "quorumkv/faults": [join(root, "src/cluster/worker-faults.ts")],

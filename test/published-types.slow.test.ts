@@ -71,6 +71,7 @@ const head = `
   import { history } from "quorumkv/history";
   import KeyvQuorumKV from "quorumkv/keyv";
   import { QuorumKVEvents } from "quorumkv/mcp";
+  import { mirror } from "quorumkv/mirror";
   import { Namespaces, Tokens } from "quorumkv/namespaces";
   import { queue, tenantScheduler } from "quorumkv/queue";
   import * as limits from "quorumkv/rate-limit";
@@ -109,6 +110,8 @@ const results = [
   'kv.txn().get("a").increment("n").touch("a", { ttl: 1 }).delete("a").commit()',
   'kv.txn().check(any).put("a", "b").otherwise().get("a", "json").commit()',
   'history(kv, "a")',
+  'mirror(kv, { key: "a", maxStaleness: 5 })',
+  'mirror<{ on: boolean }>(kv, { prefix: "a/", maxStaleness: 5, type: "json" })',
   "tx",
   ...["users", "plain", "jobs"].flatMap((name) => [name, `${name}(kv)`, `${name}(tx)`]),
   'collection("bare", User, { strict: true })',

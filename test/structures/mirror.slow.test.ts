@@ -264,25 +264,34 @@ test("A deleted namespace leaves an empty copy, which follows its next owner", (
     expect(await until(world, () => copy.values.size === 1)).toBeLessThan(boundMs);
   }));
 
-test.for([1, 12])(
-  "A copy follows a store that has lost its data, and has had %i writes since",
-  (writes) =>
+test.for([
+  { pageSize: 1000, writes: 2, awayMs: 0 },
+  { pageSize: 1000, writes: 12, awayMs: 0 },
+  { pageSize: 1, writes: 2, awayMs: 0 },
+  { pageSize: 1, writes: 12, awayMs: 601_000 },
+])(
+  "A copy follows a store that has lost its storage and uses its revisions again, with %o",
+  ({ pageSize, writes, awayMs }) =>
     inShop(async (world) => {
-      let isDown = false;
-      using copy = await open(
-        clientIn(world, {}, (_, send) => (isDown ? refusal(503, "unavailable") : send())),
-        "any",
-      );
-      await world.pause(10_000);
-      isDown = true;
+      await put(world, "flags/lost", "1");
+      let isAway = false;
+      const intercept: Intercept = (_, send) => (isAway ? refusal(503, "unavailable") : send());
+      // With this bound, no poll is due.
+      using copy = await mirror(clientIn(world, {}, inPagesOf(pageSize, intercept)), {
+        ...flags,
+        maxStaleness: "1h",
+      });
+      // The name of a younger namespace cannot be freed.
+      await world.pause(60_000);
+      isAway = true;
       await loseAllStorage(world);
-      for (let n = 0; n < writes; n++) await put(world, "flags/new", "1");
-      await world.pause(15_000);
-      isDown = false;
-      await world.pause(15_000);
-      await put(world, "flags/newer", "1");
-      await world.pause(boundMs);
-      expect([...copy.values.keys()]).toEqual(["flags/new", "flags/newer"]);
+      for (let n = 0; n < writes; n++)
+        await world.succeed("oc", "PUT", "/keys/flags/new", { body: "1" });
+      await world.pause(awayMs);
+      isAway = false;
+      const backMs = Date.now();
+      expect(await until(world, () => Date.now() - copy.ageMs > backMs)).toBeLessThan(60_000);
+      expect([...copy.values.keys()]).toEqual(["flags/new"]);
     }),
 );
 
@@ -296,6 +305,25 @@ test.for([1000, 1])("Without a watch, a copy in pages of %i drops a key that exp
     expect([...copy.values.keys()]).toEqual(["flags/kill"]);
   }),
 );
+
+test("A poll counts the age of a cached list", () =>
+  inShop(async (world) => {
+    // All polls get the first cached page, as from an isolate that is cut off.
+    let kept: { page: Response; atMs: number } | undefined;
+    const intercept: Intercept = async (url, send) => {
+      if (isWatch(url)) return refusal(503, "unavailable", { "Retry-After": "45" });
+      if (url.searchParams.get("consistency") !== "bounded") return send();
+      kept ??= { atMs: Date.now() - 2000, page: await send() };
+      const page = kept.page.clone();
+      page.headers.set("KV-Staleness-Ms", String(Date.now() - kept.atMs));
+      return page;
+    };
+    using copy = await open(clientIn(world, {}, intercept), "any");
+    await world.pause(boundMs);
+    await put(world, "flags/kill", "1");
+    await world.pause(10_000);
+    expect([copy.get("flags/kill"), copy.ageMs > 10_000]).toEqual(["0", true]);
+  }));
 
 test("A stream whose proofs are all late is replaced", () =>
   inShop(async (world) => {

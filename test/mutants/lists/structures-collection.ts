@@ -89,15 +89,6 @@ export const mutants: readonly Mutant[] = [
     named: "with seed 1",
   },
   {
-    name: "watch-skips-compacted-changes",
-    what: "the watch of a collection continues after `compacted` without a new list",
-    in: "SyncLoop.#follow",
-    find: "await this.#discardCopy()",
-    replace: "copy.revision = (await readRevision(this.#source)).revision",
-    caughtBy: "test/structures/seeded.slow.test.ts",
-    named: "with seed 1",
-  },
-  {
     name: "unique-value-is-not-checked",
     what: "a record takes a unique value that another record has",
     in: "writeRecord",

@@ -4,6 +4,7 @@ import { quorumkvStorage } from "quorumkv/better-auth";
 import { collection, transact } from "quorumkv/collection";
 import KeyvQuorumKV from "quorumkv/keyv";
 import { QuorumKVEvents } from "quorumkv/mcp";
+import { mirror } from "quorumkv/mirror";
 import { Namespaces } from "quorumkv/namespaces";
 import { queue } from "quorumkv/queue";
 import { rateLimitBinding } from "quorumkv/rate-limit";
@@ -61,6 +62,14 @@ const checks = {
     const next = events.next().catch((reason) => reason);
     controller.abort("enough");
     equal(await next, "enough");
+  },
+  async mirror(kv) {
+    const { promise, resolve } = Promise.withResolvers();
+    const onChange = (values) => values.size > 0 && resolve();
+    const copy = await mirror(kv, { key: "mirrored", maxStaleness: "1h", type: "json", onChange });
+    await Promise.all([kv.put("mirrored", "[1]"), promise]);
+    equal([copy.get("mirrored"), [...copy.values.keys()]], [[1], ["mirrored"]]);
+    copy.close();
   },
   async locksAndLeases(kv) {
     await (await kv.lock("lock", { ttl: "10m" })).release();
