@@ -376,23 +376,19 @@ test("A copy of many pages resumes its watch after a deployment, a failed follow
 
 test("Without a watch, a copy of many pages is loaded again only after a write", () =>
   inShop(async (world) => {
-    await put(world, "flags/a", "0");
+    await world.succeed("enam", "POST", "/txn", { body: putsOf(numbered("flags/", 9), "0") });
     let loads = 0;
-    using copy = await open(
-      clientIn(
-        world,
-        {},
-        inPagesOf(
-          1,
-          (url, send, init) => ((loads += Number(isLoad(url))), withoutWatches(url, send, init)),
-        ),
-      ),
-    );
+    const counting: Intercept = (url, send, init) => {
+      loads += Number(isLoad(url));
+      return withoutWatches(url, send, init);
+    };
+    using copy = await open(clientIn(world, {}, inPagesOf(1, counting)), "1m");
     await world.pause(30_000);
-    expect([copy.get("flags/a"), loads]).toEqual(["0", 2]);
-    await put(world, "flags/a", "1");
-    await world.pause(boundMs);
-    expect([copy.get("flags/a"), loads]).toEqual(["1", 4]);
+    expect([copy.ageMs <= boundMs, loads]).toEqual([true, 10]);
+    await put(world, "flags/kill", "1");
+    const writtenMs = Date.now();
+    await until(world, () => Date.now() - copy.ageMs > writtenMs);
+    expect([copy.get("flags/kill"), loads]).toEqual(["1", 20]);
   }));
 
 test("A key that is deleted before its page is read never comes back", () =>

@@ -251,6 +251,8 @@ test("A revoked token gets no further change, and its copy grows old", () =>
 
 test.for([1, 2, 3, 4])(
   "Under random faults, no copy is older than it says, and none goes back, with seed %i",
+  // mirror-walk.slow.test.ts checks the same in each merge, with further faults.
+  { tags: "long" },
   (seed, { annotate }) =>
     inShop(
       async (world) => {
