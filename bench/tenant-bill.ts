@@ -61,8 +61,8 @@ export async function writeTenantBill(): Promise<void> {
 /** Writes the bill's row for streams, given the monthly price of one idle stream. */
 export function writeTenantStreams(idleDollars: number): void {
   // The replicas of a busy namespace stay in memory, but seldom agree. So each isolate with streams sends a message and a call to all
-  // three, up to twice in 30 s.
-  const checks = (2 * 3 * secondsAMonth) / 30 / 1e6;
+  // three, up to twice in 7 s.
+  const checks = (2 * 3 * secondsAMonth) / 7 / 1e6;
   const busyDollars = checks * (1 + 1 / messagesARequest) * objectPrices.request;
   // The WebSockets of a plain object hibernate, which costs nothing.
   writeRows({

@@ -37,7 +37,7 @@ export async function checkWatch(kv: QuorumKV, signal: AbortSignal, idleMs = 0):
   const key = "watch";
   const first = await kv.put(key, "past");
   const end = new AbortController();
-  // A replica can be reset during the idle time, which a watch may take 45 s to notice.
+  // A replica can be reset during the idle time, which a watch may take 15 s to notice.
   const waitMs = idleMs > 0 ? 2 * maxWatchMs : maxWatchMs;
   const timer = setTimeout(() => end.abort(), idleMs + waitMs);
   const from = first.revision - 1;

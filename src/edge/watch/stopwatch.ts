@@ -4,7 +4,7 @@ import { pause } from "../deadline.ts";
 const toleranceMs = 20;
 
 /**
- * Measures the time since its creation, and never overstates it (docs/internals/edge-rules.md, A2). A Worker has no monotonic
+ * Measures the time since its creation, and never overstates it (docs/internals/edge-rules.md, K11). A Worker has no monotonic
  * clock, so the stopwatch compares the wall clock with its own timers. It advances only in `tick`, so its owner must wait in no other way.
  */
 export class Stopwatch {

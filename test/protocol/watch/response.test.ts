@@ -339,6 +339,25 @@ describe("A stream from a replica that sends nothing any more", () => {
   });
 });
 
+test("A stream with proofs of age still pings its replica, and ends without a response", async () => {
+  const { 0: edge, 1: replica } = new WebSocketPair();
+  const messages: unknown[] = [];
+  replica.addEventListener("message", ({ data }) => messages.push(data));
+  replica.accept();
+  replica.send('{"type":"progress","revision":3}');
+  const reader = new WatchReader(edge, new AbortController().signal);
+  for (let ms = 1000; ms <= 2 * watchProgressIntervalMs; ms += 1000) {
+    await vi.advanceTimersByTimeAsync(1000);
+    expect(reader.isOpen).toBe(true);
+    reader.reportCurrent(ms);
+  }
+  expect([messages, reader.isOpen]).toEqual([[ping], false]);
+  // A client that reads nothing gets only the last proof.
+  expect((await reader.take(0))!.map(({ data }) => JSON.parse(data))).toEqual([
+    { type: "progress", revision: 3, current_ms: 2 * watchProgressIntervalMs },
+  ]);
+});
+
 describe("A stream with a slow client", () => {
   test("gets all events, of which at most two windows are read ahead", async () => {
     const read = vi.spyOn(feed(), "eventsAfter");

@@ -164,11 +164,13 @@ test("[H12] A check that reaches the limit of subrequests ends no watch", () =>
     expect((await reading).connections).toBe(1);
   }));
 
-/** Counts the calls to replicas, other than those for writes and between replicas, while `work` runs and 5 s longer. */
+/** Counts the calls of stall checks while `work` runs and 5 s longer. Only the regular check (H5) calls replica 2, with the other two. */
 async function checksDuring(world: World, work: () => Promise<unknown>): Promise<number> {
   let calls = 0;
   const paths = new Set<string>([replicaPaths.client, replicaPaths.checkLeader]);
-  world.observeCalls((call) => void (call.from === "weur" && paths.has(call.path) && calls++));
+  world.observeCalls(({ from, to, path }) => {
+    if (from === "weur" && paths.has(path)) calls += to === "shop/2" ? 1 - replicas.length : 1;
+  });
   await work();
   await world.pause(5000);
   return calls;

@@ -1,4 +1,4 @@
-/** A user expects that an idle stream keeps the promised times: 10 s for a revocation, 45 s for a change, 5 minutes for a secret. */
+/** A user expects that an idle stream keeps the promised times: 10 s for a revocation, 15 s for a change, 5 minutes for a secret. */
 import { expect, test } from "vitest";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
@@ -61,11 +61,11 @@ test("A watch ends if the only replica that has applied a change hangs", () =>
     world.links.set("shop/1 shop/2", "request");
     await world.succeed("weur", "PUT", "/keys/k", { body: "x", ...root });
     world.strike("3", "silent");
-    await world.pause(45_000);
+    await world.pause(15_000);
     expect(!stream.isOpen || stream.text.includes("event: put")).toBe(true);
   }, sleeping));
 
-test("A replaced secret ends an idle stream within 5 minutes", () =>
+test("A replaced secret ends an idle stream at the first check after the deployment", () =>
   withAccessControl(async (world) => {
     const { body } = await world.fetch("weur", "GET", "/watch?key=k", root);
     let isOpen = true;
@@ -73,5 +73,7 @@ test("A replaced secret ends an idle stream within 5 minutes", () =>
     await world.pause(150_000);
     world.beginDeployment({ KV_ROOT_TOKEN: "n".repeat(40) });
     await world.pause(5 * 60_000);
+    world.endDeployment();
+    await world.pause(15_000);
     expect(isOpen).toBe(false);
   }, sleeping));

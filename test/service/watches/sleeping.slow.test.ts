@@ -15,7 +15,7 @@ const asleep = (work: (world: World) => Promise<void>) =>
     await work(world);
   });
 
-test.each(["", "&from=4", "&from=4&wait=20s", "&from=4&wait=0"])(
+test.each(["", "&from=4", "&from=4&wait=6s", "&from=4&wait=0"])(
   "[H10] The watch ?key=k%s sets no alarm, and costs about as much as two gets",
   (query) =>
     asleep(async (world) => {

@@ -6,7 +6,7 @@ import { excuseOfPeriod } from "./availability.ts";
 import type { Timeline } from "./timeline.ts";
 
 /** A watch delivers a change or ends within this time. */
-const maxStaleMs = 45 * second;
+const maxStaleMs = 15 * second;
 
 /** The time from which a watch that has ended can surely continue elsewhere, given the faults before `untilMs`. */
 function reachableMs(history: History, period: FaultPeriod, untilMs: number): number {
