@@ -22,8 +22,8 @@ const scale = Number(values.scale ?? 1);
 const boundMs = 5000;
 const regions: readonly Region[] = ["weur", "enam", "wnam", "sam", "apac", "oc"];
 /** By this time, each isolate has replaced its calls by position checks. */
-const warmUpMs = 140_000;
-const openingMs = 20_000;
+const warmUpMs = 130_000;
+const openingGapMs = 13;
 const faultMs = 20_000;
 
 let isMissed = false;
@@ -61,20 +61,28 @@ interface Fleet {
 const put = (world: World, key: string, body: string) =>
   world.succeed("enam", "PUT", `/keys/${key}`, { body, isolate: -1 });
 
-/** Spreads the mirrors of 25 flags over the isolates, and those over six regions. Replica 3 serves the first mirror. */
-function withFleet<T>({ mirrors, isolates }: Size, work: (fleet: Fleet) => Promise<T>): Promise<T> {
-  const world = new World({
-    regions: replicas,
-    vars: { SLEEP_AFTER_MS: "1000" },
-    orphansSockets: true,
-  });
+/**
+ * Spreads the mirrors of 25 flags over the isolates, and those over six regions. Replica 3 serves the first mirror.
+ *
+ * @param ageMs the time for which each isolate has one mirror. The others open afterwards, which shortens the run.
+ */
+function withFleet<T>(
+  { mirrors, isolates }: Size,
+  ageMs: number,
+  work: (fleet: Fleet) => Promise<T>,
+): Promise<T> {
+  const vars = { SLEEP_AFTER_MS: "1000" };
+  const world = new World({ regions: replicas, vars, orphansSockets: true });
   return world.run(async () => {
     for (let n = 0; n < 25; n++, await world.pause(5000)) await put(world, `flags/${n}`, "on");
     const fleet: Fleet = { world, mirrors: [], requests: 0 };
     const opening: Promise<Mirror>[] = [];
-    for (let n = 0; n < mirrors; n++, await world.pause(Math.ceil(openingMs / mirrors)))
+    for (let n = 0; n < mirrors; n++) {
       opening.push(open(fleet, n % isolates));
+      await world.pause(n === isolates - 1 ? ageMs : openingGapMs);
+    }
     fleet.mirrors.push(...(await Promise.all(opening)));
+    await world.pause(boundMs);
     const result = await work(fleet);
     for (const each of fleet.mirrors) each.close();
     return result;
@@ -119,8 +127,7 @@ async function writeDelays(): Promise<void> {
   for (const [fault, cause] of Object.entries(faults)) {
     const times: number[] = [];
     for (const ageMs of agesMs) {
-      const time = await withFleet({ mirrors: 1, isolates: 1 }, async (fleet) => {
-        await fleet.world.pause(ageMs);
+      const time = await withFleet({ mirrors: 1, isolates: 1 }, ageMs, (fleet) => {
         cause(fleet.world);
         return timeOfChange(fleet);
       });
@@ -136,15 +143,14 @@ async function writeDelays(): Promise<void> {
 const pricedFleets = [
   { mirrors: 1, isolates: 1, billedMs: 1_800_000, goal: 0.05 },
   { mirrors: 100, isolates: 30, billedMs: 300_000, goal: 2 },
-  { mirrors: 2990, isolates: 300, billedMs: 60_000, goal: 15 },
+  { mirrors: 2990, isolates: 300, billedMs: 30_000, goal: 15 },
 ] as const;
 
 async function writePrices(): Promise<void> {
   const rows: string[][] = [];
   for (const { billedMs, goal, ...full } of pricedFleets) {
     const size = scaled(full);
-    const cells = await withFleet(size, async (fleet) => {
-      await fleet.world.pause(warmUpMs);
+    const cells = await withFleet(size, warmUpMs, async (fleet) => {
       const [before, requests] = [countsOfAll(fleet.world), fleet.requests];
       await fleet.world.pause(billedMs);
       const counts = difference(countsOfAll(fleet.world), before);
@@ -171,9 +177,8 @@ async function writePrices(): Promise<void> {
 
 async function writeFleet(): Promise<void> {
   const size = scaled({ mirrors: 2000, isolates: 300 });
-  const rows = await withFleet(size, async (fleet) => {
+  const rows = await withFleet(size, warmUpMs, async (fleet) => {
     const { world, mirrors } = fleet;
-    await world.pause(warmUpMs);
     hang(world);
     const change = timeOfChange(fleet);
     const periods: string[][] = [];

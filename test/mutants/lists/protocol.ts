@@ -46,4 +46,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/status/top.slow.test.ts",
     named: "counts once",
   },
+  {
+    name: "proof-before-changes",
+    what: "a proof is sent although the stream lacks its revision",
+    in: "WatchReader.hasReceived",
+    find: "this.#received >= revision",
+    replace: "true",
+    caughtBy: "test/service/watches/age-proofs.slow.test.ts",
+    named: "is cut off, a stream that is proved by calls",
+  },
 ];
