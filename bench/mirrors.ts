@@ -177,7 +177,7 @@ async function writePrices(): Promise<void> {
 
 async function writeFleet(): Promise<void> {
   const size = scaled({ mirrors: 2000, isolates: 300 });
-  const rows = await withFleet(size, warmUpMs, async (fleet) => {
+  const { rows, changeMs } = await withFleet(size, warmUpMs, async (fleet) => {
     const { world, mirrors } = fleet;
     hang(world);
     const change = timeOfChange(fleet);
@@ -195,11 +195,11 @@ async function writeFleet(): Promise<void> {
         whole(late.size),
       ]);
     }
-    console.log(`All mirrors had the change after ${seconds(await change)} s.`);
-    return periods;
+    return { rows: periods, changeMs: await change };
   });
   const head = ["Calls to objects a second", "Requests a second", "Mirrors beyond their bound"];
   publish("mirror-fleet", [`${whole(size.mirrors)} mirrors`, ...head], rows);
+  console.log(`All mirrors had the change after ${seconds(changeMs)} s.`);
 }
 
 const parts = { delay: writeDelays, price: writePrices, fleet: writeFleet };

@@ -5,7 +5,6 @@ import * as grants from "../../../src/protocol/grants.ts";
 import { maxWatchers } from "../../../src/protocol/limits.ts";
 import { type WatchRequest, watchVersion } from "../../../src/protocol/watch/messages.ts";
 import { WatchReader } from "../../../src/protocol/watch/reader.ts";
-import { WatchReader } from "../../../src/protocol/watch/reader.ts";
 import { respondToWatch } from "../../../src/protocol/watch/response.ts";
 import { Watches } from "../../../src/replica/watch/watches.ts";
 import { put } from "../../support/replica/driver-harness.ts";

@@ -72,7 +72,7 @@ async function open(world: World, options: StreamOptions = {}) {
       for (const [, data] of Buffer.from(chunk)
         .toString()
         .matchAll(/^data: (.*)$/gm)) {
-        const event = JSON.parse(data!) as StreamEvent;
+        const event = JSON.parse(data) as StreamEvent;
         stream.events.push(event);
         if (event.current_ms === undefined) continue;
         stream.proved = { revision: event.revision, atMs: sentMs + event.current_ms };
