@@ -13,6 +13,7 @@ import quorumkvDriver from "../../src/adapters/unstorage.ts";
 import { asKVNamespace } from "../../src/adapters/workers-kv.ts";
 import type { QuorumKV } from "../../src/client/index.ts";
 import { collection, transact, type Tx } from "../../src/structures/collection.ts";
+import { mirror } from "../../src/structures/mirror.ts";
 import { queue, tenantScheduler } from "../../src/structures/queue.ts";
 import { withStore } from "./store.ts";
 
@@ -183,6 +184,7 @@ const objects: [name: string, get: (kv: QuorumKV) => unknown, methods: string][]
     (kv) => quorumkvDriver({ client: kv, all: true }),
     "clear dispose getInstance getItem getItemRaw getItems getKeys getMeta hasItem options.client.* removeItem setItem setItemRaw setItems watch",
   ],
+  ["a mirror", (kv) => mirror(kv, { prefix: "notes/", maxStaleness: "1h" }), "close get"],
   ["the Workers KV adapter", (kv) => asKVNamespace(kv), "delete get getWithMetadata list put"],
 ];
 

@@ -352,7 +352,7 @@ test("A copy of many pages resumes its watch after a deployment, a failed follow
       ),
       "1h",
     );
-    const faults = [
+    const faults: (() => unknown)[] = [
       () => world.deploy(),
       () => world.strike("3", "silent"),
       async () => {
@@ -406,7 +406,7 @@ test("A key that is deleted before its page is read never comes back", () =>
     };
     using copy = await open(clientIn(world, {}, inPagesOf(1, intercept)));
     await world.pause(boundMs);
-    expect(copy.changes.map((state) => [...state.keys()])).toEqual([["flags/a", "flags/kill"]]);
+    expect(copy.changes.map((state) => [...state.keys()].join())).toEqual(["flags/a,flags/kill"]);
   }));
 
 test("The `watch` of a collection shows no half of a transaction that deletes a value which its list has left out", () =>
@@ -416,7 +416,7 @@ test("The `watch` of a collection shows no half of a transaction that deletes a 
     const leavesOut: Intercept = async (url, send) => {
       const response = await send();
       if (!isLoad(url)) return response;
-      const page = (await response.json()) as { keys: object[] };
+      const page = await response.json<{ keys: object[] }>();
       page.keys[1] = { ...page.keys[1], value: undefined, omitted: true };
       await kv.txn().put("c/a", '"new"').delete("c/b").commit();
       return Response.json(page, response);
