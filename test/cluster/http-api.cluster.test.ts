@@ -1173,7 +1173,6 @@ const elsewhere: Readonly<Record<string, string>> = {
   "parameters of /txn: retry_floor": "response headers: KV-Sequence",
   "parameters of /txn: time_floor": "test/edge/request/request-id.test.ts",
   "parameters of /watch: lastEventId": "test/edge/api/watch.test.ts",
-  "parameters of /watch: max_staleness": "test/service/watches/age-proofs.slow.test.ts",
   "parameters of /watch: token": "test/edge/access/tokens.slow.test.ts",
   "parameters of /watch: prefix": "parameters of /watch: key",
   "endpoints: /v1/left-regions": "test/service/placement/left-regions.slow.test.ts",
