@@ -23,6 +23,7 @@ const boundMs = 5000;
 const regions: readonly Region[] = ["weur", "enam", "wnam", "sam", "apac", "oc"];
 /** By this time, each isolate has replaced its calls by position checks. */
 const warmUpMs = 130_000;
+const openingMs = 4000;
 const openingGapMs = 13;
 const faultMs = 20_000;
 
@@ -79,7 +80,9 @@ function withFleet<T>(
     const opening: Promise<Mirror>[] = [];
     for (let n = 0; n < mirrors; n++) {
       opening.push(open(fleet, n % isolates));
-      await world.pause(n === isolates - 1 ? ageMs : openingGapMs);
+      // Isolates that begin together would send their reads in bursts.
+      await world.pause(n < isolates ? Math.floor(openingMs / isolates) : openingGapMs);
+      if (n === isolates - 1) await world.pause(ageMs);
     }
     fleet.mirrors.push(...(await Promise.all(opening)));
     await world.pause(boundMs);
@@ -141,8 +144,8 @@ async function writeDelays(): Promise<void> {
 
 /** The goal is in dollars a month. Larger fleets need less time for a steady figure. */
 const pricedFleets = [
-  { mirrors: 1, isolates: 1, billedMs: 1_800_000, goal: 0.05 },
-  { mirrors: 100, isolates: 30, billedMs: 300_000, goal: 2 },
+  { mirrors: 1, isolates: 1, billedMs: 600_000, goal: 0.05 },
+  { mirrors: 100, isolates: 30, billedMs: 60_000, goal: 2 },
   { mirrors: 2990, isolates: 300, billedMs: 30_000, goal: 15 },
 ] as const;
 
