@@ -74,6 +74,8 @@ function withFleet<T>(
 ): Promise<T> {
   const vars = { SLEEP_AFTER_MS: "1000" };
   const world = new World({ regions: replicas, vars, orphansSockets: true });
+  // The world replaces only `Date`, and a mirror also reads this clock.
+  performance.now = () => world.agenda.nowMs;
   return world.run(async () => {
     for (let n = 0; n < 25; n++, await world.pause(5000)) await put(world, `flags/${n}`, "on");
     const fleet: Fleet = { world, mirrors: [], requests: 0 };
