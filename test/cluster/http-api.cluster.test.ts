@@ -1206,6 +1206,7 @@ const elsewhere: Readonly<Record<string, string>> = {
   "request headers: KV-Request-Id": "response headers: KV-Sequence",
   "request headers: Prefer": "test/edge/backups/writer.slow.test.ts",
   "request headers: Upgrade": "test/cluster/watch.cluster.test.ts",
+  "watch events: current_ms": "test/service/watches/age-proofs.slow.test.ts",
   "watch events: id": "test/replica/watch/server-sent.test.ts",
 };
 

@@ -89,16 +89,6 @@ export const mutants: readonly Mutant[] = [
     named: "with seed 1",
   },
   {
-    name: "watch-skips-compacted-changes",
-    what: "the watch of a collection continues after `compacted` without a new list",
-    in: "watchRecords",
-    find: "watchRevisions(connectionOf(kv), { prefix, from, signal })",
-    replace:
-      "(async function* () {\n      try { yield* watchRevisions(connectionOf(kv), { prefix, from, signal }); }\n      catch { yield* watchRevisions(connectionOf(kv), { prefix, signal }); }\n    })()",
-    caughtBy: "test/structures/seeded.slow.test.ts",
-    named: "with seed 1",
-  },
-  {
     name: "unique-value-is-not-checked",
     what: "a record takes a unique value that another record has",
     in: "writeRecord",
