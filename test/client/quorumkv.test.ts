@@ -213,7 +213,7 @@ describe("Conditions", () => {
     const transaction = kv.txn().check({ key: "g", [name]: { gt: 0, lt: undefined } });
     expect(await errorOf(transaction.delete("g").commit())).toMatchObject({
       code: "bad_body",
-      message: expect.stringContaining(`${name}: its field lt`),
+      message: expect.stringContaining(`${name} of check("g"): its field lt`),
     });
     expect(await kv.get("g")).toBe("1");
   });
