@@ -1,4 +1,5 @@
-import { diffArrays } from "diff";
+// The main entry point would add the diffs of words, lines and JSON to the bundle.
+import { diffArrays } from "diff/lib/diff/array.js";
 import { decodeText, indentJson } from "./content.ts";
 import { formatBytes, formatTime } from "./format.ts";
 import type { NewValue } from "./value.ts";
