@@ -4,13 +4,7 @@ import type { Region } from "../../../src/edge/group/regions.ts";
 import { watchWindowBytes } from "../../../src/protocol/limits.ts";
 import { Random } from "../../../src/raft/random.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
-import {
-  controlEdgeClocks,
-  exportOf,
-  isolateReplica,
-  putsOf,
-  rebuildFromReplica3,
-} from "../../world/cache-faults.ts";
+import { controlEdgeClocks, exportOf, isolateReplica, putsOf } from "../../world/cache-faults.ts";
 import { replicas } from "../../world/in-world.ts";
 import { type TimedResponse, World } from "../../world/world.ts";
 
@@ -200,7 +194,12 @@ test("[K10] A stream gets no proof from a rebuilt group, although it has a highe
     await put(world, "lost");
     const stream = await open(world, { from: "wnam" });
     await world.pause(ageMs.calls);
-    await rebuildFromReplica3(world);
+    // Replica 2 keeps serving the stream, and nobody tells it of the rebuild.
+    world.strike("1", "dead");
+    world.links.set("oc shop/2", "error");
+    const confirm = "I accept that acknowledged writes may be lost";
+    const body = JSON.stringify({ survivor: "3", lost: ["1", "2"], confirm });
+    await world.succeed("oc", "POST", "/cluster/rebuild", { body });
     await expectEndWithoutProof(world, stream, 15_000);
   }));
 
@@ -253,21 +252,22 @@ test.each([-3_600_000, -900, 900, 3_600_000])(
     }),
 );
 
-test.each([2000, 3_600_000])(
-  "[K11] A stream uses no proof from before its clock was set back by %i ms",
-  (ms) =>
-    inShop(async (world) => {
-      const clocks = controlEdgeClocks();
-      await world.succeed("weur", "GET", "/keys/start?consistency=bounded&max_staleness=5s");
-      const readMs = world.agenda.nowMs;
-      await world.pause(2500);
-      isolateReplica(world, "3");
-      await put(world);
-      clocks.lagMs = ms;
-      const stream = await open(world, { path: "/watch?from=1&max_staleness=5s" });
-      for (let n = 0; n < 30; n++, await world.pause(100))
-        expect(stream.proved.revision === 2 || stream.proved.atMs <= readMs).toBe(true);
-    }),
+test.each([
+  [2000, 2500],
+  [3_600_000, 100],
+])("[K11] A stream uses no proof from before its clock was set back by %i ms", (ms, idleMs) =>
+  inShop(async (world) => {
+    const clocks = controlEdgeClocks();
+    await world.succeed("weur", "GET", "/keys/start?consistency=bounded&max_staleness=5s");
+    const readMs = world.agenda.nowMs;
+    await world.pause(idleMs);
+    isolateReplica(world, "3");
+    await put(world);
+    clocks.lagMs = ms;
+    const stream = await open(world, { path: "/watch?from=1&max_staleness=5s" });
+    for (let n = 0; n < 30; n++, await world.pause(100))
+      expect(stream.proved.revision === 2 || stream.proved.atMs <= readMs).toBe(true);
+  }),
 );
 
 test("[K11] No proof is too young if the Worker's clock jumps while the stream opens", () =>

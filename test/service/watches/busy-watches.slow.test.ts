@@ -150,31 +150,35 @@ test.each([
   }),
 );
 
-test("[H12] If a follower pauses, each of its 200 WebSockets gets the next change or is closed", () =>
-  inWorld(async (world) => {
-    const headers = { Upgrade: "websocket" };
-    const outcomes: Promise<string>[] = [];
-    for (let n = 0; n < 200; n++) {
-      const { webSocket } = await world.fetch("weur", "GET", "/watch?prefix=reply/", { headers });
-      const { promise, resolve } = Promise.withResolvers<string>();
-      webSocket!.accept();
-      webSocket!.addEventListener("close", () => resolve("closed"));
-      webSocket!.addEventListener("message", ({ data }) => {
-        if (String(data).includes("reply/end")) resolve("delivered");
-      });
-      outcomes.push(promise);
-    }
-    await reply(world, 12);
-    world.strike("3", "silent");
-    await Promise.all([put(world, "reply/late"), world.pause(1200)]);
-    world.strike("3", null);
-    await world.pause(2000);
-    await put(world, "reply/end");
-    const silence = world.pause(15_000).then(() => "silent");
-    const all = await Promise.all(outcomes.map((each) => Promise.race([each, silence])));
-    // The checks of the watches are spread out, so only the first ones find the follower silent.
-    expect(new Set(all)).toEqual(new Set(["delivered", "closed"]));
-  }));
+test(
+  "[H12] If a follower pauses, each of its 200 WebSockets gets the next change or is closed",
+  { tags: "long" },
+  () =>
+    inWorld(async (world) => {
+      const headers = { Upgrade: "websocket" };
+      const outcomes: Promise<string>[] = [];
+      for (let n = 0; n < 200; n++) {
+        const { webSocket } = await world.fetch("weur", "GET", "/watch?prefix=reply/", { headers });
+        const { promise, resolve } = Promise.withResolvers<string>();
+        webSocket!.accept();
+        webSocket!.addEventListener("close", () => resolve("closed"));
+        webSocket!.addEventListener("message", ({ data }) => {
+          if (String(data).includes("reply/end")) resolve("delivered");
+        });
+        outcomes.push(promise);
+      }
+      await reply(world, 12);
+      world.strike("3", "silent");
+      await Promise.all([put(world, "reply/late"), world.pause(1200)]);
+      world.strike("3", null);
+      await world.pause(2000);
+      await put(world, "reply/end");
+      const silence = world.pause(15_000).then(() => "silent");
+      const all = await Promise.all(outcomes.map((each) => Promise.race([each, silence])));
+      // The checks of the watches are spread out, so only the first ones find the follower silent.
+      expect(new Set(all)).toEqual(new Set(["delivered", "closed"]));
+    }),
+);
 
 test("[H12] A check that reaches the limit of subrequests ends no watch", () =>
   inWorld(async (world) => {
