@@ -27,12 +27,13 @@ export async function mayReviveKeys(
   return lacksKey && (await recordRun(kv, sourceId)) < revision!;
 }
 
-/** Returns the revision at the first call. The store remembers that call for a day, and shows it in no list or export. */
+/** Returns the revision at the first call; 0 if the store knows only that there was one. The store remembers that call for a day, and shows it in no list or export. */
 export async function recordRun(kv: QuorumKV, sourceId: string): Promise<number> {
   try {
     return (await kv.txn({ idempotencyKey: `migrate/${sourceId}` }).commit()).revision!;
   } catch (error) {
-    if (hasCode(error, "result_forgotten")) return 0;
+    if (hasCode(error, "result_forgotten", "retry_after_restore", "retry_with_other_permissions"))
+      return 0;
     throw error;
   }
 }

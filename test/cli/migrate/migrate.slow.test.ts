@@ -775,6 +775,17 @@ describe("migrate into a namespace that may not be that of the last run", () => 
     expect(await store.values()).toBe("a 1, b 1");
   });
 
+  test("runs again after the restore of another namespace's keys", async () => {
+    const [store, other] = [new NewStore(), new NewStore()];
+    await store.copy("a");
+    await other.copy("a");
+    const file = join(folder, "other.ndjson");
+    writeFileSync(file, (await other.run("export")).stdout);
+    expect((await store.run("import", "--replace", "--no-safety-backup", file)).code).toBe(0);
+    await store.copy("b");
+    expect(await store.values()).toBe("a 1, b 1");
+  });
+
   test("deletes and replaces nothing on the word of a state of release 0.2", async () => {
     const store = new NewStore();
     await store.copy("a", "b", "c");
