@@ -66,6 +66,20 @@ test.each([0, 15_000])(
     }),
 );
 
+test("[U4] The release of a replaced lock does not deny the value, and its late copy frees no second holder", () =>
+  withStore(async ({ kv, world }) => {
+    const { token } = JSON.parse((await world.ask("enam", "POST", "/locks/job?ttl=1h")).text);
+    const release = () => world.ask("enam", "DELETE", `/locks/job?token=${token}`);
+    await kv.put("job", "data", { ifUnchanged: await kv.entry("job") });
+    const { status, text } = await release();
+    expect([status, text]).toEqual([412, expect.not.stringContaining("no value")]);
+    await kv.delete("job");
+    const second = await kv.lock("job", { wait: 0 });
+    expect((await release()).status).toBe(412);
+    await expect(kv.lock("job", { wait: 0 })).rejects.toMatchObject({ code: "lock_held" });
+    await second.release();
+  }));
+
 test.each(["", "&attempt=nightly.0.1"])("An import?overwrite=true%s names the held lock", (query) =>
   withStore(async ({ kv, world }) => {
     const lock = await kv.lock("job");
