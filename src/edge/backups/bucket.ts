@@ -1,30 +1,19 @@
 import { isCallerLimit } from "../../protocol/platform-errors.ts";
 import { logError } from "../../protocol/error-log.ts";
 import { type Jurisdiction, jurisdictionOf } from "../../protocol/limits.ts";
-import type { EdgeBindings } from "../env.ts";
+import { bucketBindings, type EdgeBindings } from "../env.ts";
 import { Problem } from "../problem.ts";
 import { backoffMs, pause } from "../deadline.ts";
 
-const bindings = {
-  eu: "BACKUPS_EU",
-  fedramp: "BACKUPS_FEDRAMP",
-  "fedramp-high": "BACKUPS_FEDRAMP_HIGH",
-  us: "BACKUPS_US",
-} as const satisfies Record<Jurisdiction, keyof EdgeBindings>;
-
 /** The name of the binding for the backups of a namespace. */
-function bindingOf(namespace: string): "BACKUPS" | (typeof bindings)[keyof typeof bindings] {
+function bindingOf(namespace: string): "BACKUPS" | (typeof bucketBindings)[Jurisdiction] {
   const jurisdiction = jurisdictionOf(namespace);
-  return jurisdiction === null ? "BACKUPS" : bindings[jurisdiction];
+  return jurisdiction === null ? "BACKUPS" : bucketBindings[jurisdiction];
 }
 
 /** Returns the bucket for the backups of a namespace; null if there is none. */
 export const bucketOf = (env: EdgeBindings, namespace: string): R2Bucket | null =>
   env[bindingOf(namespace)] ?? null;
-
-/** Returns all buckets for backups that the Worker has. */
-export const bucketsOf = (env: EdgeBindings): R2Bucket[] =>
-  (["BACKUPS", ...Object.values(bindings)] as const).flatMap((name) => env[name] ?? []);
 
 export function bucketOrThrow(env: EdgeBindings, namespace: string): R2Bucket {
   const bucket = bucketOf(env, namespace);

@@ -1,11 +1,11 @@
 import * as z from "zod/mini";
 import { namespacePattern } from "../../protocol/limits.ts";
-import type { EdgeBindings } from "../env.ts";
+import { bucketsOf, type EdgeBindings } from "../env.ts";
 import { savedSettingsSchema } from "../namespaces/saved-settings.ts";
 import { withEffect } from "../effects.ts";
 import { describeCreation } from "../export/source.ts";
 import { Problem } from "../problem.ts";
-import { bucketOf, bucketsOf, isLocked, listNames, retrying } from "./bucket.ts";
+import { bucketOf, isLocked, listNames, retrying } from "./bucket.ts";
 
 /**
  * The objects of the backups in a bucket:

@@ -13,13 +13,17 @@ import { logError, logErrorOf } from "../../protocol/error-log.ts";
 import { internalTimeoutMs, isVerification, systemNamespace } from "../../protocol/limits.ts";
 import { readRevocationTimes, revoke } from "../access/revoked-list.ts";
 import { Deadline } from "../deadline.ts";
-import type { EdgeBindings } from "../env.ts";
+import { bucketsOf, type EdgeBindings } from "../env.ts";
 import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { revokedMsOf } from "../group/discovery/registry-keys.ts";
+import {
+  revocationsCheckedKey,
+  revocationsRestoredKey,
+  revokedMsOf,
+} from "../group/discovery/registry-keys.ts";
 import { revokeAll, updateDeletion } from "../namespaces/registry/deletions.ts";
 import { readName } from "../namespaces/registry/records.ts";
 import { readNote, saveNote } from "../namespaces/registry/requests.ts";
-import { bucketOf, bucketsOf, ignoreLock, listNames, retrying } from "./bucket.ts";
+import { bucketOf, ignoreLock, listNames, retrying } from "./bucket.ts";
 
 type Kind = "token" | "owner" | "deleted";
 
@@ -99,11 +103,11 @@ const newerIn = (
   [...source].filter(([subject, ms]) => ms > Math.max(afterMs, target.get(subject) ?? 0));
 
 /** Adds the revocations that only the bucket has to the registry. Returns what both had before. */
-async function adopt(registry: ReplicaGroupClient): Promise<[Removals, Omit<Times, "deleted">]> {
-  const [kept, known] = await Promise.all([
-    readRemovals(registry.env),
-    readRevocationTimes(registry),
-  ]);
+async function adopt(
+  registry: ReplicaGroupClient,
+  reading: Promise<Removals> = readRemovals(registry.env),
+): Promise<[Removals, Omit<Times, "deleted">]> {
+  const [kept, known] = await Promise.all([reading, readRevocationTimes(registry)]);
   const tokens = newerIn(kept.token, known.token, Date.now());
   await pMap(tokens, ([id, ms]) => revoke(registry, id, ms), parallel);
   const revokeOwner = ([name, ms]: [string, number]): Promise<unknown> =>
@@ -112,26 +116,42 @@ async function adopt(registry: ReplicaGroupClient): Promise<[Removals, Omit<Time
   return [kept, known];
 }
 
+/** The first check of a token waits at most this long for the buckets, in ms. */
+const bucketWaitMs = 1000;
+
 /**
- * Revokes the tokens that a lost store had revoked, before the first check of a token, and before the first restore.
+ * Revokes the tokens that a lost store had revoked, for the first check of a token. Returns true once that is done, and false
+ * if the check need not wait: the buckets have no records, fail or are slow. The work then continues in the background.
+ */
+export async function adoptForTokenCheck(registry: ReplicaGroupClient): Promise<boolean> {
+  const reading = readRemovals(registry.env);
+  const adopting = adopt(registry, reading)
+    .then(() => saveNote(registry, revocationsCheckedKey, {}, new Deadline(internalTimeoutMs)))
+    .then(() => true)
+    .catch(logErrorOf("the restore of revocations"));
+  registry.request.waitUntil(adopting);
+  const kept = await new Deadline(bucketWaitMs).limit(reading).catch(() => null);
+  return kept !== null && kept.objects.length > 0 && (await adopting) === true;
+}
+
+/**
+ * Revokes the tokens that a lost store had revoked, before the first restore gives them data.
  *
- * @param doneKey the key of the registry that shows that this is done.
- * @param mayFail true if the caller must also work while a bucket fails.
+ * @param isFile true for the import of a file, which must also work while a bucket fails.
  */
 export async function restoreRevocations(
   registry: ReplicaGroupClient,
-  doneKey: string,
-  mayFail: boolean,
+  isFile: boolean,
 ): Promise<void> {
   if (bucketsOf(registry.env).length === 0) return;
-  const reading = readNote(registry, doneKey, new Deadline(internalTimeoutMs));
+  const reading = readNote(registry, revocationsRestoredKey, new Deadline(internalTimeoutMs));
   // An outage of the registry must not stop a restore. No access token is accepted meanwhile.
   if ((await reading.catch(() => undefined)) !== null) return;
   try {
     await adopt(registry);
-    await saveNote(registry, doneKey, {}, new Deadline(internalTimeoutMs));
+    await saveNote(registry, revocationsRestoredKey, {}, new Deadline(internalTimeoutMs));
   } catch (error) {
-    if (!mayFail) throw error;
+    if (!isFile) throw error;
     logError("the restore of revocations", error);
   }
 }

@@ -1,8 +1,8 @@
 import { isVerification, systemNamespace } from "../../protocol/limits.ts";
 import type { Attention } from "../../protocol/store-status.ts";
-import { bucketOf, bucketsOf } from "../backups/bucket.ts";
+import { bucketOf } from "../backups/bucket.ts";
 import { type CoveredRange, isCovered, isRecent } from "../backups/coverage.ts";
-import type { EdgeBindings } from "../env.ts";
+import { bucketsOf, type EdgeBindings } from "../env.ts";
 import { statusTimeoutMs } from "../group/discovery/members.ts";
 import { fetchLastBackup, ofPresentLife } from "../metrics/last-backup.ts";
 import type { RegistryEntry } from "../namespaces/registry/entries.ts";

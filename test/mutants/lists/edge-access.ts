@@ -142,7 +142,7 @@ export const mutants: readonly Mutant[] = [
     name: "bucket-delays-each-token",
     what: "a failing bucket delays each check of a token",
     in: "Revocations.#readComplete",
-    find: "||= state.isIncomplete",
+    find: "||= !isAdopted",
     replace: "||= false",
     caughtBy: "test/service/data/lost-store.slow.test.ts",
     named: "delays only the first",

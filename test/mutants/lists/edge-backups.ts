@@ -155,6 +155,15 @@ export const mutants: readonly Mutant[] = [
     named: "stay deleted",
   },
   {
+    name: "token-waits-for-bucket",
+    what: "a hanging bucket stops all access tokens",
+    in: "adoptForTokenCheck",
+    find: "new Deadline(bucketWaitMs).limit(reading)",
+    replace: "reading",
+    caughtBy: "test/service/data/lost-store.slow.test.ts",
+    named: "A slow bucket",
+  },
+  {
     name: "deletion-not-kept",
     what: "the bucket gets no record of a deletion",
     in: "keepDeletion",

@@ -1,5 +1,6 @@
 /** The recovery of docs/guides/backups.md after the loss of a whole store: only its bucket and its secrets are left. */
 import { expect, test } from "vitest";
+import { pause } from "../../../src/edge/deadline.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { bearer, createToken } from "../../world/access-control.ts";
 import { importRelease } from "../../world/releases.ts";
@@ -95,8 +96,8 @@ test("A failing bucket delays only the first check of a token, and the first res
         throw new Error("Network connection lost.");
       };
       expect((await statuses(store))[0]).toBe(404);
-      bucket.calls.length = 0;
       await store.world.pause(10_000);
+      bucket.calls.length = 0;
       expect([(await statuses(store))[0], bucket.calls]).toEqual([404, []]);
       store.world.errors.length = 0;
       bucket.before = () => {};
@@ -105,6 +106,42 @@ test("A failing bucket delays only the first check of a token, and the first res
       expect(await statuses(store)).toEqual([200, 401, 401]);
     },
   ));
+
+/** Lets each later list of the bucket take this long. */
+function slowDown(bucket: MemoryBucket, ms: number): void {
+  const list = bucket.list.bind(bucket);
+  bucket.list = async (options) => {
+    await pause(ms);
+    return list(options);
+  };
+}
+
+test("A slow bucket delays the first check of a token by a second, and the tokens are revoked once it responds", () =>
+  loseStore(
+    async (store) => void (statuses = await remove(store)),
+    async (store, bucket) => {
+      await store.send("PUT", "/v1/ns/shop/keys/a", "1");
+      slowDown(bucket, 20_000);
+      const startMs = Date.now();
+      expect((await statuses(store))[0]).toBe(200);
+      expect(Date.now() - startMs).toBeLessThan(2500);
+      await store.world.pause(40_000);
+      expect(await statuses(store)).toEqual([200, 401, 401]);
+    },
+  ));
+
+test("A bucket without revocations costs the first check of a token no further call of the registry", async () => {
+  const durations: number[] = [];
+  for (const options of [{}, { backups: new MemoryBucket().binding }]) {
+    await new Tenants(options).run(["shop"], async (store) => {
+      const { token } = await createToken(store.world);
+      const startMs = Date.now();
+      await store.world.ask("apac", "GET", "/v1/ns/shop/keys/a", bearer(token));
+      durations.push(Date.now() - startMs);
+    });
+  }
+  expect(durations[1]).toBeLessThan(durations[0]! + 100);
+});
 
 test("A failing bucket stops no revocation and no deletion, and the next cron run records them", () =>
   loseStore(async (store, bucket) => {
