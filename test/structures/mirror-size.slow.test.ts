@@ -23,6 +23,7 @@ test("A mirror loads by pages, and a change touches only its own key", async () 
   const fetch = async (url: string): Promise<Response> => {
     const { pathname, searchParams: query } = new URL(url);
     if (pathname.endsWith("/watch")) return new Response(readable, { headers });
+    if (!pathname.endsWith("/keys")) return Response.json({ created: 1 }, { headers });
     pages++;
     return pageAfter(Number(query.get("cursor")), Number(query.get("limit")));
   };

@@ -268,7 +268,7 @@ test.for([
   { pageSize: 1000, writes: 2, awayMs: 0 },
   { pageSize: 1000, writes: 12, awayMs: 0 },
   { pageSize: 1, writes: 2, awayMs: 0 },
-  { pageSize: 1, writes: 12, awayMs: 601_000 },
+  { pageSize: 1, writes: 12, awayMs: 10_000 },
 ])(
   "A copy follows a store that has lost its storage and uses its revisions again, with %o",
   ({ pageSize, writes, awayMs }) =>
@@ -286,7 +286,9 @@ test.for([
       isAway = true;
       await loseAllStorage(world);
       for (let n = 0; n < writes; n++)
-        await world.succeed("oc", "PUT", "/keys/flags/new", { body: "1" });
+        await world.succeed("oc", "PUT", n === 0 ? "/keys/flags/new" : "/keys/other", {
+          body: "1",
+        });
       await world.pause(awayMs);
       isAway = false;
       const backMs = Date.now();
@@ -374,6 +376,29 @@ test("A copy of many pages resumes its watch after a deployment, a failed follow
     expect(loads).toBe(51);
   }));
 
+test("A copy of many pages resumes after an outage with a token for its prefix, while a replica stays down", () =>
+  withAccessControl(
+    (world) =>
+      withVirtualClock(world, async () => {
+        const body = putsOf(numbered("flags/", 3), "0");
+        await world.succeed("enam", "POST", "/txn", { body, ...bearer(rootToken) });
+        const { token } = await createToken(world, {
+          prefixes: ["flags/"],
+          can: ["read", "watch"],
+        });
+        let loads = 0;
+        const counting: Intercept = (url, send) => ((loads += Number(isLoad(url))), send());
+        using copy = await open(clientIn(world, { token }, inPagesOf(1, counting)), "any");
+        await world.pause(5000);
+        for (const id of ["1", "2"]) world.strike(id, "dead");
+        await world.pause(20_000);
+        world.strike("1", null);
+        expect(await until(world, () => copy.ageMs < boundMs)).toBeLessThan(15_000);
+        expect(loads).toBe(3);
+      }),
+    sleeping,
+  ));
+
 test("Without a watch, a copy of many pages is loaded again only after a write", () =>
   inShop(async (world) => {
     await world.succeed("enam", "POST", "/txn", { body: putsOf(numbered("flags/", 9), "0") });
@@ -407,6 +432,56 @@ test("A key that is deleted before its page is read never comes back", () =>
     using copy = await open(clientIn(world, {}, inPagesOf(1, intercept)));
     await world.pause(boundMs);
     expect(copy.changes.map((state) => [...state.keys()].join())).toEqual(["flags/a,flags/kill"]);
+  }));
+
+test("A first state of several pages shows no half of a transaction whose other key was short-lived", () =>
+  inShop(async (world) => {
+    const kv = clientIn(world);
+    await kv.txn().put("flags/d", "0").put("flags/z", "0").commit();
+    let isFirst = true;
+    const intercept: Intercept = async (url, send) => {
+      if (url.searchParams.has("cursor") && isFirst) {
+        isFirst = false;
+        await kv.txn().put("flags/b", "1").put("flags/c", "1").commit();
+        await kv.txn().delete("flags/b").delete("flags/z").commit();
+      }
+      return send();
+    };
+    using copy = await open(clientIn(world, {}, inPagesOf(1, intercept)));
+    expect([...copy.changes[0]!.keys()].sort()).toEqual(["flags/c", "flags/d", "flags/kill"]);
+  }));
+
+test("A restore between two pages leaves no mix of both states", () =>
+  inShop(async (world) => {
+    await put(world, "flags/z", "0");
+    const body = await (await world.fetch("enam", "GET", "/export")).text();
+    await clientIn(world).txn().put("flags/kill", "1").put("flags/z", "1").commit();
+    let isFirst = true;
+    const intercept: Intercept = async (url, send) => {
+      if (url.searchParams.has("cursor") && isFirst) {
+        isFirst = false;
+        await world.succeed("enam", "POST", "/import?replace=true", { body });
+      }
+      return send();
+    };
+    using copy = await open(clientIn(world, {}, inPagesOf(1, intercept)));
+    expect(copy.changes.map((state) => [...state.values()].join())).toEqual(["0,0"]);
+  }));
+
+test("A copy of several pages notices that its namespace was deleted and filled again while it was away", () =>
+  inShop(async (world) => {
+    await put(world, "flags/old", "1");
+    let isAway = false;
+    const intercept: Intercept = (_, send) => (isAway ? refusal(503, "unavailable") : send());
+    using copy = await open(clientIn(world, {}, inPagesOf(1, intercept)), "any");
+    isAway = true;
+    world.deploy();
+    await world.succeed("enam", "DELETE", "?confirm=shop", { isolate: 9 });
+    for (let n = 0; n < 12; n++) await put(world, "flags/new", "1");
+    isAway = false;
+    const backMs = Date.now();
+    await until(world, () => Date.now() - copy.ageMs > backMs);
+    expect([...copy.values.keys()]).toEqual(["flags/new"]);
   }));
 
 test("The `watch` of a collection shows no half of a transaction that deletes a value which its list has left out", () =>

@@ -8,7 +8,7 @@ import type { QuorumKV } from "../../client/index.ts";
 import { connectionOf } from "../../client/quorumkv.ts";
 import { decode, plainValueIn } from "../../client/value.ts";
 import type { Change } from "../../client/watch.ts";
-import type { KeyPage } from "../../protocol/bodies.ts";
+import type { KeyPage, Namespace } from "../../protocol/bodies.ts";
 import type { Clock } from "./clock.ts";
 
 /** The keys that a copy holds, and the form of their values. */
@@ -65,8 +65,9 @@ export class LocalCopy<Value> {
   readonly #ahead = new Map<string, number>();
   /** The next update needs this revision. It is always that of a change in the range, because only those are sure to arrive soon. */
   #neededRevision = 0;
-  /** Later updates need this revision too. Earlier changes would bring back keys that were deleted before their page was read. */
   #lastPageRevision = 0;
+  /** The keys of the second list, until the changes have reached the last page. The deletion of any other key is still to come. */
+  #listedAgain: ReadonlySet<string> | null = null;
 
   private constructor(source: Source<Value>) {
     this.#source = source;
@@ -95,10 +96,11 @@ export class LocalCopy<Value> {
 
   /** A later page can lack a key whose transaction has also changed an earlier page. A second list shows that change. */
   async #listAgain(): Promise<void> {
-    const missing = new Set(this.#values.keys());
+    const names = new Set<string>();
     for await (const page of this.#pagesFrom(await readPage(this.#source, {}), {}))
-      for (const { name } of page.keys) missing.delete(name);
-    for (const key of missing) this.#ahead.set(key, Infinity);
+      for (const { name } of page.keys) names.add(name);
+    for (const key of this.#values.keys()) if (!names.has(key)) this.#ahead.set(key, Infinity);
+    this.#listedAgain = names;
   }
 
   async *#pagesFrom(first: Page, query: PageQuery): AsyncGenerator<Page> {
@@ -118,8 +120,10 @@ export class LocalCopy<Value> {
   async apply({ id, events }: Change): Promise<void> {
     if (id <= this.revision) return;
     if (events.length > 0) this.#neededRevision = Math.max(this.#neededRevision, id);
+    if (id > this.#lastPageRevision) this.#listedAgain = null;
     for (const { type, key, value } of events) {
       if (!this.#source.includes(key)) continue;
+      if (this.#listedAgain?.has(key) === false) this.#ahead.set(key, Infinity);
       if (type === "put") await this.#put(key, value, id);
       else this.#delete(key);
     }
@@ -160,7 +164,6 @@ export class LocalCopy<Value> {
   takeUpdate(): Update<Value> | null {
     const { revision } = this;
     if (revision < this.#neededRevision || this.#ahead.size > 0) return null;
-    if (!this.#isWhole && this.#values.size > 0 && revision < this.#lastPageRevision) return null;
     const reached = this.#proofs.filter((proof) => proof.revision <= revision);
     const provedMs = reached.reduce((ms, proof) => Math.max(ms, proof.provedMs), -Infinity);
     const update = { revision, isWhole: this.#isWhole, values: this.#values, provedMs };
@@ -174,6 +177,13 @@ export class LocalCopy<Value> {
 /** Returns the present revision. Unlike a read of one key, a linearizable list first removes all expired keys. */
 export const readRevision = (source: Source<unknown>): Promise<Proof> =>
   readPage(source, { limit: 1 });
+
+/** Returns the creation time of the namespace. After an error, it returns NaN, which equals no other result. */
+export const readCreated = ({ kv, signal }: Source<unknown>): Promise<number | null> =>
+  connectionOf(kv)
+    .json<Namespace>({ method: "GET", path: "", isWrite: false, signal }, "created")
+    .then(({ created }) => created)
+    .catch(() => NaN);
 
 /** Unlike `kv.list`, this leaves large values to the caller, which must know if one has changed since the page was read. */
 async function readPage(source: Source<unknown>, query: PageQuery): Promise<Page> {

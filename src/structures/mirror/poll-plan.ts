@@ -2,7 +2,8 @@
  * Decides when a copy must poll, because its watch does not prove that the copy is young enough.
  *
  * A store that has lost all storage uses its revisions again, and a resumed watch cannot notice that. So the proofs of a stream
- * count only if a list has succeeded after the stream was opened, or just before.
+ * count only if a list has succeeded after the stream was opened, or just before. The poll of several pages compares only
+ * revisions, so after a long silence it also checks that the namespace is the same.
  */
 import type { Clock } from "./clock.ts";
 
@@ -24,8 +25,8 @@ const replacedShare = 1 / 8;
 /** A copy of several pages waits for its watch for this many times the duration of its load, before it is loaded again. */
 const loadPatience = 3;
 
-/** The poll of several pages compares only revisions, so a copy that is older than this, in ms, is loaded again. */
-const maxResumedAgeMs = 600_000;
+/** No operator replaces a lost namespace, and overtakes its revision, in less than this time, in ms. */
+const minReplacementMs = 10_000;
 
 export class PollPlan {
   /** The age of a cached list that a poll accepts. */
@@ -89,11 +90,18 @@ export class PollPlan {
     this.#notBeforeMs = this.#outageEndMs = this.#clock.now() + pauseMs;
   }
 
-  /** True if a copy of several pages should be loaded again. During an outage, its watch has had no chance. */
-  needsLoad(isBehind: boolean): boolean {
-    const nowMs = this.#clock.now();
-    const unprovedMs = nowMs - Math.max(this.#provedMs, this.#loadedMs);
-    const waitedMs = Math.min(unprovedMs, nowMs - this.#outageEndMs);
-    return unprovedMs > maxResumedAgeMs || (isBehind && waitedMs >= loadPatience * this.#loadMs);
+  /** True if a copy of several pages that is behind should be loaded again. During an outage, its watch has had no chance. */
+  get needsLoad(): boolean {
+    const waitedMs = Math.min(this.#unprovedMs, this.#clock.now() - this.#outageEndMs);
+    return waitedMs >= loadPatience * this.#loadMs;
+  }
+
+  /** True if another namespace may have taken the name since the last proof. */
+  get mayBeReplaced(): boolean {
+    return this.#unprovedMs > minReplacementMs;
+  }
+
+  get #unprovedMs(): number {
+    return this.#clock.now() - Math.max(this.#provedMs, this.#loadedMs);
   }
 }

@@ -10,7 +10,7 @@ import { backoffMs, pause } from "../../client/time.ts";
 import type { Change } from "../../client/watch.ts";
 import { isTransient, needsList } from "../errors.ts";
 import { Feed } from "./feed.ts";
-import { LocalCopy, readRevision, type Source, type Update } from "./local-copy.ts";
+import { LocalCopy, readCreated, readRevision, type Source, type Update } from "./local-copy.ts";
 import { PollPlan } from "./poll-plan.ts";
 
 export interface SyncOptions {
@@ -42,6 +42,8 @@ class SyncLoop<Value> {
   readonly #plan: PollPlan;
   /** Null until the first list, and after the watch has missed changes. */
   #copy: LocalCopy<Value> | null = null;
+  /** The creation time of the namespace from which a copy of several pages was loaded. */
+  #created: Promise<number | null> | undefined;
   #feed: Feed | null = null;
   #feedDelayMs = 0;
   #listFailures = 0;
@@ -135,7 +137,9 @@ class SyncLoop<Value> {
       return true;
     }
     const proof = await readRevision(this.#source);
-    if (proof.revision < copy.revision || this.#plan.needsLoad(proof.revision > copy.revision))
+    if (proof.revision < copy.revision) return false;
+    if (proof.revision > copy.revision && this.#plan.needsLoad) return false;
+    if (this.#plan.mayBeReplaced && (await readCreated(this.#source)) !== (await this.#created))
       return false;
     copy.prove(proof);
     return true;
@@ -152,6 +156,8 @@ class SyncLoop<Value> {
     const beganMs = this.#source.clock.now();
     const loaded = await LocalCopy.load(this.#source, maxStaleness);
     this.#plan.noteLoad(beganMs);
+    if (!loaded.isSmall && this.#options.maxStalenessMs !== undefined)
+      this.#created = readCreated(this.#source);
     return loaded;
   }
 
