@@ -326,3 +326,42 @@ test("An idle copy costs at most $0.05 a month and lets its group sleep, and a c
     await world.pause(60_000);
     expect(await monthly()).toBeLessThan(0.001);
   }));
+
+test.for([
+  ["a key with a TTL", 3000],
+  ["a key with a TTL", 200_000],
+  ["a lock", 200_000],
+] as const)(
+  "The age of a copy counts from the expiry of %s if its leader hangs, after %i ms",
+  ([kind, idleMs]) =>
+    inShop(async (world) => {
+      using copy = await open(clientIn(world), "1h");
+      await world.pause(idleMs);
+      const path = kind === "a lock" ? "/locks/flags/trial?ttl=20" : "/keys/flags/trial?ttl=20";
+      await world.succeed("enam", kind === "a lock" ? "POST" : "PUT", path, {
+        body: "1",
+        isolate: 9,
+      });
+      const expiredMs = Date.now() + 20_000;
+      await world.pause(19_000);
+      world.strike("1", "silent");
+      await until(world, () => Date.now() - copy.ageMs > expiredMs);
+      // After an outage, a lock gets extra time.
+      expect(copy.get("flags/trial")).toBe(await clientIn(world).get("flags/trial"));
+      expect(Date.now() - expiredMs).toBeLessThan(15_000);
+    }),
+);
+
+test("A copy needs no request while other keys keep expiring, and a lock is renewed", () =>
+  inShop(async (world) => {
+    let requests = 0;
+    using copy = await open(clientIn(world, {}, (_, send) => (requests++, send()), "oc"));
+    const lock = await clientIn(world).lock("flags/leader", { ttl: "6s" });
+    await world.pause(130_000);
+    for (let n = 0; n < 80; n++, await world.pause(100)) {
+      void put(world, `sessions/${n}?ttl=2`, "x");
+      expect(copy.ageMs).toBeLessThan(boundMs);
+    }
+    expect(requests).toBe(2);
+    await lock.release();
+  }));
