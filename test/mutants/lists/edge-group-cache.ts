@@ -155,6 +155,15 @@ export const mutants: readonly Mutant[] = [
     named: "informed isolate, with batchers off",
   },
   {
+    name: "proof-passes-expiry",
+    what: "a stream counts as current while a hanging leader leaves an expired key",
+    in: "ReadCache.provedState",
+    find: "Math.max(this.#stalenessAt(nowMs), sinceExpiryMs)",
+    replace: "this.#stalenessAt(nowMs)",
+    caughtBy: "test/service/reads/mirror.slow.test.ts",
+    named: "counts from the expiry",
+  },
+  {
     name: "position-renews-old-cache",
     what: "an agreement on a newer revision renews the cache",
     in: "CachedState.isAt",

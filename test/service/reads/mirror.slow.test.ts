@@ -332,7 +332,7 @@ test.for([
   ["a key with a TTL", 200_000],
   ["a lock", 200_000],
 ] as const)(
-  "The age of a copy counts from the expiry of %s if its leader hangs, after %i ms",
+  "[K14] The age of a copy counts from the expiry of %s if its leader hangs, after %i ms",
   ([kind, idleMs]) =>
     inShop(async (world) => {
       using copy = await open(clientIn(world), "1h");
@@ -352,7 +352,7 @@ test.for([
     }),
 );
 
-test("A copy needs no request while other keys keep expiring, and a lock is renewed", () =>
+test("[K14] A copy needs no request while other keys keep expiring, and a lock is renewed", () =>
   inShop(async (world) => {
     let requests = 0;
     using copy = await open(clientIn(world, {}, (_, send) => (requests++, send()), "oc"));
