@@ -146,7 +146,11 @@ test("A watch survives the eviction of its replica", async () => {
     const reader = (await world.fetch("weur", "GET", "/watch?key=b")).body!.getReader();
     await world.pause(40_000);
     const watched = world.replicas().filter(({ sockets }) => sockets.open.length > 0);
-    expect(watched.map(({ isInMemory }) => isInMemory)).toEqual([false]);
+    // The checks of the watch keep its replica from being idle, but the platform can evict it anyway.
+    for (const replica of watched) replica.evict();
+    expect(watched.map(({ isInMemory, sockets }) => [isInMemory, sockets.open.length > 0])).toEqual(
+      [[false, true]],
+    );
     await world.succeed("enam", "PUT", "/keys/b", { body: "1" });
     let text = "";
     while (!text.includes('"key":"b"'))
