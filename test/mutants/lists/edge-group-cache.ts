@@ -148,7 +148,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "cache-outlives-deletion",
     what: "the cache serves results from before a deletion that its isolate knows",
-    in: "ReadCache.read",
+    in: "ReadCache.coversRead",
     find: "&& !isDeleted",
     replace: "",
     caughtBy: "test/service/data/next-owner.slow.test.ts",
@@ -180,6 +180,15 @@ export const mutants: readonly Mutant[] = [
     replace: "const fallback = read(Infinity); // One",
     caughtBy: "test/service/reads/stale-if-error.slow.test.ts",
     named: "Reads without the second bound",
+  },
+  {
+    name: "probe-has-timeout-of-client",
+    what: "an isolate whose reads have a short timeout never notices the end of an outage",
+    in: "readStaleIfError",
+    find: "read(maxStalenessMs, limit)",
+    replace: "read(maxStalenessMs)",
+    caughtBy: "test/service/reads/stale-if-error.slow.test.ts",
+    named: "Reads with a short timeout",
   },
   {
     name: "outage-counts-gaps",

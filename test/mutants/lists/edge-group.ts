@@ -122,9 +122,9 @@ export const mutants: readonly Mutant[] = [
   {
     name: "cache-read-without-token-check",
     what: "a fallback does not check the token again",
-    in: "readThroughCache",
-    find: "await group.request.checkClient({ isRead: true });",
-    replace: "",
+    in: "readStaleIfError",
+    find: "group.request.checkClient({ isRead: true })",
+    replace: "Promise.resolve()",
     caughtBy: "test/service/reads/stale-if-error.slow.test.ts",
     named: "A token that is revoked while",
   },
