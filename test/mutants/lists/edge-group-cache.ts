@@ -112,7 +112,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "cache-hit-past-bound",
     what: "the cache serves a read although it is older than the bound",
-    in: "ReadCache.read",
+    in: "ReadCache.isFreshFor",
     find: "stalenessMs <= maxStalenessMs &&",
     replace: "stalenessMs < Infinity &&",
     caughtBy: "test/service/reads/read-cache.slow.test.ts",
@@ -148,7 +148,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "cache-outlives-deletion",
     what: "the cache serves results from before a deletion that its isolate knows",
-    in: "ReadCache.coversRead",
+    in: "ReadCache.isFreshFor",
     find: "&& !isDeleted",
     replace: "",
     caughtBy: "test/service/data/next-owner.slow.test.ts",
@@ -189,6 +189,24 @@ export const mutants: readonly Mutant[] = [
     replace: "read(maxStalenessMs)",
     caughtBy: "test/service/reads/stale-if-error.slow.test.ts",
     named: "Reads with a short timeout",
+  },
+  {
+    name: "cache-read-without-token-check",
+    what: "a fallback does not check the token again",
+    in: "readStaleIfError",
+    find: "group.request.checkClient({ isRead: true })",
+    replace: "Promise.resolve()",
+    caughtBy: "test/service/reads/stale-if-error.slow.test.ts",
+    named: "A token that is revoked while",
+  },
+  {
+    name: "fallback-compares-clock",
+    what: "a fallback after a late timer makes the cache older than any bound",
+    in: "ReadCache.read",
+    find: "this.#time.latestMs()",
+    replace: "this.#time.nowMs()",
+    caughtBy: "test/service/reads/stale-if-error.slow.test.ts",
+    named: "A request whose clock lags at its fallback",
   },
   {
     name: "outage-counts-gaps",

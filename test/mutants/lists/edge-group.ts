@@ -119,13 +119,4 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/tokens/reused-name.slow.test.ts",
     named: "neither reads nor writes",
   },
-  {
-    name: "cache-read-without-token-check",
-    what: "a fallback does not check the token again",
-    in: "readStaleIfError",
-    find: "group.request.checkClient({ isRead: true })",
-    replace: "Promise.resolve()",
-    caughtBy: "test/service/reads/stale-if-error.slow.test.ts",
-    named: "A token that is revoked while",
-  },
 ];

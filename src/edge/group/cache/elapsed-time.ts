@@ -29,7 +29,12 @@ export class ElapsedTime {
       this.#offsetMs += Math.max(0, this.#latestWallMs - wallMs) + maxStalenessMs;
       this.#latestWallMs = wallMs;
     }
-    this.#latestWallMs = Math.max(this.#latestWallMs, wallMs);
+    return this.latestMs();
+  }
+
+  /** Like `nowMs`, for a request that has compared its clock on arrival, and may lag by now. */
+  latestMs(): number {
+    this.#latestWallMs = Math.max(this.#latestWallMs, Date.now());
     return this.#latestWallMs + this.#offsetMs;
   }
 
