@@ -290,7 +290,8 @@ test("Requests above the limit of a token are rejected without a call to a repli
     keys.push(key);
     return { success: keys.filter((each) => each === key).length <= 2 };
   };
-  const store = new GuardedStore({ RATE_LIMIT: { limit } });
+  // With a bucket, the store's first check of a token would call the registry in the background.
+  const store = new GuardedStore({ RATE_LIMIT: { limit }, BACKUPS: undefined });
   const { token, id } = await store.createToken({ namespaces: ["*"], can: ["write"] });
   for (const status of [201, 200]) expect(await statusWith(store, token)).toBe(status);
   const calls = store.calls.length;

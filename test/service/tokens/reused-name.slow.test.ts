@@ -26,8 +26,15 @@ const inStore = (
     ...more,
   });
 
-const newToken = async (world: World) =>
-  bearer((await createToken(world, { can: ["read", "write", "watch", "admin"] })).token);
+async function newToken(world: World) {
+  const token = bearer(
+    (await createToken(world, { can: ["read", "write", "watch", "admin"] })).token,
+  );
+  // The store's first check of a token writes to the registry, so its isolate keeps no proof.
+  await world.ask("oc", "GET", "/v1/ns", token);
+  await world.pause(2000);
+  return token;
+}
 
 async function changeOwner(world: World, query = ""): Promise<void> {
   await world.succeed("enam", "DELETE", `?confirm=shop${query}`, root);
@@ -159,7 +166,9 @@ test("No operation on the namespace serves a token of the earlier owner", async 
     await changeOwner(world);
     const served = await Promise.all(
       operations.map(async ({ id, method, path, body }, i) => {
-        const [target, init] = [path.replaceAll("NS", "shop"), { isolate: i + 1, body, ...former }];
+        // The short timeout of some samples could end before a replica has responded.
+        const target = path.replaceAll("NS", "shop").replace(/timeout=\d+/, "timeout=5000");
+        const init = { isolate: i + 1, body, ...former };
         const { status, text } = await world.ask("enam", method.toUpperCase(), target, init);
         return status === 401 ? [] : [`${id}: ${status} ${text}`];
       }),

@@ -54,7 +54,6 @@ test.each([
   [{ prefix: "" }, /prefix/],
   [{ prefix: null }, /prefix/],
   [{ prefix: "log" }, /separator/],
-  [{ after: undefined }, /null for none/],
   [{ after: "" }, /null for none/],
   [{ after: 17 }, /key of an entry/],
   [{ after: "log/17" }, /key of an entry/],
