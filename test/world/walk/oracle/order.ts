@@ -242,9 +242,20 @@ export class WriteOrder {
       const effects = possibleStates(rows).flatMap((each) =>
         effectsOf(this.#timeline, each, write, revision),
       );
-      const effect = effects.find((each) => explains(each, write.answer as Answer)) ?? effects[0]!;
+      const possible = effects.filter((each) => explains(each, write.answer as Answer));
+      // An unsure lock may have counted for the limit of a deletion. Only the events tell which keys that has reached.
+      const keys = events
+        ?.map(({ key }) => key)
+        .sort()
+        .join();
+      const shown = possible.find(({ changed }) => changed.join() === keys);
+      const effect = shown ?? possible[0] ?? effects[0]!;
+      const hasLimit = write.txn.then.some((each) => "limit" in each);
       const isVague =
-        write.txn.then[0]?.op === "revoke" && [...rows.values()].some((row) => row.guesses);
+        (write.txn.then[0]?.op === "revoke" && [...rows.values()].some((row) => row.guesses)) ||
+        (hasLimit &&
+          events === undefined &&
+          new Set(possible.map(({ changed }) => changed.join())).size > 1);
       if (isVague) return { cause: "write" };
       checkApplied(this.#timeline, write, before, revision);
       if (!explains(effect, write.answer as Answer))
