@@ -136,7 +136,7 @@ test("a quiescent leader that restarts continues its term", concurrent, async ()
   }
 });
 
-test("a replica with an open event stream is evicted from memory", concurrent, async () => {
+test("the checks of an open event stream leave its group asleep", concurrent, async () => {
   const cluster = await startCluster({ vars: { ...steadyTimers, SLEEP_AFTER_MS: "300" } });
   const stream = new EventSource(`${cluster.url}/v1/ns/default/watch?from=0`);
   try {
@@ -144,13 +144,16 @@ test("a replica with an open event stream is evicted from memory", concurrent, a
     expect(isWritten(await client.put("a", "1"))).toBe(true);
     stream.start();
     await eventually("the stream has the first write", () => stream.revision === 1);
-    await eventually("all replicas were evicted since the last write", async () => {
-      const { starts } = await asleep(cluster);
-      // The platform evicts objects that have been idle for 10 s.
-      await sleep(11_000);
-      expect(isWritten(await client.put("a", "2"))).toBe(true);
-      return (await cluster.counts()).starts >= starts + 3;
+    const before = await asleep(cluster);
+    const checks = ({ requests, messages }: typeof before): number => requests + messages;
+    const after = await eventually("several checks", async () => {
+      await sleep(7000);
+      const counts = await cluster.counts();
+      return checks(counts) >= checks(before) + 6 && counts;
     });
+    const { alarmsSet, alarmsRung, peerRequests, rowsWritten } = before;
+    expect(after).toMatchObject({ alarmsSet, alarmsRung, peerRequests, rowsWritten });
+    expect(isWritten(await client.put("a", "2"))).toBe(true);
     const { revision } = (await settled(cluster)).replicas[0]!;
     await eventually("the stream has the last write", () => stream.revision === revision);
     expect(stream.visits).toHaveLength(1);
