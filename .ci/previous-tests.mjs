@@ -18,6 +18,9 @@ import { join, relative, resolve } from "node:path";
 const commit = "1c91823d";
 const folders = ["test/client/", "test/cli/"];
 
+/** These tests run the programs of their release's guides. */
+const released = [...folders, "docs/guides/"];
+
 /** The tests that must fail, as "FILE: TITLE". */
 const intendedDifferences = readFileSync(".ci/intended-differences.txt", "utf8")
   .split("\n")
@@ -39,10 +42,10 @@ const git = (...args) => execFileSync("git", args, { maxBuffer: Infinity });
 
 const paths = git("ls-files", "-z", "--cached", "--others", "--exclude-standard");
 for (const path of String(paths).split("\0")) {
-  const isReplaced = folders.some((folder) => path.startsWith(folder));
+  const isReplaced = released.some((folder) => path.startsWith(folder));
   if (!isReplaced && existsSync(path)) cpSync(path, join(copy, path));
 }
-execFileSync("tar", ["-x", "-C", copy], { input: git("archive", commit, ...folders) });
+execFileSync("tar", ["-x", "-C", copy], { input: git("archive", commit, ...released) });
 for (const path of presentHelpers) cpSync(path, join(copy, path));
 // `toBe` knows no equality testers.
 const replacements = Object.entries({ ...moves, "stderr).toBe(": "stderr).toEqual(" });
