@@ -48,15 +48,6 @@ export function checkLockedKeys(
   { rows }: ModelState,
   coverage: Coverage,
 ): void {
-  if (sent.type === "releaseLock") {
-    const { createRevision, modRevision, lease } = rows.get(sent.key) ?? {};
-    const isLock =
-      createRevision === sent.token &&
-      (modRevision === sent.token || lease?.split(".")[2] === String(sent.token));
-    check(isLock === (result.type === "deleted"), "locked key", () => {
-      return `${describe(sent)} has the result ${result.type}`;
-    });
-  }
   const isHeld = (step: ClientCommand | TransactionOperation): boolean => {
     const row = rows.get(writtenKeyOf(step) ?? "");
     return row !== undefined && row.lease?.split(".")[2] === String(row.createRevision);
@@ -78,4 +69,23 @@ export function checkLockedKeys(
       : sent.type === "put" && sent.condition?.type === "revision";
   for (const step of stepsOf(sent, result.type === "put" || result.succeeded).filter(isHeld))
     check(isNamed(writtenKeyOf(step)), "locked key", () => `${describe(sent)} overwrites a lock`);
+}
+
+/** Checks the releases whose token is that of a lock. With any other revision, a release deletes the key that it has created. */
+export class ReleaseChecker {
+  readonly #tokens = new Set<number>();
+
+  /** To be called for each command that was executed, with the rows before it. */
+  executed(sent: ClientCommand, result: CommandResult, { rows }: ModelState): void {
+    for (const { createRevision, lease } of rows.values())
+      if (lease?.split(".")[2] === String(createRevision)) this.#tokens.add(createRevision);
+    if (sent.type !== "releaseLock" || !this.#tokens.has(sent.token)) return;
+    const { createRevision, modRevision, lease } = rows.get(sent.key) ?? {};
+    const isLock =
+      createRevision === sent.token &&
+      (modRevision === sent.token || lease?.split(".")[2] === String(sent.token));
+    check(isLock === (result.type === "deleted"), "locked key", () => {
+      return `${describe(sent)} has the result ${result.type}`;
+    });
+  }
 }
