@@ -1,24 +1,20 @@
-/** Measures imports, exports and other work on many keys: `npm run bench -- bulk`. `--help` lists the arguments. */
-import { readArguments } from "./bulk/arguments.ts";
-import { measureCpu } from "./bulk/cpu.ts";
+/**
+ * Simulates how long imports, exports and other work on a million keys take from 100 ms away: `npm run bench -- bulk`.
+ * It writes its table to docs/reference/performance.md.
+ *
+ * `--keys N` the number of simulated keys, with a quarter as many records (10000). With this option, the manual is not changed.
+ */
+import { parseArgs } from "node:util";
 import { operationsOn } from "./bulk/operations.ts";
-import { tableOfCpu, tableOfWaits } from "./bulk/report.ts";
+import { tableOfWaits } from "./bulk/report.ts";
 import { measureWaits } from "./bulk/waits.ts";
 import { writeMeasured } from "./markdown.ts";
-import { etcdVersion } from "./peers/etcd.ts";
 
-const { parts, keys, rounds } = readArguments();
+const { keys } = parseArgs({ options: { keys: { type: "string" } } }).values;
+if (keys !== undefined && !/^[1-9]\d*$/.test(keys))
+  throw new Error("--keys must be a positive integer");
 
-if (parts.includes("waits")) {
-  const waits = await measureWaits(operationsOn(keys ?? 10_000));
-  console.log(tableOfWaits(waits, ["plain", "etcd"]));
-  // Fixed costs are scaled too, so figures of another size would differ.
-  if (keys === null) writeMeasured("reference/performance.md", tableOfWaits(waits, []), "bulk");
-}
-
-if (parts.includes("cpu")) {
-  const etcd = etcdVersion();
-  console.log(etcd === null ? "Skipping etcd: it is not on the PATH.\n" : `With etcd ${etcd}.\n`);
-  const operations = operationsOn(keys ?? 40_000);
-  console.log(tableOfCpu(await measureCpu(operations, { rounds, hasEtcd: etcd !== null })));
-}
+const waits = await measureWaits(operationsOn(Number(keys ?? 10_000)));
+console.log(tableOfWaits(waits, ["plain", "etcd"]));
+// Fixed costs are scaled too, so figures of another size would differ.
+if (keys === undefined) writeMeasured("reference/performance.md", tableOfWaits(waits, []), "bulk");

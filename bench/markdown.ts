@@ -17,3 +17,5 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
   const line = (cells: readonly string[]): string => `| ${cells.join(" | ")} |\n`;
   return line(head) + line(head.map(() => "---")) + rows.map(line).join("");
 }
+
+export const rounded = (value: number): string => value.toFixed(value < 10 ? 1 : 0);

@@ -17,7 +17,7 @@ const starts = {
   "quorumkv, 1 replica": () => startQuorumkv(1),
   "quorumkv, 3 replicas": () => startQuorumkv(3),
   "quorumkv, 5 replicas": () => startQuorumkv(5),
-  "etcd, 3 members": startEtcd,
+  "etcd, 3 members": () => startEtcd(),
 } satisfies Readonly<Record<string, () => Promise<Subject>>>;
 
 export const subjectNames = Object.keys(starts) as readonly SubjectName[];

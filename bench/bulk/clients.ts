@@ -1,4 +1,4 @@
-/** The clients through which the bulk benchmark uses each store. */
+/** The client and the CLI, as the benchmarks of bulk work use them. */
 import type { Io, Output } from "../../src/cli/io.ts";
 import { run } from "../../src/cli/run.ts";
 import { QuorumKV } from "../../src/client/index.ts";
@@ -8,9 +8,6 @@ export interface StoreClient {
   /** Runs a command of the CLI in this process. Returns the number of lines of its output. */
   readonly cli: (args: readonly string[], input?: Uint8Array) => Promise<number>;
 }
-
-/** Sends a POST to another store. Returns the parsed body if it is JSON, and otherwise its size. */
-export type PeerClient = <Result>(path: string, body?: string | object) => Promise<Result>;
 
 const namespace = "bench";
 
@@ -48,13 +45,3 @@ class Recorder implements Output {
     this.text += typeof data === "string" ? data : new TextDecoder().decode(data);
   }
 }
-
-export const connectToPeer =
-  (url: string): PeerClient =>
-  async <Result>(path: string, body: string | object = {}) => {
-    const text = typeof body === "string" ? body : JSON.stringify(body);
-    const response = await fetch(`${url}/${path}`, { method: "POST", body: text });
-    if (!response.ok) throw new Error(`${path}: ${await response.text()}`);
-    const isJson = response.headers.get("Content-Type")?.includes("json");
-    return (isJson ? await response.json() : (await response.arrayBuffer()).byteLength) as Result;
-  };

@@ -1,4 +1,4 @@
-/** The keys and records of the bulk benchmark. They are the same in each run, and each value has about 200 bytes. */
+/** The keys and records of the benchmarks `bulk` and `cpu`. They are the same in each run. A record has about 200 bytes. */
 import { createHash } from "node:crypto";
 
 export interface Item {
@@ -13,14 +13,21 @@ export interface User {
 
 export const prefix = "k/";
 
+/** The keys that one request to another store carries. 128 is the default of etcd's `--max-txn-ops`. */
+export const perRequest = { plainImport: 10_000, etcdTransaction: 128 } as const;
+
 const hex = (seed: string, length: number): string =>
   createHash("shake128", { outputLength: length }).update(seed).digest("hex").slice(0, length);
 
 /** Returns items in the order of their keys. Half of each value can be compressed well. */
-export const itemsOf = (count: number): Item[] =>
+export const itemsOf = (count: number, valueBytes = 200): Item[] =>
   Array.from({ length: count }, (_, i) => ({
     key: prefix + String(i).padStart(9, "0"),
-    value: JSON.stringify({ id: hex(`${i}`, 100), note: "".padEnd(81, "lorem ipsum ") }),
+    value: JSON.stringify({
+      id: hex(`${i}`, Math.ceil(valueBytes / 2)),
+      // The JSON around both fields has 19 bytes.
+      note: "".padEnd(valueBytes / 2 - 19, "lorem ipsum "),
+    }),
   }));
 
 export const usersOf = (count: number): User[] =>

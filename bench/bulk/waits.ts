@@ -35,10 +35,10 @@ export function measureWaits(operations: readonly Operation[]): Promise<Wait[]> 
     );
     const waits: Wait[] = [];
     for (const operation of operations) {
-      await operation.store.prepare?.(store);
+      await operation.prepare?.(store);
       await world.pause(2000);
       const startMs = world.agenda.nowMs;
-      await operation.store.run(store);
+      await operation.run(store);
       waits.push({ operation, ms: world.agenda.nowMs - startMs });
     }
     return waits;

@@ -1,7 +1,7 @@
 /** The task of a load generator. */
 export interface Job {
   readonly origin: string;
-  /** The protocol: a key in the path, or the JSON gateway of etcd. */
+  /** The protocol: a key in the path, or the gRPC of etcd. */
   readonly style: "path" | "etcd";
   /** Start of the path, before the key. */
   readonly prefix: string;

@@ -1,14 +1,11 @@
 /** A load generator in its own process. Takes a Job as argument and prints Measured as JSON. */
 import { createHistogram } from "node:perf_hooks";
-import { Client } from "undici";
 import { Random } from "../../src/raft/random.ts";
+import { connect } from "./connection.ts";
 import type { Job, Measured } from "./job.ts";
-import { isSuccess, requestFor, send } from "./request.ts";
 
 const job = JSON.parse(process.argv[2]!) as Job;
 const latencies = createHistogram();
-/** A request without a response for this long has failed, in ms. */
-const patienceMs = 20_000;
 const maxFillRetries = 5;
 let failures = 0;
 let requests = 0;
@@ -16,21 +13,21 @@ let cacheHits = 0;
 let nextKey = 0;
 
 async function connection(seed: number, endMs: number): Promise<void> {
-  const client = new Client(job.origin, { headersTimeout: patienceMs, bodyTimeout: patienceMs });
+  const client = connect(job, () => void cacheHits++);
   const random = new Random(seed);
   const isFilling = job.seconds === null;
   while (isFilling ? nextKey < job.keys : performance.now() < endMs) {
     const key = isFilling ? nextKey++ : random.between(0, job.keys - 1);
     const isGet = !isFilling && random.between(1, 1000) <= job.gets * 1000;
     const startNs = process.hrtime.bigint();
-    const request = () => send(client, requestFor(job, `k${key}`, isGet), () => void cacheHits++);
-    let status = await request();
+    const request = () => client.request(`k${key}`, isGet);
+    let succeeded = await request();
     // The first puts can time out on a busy machine, and each later get of their keys would fail.
-    for (let left = isFilling ? maxFillRetries : 0; left > 0 && !isSuccess(status); left--)
-      status = await request();
+    for (let left = isFilling ? maxFillRetries : 0; left > 0 && !succeeded; left--)
+      succeeded = await request();
     latencies.record(process.hrtime.bigint() - startNs);
     requests++;
-    if (!isSuccess(status)) failures++;
+    if (!succeeded) failures++;
   }
   await client.close();
 }

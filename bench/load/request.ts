@@ -5,26 +5,18 @@ type Sent = Pick<Dispatcher.DispatchOptions, "method" | "path" | "body" | "heade
 
 let value = Buffer.alloc(0);
 
-/** Builds a get or put in the protocol of the store. */
+export function valueOf({ valueBytes }: Job): Buffer {
+  if (value.length !== valueBytes) value = Buffer.alloc(valueBytes, "x");
+  return value;
+}
+
+/** Builds a get or put with the key in the path. */
 export function requestFor(job: Job, key: string, isGet: boolean): Sent {
-  if (value.length !== job.valueBytes) value = Buffer.alloc(job.valueBytes, "x");
-  if (job.style === "path") {
-    const path = `${job.prefix}${key}`;
-    const { query = "", headers = null } = job;
-    return isGet
-      ? { method: "GET", path: path + query, headers }
-      : { method: "PUT", path, headers, body: value };
-  }
-  const of = { key: Buffer.from(key).toString("base64") };
-  const [path, body] = isGet
-    ? ["/v3/kv/range", of]
-    : ["/v3/kv/put", { ...of, value: value.toString("base64") }];
-  return {
-    method: "POST",
-    path,
-    body: JSON.stringify(body),
-    headers: { "content-type": "application/json" },
-  };
+  const path = `${job.prefix}${key}`;
+  const { query = "", headers = null } = job;
+  return isGet
+    ? { method: "GET", path: path + query, headers }
+    : { method: "PUT", path, headers, body: valueOf(job) };
 }
 
 /** Resolves with the status after the complete response, or with 0 if there is none. */

@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { Etcd3 } from "etcd3";
 import { reservePorts } from "../../test/support/clusters/reserved-ports.ts";
 import type { Subject } from "../subject.ts";
 
@@ -53,14 +54,15 @@ export async function killMember(member: ChildProcess): Promise<void> {
   if (member.kill("SIGKILL")) await once(member, "exit");
 }
 
-/** Starts three members with separate disks. Requests use the JSON gateway of the leader. */
-export async function startEtcd(): Promise<Subject> {
+/** Starts three members with separate disks. Requests go to the leader. */
+export async function startEtcd(flags: readonly string[] = []): Promise<Subject> {
   const folder = mkdtempSync(join(tmpdir(), "quorumkv-bench-etcd-"));
   const ports = await reservePorts(6);
   const urlOf = (i: number): string => `http://127.0.0.1:${ports[i]}`;
   const members = spawnMembers(
     folder,
     [0, 1, 2].map((i) => ({ client: urlOf(i), peer: urlOf(3 + i), advertisedPeer: urlOf(3 + i) })),
+    flags,
   );
   const origin = await leaderOf([0, 1, 2].map(urlOf));
   return {
@@ -74,6 +76,10 @@ export async function startEtcd(): Promise<Subject> {
     },
   };
 }
+
+/** Returns a client for gRPC. etcd's JSON gateway takes several times the CPU time, and would flatter quorumkv. */
+export const connectToEtcd = (url: string): Etcd3 =>
+  new Etcd3({ hosts: url, grpcOptions: { "grpc.max_receive_message_length": -1 } });
 
 /** Finds the leader, as the quorumkv edge does, so that no request is forwarded. */
 export async function leaderOf(urls: readonly string[]): Promise<string> {

@@ -22,7 +22,7 @@ const sampleMs = 250;
 /** An idle process takes less CPU time than this in one sample. */
 const idleUs = 6000;
 /** A replica starts a compaction from an alarm, so one idle sample does not show the end of the work. */
-const idleSamples = 8;
+const idleSamples = 6;
 const maxSamples = 480;
 
 /** Waits until the processes stay idle. Returns their CPU time at the start of that period, in µs. */
