@@ -3,8 +3,11 @@
 /** The size of a large body in bytes. The platform sends no Content-Length between objects. */
 export const bodyBytesHeader = "KV-Body-Bytes";
 
-/** A larger body has the header, and is read in steps of this size. */
+/** A larger body has the header, and its progress is reported in steps of this size. */
 export const bodyStepBytes = 32 * 1024;
+
+/** The most bytes of one read. Each read takes CPU time, and returns what has arrived. */
+const maxReadBytes = 256 * 1024;
 
 /** Reads a body. For a large one, calls `onProgress` at once and after each step. */
 export function readBody(response: Response, onProgress: () => void): Promise<ArrayBuffer> {
@@ -19,7 +22,7 @@ async function readSteps(
 ): Promise<ArrayBuffer> {
   const reader = body!.getReader({ mode: "byob" });
   const bytes = new Uint8Array(size);
-  let buffer = new ArrayBuffer(bodyStepBytes);
+  let buffer = new ArrayBuffer(Math.min(size, maxReadBytes));
   for (let length = 0, reported = 0; ;) {
     if (length >= reported) {
       onProgress();
