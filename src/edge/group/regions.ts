@@ -87,6 +87,8 @@ export function sortByLatency(
 
 /** The round-trip time between two regions, in ms; 0 if either is not in the table, like `local`. */
 export function roundTripMs(from: string, to: string): number {
-  const [a, b] = [from, to].map((region) => (regions as readonly string[]).indexOf(region));
-  return latencyTableMs[Math.max(a!, b!)]?.[Math.min(a!, b!)] ?? 0;
+  const a = regions.indexOf(from as Region);
+  const b = regions.indexOf(to as Region);
+  // V8 looks a negative index up as a name, which is slow.
+  return a < 0 || b < 0 ? 0 : latencyTableMs[Math.max(a, b)]![Math.min(a, b)]!;
 }
