@@ -14,7 +14,7 @@ export interface Operation {
   /** True if each replica has to do the work. */
   readonly isWrite?: true;
   /** True to report the CPU time of the client, too. */
-  readonly withClient?: true;
+  readonly withClient?: boolean;
   /** Stores what the operation needs. It is not measured. */
   readonly prepare?: (store: Store) => Promise<unknown>;
   readonly run: (store: Store, call: number) => Promise<unknown>;
@@ -46,7 +46,7 @@ export function operationsOn(keys: number, valueBytes: number, scale: number): O
     unit: "key",
     units: pageSize,
     calls: scaled(60),
-    ...(values && { withClient: true }),
+    withClient: values,
     run: async (store, call) =>
       assert.equal(await store.list(pages[scattered(call, pages.length)]!, values), pageSize),
   }));
