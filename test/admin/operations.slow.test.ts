@@ -6,7 +6,8 @@ import { downloadBackup, exportKeys } from "../../src/admin/export.ts";
 import { countKeys } from "../../src/admin/facts.ts";
 import { restoreMissing } from "../../src/admin/history/restore.ts";
 import { restoreBackup } from "../../src/admin/replace.ts";
-import { claimsOf, identifyToken, listRevoked, revokeToken } from "../../src/admin/tokens.ts";
+import { identifyToken, listRevoked, revokeToken } from "../../src/admin/tokens.ts";
+import { claimsOf } from "../../src/client/claims.ts";
 import { AdminUnderTest, pass, refusal } from "./store-under-test.ts";
 
 let store: AdminUnderTest;

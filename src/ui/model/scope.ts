@@ -1,4 +1,4 @@
-import { claimsOf } from "../../admin/tokens.ts";
+import { claimsOf } from "../../client/claims.ts";
 import { NamespaceSet } from "../../protocol/namespace-set.ts";
 import { formatTime } from "./format.ts";
 
