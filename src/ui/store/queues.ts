@@ -1,11 +1,12 @@
-import { call } from "../../admin/call.ts";
+import { call, send } from "../../admin/call.ts";
+import { recover } from "../../admin/operation.ts";
 import type { Connection } from "../../client/connection.ts";
 import type { CallOptions } from "../../client/deadline.ts";
 import { hasCode } from "../../client/error.ts";
-import { type ListEntry, type ListResult, Reader } from "../../client/reader.ts";
+import type { ListEntry, ListResult } from "../../client/reader.ts";
+import type { Query } from "../../client/request.ts";
 import type { TransactionOutcome } from "../../client/transaction.ts";
-import type { Entry } from "../../client/value.ts";
-import { writeFields } from "../../client/write.ts";
+import { toEntry } from "../../client/value.ts";
 import type { ProblemFields } from "../../protocol/problem.ts";
 import {
   type ListedLetter,
@@ -40,19 +41,37 @@ export async function findLetters(
   return { letters: letters.slice(0, pageSize), next: letters[pageSize]?.name };
 }
 
-/** Assembles the methods that queues need, because the whole client is too large for the dashboard. */
+/** Assembles the methods that queues need, because the whole client is too large for the dashboard. All reads are linearizable. */
 export function queueClientOf(connection: Connection): QueueClient {
-  const reader = new Reader(connection, {});
+  const entry: QueueClient["entry"] = (key, { signal }) =>
+    send(connection, "getKey", { key, signal }).then(
+      async (response) => toEntry(await response.text(), response),
+      recover(null, "key_not_found"),
+    );
   return {
-    count: (options) => reader.count(options),
-    entry: (key, options) => reader.read(key, options) as Promise<Entry | null>,
-    list: async (options: Parameters<QueueClient["list"]>[0]) => {
-      const { cursor, ...page } = await reader.list(options, "values" in options ? "text" : null);
+    entry,
+    count: async ({ signal, ...range }) => {
+      let total = 0;
+      let cursor: string | null | undefined;
+      do {
+        const query: Query = { ...(range as Query), cursor, count: true };
+        const part = await call(connection, "listKeys", { query, signal, field: "count" });
+        total += part.count;
+        ({ cursor } = part);
+      } while (cursor);
+      return total;
+    },
+    list: async ({ signal, ...range }: Parameters<QueueClient["list"]>[0]) => {
+      const query = { limit: 1000, ...(range as Query) };
+      const page = await call(connection, "listKeys", { query, signal });
       const keys: ListEntry[] = [];
-      for await (const key of page.keys) keys.push(key as ListEntry);
-      const end =
-        cursor === null ? { list_complete: true as const } : { list_complete: false, cursor };
-      return { ...page, ...end, keys, cacheStatus: null };
+      for (const key of page.keys) {
+        // A page omits large values and has binary ones in Base64. Such a key may be gone by now.
+        const isListed = key.value !== undefined || !("values" in range);
+        const read = isListed ? key : await entry(key.name, { signal });
+        if (read !== null) keys.push({ ...key, ...read } as ListEntry);
+      }
+      return { ...page, keys } as ListResult<unknown, ListEntry>;
     },
     txn: (options) => beginTransaction(connection, options),
   };
@@ -70,7 +89,7 @@ function beginTransaction(connection: Connection, options: CallOptions): QueueTr
     put: (key, value, { contentType, metadata } = {}) =>
       operations.push({ op: "put", key, value, content_type: contentType, metadata }),
     async commit() {
-      const request = { json: { if: conditions, then: operations }, ...writeFields(options) };
+      const request = { json: { if: conditions, then: operations }, ...options };
       try {
         return (await call(connection, "transact", {
           ...request,
