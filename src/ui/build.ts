@@ -1,9 +1,9 @@
 /** Bundles the dashboard into a module of the Worker, so that a store needs no static assets in its wrangler.toml. */
 import { createHash } from "node:crypto";
 import { globSync, readFileSync } from "node:fs";
-import { join, relative } from "node:path";
+import { isAbsolute, join, relative } from "node:path";
 import { build } from "esbuild";
-import { build as bundle } from "rolldown";
+import { build as bundle, type OutputChunk } from "rolldown";
 
 const root = join(import.meta.dirname, "../..");
 
@@ -15,7 +15,7 @@ function noticeOf(name: string): string {
   return `${text.replaceAll(/^/gm, "// ").replaceAll(/ +$/gm, "")}\n`;
 }
 
-const head = `// Written by \`npm run build:bundles\` from src/ui.\n${["diff", "jose", "preact"].map(noticeOf).join("")}`;
+const head = `// Written by \`npm run build:bundles\` from src/ui.\n${["diff", "preact"].map(noticeOf).join("")}`;
 
 const hashOf = (text: string): string =>
   createHash("sha256").update(text).digest("base64url").slice(0, 16);
@@ -27,11 +27,22 @@ export interface UiAssets {
   readonly sources: readonly string[];
 }
 
-export async function buildAssets(): Promise<UiAssets> {
+/**
+ * @param draft the scripts of an earlier pass. Similar code compresses better side by side, so the entry point of each
+ * script then imports its modules without JSX before the views.
+ */
+async function bundleScripts(draft: readonly OutputChunk[] = []): Promise<OutputChunk[]> {
+  const transform = (code: string, id: string): string | null => {
+    const ids = draft.find((each) => each.facadeModuleId === id)?.moduleIds;
+    const first = ids?.filter((each) => /\.(ts|m?js)$/.test(each) && isAbsolute(each));
+    return first ? first.map((each) => `import ${JSON.stringify(each)};`).join("") + code : null;
+  };
   const { output } = await bundle({
     cwd: root,
     input: { app: "src/ui/main.tsx" },
     tsconfig: false,
+    optimization: { inlineConst: { mode: "all" } },
+    plugins: [{ name: "order", transform }],
     // The second script imports what it shares from the first.
     preserveEntrySignatures: false,
     transform: {
@@ -43,7 +54,11 @@ export async function buildAssets(): Promise<UiAssets> {
     output: { minify: true, chunkFileNames: "[name].js", comments: false },
     write: false,
   });
-  const chunks = output.filter((each) => each.type === "chunk");
+  return output.filter((each) => each.type === "chunk");
+}
+
+export async function buildAssets(): Promise<UiAssets> {
+  const chunks = await bundleScripts(await bundleScripts());
   if (chunks.length !== 2) throw new Error("the Worker serves only app.js and pages.js");
   const [app, pages] = chunks.map(({ code }) => code) as [string, string];
   const styles = await build({
