@@ -35,21 +35,17 @@ const storage = (bytes: number): string[] => [
   'replica_storage_limit_bytes{replica="0"} 100',
 ];
 
+const attention = (...reasons: string[]): string[] =>
+  reasons.map((reason) => `attention{namespace="a",reason="${reason}"} 1`);
+
 test.each([
   ["111", [], "Healthy"],
-  ["111", ['asleep{namespace="a"} 1'], "Healthy"],
-  ["111", ['has_leader{namespace="a"} 0'], "No leader"],
-  ["111", ['missing_copies{namespace="a"} 1'], "Degraded"],
-  ["111", storage(80), "Nearly full"],
+  ["111", attention("no_leader"), "No leader"],
+  ["111", attention("missing_copy", "no_tolerance"), "Survives no further failure"],
+  ["111", [...storage(90), ...attention("nearly_full")], "Nearly full"],
   ["111", storage(100), "Full"],
-  ["101", storage(100), "Full"],
-  ["101", [], "Degraded"],
-  ["111", ['replica_diverged{replica="1"} 1'], "Degraded"],
-  ["111", [1, 2].map((id) => `replica_diverged{replica="${id}"} 1`), "Diverged"],
-  ["111", ['replica_damaged{replica="1"} 1'], "Damaged"],
-  ["111", [1, 2].map((id) => `replica_damaged{replica="${id}"} 1`), "No majority"],
-  ["100", ['asleep{namespace="a"} 1'], "No majority"],
-  ["1100", [], "No majority"],
+  ["101", [...storage(100), ...attention("no_tolerance")], "Full"],
+  ["100", [...storage(100), ...attention("no_majority")], "No majority"],
   ["", ['exists{namespace="a"} 0'], "Not created"],
 ])("Replicas that respond like %j, with %j, are %s", (up, lines, label) => {
   const replicas = up.split("").map((value, i) => `replica_up{replica="${i}"} ${value}`);

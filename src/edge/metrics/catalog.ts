@@ -13,6 +13,7 @@ import { findRecentDamage } from "../cluster/damaged-replicas.ts";
 import { countBatchers, measureWindows } from "../cluster/load.ts";
 import { warnAboutStates } from "../cluster/state-hashes.ts";
 import { type ProblemCode, problemKinds } from "../problem.ts";
+import { findAttention } from "./attention.ts";
 import type { NamespaceState, ReplicaState } from "./state.ts";
 import { formatNumber, type Labels, type MetricFamily, type Sample } from "./text-format.ts";
 
@@ -118,6 +119,15 @@ export const metrics: readonly Metric[] = [
     "1 if the namespace has a leader; omitted while the namespace sleeps",
     ({ exists, isAsleep, leader }) => (exists === true && !isAsleep ? leader !== null : null),
   ),
+  {
+    name: "quorumkv_attention",
+    type: "gauge",
+    help: "1 for each reason why the replicas need attention, as in GET /v1/status; omitted if they are healthy",
+    read: (state) =>
+      [
+        ...new Set(state.exists === false ? [] : findAttention(state).map(({ reason }) => reason)),
+      ].flatMap((reason) => samplesOf({ namespace: state.namespace, reason }, 1)),
+  },
   ofNamespace(
     "quorumkv_missing_copies",
     "members that do not respond, have not joined, or lack writes of the sleeping namespace",

@@ -6,7 +6,7 @@ import { bucketsOf, type EdgeBindings } from "../env.ts";
 import { statusTimeoutMs } from "../group/discovery/members.ts";
 import { fetchLastBackup, ofPresentLife } from "../metrics/last-backup.ts";
 import type { RegistryEntry } from "../namespaces/registry/entries.ts";
-import { type ReplicasState, statusesIn } from "./attention.ts";
+import { type ReplicasState, statusesIn } from "../metrics/attention.ts";
 
 /** Reports changes that have waited too long for a backup. Lists the bucket only if the schedule has not covered the namespace. */
 export async function checkBackupAge(

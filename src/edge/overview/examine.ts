@@ -20,7 +20,12 @@ import type { RegistryEntry } from "../namespaces/registry/entries.ts";
 import { isRegionUncertain } from "../regions/uncertain-regions.ts";
 import { Problem } from "../problem.ts";
 import { toSeconds } from "../request/expiry.ts";
-import { findAttention, newestStatusIn, type ReplicasState, statusesIn } from "./attention.ts";
+import {
+  findAttention,
+  newestStatusIn,
+  type ReplicasState,
+  statusesIn,
+} from "../metrics/attention.ts";
 import { checkBackupAge } from "./backup-age.ts";
 
 type Listed = Pick<RegistryEntry, "namespace" | "createdMs">;

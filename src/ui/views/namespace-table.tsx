@@ -1,9 +1,10 @@
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { attentionReasons, isFull, type NamespaceStatus } from "../../protocol/store-status.ts";
-import { formatBytes, formatDate, formatNumber, formatRate, toSentence } from "../model/format.ts";
+import { isFull, type NamespaceStatus } from "../../protocol/store-status.ts";
+import { formatBytes, formatDate, formatNumber, formatRate } from "../model/format.ts";
 import { columns, type Order, sortRows } from "../model/namespaces.ts";
 import { formatRoute, keysOf } from "../model/route.ts";
+import { verdictOf } from "../model/verdict.ts";
 
 /** The rows that are rendered at first, and with each click. Search and sorting cover all rows. */
 const pageRows = 200;
@@ -68,10 +69,7 @@ function Row({
 }: Pick<TableProps, "onDelete"> & { readonly row: NamespaceStatus }): VNode {
   const { name, attention } = row;
   const reason = attention[0]?.reason;
-  const level =
-    reason === undefined ? "good" : reason === "no_majority" || isFull(row) ? "bad" : "warning";
-  const label =
-    isFull(row) && reason !== "no_majority" ? "full" : reason && attentionReasons[reason];
+  const { level, label } = verdictOf(reason, isFull(row));
   return (
     <tr>
       <th scope="row">
@@ -88,11 +86,7 @@ function Row({
           })}
           title={attention.map(({ detail }) => detail.replaceAll("`", "")).join("\n")}
         >
-          {label
-            ? toSentence(label)
-            : row.asleep && !row.requests_per_second
-              ? "Healthy, asleep"
-              : "Healthy"}
+          {level === "good" && row.asleep && !row.requests_per_second ? `${label}, asleep` : label}
         </a>
       </td>
       {cell(row.keys, (keys) => formatNumber(keys) + (row.keys_complete ? "" : "+"))}

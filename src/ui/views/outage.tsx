@@ -9,26 +9,32 @@ import { loadMetrics } from "../store/metrics.ts";
 /** With the second for which a check waits for a replica that hangs, an outage shows within 2 s. In ms. */
 export const healthIntervalMs = 800;
 
-/** Checks the replicas of a namespace, and shows a notice while they cannot accept writes. */
-export function OutageMonitor({ namespace }: { readonly namespace: string }): VNode | null {
+/** Checks the replicas of a namespace. Returns null while their present state is unknown. */
+export function useNamespaceState(namespace: string, intervalMs: number): NamespaceState | null {
   const { store, scope, isActive } = useApp();
   const { data, error } = usePolling(
     async (signal) => stateOf(await loadMetrics(store, namespace, signal)),
-    { intervalMs: healthIntervalMs, isActive: isActive && canMonitor(scope, namespace) },
+    { intervalMs, isActive: isActive && canMonitor(scope, namespace) },
     [store],
   );
-  return data === null || error !== null || !isActive ? null : <Outage state={data} />;
+  return error === null && isActive ? data : null;
 }
 
-export function Outage({
-  state: { health, label },
-}: {
-  readonly state: NamespaceState;
-}): VNode | null {
-  if (health.level !== "bad" && label !== "No leader") return null;
-  return (
-    <p class={`paused outage ${health.level}`} role="alert">
-      <strong>{label}.</strong> {health.text} <ReplicasLink />
-    </p>
-  );
+/** Shows a notice while the replicas of a namespace cannot accept writes. */
+export const OutageMonitor = ({ namespace }: { readonly namespace: string }): VNode => (
+  <Outage state={useNamespaceState(namespace, healthIntervalMs)} />
+);
+
+interface StateProps {
+  readonly state: NamespaceState | null;
 }
+
+export const Verdict = ({ state }: StateProps): VNode | null =>
+  state && <p class={`verdict health ${state.level}`}>{state.label}</p>;
+
+export const Outage = ({ state }: StateProps): VNode | null =>
+  state?.outage ? (
+    <p class={`paused outage ${state.level}`} role="alert">
+      <strong>{state.label}.</strong> {state.outage} <ReplicasLink />
+    </p>
+  ) : null;

@@ -20,6 +20,7 @@ import { type Loaded, useLoad, usePolling } from "../../parts/hooks.ts";
 import { Loading } from "../../parts/loading.tsx";
 import { withCommands } from "../../parts/text.tsx";
 import { LocalCluster } from "../../store/cluster.ts";
+import { healthIntervalMs, useNamespaceState, Verdict } from "../outage.tsx";
 import { Failover } from "./failover.tsx";
 import { FaultButtons } from "./fault-buttons.tsx";
 import { type GroupChange, GroupChangeDialog } from "./member-dialog.tsx";
@@ -43,6 +44,7 @@ export function Replicas({ namespace }: { readonly namespace: string }): VNode {
   const [faultError, setFaultError] = useState<unknown>(null);
   const { data: status, error, reload } = useStatus(connection, cluster, faults, setFaults);
   const [transitions, isChanging] = useTransitions(connection, status);
+  const state = useNamespaceState(namespace, faults ? healthIntervalMs : pollingMs.deployed);
   const [change, setChange] = useState<GroupChange | null>(null);
   const log = useLog(status);
   const run = (action: Promise<Faults>): void => {
@@ -62,6 +64,7 @@ export function Replicas({ namespace }: { readonly namespace: string }): VNode {
     <main id="content" class="column">
       <div class="title">
         <h1>Replicas</h1>
+        <Verdict state={state} />
         {status && <p class="hint">Worker release {status.release}</p>}
         {isEditing && status !== null ? (
           <button type="button" class="primary" onClick={() => setChange({ type: "add" })}>
@@ -75,7 +78,7 @@ export function Replicas({ namespace }: { readonly namespace: string }): VNode {
       <Failure error={error} onRetry={reload} />
       <Failure error={faultError} />
       {summary === null || error !== null ? null : (
-        <p class={isOutage ? "notice bad headline" : `health ${summary.level}`} role="status">
+        <p class={isOutage ? "notice bad headline" : undefined} role="status">
           {summary.text}
         </p>
       )}

@@ -7,7 +7,7 @@ import { warnAboutDegraded } from "../cluster/degraded-replicas.ts";
 import { warnAboutLoad } from "../cluster/load.ts";
 import { warnAboutStates } from "../cluster/state-hashes.ts";
 import { warnAboutStorage } from "../cluster/storage.ts";
-import type { NamespaceState } from "../metrics/state.ts";
+import type { NamespaceState } from "./state.ts";
 
 export type ReplicasState = Omit<NamespaceState, "lastBackup">;
 
