@@ -230,10 +230,14 @@ test.each([
   [[["1"], ["2", "3"]], ["1"]],
   [[["1", "2"], ["3"]], ["3"]],
   [
+    [["*"], ["2", "3"]],
+    ["2", "3"],
+  ],
+  [
     [["1"], ["2"], ["3"]],
     ["2", "3"],
   ],
-])("The partition %j disconnects the replicas outside its largest group", (groups, expected) => {
+])("The partition %j disconnects the replicas outside its main group", (groups, expected) => {
   const faults = { killed: [], paused: [], groups };
   const disconnected = healthy.replicas.filter(
     (each) => healthOf(each, healthy, faults).text === "Disconnected",

@@ -6,6 +6,7 @@ import { runScheduledBackups } from "../../edge/backups/scheduled.ts";
 import type { EdgeEnv } from "../../edge/env.ts";
 import { Problem } from "../../edge/problem.ts";
 import { readShortJsonBody } from "../../edge/request/json-body.ts";
+import { otherReplicas } from "../../protocol/partition.ts";
 import { replicaOrigin, replicaPaths } from "../../protocol/replica-call.ts";
 import { parseSettings } from "../../protocol/settings.ts";
 import { sumCounts } from "./counts.ts";
@@ -122,7 +123,10 @@ const partitionExample = '{"groups":[["1"],["2","3"]]}';
 
 function checkGroups(c: LocalContext, groups: readonly (readonly string[])[]): void {
   const ids = groups.flat();
-  checkReplicas(c, ids);
+  checkReplicas(
+    c,
+    ids.filter((id) => id !== otherReplicas),
+  );
   if (new Set(ids).size < ids.length) {
     throw new Problem("bad_body", "a replica can be in only one group");
   }

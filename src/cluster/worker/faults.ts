@@ -1,3 +1,4 @@
+import { otherReplicas, partOf } from "../../protocol/partition.ts";
 import { systemNamespace } from "../../protocol/limits.ts";
 
 /** Stands for all batchers where a fault takes the id of a replica. */
@@ -37,7 +38,9 @@ export class Faults {
     );
     const newest = new Map(oldestFirst.map(([name, { ids }]) => [name.split("/")[0]!, ids]));
     return [...newest].flatMap(([namespace, ids]) => {
-      const missing = replicas.filter((id) => id !== allBatchers && !ids.includes(id));
+      const missing = replicas.filter(
+        (id) => id !== allBatchers && id !== otherReplicas && !ids.includes(id),
+      );
       if (missing.length === 0 || ids.length === 0 || namespace === systemNamespace) return [];
       return `namespace ${namespace} has no replica ${missing.join(" or ")}; its members are ${ids.join(", ")}`;
     });
@@ -57,10 +60,9 @@ export class Faults {
   }
 
   isPartitioned(from: string, to: string): boolean {
-    return (
-      this.groups !== null &&
-      !this.groups.some((group) => group.includes(from) && group.includes(to))
-    );
+    if (this.groups === null) return false;
+    const part = partOf(this.groups, from);
+    return part === undefined || part !== partOf(this.groups, to);
   }
 }
 

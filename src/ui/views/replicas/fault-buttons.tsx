@@ -1,18 +1,17 @@
 import type { VNode } from "preact";
+import { otherReplicas } from "../../../protocol/partition.ts";
 import { type Faults, separatedBy } from "../../model/replicas.ts";
 import type { LocalCluster } from "../../store/cluster.ts";
 
 interface FaultButtonsProps {
   readonly id: string;
-  /** All replicas. */
-  readonly ids: readonly string[];
   readonly faults: Faults;
   readonly cluster: LocalCluster;
   readonly run: (change: Promise<Faults>) => void;
 }
 
 /** Breaks and repairs one replica of a local cluster. */
-export function FaultButtons({ id, ids, faults, cluster, run }: FaultButtonsProps): VNode {
+export function FaultButtons({ id, faults, cluster, run }: FaultButtonsProps): VNode {
   const isKilled = faults.killed.includes(id);
   const isPaused = faults.paused.includes(id);
   const isSlow = faults.slow?.[id] !== undefined;
@@ -20,8 +19,7 @@ export function FaultButtons({ id, ids, faults, cluster, run }: FaultButtonsProp
   const isSeparated = separated.includes(id);
   const separate = (): void => {
     const others = isSeparated ? separated.filter((each) => each !== id) : [...separated, id];
-    const rest = ids.filter((each) => !others.includes(each));
-    run(others.length === 0 ? cluster.heal() : cluster.partition([rest, others]));
+    run(others.length === 0 ? cluster.heal() : cluster.partition([[otherReplicas], others]));
   };
   return (
     <div class="actions">

@@ -111,13 +111,7 @@ export function Replicas({ namespace }: { readonly namespace: string }): VNode {
                 <MemberButtons replica={replica} canLead={canLead(replica)} onChange={setChange} />
               ) : null}
               {faults === null ? null : (
-                <FaultButtons
-                  id={replica.id}
-                  ids={status.replicas.map(({ id }) => id)}
-                  faults={faults}
-                  cluster={cluster}
-                  run={run}
-                />
+                <FaultButtons id={replica.id} faults={faults} cluster={cluster} run={run} />
               )}
             </ReplicaCard>
           ))}
