@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import type { KeyCaller } from "../../../src/protocol/top.ts";
 import { TopCounts } from "../../../src/replica/object/top-counts.ts";
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["Date"], now: 1_800_000_000_000 }));
@@ -75,6 +76,16 @@ test("A caller's key is that of most of its requests, and otherwise a recent one
   };
   expect(keyAfter("baaaacd")).toBe("a");
   expect(keyAfter("abcdefg")).toBe("g");
+});
+
+test("A key keeps four callers, and among them one that begins late between thousands of others", () => {
+  const top = new TopCounts();
+  for (let n = 0; n < 300; n++) count(top, get("hot"), undefined, { caller: `early${n % 3}` });
+  for (let n = 0; n < 4000; n++)
+    count(top, get("hot"), undefined, { caller: n % 2 === 0 ? "late" : `${n}` });
+  const { callers } = top.read("one")[0]!.reads.keys[0] as unknown as { callers: KeyCaller[] };
+  expect(callers).toHaveLength(4);
+  expect(callers.find(({ name }) => name === "late")!.count).toBeGreaterThan(1800);
 });
 
 test("The replay of a conflict is no write", () => {
