@@ -4,6 +4,7 @@ import { ignore } from "../client/time.ts";
 import { formatRoute, parseRoute, type Route } from "./model/route.ts";
 import { scopeOf } from "./model/scope.ts";
 import { type AppContext, AppProvider, useApp } from "./parts/context.ts";
+import { LoadFailure } from "./parts/failure.tsx";
 import { removeTemporaryFiles } from "./parts/files.ts";
 import { useLoad } from "./parts/hooks.ts";
 import { Loading } from "./parts/loading.tsx";
@@ -40,6 +41,7 @@ export function App({ url }: { readonly url: string }): VNode {
   const [isConnected, setConnected] = useState(true);
   /** The page is loaded anew after each undo. */
   const [undone, setUndone] = useState(0);
+  const [failedLoads, setFailedLoads] = useState<AppContext["failedLoads"]>([]);
   const isActive = useActivity();
   const currentToken = useRef(token);
   currentToken.current = token;
@@ -65,6 +67,8 @@ export function App({ url }: { readonly url: string }): VNode {
     isActive,
     navigate,
     notify,
+    failedLoads,
+    setFailedLoads,
     undo: useUndoPoints(url),
     requestSignIn: () =>
       setRequest({ reason: "Enter a token that has the missing permission.", isOptional: true }),
@@ -89,6 +93,7 @@ export function App({ url }: { readonly url: string }): VNode {
           The store cannot be read at present. This page retries.
         </p>
       )}
+      <LoadFailure />
       {isActive ? null : (
         <p class="paused" role="status">
           Live updates are paused, because they cost requests and can keep a namespace awake. They

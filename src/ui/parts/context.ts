@@ -5,6 +5,11 @@ import type { TokenScope } from "../model/scope.ts";
 import type { Store } from "../store/store.ts";
 import type { UndoPoints } from "./undo-points.ts";
 
+export interface FailedLoad {
+  readonly error: unknown;
+  readonly reload: () => void;
+}
+
 /** The state that all views share. */
 export interface AppContext {
   readonly store: Store;
@@ -20,6 +25,9 @@ export interface AppContext {
   /** Shows a message for some seconds. */
   readonly notify: (text: string) => void;
   readonly undo: UndoPoints;
+  /** The failures that their views do not show. */
+  readonly failedLoads: readonly FailedLoad[];
+  readonly setFailedLoads: (update: (all: readonly FailedLoad[]) => readonly FailedLoad[]) => void;
   readonly requestSignIn: () => void;
 }
 

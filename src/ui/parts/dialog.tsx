@@ -2,7 +2,7 @@ import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useId, useRef, useState } from "preact/hooks";
 import { causeOf } from "../../admin/operation.ts";
 import { useApp } from "./context.ts";
-import { Failure } from "./failure.tsx";
+import { Failure, LoadFailure } from "./failure.tsx";
 import { useAction } from "./hooks.ts";
 
 /** Connects a running action to its dialog. */
@@ -92,6 +92,7 @@ export function ConfirmDialog(props: DialogProps): VNode {
         }}
       >
         <h2 id={titleId}>{title}</h2>
+        <LoadFailure />
         <fieldset disabled={isRunning}>
           {children}
           {phrase === "" ? null : (

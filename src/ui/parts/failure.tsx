@@ -41,6 +41,19 @@ export function Failure({ onRetry, ...props }: FailureProps): VNode | null {
   );
 }
 
+/** Shows the first failure of a load whose view does not show it. */
+export function LoadFailure(): VNode | null {
+  const { failedLoads } = useApp();
+  return failedLoads[0] === undefined ? null : (
+    <div class="load-failure">
+      <Failure
+        error={failedLoads[0].error}
+        onRetry={() => failedLoads.forEach(({ reload }) => reload())}
+      />
+    </div>
+  );
+}
+
 interface ErrorDescription {
   readonly title: string;
   readonly detail: string;

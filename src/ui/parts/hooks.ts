@@ -1,4 +1,4 @@
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { QuorumKVError } from "../../client/error.ts";
 import { pause } from "../../client/time.ts";
 import { useApp } from "./context.ts";
@@ -13,35 +13,71 @@ export interface Loaded<T> {
 }
 
 /**
- * Loads data, and loads it again when an input changes. The last result stays until the next one.
+ * Loads data, and loads it again when an input changes. The last result stays until the next one, unless the load for
+ * new inputs fails: it would pass for their result.
+ *
+ * A view that reads `error` must show it. For any other view, `LoadFailure` does, so no failure looks like an empty result.
  *
  * @param isEnabled false to load nothing at present.
  */
-export function useLoad<T>(
+export const useLoad = <T>(
   load: (signal: AbortSignal) => Promise<T>,
   inputs: readonly unknown[],
   isEnabled = true,
+): Loaded<T> => useReport(useResult(load, inputs, isEnabled));
+
+function useResult<T>(
+  load: (signal: AbortSignal) => Promise<T>,
+  inputs: readonly unknown[],
+  isEnabled: boolean,
 ): Loaded<T> {
-  const [state, setState] = useState<Omit<Loaded<T>, "reload">>({
+  const [state, setState] = useState<Omit<Loaded<T>, "reload"> & { readonly question?: object }>({
     data: null,
     error: null,
     isLoading: true,
   });
   const [attempt, setAttempt] = useState(0);
+  /** Identifies the present inputs. */
+  const question = useMemo(() => ({}), inputs);
   useEffect(() => {
     if (!isEnabled) return undefined;
     const ending = new AbortController();
+    const finish = (next: Parameters<typeof setState>[0]): unknown =>
+      ending.signal.aborted || setState(next);
     setState((last) => ({ ...last, isLoading: true }));
     load(ending.signal).then(
-      (data) => ending.signal.aborted || setState({ data, error: null, isLoading: false }),
+      (data) => finish({ data, error: null, isLoading: false, question }),
       (error: unknown) =>
-        ending.signal.aborted || setState(({ data }) => ({ data, error, isLoading: false })),
+        finish((last) => {
+          const data = last.question === question ? last.data : null;
+          return { data, error, isLoading: false, question };
+        }),
     );
     return () => ending.abort();
-  }, [...inputs, attempt, isEnabled]);
+  }, [question, attempt, isEnabled]);
   const reload = (): void => setAttempt((last) => last + 1);
   useRetry(state.isLoading ? null : state.error, reload);
   return { ...state, reload };
+}
+
+/** Hands a failure to the page if the view has not read `error`. A refusal, such as 403 or 404, is an answer and no failure. */
+function useReport<T>({ error, ...loaded }: Loaded<T>): Loaded<T> {
+  const { setFailedLoads } = useApp();
+  const isRead = useRef(false);
+  useEffect(() => {
+    const isRefusal = error instanceof QuorumKVError && [403, 404].includes(error.status);
+    if (error === null || isRead.current || isRefusal) return undefined;
+    const failed = { error, reload: loaded.reload };
+    setFailedLoads((all) => [...all, failed]);
+    return () => setFailedLoads((all) => all.filter((each) => each !== failed));
+  }, [error]);
+  return {
+    ...loaded,
+    get error() {
+      isRead.current = true;
+      return error;
+    },
+  };
 }
 
 /** The pause after a failed attempt, in ms. */
@@ -67,7 +103,7 @@ export function usePolling<T>(
   { intervalMs, isActive }: { readonly intervalMs: number | null; readonly isActive: boolean },
   inputs: readonly unknown[],
 ): Loaded<T> {
-  const loaded = useLoad(load, inputs, isActive);
+  const loaded = useResult(load, inputs, isActive);
   const { isLoading, reload, error } = loaded;
   // Such as a missing permission.
   const isFinal = error instanceof QuorumKVError && !error.retryable;
@@ -76,7 +112,7 @@ export function usePolling<T>(
     const timer = setTimeout(reload, intervalMs);
     return () => clearTimeout(timer);
   }, [isActive, isLoading, intervalMs]);
-  return loaded;
+  return useReport(loaded);
 }
 
 /** Returns a value once it has not changed for a while, such as the text of a search field. */
