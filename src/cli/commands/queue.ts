@@ -1,10 +1,11 @@
 import type { Command } from "commander";
 import { countKeys, type KeyCount, tryToRead } from "../../admin/facts.ts";
+import { recover } from "../../admin/operation.ts";
 import type { Connection } from "../../client/connection.ts";
 import { toMs } from "../../client/time.ts";
 import { checkName } from "../../structures/keys.ts";
 import { type ListedLetter, QueueAdmin } from "../../structures/queue/admin.ts";
-import { isEmpty, type NamedStats } from "../../structures/queue/discover.ts";
+import { isEmpty, type NamedStats, readQueues } from "../../structures/queue/discover.ts";
 import { addYes, canAsk, confirm, type ConfirmOptions } from "../terminal/confirm.ts";
 import { isNamed } from "../arguments/names.ts";
 import type { Context } from "../context.ts";
@@ -77,7 +78,7 @@ export function addQueueCommands(program: Command, context: Context): void {
   withLetters("retry")
     .description("Enqueues dead letters again, with the same ids and all attempts.")
     .action((name: string, id: string | undefined, options: LetterOptions) =>
-      retryLetters(context, open(context, name), checkChoice(id, options)),
+      retryLetters(context, name, checkChoice(id, options)),
     );
 
   addYes(withLetters("delete"))
@@ -112,13 +113,27 @@ async function listQueues(
 ): Promise<void> {
   const { queues, complete } = await readNamespace(context, context.namespace, names);
   failIfNamespaceMissing(context);
+  // People take a row of zeros for a healthy queue, but a script needs the row of a queue that is only empty.
+  const shown = context.io.stdout.isTerminal ? queues.filter((each) => !isEmpty(each)) : queues;
   if (context.json) await context.printJson({ queues, complete });
-  else if (queues.length > 0) await context.print(formatTable([heading, ...queues.map(toRow)]));
-  else await context.tell("found no queue with jobs or dead letters");
-  for (const { name } of queues.filter(isEmpty))
-    await context.tell(`the queue ${name} is empty, or its name is misspelled`);
+  else if (shown.length > 0) await context.print(formatTable([heading, ...shown.map(toRow)]));
+  else if (names.length === 0) await context.tell("found no queue with jobs or dead letters");
+  await tellMissing(context, queues);
   if (!complete) await warnOfIncompleteSearch(context, "the namespace");
   if (check) await checkQueues(context, queues, complete, maxAge);
+}
+
+/** An empty queue has no keys, so nothing tells it from a misspelled one. This is therefore no failure. */
+async function tellMissing(context: Context, queues: readonly NamedStats[]): Promise<void> {
+  for (const { name } of queues.filter(isEmpty)) await context.tell(noSuchQueue(name));
+}
+
+const noSuchQueue = (name: string): string =>
+  `no such queue: ${name}; a queue exists only while it has jobs or dead letters, and \`quorumkv queue\` lists those`;
+
+/** For a command that has found no dead letter. Its token may lack the permission to read the jobs. */
+async function checkExists(context: Context, name: string): Promise<void> {
+  await tellMissing(context, await readQueues(context.kv, [name]).catch(recover([], "forbidden")));
 }
 
 async function listAllQueues(
@@ -146,6 +161,8 @@ async function listAllQueues(
     if (error !== undefined) await context.tell(escapeControls(`cannot read ${subject}: ${error}`));
     else if (!isComplete) await warnOfIncompleteSearch(context, subject);
   }
+  for (const name of complete ? names : [])
+    if (!queues.some((each) => each.name === name)) await context.tell(noSuchQueue(name));
   if (check) await checkQueues(context, queues, complete, maxAge);
   if (failed.length > 0) context.exitCode = exitCodes.failed;
 }
@@ -198,15 +215,18 @@ async function listLetters(context: Context, name: string): Promise<void> {
   do {
     const page = await admin.listDead(cursor);
     failIfNamespaceMissing(context);
+    if (cursor === null && page.letters.length === 0) await checkExists(context, name);
     if (context.json) await context.printJson(...page.letters);
     else await context.print(...page.letters.map(formatLetter));
     ({ cursor } = page);
   } while (cursor !== null);
 }
 
-async function retryLetters(context: Context, admin: QueueAdmin, id: string | null): Promise<void> {
+async function retryLetters(context: Context, name: string, id: string | null): Promise<void> {
+  const admin = open(context, name);
   const wanted = id === null ? await admin.countDead() : Number(await admin.hasDead(id));
   failIfNamespaceMissing(context);
+  if (wanted === 0) await checkExists(context, name);
   if (id !== null && wanted === 0) throw noLetter();
   const retried = Number(await (id === null ? admin.retryAll() : admin.retry(id)));
   const skipped = Math.max(0, wanted - retried);
@@ -251,6 +271,7 @@ async function deleteLetters(
     throw error;
   });
   failIfNamespaceMissing(context);
+  if (deleted === 0) await checkExists(context, name);
   if (id !== null && deleted === 0) throw noLetter();
   const undo = deleted === 0 ? null : await readUndo();
   if (undo?.command !== undefined && before !== "unknown" && deleted !== before.count)

@@ -88,6 +88,8 @@ async function findNames(
   return { names: found, complete: ranges.length === 0 };
 }
 
+export const isName = (text: string): boolean => nameIn(`${text}:`)[0] === text;
+
 const nameIn = (prefix: string): string[] =>
   /^([\w-]+(?:\/[\w-]+)*):(?:d|due\/?)?$/.exec(prefix)?.slice(1) ?? [];
 

@@ -14,11 +14,25 @@ import {
   type QueueTransaction,
   toListedLetter,
 } from "../../structures/queue/admin.ts";
+import { isEmpty, isName, type NamedStats, readQueues } from "../../structures/queue/discover.ts";
 
 export type StoredLetter = ListedLetter & ListEntry;
 
 /** The dead letters on a page. */
 const pageSize = 20;
+
+export const includesText = (whole: string, part: string): boolean =>
+  whole.toLowerCase().includes(part.toLowerCase());
+
+/** Returns the queue with this name, unless it has no keys or no queue can have the name. */
+export const readNamedQueue = async (
+  kv: QueueClient,
+  name: string,
+  signal: AbortSignal,
+): Promise<NamedStats[]> =>
+  isName(name)
+    ? (await readQueues(kv, [name], () => ({ signal }))).filter((each) => !isEmpty(each))
+    : [];
 
 /** Returns the next dead letters, from the key `start` on, whose id, error or data contains `text`. */
 export async function findLetters(
@@ -28,13 +42,15 @@ export async function findLetters(
 ): Promise<{ letters: StoredLetter[]; next: string | undefined }> {
   const letters: StoredLetter[] = [];
   const range = { prefix, values: true, limit: text ? 1000 : pageSize + 1, signal } as const;
+  // The data is searched as JSON, in which quotes and backslashes are escaped.
+  const forms = [text, JSON.stringify(text).slice(1, -1)];
   let position: { cursor?: string } | null = {};
   while (position !== null && letters.length <= pageSize) {
     const page: ListResult<unknown, ListEntry> = await kv.list({ ...range, start, ...position });
     for (const entry of page.keys) {
       const letter = { ...entry, ...toListedLetter(entry.name.slice(prefix.length), entry.value) };
       const shown = `${letter.id}\n${letter.error}\n${JSON.stringify(letter.data)}`;
-      if (shown.toLowerCase().includes(text.toLowerCase())) letters.push(letter);
+      if (forms.some((form) => includesText(shown, form))) letters.push(letter);
     }
     position = page.list_complete ? null : { cursor: page.cursor };
   }

@@ -1,10 +1,9 @@
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { countKeys } from "../../admin/facts.ts";
 import type { Connection } from "../../client/connection.ts";
-import { checkName } from "../../structures/keys.ts";
 import { QueueAdmin } from "../../structures/queue/admin.ts";
-import { findQueues, type NamedStats, readQueues } from "../../structures/queue/discover.ts";
+import { findQueues, type NamedStats } from "../../structures/queue/discover.ts";
 import { formatCount, formatNumber, formatSeconds, formatTime } from "../model/format.ts";
 import { useApp } from "../parts/context.ts";
 import { ConfirmDialog, Outdated, type Work } from "../parts/dialog.tsx";
@@ -14,7 +13,13 @@ import { useLoad, useSettled } from "../parts/hooks.ts";
 import { Loading } from "../parts/loading.tsx";
 import { KeyText } from "../parts/text.tsx";
 import { isMissing } from "../store/namespaces.ts";
-import { findLetters, queueClientOf, type StoredLetter } from "../store/queues.ts";
+import {
+  findLetters,
+  includesText,
+  queueClientOf,
+  readNamedQueue,
+  type StoredLetter,
+} from "../store/queues.ts";
 
 /** The most lists of dead letters that are open at first. Each costs a request. */
 const maxOpen = 3;
@@ -27,17 +32,25 @@ export function Queues({ namespace }: { readonly namespace: string }): VNode {
   const [asked, setAsked] = useState<Question | null>(null);
   const [typed, setTyped] = useState("");
   const name = useSettled(typed.trim(), 400);
-  const { data, error, isLoading, reload } = useLoad(
-    async (signal) => {
-      if (await isMissing(connection, signal)) throw new Error("this namespace does not exist");
-      if (name === "") return findQueues(kv, scope?.prefixes ?? [""], () => ({ signal }));
-      checkName(name);
-      return { queues: await readQueues(kv, [name], () => ({ signal })), complete: true };
-    },
-    [name],
+  const all = useLoad(async (signal) => {
+    if (await isMissing(connection, signal)) throw new Error("this namespace does not exist");
+    return findQueues(kv, scope?.prefixes ?? [""], () => ({ signal }));
+  }, []);
+  const matches = all.data?.queues.filter((each) => includesText(each.name, name)) ?? [];
+  // The search can miss a queue, so a name that it has not found is read too.
+  const isListed = name === "" || matches.some((each) => each.name === name);
+  const named = useLoad(
+    async (signal) => (isListed ? [] : readNamedQueue(kv, name, signal)),
+    [name, all.data],
   );
-  const found = error === null ? data : null;
-  const queues = found?.queues.toSorted((a, b) => Number(b.dead > 0) - Number(a.dead > 0));
+  const { reload } = all;
+  const isLoading = all.isLoading || named.isLoading;
+  // A token can lack the permission for a name that is only a part of the wanted one.
+  const error = all.error ?? (matches.length === 0 ? named.error : null);
+  const unlisted = named.data?.filter((each) => each.name === name && !isListed) ?? [];
+  const queues = [...unlisted, ...(error === null ? matches : [])].toSorted(
+    (a, b) => Number(b.dead > 0) - Number(a.dead > 0),
+  );
   return (
     <main id="content" class="column">
       <div class="title">
@@ -55,17 +68,22 @@ export function Queues({ namespace }: { readonly namespace: string }): VNode {
         onInput={(event) => setTyped(event.currentTarget.value)}
       />
       <Failure error={error} onRetry={reload} />
-      {data === null && error === null ? <Loading /> : null}
-      {found?.complete === false ? (
+      {error === null && all.data?.complete === false ? (
         <p class="notice warning">
           The search was incomplete, because the namespace has too many keys. Type the name of a
           queue.
         </p>
       ) : null}
-      {found?.queues.length === 0 ? (
-        <p class="panel empty">Found no queue with jobs or dead letters.</p>
-      ) : null}
-      {queues?.map((queue, i) => (
+      {queues.length > 0 || error !== null ? null : isLoading ? (
+        <Loading />
+      ) : (
+        <p class="panel empty">
+          {name === ""
+            ? "Found no queue with jobs or dead letters."
+            : "No such queue. Check the name: a queue exists only while it has jobs or dead letters."}
+        </p>
+      )}
+      {queues.map((queue, i) => (
         <Queue
           key={queue.name}
           connection={connection}
@@ -181,11 +199,15 @@ function Letters({ connection, queue, onAsk }: QueueProps): VNode {
   const prefix = prefixOf(queue.name);
   const [start, setStart] = useState(prefix);
   const [typed, setTyped] = useState("");
-  const text = useSettled(typed, 400);
+  const text = useSettled(typed.trim(), 400);
   const { data, error, isLoading, reload } = useLoad(
     (signal) => findLetters(queueClientOf(connection), { prefix, start, text }, signal),
     [queue, start, text],
   );
+  // The last letter of a later page is gone.
+  useEffect(() => {
+    if (data?.letters.length === 0) setStart(prefix);
+  }, [data]);
   const buttons = (letter: StoredLetter | null): VNode | null =>
     isEditing && (scope?.can.includes("write") ?? true) ? (
       <div class="actions">
@@ -219,7 +241,11 @@ function Letters({ connection, queue, onAsk }: QueueProps): VNode {
         {buttons(null) ?? <p class="hint">A retry needs edit mode and the write permission.</p>}
       </div>
       <Failure error={error} onRetry={reload} />
-      {isLoading ? <Loading /> : data?.letters.length === 0 && <p>Found no dead letter.</p>}
+      {isLoading ? (
+        <Loading />
+      ) : (
+        error === null && data?.letters.length === 0 && <p>Found no dead letter.</p>
+      )}
       <ul class="list">
         {data?.letters.map((letter) => (
           <li key={letter.name}>

@@ -45,6 +45,21 @@ test("The list has the figures and the escaped last failure", async () => {
   expect((await run("")).stdout).toMatch(/\nshop\/mails +2 +\d+ s +1 +3 +\S+Z a\\u001b\[2J\\nb\n$/);
 });
 
+test.each(["list #", "list # --check", "dead #", "retry # --all", "delete # --all"])(
+  "queue %s says that a name has no queue, but does not fail, since it may be only empty",
+  async (line) => {
+    await queue("mails", z.number())(kv).enqueue(1);
+    const missing = await run(line.replace("#", "mail"));
+    expect(missing).toMatchObject({ code: 0, stderr: expect.stringContaining("no such queue") });
+    expect((await run(line.replace("#", "mails"))).stderr).not.toContain("no such queue");
+  },
+);
+
+test("Only a script gets a row for a name without a queue", async () => {
+  expect((await run("list mail")).stdout).toMatch(/\nmail +0 /);
+  expect((await run("list mail", { terminals: ["stdout"] })).stdout).toBe("");
+});
+
 test("--check tells overdue jobs from dead letters", async () => {
   expect((await run("--check")).code).toBe(0);
   await kv.put(`a:due/00${Date.now() - 3_600_000}/new/x`, "");
