@@ -1,11 +1,14 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { exportKeys } from "../../../admin/export.ts";
+import { countKeys } from "../../../admin/facts.ts";
+import type { Connection } from "../../../client/connection.ts";
 import type { KeysRoute } from "../../model/route.ts";
 import { limitsOf } from "../../model/scope.ts";
+import { formatTotal } from "../../model/total.ts";
 import { emptyDraft, type NewKeyContent } from "../../model/value.ts";
 import { useApp } from "../../parts/context.ts";
-import { useSettled } from "../../parts/hooks.ts";
+import { useLoad, useSettled } from "../../parts/hooks.ts";
 import { readSetting, writeSetting } from "../../parts/settings.ts";
 import { KeyText } from "../../parts/text.tsx";
 import type { LiveChange } from "../../store/changes.ts";
@@ -87,10 +90,11 @@ export function Keys({ route }: { readonly route: KeysRoute }): VNode {
           {limits.length > 0 ? null : (
             <Export
               action="Export"
-              name={namespace}
+              name={root === "" ? namespace : `${namespace}-${toFileName(root)}`}
               open={(control) => exportKeys(connection, { prefix: root || undefined }, control)}
             >
-              all keys{root && [" with the prefix ", <KeyText text={root} />]}, at one revision
+              <KeyCount connection={connection} prefix={root} />
+              {root && [" with the prefix ", <KeyText text={root} />]}, at one revision
             </Export>
           )}
         </Filter>
@@ -153,6 +157,15 @@ export function Keys({ route }: { readonly route: KeysRoute }): VNode {
       )}
     </main>
   );
+}
+
+/** Shortens a prefix, and replaces the characters that file systems may refuse. */
+const toFileName = (prefix: string): string =>
+  prefix.slice(0, 60).replaceAll(/[^\p{L}\d@.-]+/gu, "_");
+
+function KeyCount({ connection, prefix }: { connection: Connection; prefix: string }): VNode {
+  const { data } = useLoad((signal) => countKeys(connection, prefix, signal), [prefix]);
+  return <strong>{data === null ? "all keys" : formatTotal(data)}</strong>;
 }
 
 /**

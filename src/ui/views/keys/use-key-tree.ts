@@ -186,6 +186,13 @@ export function useKeyTree(options: KeyTreeOptions): KeyTreeState {
     return () => stop.abort();
   }, [isActive, generation]);
 
+  // A deletion can remove all loaded keys of a folder that has more.
+  const [emptied, { cursor = null } = {}] =
+    [...tree].find(([, each]) => each.items.length === 0 && each.cursor !== null) ?? [];
+  useEffect(() => {
+    if (emptied !== undefined) void load(emptied, cursor);
+  }, [emptied, cursor]);
+
   useLifetimes(options, tree, setTree);
 
   return {
