@@ -1,5 +1,6 @@
 import { claimsOf } from "../../client/claims.ts";
 import { NamespaceSet } from "../../protocol/namespace-set.ts";
+import { toVisibleText } from "./characters.ts";
 import { formatTime } from "./format.ts";
 
 /** The permissions of a scoped token. */
@@ -44,7 +45,9 @@ export const canMonitor = (scope: TokenScope | null, namespace?: string): boolea
 
 /** Completes the sentence "This token has …". */
 export function describeScope({ can, namespaces, prefixes, expiresMs }: TokenScope): string {
-  const keys = prefixes.includes("") ? "all keys" : `keys with the prefix ${prefixes.join(" or ")}`;
+  const keys = prefixes.includes("")
+    ? "all keys"
+    : `keys with the prefix ${prefixes.map(toVisibleText).join(" or ")}`;
   const place = namespaces.includes("*") ? "all namespaces" : namespaces.join(", ");
   const noun = can.length === 1 ? "permission" : "permissions";
   return `the ${can.join(", ")} ${noun} for ${keys} in ${place}, until ${formatTime(expiresMs)}`;

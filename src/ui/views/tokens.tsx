@@ -1,7 +1,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { call } from "../../admin/call.ts";
-import { identifyToken, listRevoked, revokeToken } from "../../admin/tokens.ts";
+import { listRevoked } from "../../admin/tokens.ts";
 import type { BodyOf } from "../../protocol/bodies.ts";
 import { tokenNamePattern, tokenNameRule } from "../../protocol/token-id.ts";
 import { formatTime } from "../model/format.ts";
@@ -14,8 +14,10 @@ import { useLoad } from "../parts/hooks.ts";
 import { Checkbox } from "../parts/inputs.tsx";
 import { Waiting } from "../parts/loading.tsx";
 import { NeedsPermission } from "../parts/permission.tsx";
+import { UnclearPrefixes } from "../parts/text.tsx";
+import { type KnownToken, rememberName, RevokeDialog } from "./revoke.tsx";
 
-type NewToken = BodyOf<"createToken">;
+type NewToken = Pick<BodyOf<"createToken">, "token"> & KnownToken;
 
 /** Creates and revokes access tokens. */
 export function Tokens(): VNode {
@@ -23,8 +25,8 @@ export function Tokens(): VNode {
   const revoked = useLoad((signal) => listRevoked(store.root, signal), [store], scope === null);
   const [created, setCreated] = useState<readonly NewToken[]>([]);
   const [isCreating, setCreating] = useState(false);
-  /** The text in the dialog that revokes a token; null if the dialog is closed. */
-  const [revoking, setRevoking] = useState<string | null>(null);
+  /** Null while the dialog that revokes a token is closed. */
+  const [revoking, setRevoking] = useState<{ readonly known?: KnownToken } | null>(null);
   // A store with access control asks for a token instead.
   const isOpen = (revoked.error as { readonly code?: string } | null)?.code === "forbidden";
   const deleted = revoked.data?.namespaces ?? [];
@@ -35,7 +37,7 @@ export function Tokens(): VNode {
         <h1>Tokens</h1>
         {isEditing && isUsable ? (
           <>
-            <button type="button" class="dangerous" onClick={() => setRevoking("")}>
+            <button type="button" class="dangerous" onClick={() => setRevoking({})}>
               Revoke a token
             </button>
             <button type="button" class="primary" onClick={() => setCreating(true)}>
@@ -62,16 +64,16 @@ export function Tokens(): VNode {
           </p>
           {created
             .filter(({ id }) => !revoked.data?.revoked.some((each) => each.id === id))
-            .map(({ token, id }) => (
+            .map(({ token, id, name }) => (
               <section key={id} class="panel" aria-label={`New token ${id}`}>
                 <div class="title">
-                  <h2>New token</h2>
+                  <h2>New token {name}</h2>
                   <CopyButton text={token} label="Copy token" />
                   {isEditing ? (
                     <button
                       type="button"
                       class="quiet dangerous"
-                      onClick={() => setRevoking(token)}
+                      onClick={() => setRevoking({ known: { id, name } })}
                     >
                       Revoke
                     </button>
@@ -117,7 +119,7 @@ export function Tokens(): VNode {
         />
       ) : null}
       {revoking === null ? null : (
-        <RevokeDialog id={revoking} onDone={revoked.reload} onClose={() => setRevoking(null)} />
+        <RevokeDialog {...revoking} onDone={revoked.reload} onClose={() => setRevoking(null)} />
       )}
     </main>
   );
@@ -153,7 +155,9 @@ function CreateDialog({ onDone, onClose }: CreateDialogProps): VNode {
     const names = namespaces.split(/[\s,]+/).filter((name) => name !== "");
     const wanted = { namespaces: names, prefixes: lines.length === 0 ? [""] : lines, can, ttl };
     const json = { ...wanted, name: tokenName || undefined };
-    onDone(await call(store.root, "createToken", { json }));
+    const { token, id } = await call(store.root, "createToken", { json });
+    rememberName(id, json.name ?? null);
+    onDone({ token, id, name: json.name });
   };
   return (
     <ConfirmDialog title="New token" action="Create" onConfirm={create} onClose={onClose}>
@@ -190,6 +194,7 @@ function CreateDialog({ onDone, onClose }: CreateDialogProps): VNode {
           onInput={(event) => setPrefixes(event.currentTarget.value)}
         />
       </label>
+      <UnclearPrefixes lines={prefixes} />
       <div class="field" role="group" aria-label="Permissions">
         <span>Permissions</span>
         {Object.entries(permissions).map(([name, meaning]) => (
@@ -205,53 +210,6 @@ function CreateDialog({ onDone, onClose }: CreateDialogProps): VNode {
       <label class="field">
         <span>Expires after (10m, 2h, at most 366d)</span>
         <input value={ttl} required onInput={(event) => setTtl(event.currentTarget.value.trim())} />
-      </label>
-    </ConfirmDialog>
-  );
-}
-
-interface RevokeDialogProps {
-  readonly id: string;
-  readonly onDone: () => void;
-  readonly onClose: () => void;
-}
-
-function RevokeDialog({ id, onDone, onClose }: RevokeDialogProps): VNode {
-  const { store, notify } = useApp();
-  const [typed, setTyped] = useState(id);
-  const revoke = async (): Promise<void> => {
-    const token = await identifyToken(store, typed);
-    // Such a text can be a secret, which must not get into a URL or the list.
-    if (token.isUnverified) {
-      throw new Error(
-        "the store cannot verify this id, so nothing was revoked. Paste the token itself, or the id that Usage shows; a name is not enough. For an id that your backend has chosen, run `quorumkv token revoke ID`.",
-      );
-    }
-    await revokeToken(store.root, token);
-    notify(token.doubt === null ? "The token was revoked" : `Revoked, but ${token.doubt}`);
-    onDone();
-  };
-  return (
-    <ConfirmDialog
-      title="Revoke a token"
-      action="Revoke"
-      isDangerous
-      onConfirm={revoke}
-      onClose={onClose}
-    >
-      <p>
-        The token stops working everywhere within 10 s, also for open watches. This cannot be
-        undone. Root tokens cannot be revoked here.
-      </p>
-      <label class="field">
-        <span>Token or its id</span>
-        <input
-          value={typed}
-          required
-          autocomplete="off"
-          spellcheck={false}
-          onInput={(event) => setTyped(event.currentTarget.value.trim())}
-        />
       </label>
     </ConfirmDialog>
   );
