@@ -33,8 +33,10 @@ export function Queues({ namespace }: { readonly namespace: string }): VNode {
   const [typed, setTyped] = useState("");
   const name = useSettled(typed.trim(), 400);
   const all = useLoad(async (signal) => {
-    if (await isMissing(connection, signal)) throw new Error("this namespace does not exist");
-    return findQueues(kv, scope?.prefixes ?? [""], () => ({ signal }));
+    const found = await findQueues(kv, scope?.prefixes ?? [""], () => ({ signal }));
+    if (found.queues.length === 0 && (await isMissing(connection, signal)))
+      throw new Error("this namespace does not exist");
+    return found;
   }, []);
   const matches = all.data?.queues.filter((each) => includesText(each.name, name)) ?? [];
   // The search can miss a queue, so a name that it has not found is read too.

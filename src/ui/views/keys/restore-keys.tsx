@@ -7,7 +7,7 @@ import { formatCount } from "../../model/format.ts";
 import { useApp } from "../../parts/context.ts";
 import { ConfirmDialog, type Work } from "../../parts/dialog.tsx";
 import { useLoad } from "../../parts/hooks.ts";
-import { KeyText } from "../../parts/text.tsx";
+import { KeyText, UnclearPrefixes } from "../../parts/text.tsx";
 import { IgnoreIndexes, Repair } from "./index-notices.tsx";
 
 interface RestoreKeysProps {
@@ -85,6 +85,7 @@ export function RestoreKeysDialog(props: RestoreKeysDialogProps): VNode {
           onInput={(event) => setLines(event.currentTarget.value)}
         />
       </label>
+      <UnclearPrefixes lines={lines} />
       {/* The present keys do not show a collection that was deleted with its indexes. */}
       <div class="notice warning" role="status">
         <p>
