@@ -4,7 +4,7 @@
 export const otherReplicas = "*";
 
 /** Returns the group of a replica; undefined if it is isolated. */
-export const partOf = (
+export const sideOf = (
   groups: readonly (readonly string[])[],
   id: string,
 ): readonly string[] | undefined =>

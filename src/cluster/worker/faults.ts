@@ -1,4 +1,4 @@
-import { otherReplicas, partOf } from "../../protocol/partition.ts";
+import { otherReplicas, sideOf } from "../../protocol/partition.ts";
 import { systemNamespace } from "../../protocol/limits.ts";
 
 /** Stands for all batchers where a fault takes the id of a replica. */
@@ -61,8 +61,8 @@ export class Faults {
 
   isPartitioned(from: string, to: string): boolean {
     if (this.groups === null) return false;
-    const part = partOf(this.groups, from);
-    return part === undefined || part !== partOf(this.groups, to);
+    const part = sideOf(this.groups, from);
+    return part === undefined || part !== sideOf(this.groups, to);
   }
 }
 
