@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { countKeys, type KeyCount, tryToRead } from "../../admin/facts.ts";
-import { recover } from "../../admin/operation.ts";
 import type { Connection } from "../../client/connection.ts";
+import { QuorumKVError } from "../../client/error.ts";
 import { toMs } from "../../client/time.ts";
 import { checkName } from "../../structures/keys.ts";
 import { type ListedLetter, QueueAdmin } from "../../structures/queue/admin.ts";
@@ -131,9 +131,13 @@ async function tellMissing(context: Context, queues: readonly NamedStats[]): Pro
 const noSuchQueue = (name: string): string =>
   `no such queue: ${name}; a queue exists only while it has jobs or dead letters, and \`quorumkv queue\` lists those`;
 
-/** For a command that has found no dead letter. Its token may lack the permission to read the jobs. */
+/** For a command that has found no dead letter. It must not fail for this hint, such as if its token may not read the jobs. */
 async function checkExists(context: Context, name: string): Promise<void> {
-  await tellMissing(context, await readQueues(context.kv, [name]).catch(recover([], "forbidden")));
+  const queues = await readQueues(context.kv, [name]).catch((error: unknown) => {
+    if (error instanceof QuorumKVError) return [];
+    throw error;
+  });
+  await tellMissing(context, queues);
 }
 
 async function listAllQueues(
