@@ -3,6 +3,13 @@ import { tokenNameRule } from "../../../src/protocol/token-id.ts";
 import { withAccessControl } from "../../world/access-control.ts";
 import { runInWorld as run } from "../cli-in-world.ts";
 
+test("The messages of token create and token revoke have the name", () =>
+  withAccessControl(async (world) => {
+    const created = await run(world, ["token", "create", "--can", "read", "--name", "billing"]);
+    const revoked = await run(world, ["token", "revoke", created.stdout.trim()]);
+    for (const { stderr } of [created, revoked]) expect(stderr).toMatch(/token \S+ \(billing\)/);
+  }));
+
 test("token create passes a name to the store, which refuses an invalid one", () =>
   withAccessControl(async (world) => {
     const create = ["token", "create", "--can", "read", "--name"];
