@@ -21,7 +21,7 @@ const metrics: ReplicaMetrics = {
 
 const replica = (id: string, status: Partial<ReplicaStatus>, more: object = {}): ReplicaState => ({
   member: { id, region: "weur" },
-  status: { id, term: 1, ...status } as ReplicaStatus,
+  status: { id, term: 1, members: [], ...status } as ReplicaStatus,
   metrics: { ...metrics, ...more },
   isReachable: true,
 });
