@@ -4,9 +4,9 @@ import { describe } from "./describe.ts";
 import { isDate, isStream, tagOf } from "./kinds.ts";
 
 /** Returns undefined for text that is not JSON. Editors on Windows begin a file with a byte order mark. */
-export function parseJson(text: string): unknown {
+export function parseJson(text: string, parse: (json: string) => unknown = JSON.parse): unknown {
   try {
-    return JSON.parse(text.replace(/^\uFEFF/, ""));
+    return parse(text.replace(/^\uFEFF/, ""));
   } catch {
     return undefined;
   }

@@ -186,6 +186,21 @@ test("A burst keeps its order, and its dead letters return with their ids", () =
     expect((await queued()).toSorted()).toEqual(ids);
   }, deployed));
 
+test("A job keeps its exact JSON as a dead letter, and after its retry", () =>
+  withStore(async ({ kv }) => {
+    const raw = queue("raw", z.unknown())(kv);
+    const json = '{"id":12345678901234567890, "2":[1.10,{"data":"\\",}"}],"1":1e400}';
+    const id = (await raw.enqueue(1))!;
+    await kv.put(`raw:data/${id}`, json);
+    await raw.drain(giveUp, quiet);
+    const { letters } = await new QueueAdmin(kv, "raw").listDead(null);
+    expect(JSON.stringify(letters)).toContain('"id":12345678901234567890');
+    await kv.put("raw:dead/other", `{"error":"data","more":{"data":1}, "d\\u0061ta" : ${json} }`);
+    await kv.put("raw:dead/without", '{"more":{"data":1}}');
+    expect(await raw.retryAll()).toBe(2);
+    expect([await kv.get(`raw:data/${id}`), await kv.get("raw:data/other")]).toEqual([json, json]);
+  }));
+
 test("`retryAll` reaches a dead letter behind a full page of malformed ones", () =>
   withStore(async (store) => {
     await store.putAll(

@@ -10,12 +10,13 @@ import type {
   TransactionOutcome,
   TransactionPutOptions,
 } from "../../client/index.ts";
+import { parseExactJson } from "../../client/json.ts";
 import { maxSteps, toBatches } from "../batches.ts";
 import { parseJson } from "../json.ts";
 import { decodeId, encodeId } from "../keys.ts";
 import type { Limits } from "../options.ts";
 import { inSteps } from "../steps.ts";
-import { type DeadLetter, type FailedAttempt, minListed, QueueKeys } from "./layout.ts";
+import { dataOfLetter, type FailedAttempt, minListed, QueueKeys } from "./layout.ts";
 import { formatTime, parseReceipt } from "./receipt.ts";
 
 export interface QueueStats {
@@ -64,7 +65,7 @@ export interface ListedLetter {
   readonly failedAt: string | null;
   readonly attempts: number | null;
   readonly error: string;
-  /** The whole stored text if the letter has no data. */
+  /** For `JSON.stringify`, which restores all digits. The whole stored text if the letter has no data. */
   readonly data: unknown;
 }
 
@@ -74,7 +75,8 @@ export interface LetterPage {
 }
 
 export function toListedLetter(encodedId: string, text: string): ListedLetter {
-  const { failedAt, attempts, error, data } = Object(parseJson(text)) as Record<string, unknown>;
+  const letter = Object(parseJson(text, parseExactJson)) as Record<string, unknown>;
+  const { failedAt, attempts, error, data } = letter;
   return {
     id: decodeId(encodedId) ?? encodedId,
     failedAt: typeof failedAt === "string" ? failedAt : null,
@@ -244,7 +246,7 @@ export class QueueAdmin {
   async retryLetters(letters: readonly Letter[]): Promise<number> {
     const keys = this.#keys;
     let jobs = letters.flatMap(({ name, value, revision }) => {
-      const { data } = Object(parseJson(value)) as Partial<DeadLetter>;
+      const data = dataOfLetter(value);
       const receipt = parseReceipt(
         `${formatTime(this.#nowMs)}/new/${name.slice(keys.dead.length)}`,
       );
@@ -255,7 +257,7 @@ export class QueueAdmin {
       for (const { name, revision, receipt, data } of jobs) {
         txn.check({ key: name, revision }).check({ key: keys.data(receipt.id), exists: false });
         txn.delete(name);
-        keys.add(txn, receipt, JSON.stringify(data));
+        keys.add(txn, receipt, data);
       }
       const { succeeded, failed } = await txn.commit();
       if (succeeded) break;

@@ -19,6 +19,28 @@ export interface DeadLetter {
   readonly failedAt?: string;
 }
 
+/** Keeps the text of the data, since JavaScript would round numbers such as ids above 2^53. */
+export function formatLetter(json: string, fields: Omit<DeadLetter, "data">): string {
+  const data = parseJson(json) === undefined ? JSON.stringify(json) : json.trim();
+  return `{"data":${data},${JSON.stringify(fields).slice(1)}`;
+}
+
+const jsonToken = /"[^"\\]*(?:\\.[^"\\]*)*"|[[\]{},:]/g;
+
+/** Returns the JSON of a letter's data exactly as it is stored; undefined if the letter is malformed. */
+export function dataOfLetter(letter: string): string | undefined {
+  if (parseJson(letter) === undefined) return undefined;
+  let [depth, start, previous] = [0, 0, ""];
+  let data: string | undefined;
+  for (const { 0: token, index } of letter.matchAll(jsonToken)) {
+    if (depth === 1 && token === ":") start = JSON.parse(previous) === "data" ? index + 1 : 0;
+    if (depth === 1 && start > 0 && ",}".includes(token)) data = letter.slice(start, index).trim();
+    depth += Number("[{".includes(token)) - Number("]}".includes(token));
+    previous = token;
+  }
+  return data;
+}
+
 export interface ListedJob extends Receipt {
   /** Only while the job waits for a retry. */
   readonly failure?: FailedAttempt;
