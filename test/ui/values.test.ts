@@ -1,6 +1,7 @@
 /** The requests of the dashboard when a value is saved. */
 import { expect, test } from "vitest";
 import {
+  contentOf,
   draftOf,
   emptyDraft,
   invalidJsonOf,
@@ -67,10 +68,25 @@ test("Text with different line ends is saved with line feeds, which the editor a
   expect(new TextDecoder().decode(toNewValue(draft).bytes)).toBe("a\nb\n");
 });
 
-test("A value that is not loaded completely can only be replaced", () => {
-  const draft = draftOf(stored("beginning", { isComplete: false, size: 9_000_000 }));
-  expect(() => toNewValue(draft)).toThrow("Choose a file");
-  expect([...toNewValue({ ...draft, body: Uint8Array.of(1) }).bytes]).toEqual([1]);
+test("A value that is not loaded completely cannot be saved", () => {
+  const beginning = stored("beginning", { isComplete: false, size: 9_000_000 });
+  expect(() => draftOf(beginning)).toThrow("not loaded completely");
+});
+
+test("A value that is too long for the editor keeps its bytes when its attributes change", () => {
+  const value = stored("x".repeat(5_000_000));
+  const saved = toNewValue({ ...draftOf(value), expiry: "ttl", ttl: "1h" });
+  expect([saved.bytes === value.bytes, saved.ttl]).toEqual([true, "1h"]);
+});
+
+test.each([
+  ['\ufeff{\r\n"a":1}', true],
+  ["a\r\nb\n", false],
+  ["\0", false],
+])("The file %j is saved exactly; it is edited as text: %s", (text, isText) => {
+  const { bytes } = stored(text);
+  const draft = { ...emptyDraft, ...contentOf(bytes) };
+  expect([typeof draft.body === "string", toNewValue(draft).bytes]).toEqual([isText, bytes]);
 });
 
 test("Metadata must be JSON", () => {

@@ -55,8 +55,8 @@ export interface NewValue {
 export interface Draft {
   /** The revision that it replaces; 0 if the key must have no value. */
   readonly base: number;
-  /** Text with `\n` at the end of each line, or bytes; null if the value is too long to be edited. */
-  readonly body: string | Uint8Array<ArrayBuffer> | null;
+  /** Text with `\n` at the end of each line, or bytes that cannot be edited. */
+  readonly body: string | Uint8Array<ArrayBuffer>;
   /** The line ending of the stored text; null if it has several. */
   readonly lineEnd: string | null;
   /** True if the stored value is JSON, so that its readers probably parse it. */
@@ -69,6 +69,8 @@ export interface Draft {
   readonly expiry: "keep" | "none" | "ttl";
   readonly ttl: string;
   readonly kept: Pick<NewValue, "expires" | "lease">;
+  /** The other client's value, if the user has continued after a conflict. */
+  readonly merged?: StoredValue | null;
 }
 
 /** A key that is not saved yet. */
@@ -89,14 +91,28 @@ export const emptyDraft: Draft = {
   kept: {},
 };
 
+/** Longer values are neither shown completely nor edited as text, in bytes. */
+export const maxTextBytes = 4_194_304;
+
+const textOf = (bytes: Uint8Array): string | null =>
+  bytes.length <= maxTextBytes ? decodeText(bytes, true) : null;
+
+/** Returns the value of a draft that saves exactly the bytes of a file. */
+export function contentOf(bytes: Uint8Array<ArrayBuffer>): Pick<Draft, "body" | "lineEnd"> {
+  const text = textOf(bytes);
+  const lineEnd = text === null ? null : lineEndOf(text);
+  return { body: lineEnd === null ? bytes : text!.replaceAll(lineEnd, "\n"), lineEnd };
+}
+
 /** Begins a change that leaves the value and all its attributes as they are. */
 export function draftOf(value: StoredValue): Draft {
   const { revision, bytes, isComplete, contentType, metadata, expires, lease } = value;
-  const text = isComplete ? decodeText(bytes, true) : null;
+  if (!isComplete) throw new Error("The value is not loaded completely.");
+  const text = textOf(bytes);
   const kept = { ...(expires === null ? {} : { expires }), ...(lease === null ? {} : { lease }) };
   return {
     base: revision,
-    body: text?.replaceAll(/\r\n?/g, "\n") ?? (isComplete ? bytes : null),
+    body: text?.replaceAll(/\r\n?/g, "\n") ?? bytes,
     lineEnd: lineEndOf(text ?? ""),
     // A number with a content type such as text/plain is only text.
     wasJson: isJson(text ?? "") && (contentType === null || /^\s*[[{]/.test(text!)),
@@ -112,7 +128,6 @@ export function draftOf(value: StoredValue): Draft {
 /** @throws Error that names an invalid field. */
 export function toNewValue(draft: Draft, nowMs = Date.now()): NewValue {
   const { body, lineEnd, contentType, metadata, expiry, ttl, kept } = draft;
-  if (body === null) throw new Error("Choose a file: the value is too long to be edited here.");
   if (metadata.trim() !== "" && !isJson(metadata)) {
     throw new Error('The metadata must be JSON, like {"by":"ann"} or "text".');
   }
@@ -133,7 +148,7 @@ export function toNewValue(draft: Draft, nowMs = Date.now()): NewValue {
 
 /** Returns the text of a draft that should be JSON but is not; otherwise null. */
 export function invalidJsonOf({ body, contentType, wasJson }: Draft): string | null {
-  if (body === null || !(wasJson || /[/+]json\b/i.test(contentType))) return null;
+  if (!wasJson && !/[/+]json\b/i.test(contentType)) return null;
   const text = typeof body === "string" ? body : new TextDecoder().decode(body);
   return isJson(text) ? null : text;
 }

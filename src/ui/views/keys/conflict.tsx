@@ -1,5 +1,4 @@
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
 import { describeValue } from "../../model/diff.ts";
 import type { NewValue, StoredValue } from "../../model/value.ts";
@@ -27,19 +26,8 @@ interface ConflictProps extends RefusedSave {
 }
 
 /** Shows both values after a save that has changed nothing, and lets the user decide. */
-export function Conflict(props: ConflictProps): VNode | null {
+export function Conflict(props: ConflictProps): VNode {
   const { connection, name, base, mine, stored, onReplace, onDiscard, onMerge } = props;
-  const [isMerging, setMerging] = useState(false);
-  if (isMerging) {
-    return (
-      stored && (
-        <section class="field merged" ref={scrollToNew}>
-          <span>Stored as revision {stored.revision}, which your value replaces</span>
-          <pre tabIndex={0}>{describeValue(stored)}</pre>
-        </section>
-      )
-    );
-  }
   return (
     <section class="notice warning conflict" role="alert" ref={scrollToNew}>
       <h3>Not saved: {describeCause(base === 0, stored)}</h3>
@@ -55,7 +43,7 @@ export function Conflict(props: ConflictProps): VNode | null {
             <DownloadButton connection={connection} name={name} label="Download the stored value" />
             <button
               type="button"
-              onClick={() => saveFile(new Blob([mine.bytes]), fileNameOf(name))}
+              onClick={() => saveFile(new Blob([mine.bytes]), fileNameOf(name), mine.contentType)}
             >
               Download mine
             </button>
@@ -66,13 +54,7 @@ export function Conflict(props: ConflictProps): VNode | null {
         <button type="button" onClick={onDiscard}>
           {stored === null ? "Discard my change" : "Keep the stored value"}
         </button>
-        <button
-          type="button"
-          onClick={() => {
-            setMerging(true);
-            onMerge();
-          }}
-        >
+        <button type="button" onClick={onMerge}>
           Continue editing mine
         </button>
         <button type="button" class="dangerous" onClick={onReplace}>
@@ -82,6 +64,14 @@ export function Conflict(props: ConflictProps): VNode | null {
     </section>
   );
 }
+
+/** Keeps the other client's value in view while the user continues after a conflict. */
+export const Merged = ({ stored }: { readonly stored: StoredValue }): VNode => (
+  <section class="field merged" ref={scrollToNew}>
+    <span>Stored as revision {stored.revision}, which your value replaces</span>
+    <pre tabIndex={0}>{describeValue(stored)}</pre>
+  </section>
+);
 
 function describeCause(wasNew: boolean, stored: StoredValue | null): string {
   if (stored === null) return "the key was deleted";

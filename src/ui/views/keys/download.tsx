@@ -1,9 +1,9 @@
 import type { VNode } from "preact";
+import { send } from "../../../admin/call.ts";
 import type { Connection } from "../../../client/connection.ts";
 import { Failure } from "../../parts/failure.tsx";
 import { saveFile } from "../../parts/files.ts";
 import { useAction } from "../../parts/hooks.ts";
-import { downloadValue } from "../../store/keys.ts";
 
 interface DownloadButtonProps {
   readonly connection: Connection;
@@ -19,7 +19,8 @@ export const fileNameOf = (key: string): string =>
 /** Saves a whole value as a file. */
 export function DownloadButton({ connection, name, revision, label }: DownloadButtonProps): VNode {
   const { run, isRunning, error } = useAction(async () => {
-    saveFile(await downloadValue(connection, name, revision), fileNameOf(name));
+    const response = await send(connection, "getKey", { key: name, query: { revision } });
+    saveFile(await response.blob(), fileNameOf(name), response.headers.get("Content-Type"));
   });
   return (
     <>

@@ -30,7 +30,7 @@ export function useDraft<T>(
 
 /** Asks before another draft replaces one with changes. */
 export const mayDiscard = (draft: unknown): boolean =>
-  !drafts.values().some((kept) => kept === draft) || confirm("Discard your unsaved change?");
+  ![...drafts.values()].includes(draft) || confirm("Discard your unsaved change?");
 
 addEventListener("beforeunload", (event) => {
   if (drafts.size > 0) event.preventDefault();

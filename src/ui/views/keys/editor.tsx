@@ -1,19 +1,19 @@
 import type { ComponentChildren, VNode } from "preact";
-import { useEffect, useId, useState } from "preact/hooks";
+import { useEffect, useId, useMemo, useState } from "preact/hooks";
 import type { Connection } from "../../../client/connection.ts";
 import { hasCode } from "../../../client/error.ts";
 import { collectionsWrittenBy } from "../../../structures/collection/inspect.ts";
 import { indentJson } from "../../model/content.ts";
 import { formatBytes, formatTime } from "../../model/format.ts";
 import { locateJsonError } from "../../model/json.ts";
-import { type Draft, invalidJsonOf, toNewValue } from "../../model/value.ts";
+import { contentOf, type Draft, invalidJsonOf, toNewValue } from "../../model/value.ts";
 import { ConfirmDialog } from "../../parts/dialog.tsx";
 import { Failure } from "../../parts/failure.tsx";
 import { readFile } from "../../parts/files.ts";
 import { focusNew } from "../../parts/focus.ts";
 import { useAction } from "../../parts/hooks.ts";
 import { loadValue, saveValue } from "../../store/keys.ts";
-import { Conflict, type RefusedSave } from "./conflict.tsx";
+import { Conflict, Merged, type RefusedSave } from "./conflict.tsx";
 import { IndexWarning } from "./index-notices.tsx";
 
 interface EditorProps {
@@ -47,7 +47,10 @@ export function Editor(props: EditorProps): VNode {
     }
   };
   const saving = useAction(save);
-  const invalidJson = invalidJsonOf(draft);
+  const invalidJson = useMemo(
+    () => invalidJsonOf(draft),
+    [draft.body, draft.contentType, draft.wasJson],
+  );
   /** The revision to replace, while the editor asks whether to save invalid JSON. */
   const [asked, setAsked] = useState<number | null>(null);
   const submit = invalidJson === null ? saving.run : setAsked;
@@ -76,9 +79,15 @@ export function Editor(props: EditorProps): VNode {
             name={name}
             onReplace={() => submit(conflict.stored?.revision ?? 0)}
             onDiscard={onCancel}
-            onMerge={() => change({ base: conflict.stored?.revision ?? 0 })}
+            onMerge={() => {
+              change({ base: conflict.stored?.revision ?? 0, merged: conflict.stored });
+              setConflict(null);
+            }}
           />
         )}
+        {conflict === null && draft.merged?.revision === draft.base ? (
+          <Merged stored={draft.merged} />
+        ) : null}
         <ValueField draft={draft} change={change} invalidJson={invalidJson} />
         <div class="fields">
           <label class="field">
@@ -165,9 +174,7 @@ function ValueField({
         />
       ) : (
         <p class="notice">
-          {body === null
-            ? "The value is too long to be edited here. Choose a file to replace it."
-            : `${formatBytes(body.length)} of binary data.`}
+          {formatBytes(body.length)} that cannot be edited here, and are saved as they are.
         </p>
       )}
       {lineEnd === null && typeof body === "string" ? (
@@ -190,7 +197,7 @@ function ValueField({
               const [file] = event.currentTarget.files ?? [];
               if (file === undefined) return;
               void readFile(file).then((bytes) =>
-                change({ body: bytes, contentType: file.type || contentType }),
+                change({ ...contentOf(bytes), contentType: file.type || contentType }),
               );
             }}
           />

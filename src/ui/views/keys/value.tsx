@@ -11,6 +11,7 @@ import {
   draftOf,
   emptyDraft,
   lastRevisionOf,
+  maxTextBytes,
   type StoredValue,
 } from "../../model/value.ts";
 import { useApp } from "../../parts/context.ts";
@@ -34,9 +35,6 @@ import { Lease } from "./lease.tsx";
 
 /** Longer values are shown in part, in bytes. */
 const maxShownBytes = 262_144;
-
-/** Longer values cannot be shown completely. */
-const maxLoadedBytes = 4_194_304;
 
 interface ValueProps {
   readonly namespace: string;
@@ -68,9 +66,7 @@ export function Value(props: ValueProps): VNode {
 
   /** Only complete values can be edited, so a shortened one is loaded again. */
   const complete = async (shown: StoredValue, revision?: number): Promise<StoredValue | null> =>
-    shown.isComplete || shown.size > maxLoadedBytes
-      ? shown
-      : loadValue(connection, name, { maxBytes: maxLoadedBytes, revision });
+    shown.isComplete ? shown : loadValue(connection, name, { maxBytes: Infinity, revision });
   const editing = useAction(async (shown: StoredValue) => {
     const whole = await complete(shown);
     setDraft(whole === null ? emptyDraft : draftOf(whole));
@@ -121,7 +117,7 @@ export function Value(props: ValueProps): VNode {
             connection={connection}
             name={name}
             value={value}
-            onLoadAll={value.size <= maxLoadedBytes ? () => setMaxBytes(maxLoadedBytes) : null}
+            onLoadAll={value.size <= maxTextBytes ? () => setMaxBytes(maxTextBytes) : null}
             onEdit={() => editing.run(value)}
             onCopy={() => onCopy({ ...draftOf(value), base: 0, expiry: "none", kept: {} })}
             onDelete={() => setDeleted(value)}
