@@ -3,7 +3,7 @@
 # Wrangler and miniflare send no usage data, and fetch nothing from Cloudflare.
 export WRANGLER_SEND_METRICS=false CLOUDFLARE_CF_FETCH_ENABLED=false
 # Without these environment variables, tests that need one of the programs are left out if it is not installed.
-export TEST_BROWSER=chromium TEST_PROMETHEUS=prometheus
+export TEST_BROWSER=chromium TEST_FIREFOX=firefox-esr TEST_PROMETHEUS=prometheus
 
 changes_at_start=$(git status --porcelain)
 

@@ -17,14 +17,14 @@ const url = "http://store.test";
 /** A store with access control and a bucket, for the administration library. */
 export class AdminUnderTest extends GuardedStore implements Connector {
   intercept = pass;
-  readonly #send = async (target: string, init?: RequestInit): Promise<Response> =>
+  readonly respond = async (target: string, init?: RequestInit): Promise<Response> =>
     app.fetch(new Request(target, init), this.env, lifetime);
   /** Is not intercepted. */
   readonly kv = new QuorumKV({
     url,
     token: this.rootToken,
     namespace: this.namespace,
-    fetch: this.#send,
+    fetch: this.respond,
   });
 
   connect(
@@ -35,7 +35,7 @@ export class AdminUnderTest extends GuardedStore implements Connector {
   ): Connection {
     const fetch = async (target: string, init?: RequestInit): Promise<Response> => {
       const response = await this.intercept(`${init?.method} ${target}`, () =>
-        this.#send(target, init),
+        this.respond(target, init),
       );
       onResponse?.(response);
       return response;

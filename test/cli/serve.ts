@@ -20,7 +20,7 @@ export async function listen(server: Server): Promise<number> {
 }
 
 /** Returns an HTTP server for the store, which also accepts the absolute URLs that a proxy gets. */
-export function serverOf({ fetch }: CliUnderTest): Server {
+export function serverOf({ fetch }: Pick<CliUnderTest, "fetch">): Server {
   const serve = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const body = await buffer(request);
     const { pathname, search } = new URL(request.url!, "http://store.test");
