@@ -2,6 +2,8 @@
 import type { Connection } from "../client/connection.ts";
 import type { ErrorCode } from "../client/error-codes.ts";
 import { hasCode, QuorumKVError } from "../client/error.ts";
+import { ignore } from "../client/time.ts";
+import type { ProblemBody } from "../protocol/problem.ts";
 
 /** Opens connections. The CLI's `Context` and the dashboard's `Store` implement it. */
 export interface Connector {
@@ -17,12 +19,29 @@ export interface Connector {
   ): Connection;
 }
 
+/** Returns a store whose connections report each error that they may retry, so that a user sees why an operation stalls. */
+export const reportRetries = (store: Connector, onRetry: (reason: string) => void): Connector => ({
+  connect: (namespace, retryMs, onResponse) =>
+    store.connect(namespace, retryMs, (response) => {
+      onResponse?.(response);
+      if (response.ok) return;
+      const problem = response.clone().json() as Promise<ProblemBody>;
+      problem.then(({ retryable, detail }) => retryable && onRetry(detail)).catch(ignore);
+    }),
+});
+
 /** The last parameter of an operation. */
 export interface Control<Progress = never> {
   /** Stops the operation. It then throws `Stopped`, with the reason of the signal as the cause. */
   readonly signal?: AbortSignal | undefined;
   /** The operation waits for the result. */
   readonly onProgress?: ((progress: Progress) => unknown) | undefined;
+}
+
+/** Controls an operation that can be resumed. Its progress, its result and its effect include all earlier attempts. */
+export interface Resumable<Effect> extends Control<Effect> {
+  /** The effect with which the previous attempt has stopped. */
+  readonly earlier?: Effect | undefined;
 }
 
 /** An operation has failed or was cancelled. It has the message of its cause. */

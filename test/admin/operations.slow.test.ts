@@ -1,12 +1,16 @@
 /** Each operation stops at a signal, and says what has taken effect. test/cli has the usual cases. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { createBackup, listBackups, readManifest } from "../../src/admin/backups.ts";
-import { deleteNamespace, deleteRange } from "../../src/admin/delete.ts";
+import { type Deletion, deleteNamespace, deleteRange } from "../../src/admin/delete.ts";
 import { downloadBackup, exportKeys } from "../../src/admin/export.ts";
 import { countKeys } from "../../src/admin/facts.ts";
-import { restoreMissing } from "../../src/admin/history/restore.ts";
+import { type Restored, restoreMissing } from "../../src/admin/history/restore.ts";
+import { countDistinct, previewUpload } from "../../src/admin/import/upload.ts";
+import { passLetters } from "../../src/admin/letters.ts";
+import type { Connector } from "../../src/admin/operation.ts";
 import { restoreBackup } from "../../src/admin/replace.ts";
 import { claimsOf, identifyToken, listRevoked, revokeToken } from "../../src/admin/tokens.ts";
+import { QueueAdmin } from "../../src/structures/queue/admin.ts";
 import { AdminUnderTest, pass, refusal } from "./store-under-test.ts";
 
 let store: AdminUnderTest;
@@ -41,7 +45,7 @@ test("A count follows the cursor of the store", async () => {
 describe("The deletion of a range", () => {
   test("stops after the request that was sent, and a second attempt keeps the way back", async () => {
     await store.putKeys("a/", 1200);
-    store.intercept = (_, send) => (stop.abort(), send());
+    store.intercept = (request, send) => (request.startsWith("DELETE") && stop.abort(), send());
     const { effect, cause } = await errorOf(
       deleteRange(store.connect(), "a/", { signal: stop.signal }),
     );
@@ -51,6 +55,26 @@ describe("The deletion of a range", () => {
     expect(done).toMatchObject({ deleted: 1200, undoRevision: effect.undoRevision });
     await restoreMissing(store.connect(), "a/", String(done.undoRevision));
     expect(await store.kv.count()).toBe(1200);
+  });
+
+  test("reports a revision for the undo before its first request", async () => {
+    await store.putKeys("a/", 2);
+    let reported: Deletion | undefined;
+    const sent = Promise.withResolvers<unknown>();
+    store.intercept = (request, send) =>
+      request.startsWith("DELETE") ? (sent.resolve(send()), new Promise(() => {})) : send();
+    void deleteRange(store.connect(), "a/", { onProgress: (each) => (reported = each) });
+    await sent.promise;
+    expect(await store.keys()).toBe("");
+    await restoreMissing(store.connect(), "a/", String(reported!.undoRevision));
+    expect(await store.keys()).toBe("a/0,a/1");
+  });
+
+  test("needs no read permission", async () => {
+    await store.putKeys("a/", 2);
+    const token = await store.tokenFor(["write"]);
+    const connection = store.connect(store.namespace, 0, undefined, token);
+    expect(await deleteRange(connection, "a/")).toMatchObject({ deleted: 2 });
   });
 
   test("deletes nothing if there are more keys than were confirmed", async () => {
@@ -76,9 +100,70 @@ test("A restore from the history takes a time, stops at a signal, and counts its
   await store.putKeys("a/", 200);
   vi.setSystemTime(Date.now() + 600_000);
   await deleteRange(store.connect(), "a/");
-  const control = { signal: stop.signal, onProgress: () => stop.abort() };
+  const onProgress = ({ counts }: Restored) => counts.create > 0 && stop.abort();
+  const control = { signal: stop.signal, onProgress };
   const { effect } = await errorOf(restoreMissing(store.connect(), "a/", "5m ago", control));
   expect([effect.counts.create, await store.kv.count()]).toEqual([128, 128]);
+  const resumed = await restoreMissing(store.connect(), "a/", "5m ago", { earlier: effect });
+  expect(resumed).toMatchObject({ counts: { create: 200, skip: 0 }, left: [] });
+});
+
+test("A restore from the history names the keys that do not get their values back", async () => {
+  await store.putKeys("a/", 3);
+  await store.kv.put("a/expired", "1", { ttl: "5m" });
+  await store.kv.put("a/leased", "1", { lease: (await store.kv.lease({ ttl: "1h" })).id });
+  const { undoRevision } = await deleteRange(store.connect(), "a/");
+  vi.setSystemTime(Date.now() + 600_000);
+  await store.kv.txn().put("a/1", "2").put("a/new", "2").commit();
+  const { counts, left } = await restoreMissing(store.connect(), "a/", String(undoRevision));
+  expect([counts.create, await store.kv.get("a/1"), await store.kv.get("a/new")]).toEqual([
+    2,
+    "2",
+    "2",
+  ]);
+  expect(left).toEqual([
+    { name: "a/1", reason: "written" },
+    { name: "a/expired", reason: "expired" },
+    { name: "a/leased", reason: "leased" },
+  ]);
+});
+
+test.each(["retryAll", "deleteAllDead"] as const)(
+  "A pass of %s counts the dead letters of all its attempts",
+  async (method) => {
+    const letters = Array.from({ length: 200 }, (_, n) => ({
+      key: `q:dead/${n}`,
+      value: '{"data":1}',
+    }));
+    await store.send("POST", "/import", { body: JSON.stringify(letters) });
+    const { revision } = await countKeys(store.connect());
+    const queue = new QueueAdmin(store.kv, "q");
+    const control = { signal: stop.signal, onProgress: (count: number) => count && stop.abort() };
+    const { effect } = await errorOf(passLetters(queue, method, revision, control));
+    expect([effect < 200, await queue.countDead()]).toEqual([true, 200 - effect]);
+    expect(await passLetters(queue, method, revision, { earlier: effect })).toBe(200);
+  },
+);
+
+test("A preview counts a repeated key once", async () => {
+  const bytes = Buffer.from("key,value\na,1\nb,2\na,3\n");
+  expect(countDistinct(await previewUpload(store.connect(), { bytes }, false))).toBe(2);
+});
+
+test("A restore reports an invalid name or a missing permission without a safety backup", async () => {
+  await store.kv.put("a", "1");
+  const backup = await createBackup(store, store.namespace);
+  nextSecond();
+  const token = await store.tokenFor(["read", "admin"]);
+  const limited: Connector = {
+    connect: (name, ms, onResponse) => store.connect(name, ms, onResponse, token),
+  };
+  const errors = [
+    await errorOf(restoreBackup(store, backup, "Not valid", { safety: true })),
+    await errorOf(restoreBackup(limited, backup, store.namespace, { safety: true })),
+  ];
+  expect(errors.map(({ cause }) => cause.code)).toEqual(["bad_namespace", "forbidden"]);
+  expect(await listBackups(store.connect())).toHaveLength(1);
 });
 
 test("The deletion of a namespace stops during its safety backup", async () => {

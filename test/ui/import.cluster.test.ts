@@ -26,8 +26,9 @@ describe.skipIf(browserPath === null)("The dashboard's import", () => {
     const { page, kv } = dashboard;
     await kv.put("AT", "mine");
     await choose("Name,Code\nAustria,AT\nBelgium,BE\n");
-    const refusal = page.getByRole("alert").filter({ hasText: '"Name", "Code"' });
+    const refusal = page.getByRole("status").filter({ hasText: '"Name", "Code"' });
     expect(await refusal.textContent()).not.toMatch(/--|_column/);
+    expect(await page.locator("dialog .bad").count()).toBe(0);
     await page.getByLabel("Key column").fill("Code");
     await page.getByLabel("Value column").fill("Name");
     await click("Import");
@@ -37,7 +38,7 @@ describe.skipIf(browserPath === null)("The dashboard's import", () => {
       .waitFor();
     expect([await kv.get("AT"), await kv.get("BE")]).toEqual(["mine", "Belgium"]);
     await click("Close");
-    await choose("key,value\nAT,Austria\nBE,Belgium\n");
+    await choose("key,value\nAT,first\nBE,Belgium\nAT,Austria\n");
     await page.getByLabel("Overwrite keys that have another value").check();
     await click("Import");
     await page.getByText("2 keys imported").waitFor();

@@ -1,18 +1,11 @@
 import type { Context } from "../context.ts";
 import { formatKeys } from "../terminal/format.ts";
 import { collectionsWrittenBy } from "../../structures/collection/inspect.ts";
-import type { Plan, Reason, Step } from "../../admin/history/plan.ts";
+import { type Plan, reasons, type Step } from "../../admin/history/plan.ts";
 import { type Counts, type Effect, noCounts } from "../../admin/history/restore.ts";
 
 /** The most keys that a terminal shows for each action, so that many of one kind do not hide the others. */
 const maxShownKeys = 20;
-
-export const reasons: Readonly<Record<Reason, string>> = {
-  expired: "the earlier value has expired",
-  lease_ended: "the lease of the earlier value has expired or was revoked",
-  leased: "has or had a lease",
-  extended: "only its expiration was extended",
-};
 
 /** Prints the steps of a plan. Returns their numbers, and the possible collections of the keys that `--only-missing` brings back. */
 export async function showPlan(

@@ -1,9 +1,18 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useId, useRef, useState } from "preact/hooks";
-import { causeOf } from "../../admin/operation.ts";
+import {
+  causeOf,
+  type Connector,
+  reportRetries,
+  type Resumable,
+  Stopped,
+} from "../../admin/operation.ts";
 import { useApp } from "./context.ts";
 import { Failure } from "./failure.tsx";
+import { focusNew } from "./focus.ts";
 import { useAction } from "./hooks.ts";
+import { withCommands } from "./text.tsx";
+import type { WayBack } from "./undo-points.ts";
 
 /** Connects a running action to its dialog. */
 export interface Work {
@@ -14,6 +23,26 @@ export interface Work {
    * Cancel is offered only after a report with `canStop`.
    */
   readonly report: (text: string, canStop?: boolean) => void;
+  /** The dialog shows why a request to this store is retried. */
+  readonly store: Connector;
+  /**
+   * Runs an operation, which continues the dialog's earlier attempts with the same subject.
+   *
+   * @param show receives the progress, and the effect after a stop or a failure.
+   */
+  readonly resume: <Effect, Result>(
+    subject: unknown,
+    show: (effect: Effect) => void,
+    operate: (control: Resumable<Effect>) => Promise<Result>,
+  ) => Promise<Result>;
+  /** Replaces the dialog's offer to undo its change of a namespace. Null withdraws the offer. */
+  readonly offerUndo: (namespace: string, way: WayBack | null) => void;
+}
+
+/** The result of an action that has left something undone. The dialog shows it instead of closing. */
+export interface Remarks {
+  readonly title: string;
+  readonly content: VNode;
 }
 
 /** An action throws this instead of acting if the state that its dialog has shown has changed. It shows the new state first. */
@@ -30,19 +59,27 @@ interface DialogProps {
   readonly isReady?: boolean;
   /** The text that the user has to type, for actions that delete much. */
   readonly phrase?: string;
+  /** True for an action that needs no confirmation, and only shows its progress. */
+  readonly startsAtOnce?: boolean;
   /** The dialog stays open if this fails or is stopped. */
-  readonly onConfirm: (work: Work) => Promise<void>;
+  readonly onConfirm: (work: Work) => Promise<Remarks | void>;
   readonly onClose: () => void;
 }
 
 /** Asks before an action, and stays open until the action has ended. */
 export function ConfirmDialog(props: DialogProps): VNode {
   const { title, children, action, isDangerous, isReady = true, phrase = "", onClose } = props;
-  const { notify } = useApp();
+  const { store, notify, undo } = useApp();
   const dialog = useRef<HTMLDialogElement>(null);
   const titleId = useId();
   const [typed, setTyped] = useState("");
   const [progress, setProgress] = useState({ text: "", canStop: false });
+  const [retryReason, setRetryReason] = useState("");
+  const [remarks, setRemarks] = useState<Remarks | null>(null);
+  const [{ effects, timeMs }] = useState({
+    effects: new Map<unknown, unknown>(),
+    timeMs: Date.now(),
+  });
   const stopping = useRef(new AbortController());
   const { run, isRunning, error } = useAction(async () => {
     const { signal } = (stopping.current = new AbortController());
@@ -50,10 +87,24 @@ export function ConfirmDialog(props: DialogProps): VNode {
     const report: Work["report"] = (text, canStop = true) => {
       last = text;
       setProgress({ text, canStop });
+      setRetryReason("");
     };
+    const resume: Work["resume"] = (subject, show, operate) =>
+      operate({ signal, onProgress: show, earlier: effects.get(subject) as never }).catch(
+        (reason: unknown) => {
+          if (!(reason instanceof Stopped)) throw reason;
+          effects.set(subject, reason.effect);
+          show(reason.effect as never);
+          throw reason;
+        },
+      );
+    const offerUndo: Work["offerUndo"] = (namespace, way) =>
+      undo.replace({ namespace, timeMs }, way && { ...way, namespace, timeMs });
     report("", false);
     try {
-      await props.onConfirm({ signal, report });
+      const observed = reportRetries(store, setRetryReason);
+      const result = await props.onConfirm({ signal, report, store: observed, resume, offerUndo });
+      if (result) return setRemarks(result);
     } catch (reason) {
       if (reason instanceof Outdated) setTyped("");
       // The user has left the page.
@@ -64,6 +115,7 @@ export function ConfirmDialog(props: DialogProps): VNode {
   });
   useEffect(() => {
     dialog.current!.showModal();
+    if (props.startsAtOnce) run();
     return () => stopping.current.abort();
   }, []);
   const { aborted: isStopped, reason: stop } = stopping.current.signal;
@@ -83,6 +135,21 @@ export function ConfirmDialog(props: DialogProps): VNode {
     addEventListener("beforeunload", (event) => event.preventDefault(), { signal });
     return () => ending.abort();
   }, [isRunning, canCancel]);
+  if (remarks !== null) {
+    return (
+      <dialog ref={dialog} aria-labelledby={titleId} onClose={onClose}>
+        <form key="remarks" method="dialog">
+          <h2 id={titleId}>{remarks.title}</h2>
+          {remarks.content}
+          <footer class="actions">
+            <button type="submit" ref={focusNew}>
+              Close
+            </button>
+          </footer>
+        </form>
+      </dialog>
+    );
+  }
   return (
     <dialog ref={dialog} aria-labelledby={titleId} onClose={onClose}>
       <form
@@ -108,33 +175,41 @@ export function ConfirmDialog(props: DialogProps): VNode {
             </label>
           )}
         </fieldset>
-        {progress.text === "" ? null : (
-          <p class="notice" role="status">
-            {isStopped && (isRunning ? "Stopping … " : "Stopped. ")}
-            {progress.text}
-          </p>
-        )}
-        {error instanceof Outdated ? (
-          <p class="notice warning" role="alert">
-            Nothing was changed, because {error.message}. This dialog now shows the new state.
-          </p>
-        ) : (
-          <Failure error={isStopped && causeOf(error) === stop ? null : error} />
-        )}
-        <div class="actions">
-          {canCancel ? (
-            <button type="button" onClick={cancel}>
-              {isRunning || progress.text === "" ? "Cancel" : "Close"}
-            </button>
+        <footer class="stack">
+          {progress.text === "" ? null : (
+            <p class="notice" role="status">
+              {isStopped && (isRunning ? "Stopping … " : "Stopped. ")}
+              {progress.text}
+            </p>
+          )}
+          {isRunning && retryReason !== "" ? (
+            <p class="notice warning" role="status">
+              <span>Retrying: {withCommands(retryReason)}</span>
+            </p>
           ) : null}
-          <button
-            type="submit"
-            class={isDangerous ? "dangerous" : "primary"}
-            disabled={isRunning || !isReady || (phrase !== "" && typed !== phrase)}
-          >
-            {isRunning ? "Please wait …" : action}
-          </button>
-        </div>
+          {error instanceof Outdated ? (
+            <p class="notice warning" role="alert">
+              Nothing {progress.text && "more "}was changed, because {error.message}. This dialog
+              now shows the new state.
+            </p>
+          ) : (
+            <Failure error={isStopped && causeOf(error) === stop ? null : error} />
+          )}
+          <div class="actions">
+            {canCancel ? (
+              <button type="button" onClick={cancel}>
+                {isRunning || progress.text === "" ? "Cancel" : "Close"}
+              </button>
+            ) : null}
+            <button
+              type="submit"
+              class={isDangerous ? "dangerous" : "primary"}
+              disabled={isRunning || !isReady || (phrase !== "" && typed !== phrase)}
+            >
+              {isRunning ? "Please wait …" : action}
+            </button>
+          </div>
+        </footer>
       </form>
     </dialog>
   );

@@ -1,10 +1,11 @@
 import type { VNode } from "preact";
-import { useRef, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { findBackups } from "../../admin/backups.ts";
 import { countKeys, readHistory } from "../../admin/facts.ts";
-import { Stopped } from "../../admin/operation.ts";
+import { causeOf } from "../../admin/operation.ts";
 import type { Guarded, GuardOptions, Stage } from "../../admin/safety.ts";
 import { hasCode } from "../../client/error.ts";
+import { namespacePattern } from "../../protocol/limits.ts";
 import { formatBytes, formatCount } from "../model/format.ts";
 import { allows } from "../model/scope.ts";
 import { formatTotal } from "../model/total.ts";
@@ -13,7 +14,7 @@ import { Outdated, type Work } from "../parts/dialog.tsx";
 import { useLoad, useSettled } from "../parts/hooks.ts";
 import { Checkbox } from "../parts/inputs.tsx";
 import { Loading } from "../parts/loading.tsx";
-import type { UndoPoint } from "../parts/undo-points.ts";
+import type { Undone } from "../parts/undo-points.ts";
 import { hasKeys } from "../store/keys.ts";
 
 export interface Losses {
@@ -24,6 +25,7 @@ export interface Losses {
   /** Runs the operation as the user has confirmed it, shows its stages, and offers its undo afterwards. */
   readonly guard: <Result>(
     work: Work,
+    undone: Undone,
     operate: (options: GuardOptions) => Promise<Result>,
   ) => Promise<Result>;
 }
@@ -37,7 +39,7 @@ const maxKeptKeys = 1500;
  * @param source what replaces the keys; null if the namespace is deleted.
  */
 export function useLosses(namespace: string, source: "the backup" | "the file" | null): Losses {
-  const { store, scope, undo } = useApp();
+  const { store, scope } = useApp();
   const [isWanted, setWanted] = useState(true);
   // Each has the name of a namespace, so that it does not hold for another target.
   const [withoutBackup, setWithoutBackup] = useState<string | null>(null);
@@ -66,50 +68,58 @@ export function useLosses(namespace: string, source: "the backup" | "the file" |
         ? null
         : "your token lacks the admin permission";
   const isEmpty = data?.total?.count === 0;
-  /** The attempts of this dialog share their safety backup. */
-  const attempts = useRef(new Map<string, { effect: Guarded; point: UndoPoint | null }>());
-  const guard: Losses["guard"] = async ({ signal, report }, operate) => {
-    const earlier = attempts.current.get(namespace)?.effect;
-    let point = attempts.current.get(namespace)?.point ?? null;
-    const isUncertain = earlier?.outcome === "unknown";
-    if (isEmpty && !isUncertain && (await hasKeys(store.open(namespace), ""))) {
-      reload();
-      throw new Outdated(`${namespace} has keys now`);
-    }
-    let backup = earlier?.safetyBackup?.id;
-    const keep = (next: UndoPoint | null): void => {
-      undo.replace(point, next);
-      point = next;
+  const guard: Losses["guard"] = ({ report, resume, offerUndo }, undone, operate) => {
+    const describe = (effect?: Guarded): string =>
+      effect?.outcome === "unknown"
+        ? `${namespace} may have lost its keys already.`
+        : `${namespace} has kept its keys.`;
+    const show = (effect: Guarded): void => {
+      if (effect.outcome !== "unknown") offerUndo(namespace, null);
+      report(describe(effect));
     };
-    const unknown = `${namespace} may have lost its keys already.`;
-    const unchanged = isUncertain ? unknown : `${namespace} has kept its keys.`;
-    const onProgress = (stage: Stage): void => {
-      if (stage.stage === "backed_up") backup = stage.backup.id;
-      else if (stage.stage !== "committing") report(`${describeStage(stage)} ${unchanged}`);
-      else {
-        // The page may be closed before the response arrives.
-        if (backup !== undefined) keep({ namespace, timeMs: point?.timeMs ?? Date.now(), backup });
-        report("The last step runs, and cannot be stopped.", false);
+    return resume(namespace, show, async ({ signal, earlier }) => {
+      if (isEmpty && earlier?.outcome !== "unknown" && (await hasKeys(store.open(namespace), ""))) {
+        reload();
+        throw new Outdated(`${namespace} has keys now`);
       }
-    };
-    report(unchanged);
-    try {
+      const onProgress = (stage: Stage): void => {
+        if (stage.stage === "committing") {
+          // The page may be closed before the response arrives.
+          offerUndo(namespace, stage.backup && { ...undone, backup: stage.backup.id });
+          report("The last step runs, and cannot be stopped.", false);
+        } else if (stage.stage !== "backed_up")
+          report(`${describeStage(stage)} ${describe(earlier)}`);
+      };
+      report(describe(earlier));
       const safety = isWanted && obstacle === null;
-      return await operate({ signal, onProgress, earlier, safety, dropHistory });
-    } catch (error) {
-      const { effect } = error as Stopped<Guarded>;
-      if (error instanceof Stopped) {
-        if (hasCode(error.cause, "history_not_kept")) setRefusedForHistory(namespace);
-        if (effect.outcome !== "unknown") keep(null);
-        attempts.current.set(namespace, { effect, point });
-        report(effect.outcome === "unknown" ? unknown : unchanged);
-      }
+      return operate({ signal, onProgress, earlier, safety, dropHistory });
+    }).catch((error: unknown) => {
+      if (hasCode(causeOf(error), "history_not_kept")) setRefusedForHistory(namespace);
       throw error;
-    }
+    });
   };
+  const refusal = !namespacePattern.test(namespace)
+    ? "A name has 1 to 63 of a-z, 0-9, - and _, with a letter or digit at both ends."
+    : !allows(scope, "write", namespace) &&
+      `Your token lacks the write permission for all keys of ${namespace}.`;
+  if (refusal && source !== null)
+    return { isReady: false, guard, notice: <p class="notice warning">{refusal}</p> };
   if (!isReady) return { isReady, guard, notice: <Loading /> };
-  if (isEmpty && source !== null)
-    return { isReady, guard, notice: <p>{namespace} has no keys to lose.</p> };
+  if (isEmpty && source !== null) {
+    const text =
+      data.history?.exists === false
+        ? "does not exist, so this creates it. Access tokens that a deletion has revoked stay revoked."
+        : "has no keys to lose.";
+    return {
+      isReady,
+      guard,
+      notice: (
+        <p>
+          {namespace} {text}
+        </p>
+      ),
+    };
+  }
   const { total, history, backups } = data;
   // Only the store knows the size of the values.
   const asksForHistory =

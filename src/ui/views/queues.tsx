@@ -1,6 +1,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { countKeys } from "../../admin/facts.ts";
+import { passLetters } from "../../admin/letters.ts";
 import type { Connection } from "../../client/connection.ts";
 import { checkName } from "../../structures/keys.ts";
 import { QueueAdmin } from "../../structures/queue/admin.ts";
@@ -249,19 +250,20 @@ function LettersDialog({ connection, verb, name, onClose, ...asked }: LettersDia
   const prefix = prefixOf(name);
   const all = useLoad((signal) => countKeys(connection, prefix, signal), [], letter === null);
   const total = letter === null ? all.data?.count : 1;
+  const [done, setDone] = useState(0);
   const isRetry = verb === "Retry";
   const describe = (count: number): string =>
     `${isRetry ? "Retried" : "Deleted"} ${formatCount(count, "dead letter")}.`;
-  const act = async ({ signal, report }: Work): Promise<void> => {
+  const act = async ({ signal, report, resume }: Work): Promise<void> => {
     const kv = queueClientOf(connection);
     const admin = new QueueAdmin(kv, name);
-    const onProgress = (count: number): void => {
+    const show = (count: number): void => {
       report(describe(count));
-      signal.throwIfAborted();
+      setDone(count);
     };
-    if (letter === null) onProgress(0);
+    const pass = isRetry ? "retryAll" : "deleteAllDead";
     const count = await (letter === null
-      ? admin[isRetry ? "retryAll" : "deleteAllDead"]({ upTo: all.data!.revision, onProgress })
+      ? resume(name, show, (control) => passLetters(admin, pass, all.data!.revision, control))
       : admin[isRetry ? "retryLetters" : "deleteLetters"]([letter]));
     if (letter !== null && count === 0) {
       const [now] = (await findLetters(kv, { prefix, start: letter.name, text: "" }, signal))
@@ -276,7 +278,7 @@ function LettersDialog({ connection, verb, name, onClose, ...asked }: LettersDia
   };
   return (
     <ConfirmDialog
-      title={`${verb} ${total === undefined ? "dead letters" : formatCount(total, "dead letter")}`}
+      title={`${verb} ${total === undefined ? "dead letters" : formatCount(total - done, "dead letter")}`}
       action={verb}
       isDangerous={!isRetry}
       isReady={total !== undefined}

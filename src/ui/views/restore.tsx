@@ -13,21 +13,15 @@ interface RestoreDialogProps {
   readonly namespace: string;
   /** The id of the backup. */
   readonly id: string;
-  readonly timeMs: number;
   readonly onDone: () => void;
   readonly onClose: () => void;
 }
 
-export function RestoreDialog({
-  namespace,
-  id,
-  timeMs,
-  onDone,
-  onClose,
-}: RestoreDialogProps): VNode {
-  const { store, notify } = useApp();
+export function RestoreDialog({ namespace, id, onDone, onClose }: RestoreDialogProps): VNode {
+  const { store, notify, undo } = useApp();
   const [target, setTarget] = useState(namespace);
   const { data, error } = useLoad((signal) => readManifest(store.open(namespace), id, signal), []);
+  const time = data && formatTime(data.created * 1000);
   const { notice, isReady, guard } = useLosses(target, "the backup");
   return (
     <ConfirmDialog
@@ -37,7 +31,9 @@ export function RestoreDialog({
       isReady={isReady && data !== null}
       phrase={target}
       onConfirm={async (work) => {
-        await guard(work, (options) => restoreBackup(store, data!, target, options));
+        const undone = { action: `the restore of the backup of ${time}`, source: namespace };
+        await guard(work, undone, (options) => restoreBackup(work.store, data!, target, options));
+        undo.replace({ namespace: target, backup: id });
         notify(`The backup was restored into ${target}`);
         onDone();
       }}
@@ -46,9 +42,9 @@ export function RestoreDialog({
       <Failure error={error} />
       {data && (
         <p>
-          The backup of {formatTime(timeMs)}, with {formatCount(data.count, "key")}, replaces all
-          keys of the target, including logs: it cannot leave out a prefix. To keep those keys,
-          enter a new name.
+          The backup of {time}, with {formatCount(data.count, "key")}, replaces all keys of the
+          target, including logs: it cannot leave out a prefix. To keep those keys, enter a new
+          name.
         </p>
       )}
       <label class="field">

@@ -18,25 +18,19 @@ export function Undo({ onDone }: { readonly onDone: () => void }): VNode {
   const [asked, setAsked] = useState<UndoPoint | null>(null);
   const isShown = (point: UndoPoint): boolean =>
     "backup" in point
-      ? !("namespace" in route) || route.namespace === point.namespace
+      ? !("namespace" in route) || [point.namespace, point.source].includes(route.namespace)
       : // A read of the history would wake the namespace on other pages.
         route.page === "keys" &&
         route.namespace === point.namespace &&
         (scope?.prefixes.some((each) => point.prefix.startsWith(each)) ?? true);
-  const dialog = {
-    onDone: () => {
-      undo.replace(asked, null);
-      onDone();
-    },
-    onClose: () => setAsked(null),
-  };
+  const dialog = { onDone, onClose: () => setAsked(null) };
   return (
     <>
       {undo.points
         .filter((point) => (scope?.can.includes("write") ?? true) && isShown(point))
         .slice(0, maxShown)
         .map((point) => (
-          <Offer key={point.timeMs} point={point} onAsk={() => setAsked(point)} />
+          <Offer key={JSON.stringify(point)} point={point} onAsk={() => setAsked(point)} />
         ))}
       {asked === null ? null : "backup" in asked ? (
         <RestoreDialog {...asked} id={asked.backup} {...dialog} />
@@ -50,32 +44,33 @@ export function Undo({ onDone }: { readonly onDone: () => void }): VNode {
 /** Appears only if the token can read the backup or the history. */
 function Offer({ point, onAsk }: { point: UndoPoint; onAsk: () => void }): VNode | null {
   const { store, isEditing, undo } = useApp();
-  const { data: isKept } = useLoad(async (signal) => {
+  const { data: timeMs } = useLoad(async (signal) => {
     const connection = store.open(point.namespace);
-    if ("backup" in point) return !!(await readManifest(connection, point.backup, signal));
-    return ((await readHistory(connection, signal)).readable_from ?? Infinity) <= point.revision;
+    if ("backup" in point)
+      return (await readManifest(connection, point.backup, signal)).created * 1000;
+    const { readable_from: oldest } = await readHistory(connection, signal);
+    return (oldest ?? Infinity) <= point.revision ? point.timeMs : null;
   }, []);
-  if (!isKept) return null;
+  if (timeMs === null) return null;
   return (
     <div class="paused undo row">
       <p role="status">
-        {formatTime(point.timeMs)}:{" "}
         {"backup" in point ? (
-          `a safety backup has the previous keys of ${point.namespace}.`
+          `To undo ${point.action ?? "the change"}: the safety backup of ${formatTime(timeMs)} has the previous keys of ${point.namespace}.`
         ) : (
           <>
-            keys with the prefix <KeyText text={point.prefix} /> were deleted after revision{" "}
-            {point.revision}.
+            To undo the deletion of {formatTime(timeMs)}: revision {point.revision} has the previous
+            keys with the prefix <KeyText text={point.prefix} />.
           </>
         )}
-        {isEditing ? "" : " Turn on edit mode to undo this."}
+        {isEditing ? "" : " Turn on edit mode first."}
       </p>
       {isEditing ? (
         <button type="button" onClick={onAsk}>
           Undo …
         </button>
       ) : null}
-      <button type="button" class="quiet" onClick={() => undo.replace(point, null)}>
+      <button type="button" class="quiet" onClick={() => undo.replace(point)}>
         Dismiss
       </button>
     </div>

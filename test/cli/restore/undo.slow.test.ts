@@ -45,6 +45,24 @@ describe("The undo command of del --prefix", () => {
     expect(commandAfter("To continue", await cli.run([...undo, "-y"], failing))).toEqual(undo);
   });
 
+  test("is printed if the outcome of the first request is unknown", async () => {
+    const cli = await open();
+    const fetch = async (url: string, init?: RequestInit): Promise<Response> => {
+      const response = await cli.fetch(url, init);
+      const lost = {
+        code: "outcome_unknown",
+        outcome: "unknown",
+        retryable: false,
+        detail: "lost",
+      };
+      return init?.method === "DELETE" ? Response.json(lost, { status: 500 }) : response;
+    };
+    const deletion = await cli.run(["del", "--prefix", "o/"], { fetch });
+    expect(await cli.values()).toEqual({ other: "old" });
+    await cli.output([...commandAfter("to undo this", deletion), "--yes"]);
+    expect(await cli.values()).toEqual(orders);
+  });
+
   test("covers all batches after a lost response, and warns of writes between them", async () => {
     const cli = await open(numbered(1001, "old"));
     const before = await cli.revision();

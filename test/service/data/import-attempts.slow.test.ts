@@ -149,6 +149,35 @@ test("An import continues at the next line once the store has refused its floor"
     expect(Number(keys[0].name.slice(2)) + (await count(world)).count).toBe(1500);
   }));
 
+test.each([false, true])(
+  "An import that is cancelled three times over a slow link counts all stored keys; overwrite: %s",
+  (overwrite) =>
+    inWorld({ weather: { roundTripMs: () => 400, jitter: 0 } }, async (world) => {
+      // A file takes 3 s to arrive, also after its sender has given up.
+      const connection = connect(world, (send, _, url) =>
+        url.includes("overwrite=") ? world.pause(3000).then(send) : send(),
+      );
+      const upload = uploadOf(6000);
+      let earlier: ImportEffect | undefined;
+      const totals: number[] = [];
+      for (const moment of ["progress", "progress", "upload"]) {
+        const stop = new AbortController();
+        if (moment === "upload") void world.pause(2500).then(() => stop.abort());
+        const control = { overwrite, earlier, signal: stop.signal, onProgress: () => stop.abort() };
+        earlier = await addUpload(connection, upload, control).then(
+          () => expect.unreachable(),
+          (reason: unknown) => (reason as Stopped<ImportEffect>).effect,
+        );
+        await world.pause(60_000);
+        totals.push((await count(world)).count);
+        expect(earlier).toEqual({ imported: totals.at(-1), isUncertain: false });
+      }
+      expect([totals[0]! < totals[1]!, totals[2]]).toEqual([true, totals[1]]);
+      const result = await addUpload(connection, upload, { overwrite, earlier });
+      expect(result).toMatchObject({ imported: 6000, kept: 0 });
+    }),
+);
+
 test("Cancelling stops the store, and counts the keys that it has written", () =>
   inWorld({ weather: { roundTripMs: () => 400, jitter: 0 } }, async (world) => {
     const stop = new AbortController();

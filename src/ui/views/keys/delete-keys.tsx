@@ -1,8 +1,8 @@
 import type { VNode } from "preact";
-import { useRef, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { type Deletion, deleteRange } from "../../../admin/delete.ts";
 import { countKeys } from "../../../admin/facts.ts";
-import { AdminError, causeOf, type Stopped } from "../../../admin/operation.ts";
+import { AdminError, causeOf } from "../../../admin/operation.ts";
 import { collectionsWrittenBy } from "../../../structures/collection/inspect.ts";
 import { formatCount } from "../../model/format.ts";
 import { formatTotal } from "../../model/total.ts";
@@ -11,7 +11,6 @@ import { ConfirmDialog, Outdated, type Work } from "../../parts/dialog.tsx";
 import { Failure } from "../../parts/failure.tsx";
 import { useLoad } from "../../parts/hooks.ts";
 import { KeyText } from "../../parts/text.tsx";
-import type { UndoPoint } from "../../parts/undo-points.ts";
 import { IndexWarning } from "./index-notices.tsx";
 import { UndoHint } from "./undo-hint.tsx";
 
@@ -21,35 +20,38 @@ interface DeleteKeysProps {
   readonly onClose: () => void;
 }
 
+const describe = ({ deleted, isUncertain }: Deletion): string =>
+  `Deleted ${isUncertain ? "at least " : ""}${formatCount(deleted, "key")}`;
+
 /** Deletes all keys with a prefix. */
 export function DeleteKeysDialog({ namespace, prefix, onClose }: DeleteKeysProps): VNode {
-  const { store, notify, undo } = useApp();
+  const { store, notify } = useApp();
   const connection = store.open(namespace);
   const [isGrowing, setGrowing] = useState(false);
-  const { data, error, isLoading } = useLoad(
+  const { data, error, isLoading, reload } = useLoad(
     (signal) => countKeys(connection, prefix, signal),
-    [isGrowing],
+    [],
   );
-  const earlier = useRef<Deletion | null>(null);
-  const point = useRef<UndoPoint | null>(null);
-  const remove = async ({ signal, report }: Work): Promise<void> => {
-    const onProgress = (deletion: Deletion): void => {
-      const { deleted, isUncertain, undoRevision: revision } = (earlier.current = deletion);
-      report(`Deleted ${isUncertain ? "at least " : ""}${formatCount(deleted, "key")}.`);
-      if (revision !== null && point.current === null)
-        undo.replace(null, (point.current = { namespace, timeMs: Date.now(), prefix, revision }));
+  const remove = async ({ report, resume, offerUndo }: Work): Promise<void> => {
+    let hasBegun = false;
+    const show = (deletion: Deletion): void => {
+      const revision = deletion.undoRevision;
+      hasBegun = revision !== null;
+      report(`${describe(deletion)}.`);
+      offerUndo(namespace, revision === null ? null : { prefix, revision });
     };
-    const before = earlier.current?.deleted ?? 0;
     // The count of a prefix with steady writes would never be current.
-    const confirmed = data?.isComplete && !isGrowing ? data.count - before : undefined;
-    report(`Deleted ${formatCount(before, "key")}.`);
+    const confirmed = data?.isComplete && !isGrowing ? data.count : undefined;
+    report("");
     try {
-      const options = { signal, onProgress, confirmed, earlier: earlier.current };
-      const { deleted } = await deleteRange(connection, prefix, options);
-      notify(`Deleted ${formatCount(deleted, "key")}`);
+      const deletion = await resume(prefix, show, (control) =>
+        deleteRange(connection, prefix, { ...control, confirmed }),
+      );
+      notify(describe(deletion));
     } catch (reason) {
-      onProgress((reason as Stopped<Deletion>).effect);
+      reload();
       if (!(causeOf(reason) instanceof AdminError)) throw reason;
+      if (!hasBegun) report("");
       setGrowing(true);
       throw new Outdated("more keys have this prefix now");
     }

@@ -1,18 +1,23 @@
 import type { VNode } from "preact";
-import { useEffect, useId, useRef, useState } from "preact/hooks";
+import { useId, useState } from "preact/hooks";
 import { retryMs } from "../../../admin/backups.ts";
 import type { Imported, ImportEffect } from "../../../admin/import/run.ts";
-import { addUpload, pieceOf, previewUpload, type Upload } from "../../../admin/import/upload.ts";
-import { Stopped } from "../../../admin/operation.ts";
+import {
+  addUpload,
+  countDistinct,
+  pieceOf,
+  previewUpload,
+  type Upload,
+} from "../../../admin/import/upload.ts";
 import { replaceKeys } from "../../../admin/replace.ts";
 import { QuorumKVError } from "../../../client/error.ts";
 import { statedFormats } from "../../../files/formats.ts";
 import { describeDifferences } from "../../../files/report/summary.ts";
 import type { ProblemFields } from "../../../protocol/problem.ts";
 import { collectionsWrittenBy } from "../../../structures/collection/inspect.ts";
-import { formatCount, toSentence } from "../../model/format.ts";
+import { formatCount, formatNumber, toSentence } from "../../model/format.ts";
 import { useApp } from "../../parts/context.ts";
-import { ConfirmDialog, type Work } from "../../parts/dialog.tsx";
+import { ConfirmDialog, type Remarks, type Work } from "../../parts/dialog.tsx";
 import { Failure } from "../../parts/failure.tsx";
 import { readFile } from "../../parts/files.ts";
 import { useLoad, useSettled } from "../../parts/hooks.ts";
@@ -21,6 +26,7 @@ import { KeyText } from "../../parts/text.tsx";
 import { discoverCollections } from "../../store/collections.ts";
 import { useLosses } from "../losses.tsx";
 import { IndexWarning } from "./index-notices.tsx";
+import { KeyList } from "./key-list.tsx";
 
 interface ImportFileProps {
   readonly namespace: string;
@@ -29,7 +35,6 @@ interface ImportFileProps {
 /** Writes the keys of a file, after it has shown them. */
 export function ImportFile({ namespace }: ImportFileProps): VNode {
   const [file, setFile] = useState<File | null>(null);
-  const [kept, setKept] = useState<Imported | null>(null);
   return (
     <>
       <label class="file">
@@ -44,54 +49,37 @@ export function ImportFile({ namespace }: ImportFileProps): VNode {
           }}
         />
       </label>
-      {file !== null ? (
-        <ImportDialog
-          namespace={namespace}
-          file={file}
-          onKept={setKept}
-          onClose={() => setFile(null)}
-        />
-      ) : kept === null ? null : (
-        <KeptDialog {...kept} onClose={() => setKept(null)} />
-      )}
+      {file && <ImportDialog namespace={namespace} file={file} onClose={() => setFile(null)} />}
     </>
   );
 }
 
 /** Returns a function that adds the `total` keys of a file, and reports in its dialog how far it has got. */
 function useImport(namespace: string) {
-  const { store, notify } = useApp();
+  const { notify } = useApp();
   return async (
-    work: Work,
+    { store, report, resume }: Work,
     upload: Upload,
     total: number,
     overwrite: boolean,
-  ): Promise<Imported> => {
+  ): Promise<Remarks | void> => {
     const keys = formatCount(total, "key");
-    let shown = 0;
-    const report = ({ imported, isUncertain }: ImportEffect): void => {
-      shown = Math.min(total, isUncertain ? Math.max(shown, imported) : imported);
-      work.report(
-        `Imported ${isUncertain ? "at least " : ""}${shown.toLocaleString("en")} of ${keys}.`,
+    const show = ({ imported, isUncertain }: ImportEffect): void =>
+      report(
+        `Imported ${isUncertain ? "at least " : ""}${formatNumber(Math.min(total, imported))} of ${keys}.`,
       );
-    };
-    work.report(`Importing ${keys} …`);
-    const control = { signal: work.signal, overwrite, onProgress: report };
-    try {
-      const result = await addUpload(store.connect(namespace, retryMs), upload, control);
-      notify(`${formatCount(result.imported, "key")} imported`);
-      return result;
-    } catch (error) {
-      if (!(error instanceof Stopped)) throw error;
-      report(error.effect as ImportEffect);
-      throw error.cause;
-    }
+    report(`Importing ${keys} …`);
+    const result = await resume(upload, show, (control) =>
+      addUpload(store.connect(namespace, retryMs), upload, { ...control, overwrite }),
+    );
+    const imported = Math.min(result.imported, total - result.kept);
+    if (result.kept > 0) return describeKept({ ...result, imported });
+    notify(`${formatCount(imported, "key")} imported`);
   };
 }
 
 interface ImportDialogProps extends ImportFileProps {
   readonly file: File;
-  readonly onKept: (result: Imported) => void;
   readonly onClose: () => void;
 }
 
@@ -101,7 +89,7 @@ const textFields = [
   ["encoding", "Encoding", "UTF-8"],
 ] as const;
 
-function ImportDialog({ namespace, file, onKept, onClose }: ImportDialogProps): VNode {
+function ImportDialog({ namespace, file, onClose }: ImportDialogProps): VNode {
   const { store, notify } = useApp();
   const connection = store.open(namespace);
   const add = useImport(namespace);
@@ -113,7 +101,7 @@ function ImportDialog({ namespace, file, onKept, onClose }: ImportDialogProps): 
     async (signal) => {
       const upload = { ...settled, bytes: await readFile(file) };
       const preview = await previewUpload(connection, upload, replace, signal);
-      return { ...preview, upload, settled, replace };
+      return { ...preview, imported: countDistinct(preview), upload, settled, replace };
     },
     [file, settled, replace],
   );
@@ -123,7 +111,7 @@ function ImportDialog({ namespace, file, onKept, onClose }: ImportDialogProps): 
     [connection],
     data !== null && data.imported > data.keys.length,
   );
-  const names = data?.keys.map(({ key }) => key) ?? [];
+  const names = [...new Set(data?.keys.map(({ key }) => key))];
   const touched = new Set([...collectionsWrittenBy(names), ...(others ?? [])]);
   const losses = useLosses(namespace, "the file");
   const isChecked = data?.settled === fields && data.replace === replace && error === null;
@@ -140,13 +128,14 @@ function ImportDialog({ namespace, file, onKept, onClose }: ImportDialogProps): 
       onConfirm={async (work) => {
         const { upload, imported } = data!;
         if (replace) {
-          const { result } = await losses.guard(work, (options) =>
-            replaceKeys(store, namespace, [pieceOf(upload)], options),
+          const { result } = await losses.guard(
+            work,
+            { action: `the import of ${file.name}` },
+            (options) => replaceKeys(work.store, namespace, [pieceOf(upload)], options),
           );
           return notify(`${formatCount(result.imported, "key")} imported`);
         }
-        const result = await add(work, upload, imported, overwrite);
-        if (result.kept > 0) onKept(result);
+        return add(work, upload, imported, overwrite);
       }}
       onClose={onClose}
     >
@@ -193,7 +182,13 @@ function ImportDialog({ namespace, file, onKept, onClose }: ImportDialogProps): 
       <Checkbox isChecked={replace} onChange={setReplace}>
         Delete all other keys (needs an export file)
       </Checkbox>
-      <Failure error={error} />
+      {columns?.length ? (
+        <p class="notice" role="status">
+          {toSentence((error as Error).message)}.
+        </p>
+      ) : (
+        <Failure error={error} />
+      )}
       {!isChecked ? null : (
         <>
           <p>
@@ -213,36 +208,16 @@ function ImportDialog({ namespace, file, onKept, onClose }: ImportDialogProps): 
   );
 }
 
-function KeptDialog(props: Imported & { readonly onClose: () => void }): VNode {
-  const { imported, kept, keptNames, onClose } = props;
-  const dialog = useRef<HTMLDialogElement>(null);
-  useEffect(() => dialog.current!.showModal(), []);
-  const title = `Kept ${formatCount(kept, "key")}`;
-  return (
-    <dialog ref={dialog} aria-label={title} onClose={onClose}>
-      <form method="dialog">
-        <h2>{title}</h2>
-        <p>
-          Imported {formatCount(imported, "key")}. These were left as they are, because their value,
-          metadata or expiry differs from the file:
-        </p>
-        <KeyList names={keptNames.slice(0, 20)} total={kept} />
-        <p>To replace them, import the file again with “Overwrite keys that have another value”.</p>
-        <div class="actions">
-          <button type="submit">Close</button>
-        </div>
-      </form>
-    </dialog>
-  );
-}
-
-const KeyList = ({ names, total }: { names: readonly string[]; total: number }): VNode => (
-  <ul>
-    {names.map((key) => (
-      <li key={key}>
-        <KeyText text={key} />
-      </li>
-    ))}
-    {total > names.length ? <li>…</li> : null}
-  </ul>
-);
+const describeKept = ({ imported, kept, keptNames }: Imported): Remarks => ({
+  title: `Kept ${formatCount(kept, "key")}`,
+  content: (
+    <>
+      <p>
+        Imported {formatCount(imported, "key")}. These were left as they are, because their value,
+        metadata or expiry differs from the file:
+      </p>
+      <KeyList names={keptNames.slice(0, 20)} total={kept} />
+      <p>To replace them, import the file again with “Overwrite keys that have another value”.</p>
+    </>
+  ),
+});

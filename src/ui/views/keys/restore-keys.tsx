@@ -1,14 +1,16 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { readHistory } from "../../../admin/facts.ts";
-import { restoreMissing } from "../../../admin/history/restore.ts";
+import { reasons } from "../../../admin/history/plan.ts";
+import { type Restored, restoreMissing } from "../../../admin/history/restore.ts";
 import { collectionsWrittenBy } from "../../../structures/collection/inspect.ts";
 import { formatCount } from "../../model/format.ts";
 import { useApp } from "../../parts/context.ts";
-import { ConfirmDialog, type Work } from "../../parts/dialog.tsx";
+import { ConfirmDialog, type Remarks, type Work } from "../../parts/dialog.tsx";
 import { useLoad } from "../../parts/hooks.ts";
 import { KeyText } from "../../parts/text.tsx";
 import { IgnoreIndexes, Repair } from "./index-notices.tsx";
+import { KeyList } from "./key-list.tsx";
 
 interface RestoreKeysProps {
   readonly namespace: string;
@@ -33,31 +35,41 @@ export function RestoreKeys(props: RestoreKeysProps): VNode | null {
 interface RestoreKeysDialogProps extends RestoreKeysProps {
   /** The state that the dialog suggests. */
   readonly revision?: number;
-  /** Called if that state was restored, without leaving out keys. */
+  /** Called once keys were restored. */
   readonly onDone?: () => void;
   readonly onClose: () => void;
 }
 
+const describe = ({ counts, uncertain }: Restored): string =>
+  `Restored ${uncertain > 0 ? "at least " : ""}${formatCount(counts.create, "key")}`;
+
 export function RestoreKeysDialog(props: RestoreKeysDialogProps): VNode {
   const { namespace, prefix, revision, onDone, onClose } = props;
-  const { store, notify } = useApp();
+  const { store, notify, undo } = useApp();
   const connection = store.open(namespace);
   const [state, setState] = useState(String(revision ?? ""));
   const [lines, setLines] = useState("");
   const excluded = lines.split("\n").filter((line) => line !== "");
-  const restore = async ({ signal, report }: Work): Promise<void> => {
-    const describe = (count: number): string => `Restored ${formatCount(count, "key")}.`;
-    report(describe(0));
-    const { create } = await restoreMissing(connection, prefix, state.trim(), {
-      excluded,
-      signal,
-      onProgress: ({ counts }) => report(describe(counts.create)),
-    });
-    const isSuggested = state === String(revision);
-    if (create === 0 && !isSuggested)
+  const restore = async ({ report, resume }: Work): Promise<Remarks | void> => {
+    const show = (restored: Restored): void => report(`${describe(restored)}.`);
+    const result = await resume(prefix, show, (control) =>
+      restoreMissing(connection, prefix, state.trim(), { ...control, excluded }),
+    );
+    const { counts, left } = result;
+    if (counts.create === 0 && state !== String(revision))
       throw new Error("no key of that state is missing. Choose a state just before the deletion.");
-    notify(describe(create));
-    if (isSuggested && excluded.length === 0) onDone?.();
+    if (excluded.length === 0) undo.replace({ namespace, prefix, revision: Number(state) });
+    onDone?.();
+    if (left.length === 0) return notify(`${describe(result)}.`);
+    const total = counts.skip + counts.conflict;
+    const notes = left.map(({ reason }) => reasons[reason]);
+    const content = (
+      <>
+        <p>Did not restore {formatCount(total, "key")}:</p>
+        <KeyList names={left.map(({ name }) => name)} total={total} notes={notes} />
+      </>
+    );
+    return { title: describe(result), content };
   };
   return (
     <ConfirmDialog
