@@ -63,6 +63,18 @@ describe("The undo command of del --prefix", () => {
     expect(await cli.values()).toEqual(orders);
   });
 
+  test("is printed after an interruption during the first request", async () => {
+    const cli = await open(numbered(1001, "old"));
+    const fetch = (url: string, init?: RequestInit): Promise<Response> => {
+      if (init?.method === "DELETE") process.listeners("SIGINT").at(-1)!("SIGINT");
+      return cli.fetch(url, init);
+    };
+    const before = await cli.revision();
+    const deletion = await cli.run(["del", "--prefix", "k"], { fetch });
+    expect(commandAfter("to undo this", deletion).join(" ")).toContain(`--revision ${before} `);
+    expect(Object.keys(await cli.values())).toHaveLength(1);
+  });
+
   test("covers all batches after a lost response, and warns of writes between them", async () => {
     const cli = await open(numbered(1001, "old"));
     const before = await cli.revision();
