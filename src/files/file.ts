@@ -51,6 +51,9 @@ export async function readFile(
   if (keyColumn !== undefined && keyColumn === valueColumn) {
     throw new InvalidFile("the key and the value need different columns");
   }
+  if (options.wholeRow && valueColumn !== undefined) {
+    throw new InvalidFile("the value is either one column or the whole row: choose one of them");
+  }
   const { texts, isGzip } = await decodeText(chunks, options.encoding);
   const source = new TextSource(texts);
   const start = await readStart(source);
@@ -60,7 +63,12 @@ export async function readFile(
     stated === "csv"
       ? { format: stated, lines: readTable(source, report, maxChars, options) }
       : await readJson(source, report, { ...options, maxChars, format: stated });
-  if (hasNamed(options) && !["csv", "list", "jsonl", "powershell"].includes(format)) {
+  // The fields of an object are its keys, and their contents its rows.
+  const choosesColumns = hasNamed({
+    ...options,
+    wholeRow: options.wholeRow && format !== "object",
+  });
+  if (choosesColumns && !["csv", "list", "jsonl", "powershell"].includes(format)) {
     throw needsFormat(
       `a file in the format ${format} has no columns to choose: import it without them, or choose the format list`,
     );

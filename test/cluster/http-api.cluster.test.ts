@@ -1140,6 +1140,8 @@ const elsewhere: Readonly<Record<string, string>> = {
   "parameters of /import: backup": "test/edge/backups/restore.test.ts",
   "parameters of /export: salvage": "test/service/data/salvage.slow.test.ts",
   "parameters of /import: dry_run": "test/edge/export/foreign-files.test.ts",
+  "parameters of /import: whole_row": "test/edge/export/foreign-files.test.ts",
+  "parameters of /import: other_columns": "test/edge/export/foreign-files.test.ts",
   "parameters of /import: format": "test/edge/export/dumps.slow.test.ts",
   "parameters of /import: overwrite": "test/service/data/import-conflicts.slow.test.ts",
   "parameters of /import: written": "test/service/data/import-conflicts.slow.test.ts",

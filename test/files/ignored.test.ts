@@ -63,9 +63,8 @@ describe.each([
     { is_binary: 1 },
   ])("the encoding in %j is refused, unless a flag decides", async (fields) => {
     const row = { ...pair, ...fields };
-    for (const options of [{}, { keyColumn: "key", format }]) {
-      await expect(keysOf(row, options)).rejects.toThrow("base64 with true or false");
-    }
+    await expect(keysOf(row)).rejects.toThrow("base64 with true or false");
+    expect(await keysOf(row, { keyColumn: "key" })).toEqual([pair]);
     expect(await keysOf({ ...row, base64: true })).toEqual([{ key: "a", value_b64: "eA==" }]);
     expect(await keysOf({ ...row, base64: false })).toEqual([pair]);
   });
@@ -78,21 +77,30 @@ describe.each([
     expect(await keysOf({ ...pair, ...fields })).toEqual([pair]);
   });
 
-  test.each<Row>([{ ttl: 300 }, { "expiry date": date }, { max_age: 12 }, { expires: "05/29" }])(
-    "%j beside a chosen column is refused, also if the format is stated, until it has another name",
+  test.each<Row>([{ ttl: 300 }, { "expiry date": date }, { expires: "05/29" }])(
+    "%j beside a chosen column is refused, also if the format is stated, until it is to be ignored",
     async (fields) => {
-      const row = { name: "a", ip: "1" };
+      const file = write({ name: "a", ip: "1", ...fields });
       for (const options of [{ valueColumn: "ip" }, { valueColumn: "ip", format }]) {
-        await expect(read(write({ ...row, ...fields }), options)).rejects.toThrow(
-          "to ignore it, remove it or name it unused",
-        );
-        expect(await read(write({ ...row, unused: Object.values(fields)[0] }), options)).toEqual({
+        await expect(read(file, options)).rejects.toMatchObject({ options: ["otherColumns"] });
+        expect(await read(file, { ...options, otherColumns: "ignore" })).toEqual({
           keys: [{ key: "a", value: "1" }],
-          warnings: { ignored: { unused: 1 } },
+          warnings: { ignored: { [Object.keys(fields)[0]!]: 1 } },
         });
       }
     },
   );
+
+  test("the columns beside a chosen one describe the key if they are to be used", async () => {
+    const options = { valueColumn: "ip", otherColumns: "use" } as const;
+    const row = { name: "a", ip: "1", content_type: "text/css", metadata: 5, raised_exp: 12 };
+    const key = { key: "a", value: "1", content_type: "text/css", metadata: 5 };
+    expect(await keysOf(row, options)).toEqual([key]);
+    expect(await keysOf({ ...row, expires: date }, options)).toEqual([
+      { ...key, expires: Date.parse(date) / 1000 },
+    ]);
+    await expect(keysOf({ ...row, ttl: 5, ttl_unit: "days" }, options)).rejects.toThrow("ttl_unit");
+  });
 
   test.each(["base64", "imageBase64", "data (b64)"])(
     "the chosen value column %s is decoded",

@@ -44,6 +44,18 @@ describe.skipIf(browserPath === null)("The dashboard's import", () => {
     expect(await kv.get("AT")).toBe("Austria");
   });
 
+  test("stores whole rows as JSON", async () => {
+    const { page, kv } = dashboard;
+    await choose("host,ttl\nwww,60\n");
+    await page.getByLabel("Key column").fill("host");
+    await page.getByLabel("Store each whole row as JSON").check();
+    await page.getByRole("alert").filter({ hasText: "may say when the key expires" }).waitFor();
+    await page.getByLabel("Other columns").selectOption("ignore");
+    await click("Import");
+    await page.getByText("1 key imported").waitFor();
+    expect(await kv.get("www")).toBe('{"host":"www","ttl":"60"}');
+  });
+
   test("stops at Cancel, even if its request arrives later", async () => {
     const { page, kv } = dashboard;
     const text = "key,value\nlate/1,1\nlate/2,2\n";

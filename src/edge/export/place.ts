@@ -22,4 +22,6 @@ const parametersOfOptions = {
   encoding: "encoding",
   keyColumn: "key_column",
   valueColumn: "value_column",
+  wholeRow: "whole_row",
+  otherColumns: "other_columns",
 } as const satisfies Record<FileOption, ParameterName>;

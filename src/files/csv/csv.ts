@@ -1,11 +1,13 @@
 import type { CsvError, Info } from "csv-parse/browser/esm/sync";
 import { quoteValue } from "../../protocol/json/quote.ts";
-import { isText, parseMetadataCell, toFields, toLine } from "../fields/fields.ts";
+import { parseMetadataCell, toFields, toLine, withJson } from "../fields/fields.ts";
 import type { Choices } from "../fields/ignored.ts";
 import {
   type Field,
   type Fields,
   findMeanings,
+  hasNamed,
+  isText,
   isValueMeaning,
   maxNameChars,
   type Meaning,
@@ -19,13 +21,7 @@ import type { FileLine } from "../text/lines.ts";
 import type { TextSource } from "../text/source.ts";
 import type { ImportSummary } from "../report/report.ts";
 import { splitRows } from "./rows.ts";
-import { findHeader } from "./table-header.ts";
-
-/** With `info`, the parser returns this for a row. */
-interface Parsed {
-  readonly record: readonly string[];
-  readonly info: Info;
-}
+import { findHeader, type Parse, type Parsed, rowOf, toNames } from "./table-header.ts";
 
 interface Row {
   readonly cells: readonly string[];
@@ -52,11 +48,13 @@ export async function* readTable(
         continue;
       }
       if (last === null && isRule(cells)) throw new InvalidFile(underlined);
-      if (isHeader(cells, columns)) throw new InvalidFile(repeatedHeader);
+      if (isHeader(cells, columns, choices)) throw new InvalidFile(repeatedHeader);
       if (cells[0]!.startsWith("\ufeff") || (cells[0] === "sep=" && isEmpty(cells.slice(1)))) {
         throw new InvalidFile(`begins with a byte-order mark or sep=, ${joined}`);
       }
+      checkCells(columns, cells, choices);
       last = toFields(readCells(columns, cells, report), report, "csv", choices);
+      if (choices.wholeRow) last = withJson(last, toJson(columns, cells));
       yield { text: toLine(last, report), place };
     } catch (error) {
       throw withPlace(error, place);
@@ -72,22 +70,20 @@ async function* readRows(
   named: NamedColumns,
 ): AsyncGenerator<Row> {
   // Few requests need the parser, and the Worker starts sooner without it.
-  const { parse } = await import("csv-parse/browser/esm/sync");
+  const parse = (await import("csv-parse/browser/esm/sync")).parse as unknown as Parse;
   const { dialect, skippedRows } = await findHeader(source, named, parse);
-  const options = { ...dialect, info: true, skip_empty_lines: true, relax_column_count: true };
   let before = skippedRows;
   for await (const text of splitRows(source, maxRowChars)) {
     let rows: readonly Parsed[];
     try {
       // The parser would take longer to encode the text.
-      const bytes = new TextEncoder().encode(text);
-      rows = parse(bytes, options) as unknown as readonly Parsed[];
+      rows = parse(new TextEncoder().encode(text), dialect);
     } catch (error) {
       throw explain(error, before);
     }
     for (const { record, info } of rows) {
       if (isEmpty(record)) continue;
-      yield { cells: record, place: `row ${before + info.records + info.empty_lines}` };
+      yield { cells: record, place: `row ${before + rowOf(info)}` };
     }
     before += countRows(text, rows.at(-1)?.info);
   }
@@ -98,7 +94,7 @@ function countRows(text: string, last: Info | undefined): number {
   const [after] = /(?:\r\n|\n|\r)*$/.exec(text)!;
   const lineEnds = after.match(/\r\n|\n|\r/g)?.length ?? 0;
   if (last === undefined) return lineEnds;
-  return last.records + last.empty_lines + Math.max(0, lineEnds - 1);
+  return rowOf(last) + Math.max(0, lineEnds - 1);
 }
 
 /** Spreadsheets also save rows without content. */
@@ -111,17 +107,27 @@ const isRule = (cells: readonly string[]): boolean =>
 const underlined = "underlines the names of the columns, as in Markdown: remove this row";
 
 /** True if a row names a key column and a value column, in any order. */
-function isHeader(cells: readonly string[], columns: readonly Column[]): boolean {
+function isHeader(
+  cells: readonly string[],
+  columns: readonly Column[],
+  named: NamedColumns,
+): boolean {
+  if (named.wholeRow) {
+    const texts = new Set(cells);
+    return columns.every(({ name, isNamed }) => !isNamed || texts.has(name));
+  }
   const own = columns.filter(({ meaning }) => isText(meaning));
-  const found = cells.map((cell) => {
+  const found = cells.map((cell, i) => {
     if (cell.length > maxNameChars) return null;
     const text = cell.trim().toLowerCase();
     const column = own.find(
       ({ name, alias }) =>
         name.toLowerCase() === text || (alias !== "" && alias === normalize(text)),
     );
+    if (column !== undefined) return column.meaning;
+    if (hasNamed(named) && !own.includes(columns[i]!)) return null;
     // Data like "/name" or "${value}" is no name.
-    return column?.meaning ?? (/^(?:key|name|value)[\w -]*$/.test(text) ? meaningOf(text) : null);
+    return /^(?:key|name|value)[\w -]*$/.test(text) ? meaningOf(text) : null;
   });
   return found.includes("key") && found.some(isValueMeaning);
 }
@@ -132,20 +138,56 @@ const repeatedHeader = `names the columns again, ${joined}`;
 
 interface Column {
   readonly name: string;
+  readonly isNamed: boolean;
   readonly meaning: Meaning | null;
   /** The normalized name, by which the user can have chosen the column. Empty for a usual name. */
   readonly alias: string;
 }
 
 function readColumns(cells: readonly string[], named: NamedColumns): readonly Column[] {
-  const names = cells.map((cell) => cell.trim());
-  const meanings = findMeanings(names, named);
+  const names = toNames(cells);
+  const meanings = findMeanings("column", names, named);
   refuseRepeated(names, meanings);
+  const twice = names.toSorted().find((name, i, sorted) => name === sorted[i + 1]);
+  if (named.wholeRow && twice !== undefined) {
+    throw new InvalidFile(`has two columns ${quoteValue(twice)}: give one of them another name`);
+  }
   return names.map((name, i) => ({
     name,
+    isNamed: cells[i]!.trim() !== "",
     meaning: meanings[i]!,
     alias: meaningOf(name) === null ? normalize(name) : "",
   }));
+}
+
+function checkCells(
+  columns: readonly Column[],
+  cells: readonly string[],
+  named: NamedColumns,
+): void {
+  const advice = "a value with a delimiter must be in quotes";
+  const last = cells.findLastIndex((cell) => cell !== "");
+  if (last >= columns.length) throw new InvalidFile(`has more cells than the first row; ${advice}`);
+  // A spreadsheet that has split a value fills the first row with empty cells.
+  const isBeyond = columns.slice(last).every(({ isNamed, meaning }) => !isNamed && !meaning);
+  if (isBeyond && !named.wholeRow && named.otherColumns === undefined) {
+    throw new InvalidFile(
+      `has ${quoteValue(cells[last])} in a last column without a name: ${advice}. If the column is other data, set the other columns to ignore`,
+      { options: ["otherColumns"] },
+    );
+  }
+  if (cells.length < columns.length) {
+    const count = `${cells.length} cells instead of ${columns.length}`;
+    throw new InvalidFile(`has ${count}, and begins with ${quoteValue(cells[0])}`);
+  }
+}
+
+/** Builds the text itself, since an object would put names like 2027 first. */
+function toJson(columns: readonly Column[], cells: readonly string[]): string {
+  const fields = columns.flatMap(({ name, isNamed }, i) =>
+    isNamed || cells[i] !== "" ? `${JSON.stringify(name)}:${JSON.stringify(cells[i])}` : [],
+  );
+  return `{${fields.join(",")}}`;
 }
 
 function readCells(
@@ -153,15 +195,6 @@ function readCells(
   cells: readonly string[],
   report: ImportSummary,
 ): readonly Field[] {
-  if (cells.some((cell, i) => cell !== "" && !columns[i]?.name)) {
-    throw new InvalidFile(
-      "has more cells than the first row; a value with a delimiter must be in quotes",
-    );
-  }
-  if (cells.length < columns.length) {
-    const count = `${cells.length} cells instead of ${columns.length}`;
-    throw new InvalidFile(`has ${count}, and begins with ${quoteValue(cells[0])}`);
-  }
   return columns.flatMap(({ name, meaning }, i) => {
     const cell = cells[i]!;
     if (cell.trim() === "" && !isText(meaning)) return [];

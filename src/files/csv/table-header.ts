@@ -1,4 +1,4 @@
-import type { Options } from "csv-parse/browser/esm/sync";
+import type { Info, Options } from "csv-parse/browser/esm/sync";
 import { findMeanings, findMissing, type NamedColumns } from "../fields/names.ts";
 import { InvalidFile } from "../invalid-file.ts";
 import { quoteLine } from "../json/stray-text.ts";
@@ -7,17 +7,28 @@ import type { TextSource } from "../text/source.ts";
 /** Spreadsheets also write semicolons or tabs, depending on the language and format. */
 const delimiters = [",", ";", "\t", "|"] as const;
 
-/** The longest text up to the end of the names of the columns. */
+/** The longest text, and the most rows, up to the end of the names of the columns. */
 const maxStartChars = 64 * 1024;
+const maxStartRows = 100;
 
-export type Parse = (text: string, options: Options) => readonly (readonly string[])[];
+/** With `info`, the parser returns this for a row. */
+export interface Parsed {
+  readonly record: readonly string[];
+  readonly info: Info;
+}
+
+export type Parse = (bytes: Uint8Array, options: Options) => readonly Parsed[];
 
 export interface Header {
   /** The options for the parser. */
   readonly dialect: Options;
-  /** The rows before the names of the columns. */
+  /** The rows that have been taken from the source. */
   readonly skippedRows: number;
 }
+
+/** A column without a name, like the index that pandas and R write, is called by its position. */
+export const toNames = (cells: readonly string[]): readonly string[] =>
+  cells.map((cell, i) => cell.trim() || `column ${i + 1}`);
 
 /**
  * Finds the row with the names of the columns, and skips the text before it: the line `sep=;` of Excel, the line
@@ -31,43 +42,73 @@ export async function findHeader(
   parse: Parse,
 ): Promise<Header> {
   const start = (await source.peek(maxStartChars)).slice(0, maxStartChars);
-  const lines = start.match(/(?:"[^"]*")?[^\r\n]*(?:\r\n|\n|\r|$)/g)!;
-  const skippedRows = Math.max(
-    0,
-    lines.findIndex(hasSeveralCells),
-    lines.findIndex((line) => line.trim() !== ""),
-  );
-  const rest = lines.slice(skippedRows).join("");
-  const row = withoutQuoted(lines[skippedRows]!);
-  const readings = delimiters.map((delimiter) => {
-    // A space beside the delimiter is a part of the value, unless the names have one too.
-    const trim =
-      delimiter !== "\t" && [`${delimiter} `, ` ${delimiter}`].some((s) => row.includes(s));
-    const dialect = { delimiter, trim, record_delimiter: ["\r\n", "\n", "\r"] };
-    const lenient = { to: 1, relax_quotes: true, skip_records_with_error: true };
-    const [cells = []] = parse(rest, { ...dialect, ...lenient });
-    const names = cells.map((cell) => cell.trim());
-    return { dialect, names, known: findMeanings(names, named).filter(Boolean).length };
-  });
-  const { dialect, names } = readings.toSorted(
-    (a, b) => b.known - a.known || b.names.length - a.names.length,
-  )[0]!;
+  const bytes = new TextEncoder().encode(start);
+  const { dialect, names, row, before } = delimiters
+    .map((delimiter) => readHeader(bytes, delimiter, named, parse))
+    .toSorted(
+      (a, b) => a.rank - b.rank || b.known - a.known || b.names.length - a.names.length,
+    )[0]!;
   const missing = findMissing("column", names, named);
   if (missing !== null) {
     const doubt = /\{\s*"/.test(start)
       ? `if the file is JSON, remove the text before it, from ${quoteLine(start)}. As CSV, `
       : "";
-    throw new InvalidFile(`${doubt}row ${skippedRows + 1}: ${missing.message}`, missing);
+    const cause = names.length === 0 ? "a quote is not closed" : missing.message;
+    throw new InvalidFile(`${doubt}row ${row}: ${cause}`, missing);
   }
-  source.skip(start.length - rest.length);
-  return { dialect, skippedRows };
+  const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+  source.skip(decoder.decode(bytes.subarray(0, before?.bytes ?? 0)).length);
+  return { dialect, skippedRows: rowOf(before) };
 }
 
-const withoutQuoted = (line: string): string => line.replaceAll(/"[^"]+"/g, "x");
+export const rowOf = (info?: Info): number => (info ? info.records + info.empty_lines : 0);
 
-/** A title stands alone in its row. */
-const hasSeveralCells = (line: string): boolean =>
-  !/^\s*#TYPE\s/i.test(line) &&
-  withoutQuoted(line)
-    .split(/[,;\t|]/)
-    .filter((cell) => !/^["\s]*$/.test(cell)).length > 1;
+interface Reading extends Pick<Header, "dialect"> {
+  readonly names: readonly string[];
+  /** The number of names that have a meaning. */
+  readonly known: number;
+  readonly row: number;
+  /** The lowest one is the most likely. */
+  readonly rank: number;
+  /** The position after the last title. */
+  readonly before: Info | undefined;
+}
+
+/** Returns the header that the table has with this delimiter. */
+function readHeader(
+  bytes: Uint8Array,
+  delimiter: string,
+  named: NamedColumns,
+  parse: Parse,
+): Reading {
+  const dialect = {
+    delimiter,
+    record_delimiter: ["\r\n", "\n", "\r"],
+    info: true,
+    skip_empty_lines: true,
+    relax_column_count: true,
+  };
+  const lenient = { ...dialect, relax_quotes: true, skip_records_with_error: true };
+  const rows = parse(bytes, { ...lenient, to: maxStartRows });
+  // A title stands alone in its row.
+  const found = rows.findIndex(
+    ({ record }) =>
+      !/^\s*#TYPE\s/i.test(record[0]!) &&
+      (record.filter((cell) => cell.trim() !== "").length > 1 ||
+        findMissing("column", toNames(record), { ...named, wholeRow: false }) === null),
+  );
+  const at = found === -1 ? rows.findIndex(({ record }) => record.join("").trim() !== "") : found;
+  const { record = [], info } = rows[Math.max(0, at)] ?? {};
+  const before = rows[at - 1]?.info;
+  // A space beside the delimiter is a part of the value, unless the names have one too.
+  const trimmed = { ...lenient, trim: delimiter !== "\t", to: 1 };
+  const cells = parse(bytes.subarray(before?.bytes ?? 0), trimmed)[0]?.record ?? record;
+  const trim = cells.join(delimiter).trim() !== record.join(delimiter).trim();
+  const names = toNames(cells);
+  const known = findMeanings("column", names, named).filter(Boolean).length;
+  // With another delimiter than the file's, the quotes of its cells stay in the text.
+  const isDoubtful = found === -1 || (known === 0 && names.some((name) => name.includes('"')));
+  const row = Math.max(1, rowOf(info));
+  const rank = isDoubtful ? maxStartChars + row : row;
+  return { dialect: { ...dialect, trim }, names, known, row, rank, before };
+}

@@ -2,16 +2,12 @@ import { parseExactJson } from "../../protocol/json/text.ts";
 import { quoteValue } from "../../protocol/json/quote.ts";
 import { maxTtlMs } from "../../protocol/limits.ts";
 import { readTime, readTtl } from "./expiry.ts";
-import { checkIgnored, type Choices } from "./ignored.ts";
+import { canBeFlag, checkIgnored, type Choices } from "./ignored.ts";
 import { isBrokenJson, type TypedValue } from "./json-value.ts";
-import type { Field, Fields, Meaning } from "./names.ts";
+import { type Field, type Fields, hasNamed, type Meaning } from "./names.ts";
 import { without } from "../dumps/base64.ts";
 import { InvalidFile, refuseExcess } from "../invalid-file.ts";
 import type { ImportSummary } from "../report/report.ts";
-
-/** True if an empty text is a value, and not a field that was left out. */
-export const isText = (meaning: Meaning | null): boolean =>
-  meaning === "key" || meaning === "value" || meaning === "value_b64";
 
 /** Sorts the content of a row or object by its meanings, and reports what has none. */
 export function toFields(
@@ -21,13 +17,21 @@ export function toFields(
   choices: Choices,
 ): Fields {
   const fields: Partial<Record<Meaning, Field>> = {};
-  for (const field of all) if (field.meaning) fields[field.meaning] = field;
-  for (const field of all.filter(({ meaning }) => !meaning)) {
+  const isData = (field: Field): boolean =>
+    !field.meaning || (field.meaning === "base64" && hasNamed(choices) && !canBeFlag(field));
+  for (const field of all) if (!isData(field)) fields[field.meaning!] = field;
+  for (const field of all.filter(isData)) {
     checkIgnored(field, fields, format, choices);
-    report.ignore(field.name);
+    if (!choices.wholeRow) report.ignore(field.name);
   }
   return fields;
 }
+
+/** Returns the fields of a key whose value is this JSON. */
+export const withJson = (fields: Fields, json: string): Fields => ({
+  ...fields,
+  value: { name: "value", value: json, ...fields.value, json },
+});
 
 /**
  * Returns the line of an export for a key.
@@ -39,16 +43,17 @@ export function toLine(fields: Fields, report: ImportSummary): string {
   if (key === "") {
     throw new InvalidFile("the key is empty: a key must have at least one character");
   }
+  const value = readValue(fields);
   const line = {
     key,
-    ...readValue(fields),
+    ...value,
     ...readContentType(fields),
     ...readMetadata(fields),
     ...readExpiry(fields, report),
   };
   report.addKey(key);
   const statesEncoding = fields.base64 !== undefined || fields.value_b64 !== undefined;
-  report.noteValue(statesEncoding ? null : readText(fields, "value"));
+  report.noteValue(statesEncoding || value.content_type ? null : readText(fields, "value"));
   if (isBrokenJson(line)) report.count("invalid_json");
   return JSON.stringify(line);
 }
@@ -65,6 +70,9 @@ function readValue(fields: Fields): TypedValue {
   const isEncoded = readFlag(fields);
   if (value?.value && base64?.value) {
     throw new InvalidFile(`has both ${value.name} and ${base64.name}: leave one of them empty`);
+  }
+  if (value?.json !== undefined && !isEncoded && !base64?.value) {
+    return { value: value.json, content_type: "application/json" };
   }
   if (base64 !== undefined && !value?.value) {
     return { value_b64: withoutSpaces(readText(fields, "value_b64")) };

@@ -35,37 +35,49 @@ export function checkIgnored(
   format: "csv" | "list",
   choices: Choices,
 ): void {
-  if (choices.isBulkFile === true || !isSet(field)) return;
-  const [isNamed, isStated] = [hasNamed(choices), choices.format !== undefined];
-  const canKeep = format === "list" && !isNamed;
-  if (statesEncoding(field, fields) && !(canKeep && isStated)) {
-    const message = `${quoteValue(field.name)} is ${quoteValue(field.value)}, so the value may be encoded: say whether to decode it in a column or field base64 with true or false`;
-    if (!canKeep) throw new InvalidFile(message);
+  if (choices.isBulkFile === true || choices.otherColumns === "ignore" || !isSet(field)) return;
+  const name = quoteValue(field.name);
+  const refuse = (advice: string): never => {
+    const message = `${name} may say when the key expires: ${advice}`;
+    throw new InvalidFile(message, { options: ["otherColumns"] });
+  };
+  const isNamed = hasNamed(choices);
+  if (!isNamed && statesEncoding(field, fields) && !(format === "list" && choices.format)) {
+    const message = `${name} is ${quoteValue(field.value)}, so the value may be encoded: say whether to decode it in a column or field base64 with true or false`;
+    if (format === "csv") throw new InvalidFile(message);
     throw needsFormat(`${message}; to store keys and values as they are, choose the format list`);
   }
-  if (!statesTime(field, fields)) return;
-  const doubt = `${quoteValue(field.name)} may say when the key expires`;
-  const remedy = "convert it to seconds in ttl, or to a time in expires";
-  if (!isNamed) throw new InvalidFile(`${doubt}: ${remedy}, or else remove it`);
-  throw new InvalidFile(
-    `${doubt}, or be other data: to ignore it, remove it or name it unused; to use it, ${remedy}, and name the chosen columns key and value instead of choosing them`,
-  );
+  // In a table that was not made for a store, this can be the TTL of a DNS record, or the expiry of milk.
+  if (isNamed && isTime(meaningOf(field.name))) {
+    refuse("if so, set the other columns to use; if it is only data, set them to ignore");
+  }
+  if (changesUnit(field, fields) ?? (!isNamed && statesTime(field, fields))) {
+    refuse(
+      "convert it to seconds in ttl or to a time in expires, or set the other columns to ignore",
+    );
+  }
+}
+
+/** Returns null if the field has no unit for a TTL that is read. */
+function changesUnit({ name, value }: Field, { ttl }: Fields): boolean | null {
+  const [isOfTtl, isUnit, text] = [/ttl/i.test(name), /unit/i.test(name), toText(value)];
+  const givesUnit = (isOfTtl && isUnit) || ((isOfTtl || isUnit) && timeUnit.test(text));
+  return givesUnit && ttl ? isSet(ttl) && !/^s(?:ec.*)?$/i.test(text) : null;
 }
 
 function statesTime({ name, value }: Field, fields: Fields): boolean {
-  const [isOfTtl, isUnit, text] = [/ttl/i.test(name), /unit/i.test(name), toText(value)];
-  const givesUnit = (isOfTtl && isUnit) || ((isOfTtl || isUnit) && timeUnit.test(text));
-  if (givesUnit && fields.ttl) return isSet(fields.ttl) && !/^s(?:ec.*)?$/i.test(text);
   const names = [name, ...(typeof value === "object" ? Object.keys(value!) : [])];
   if (!names.some((each) => timeWords.test(toWords(each)))) return false;
   // Beside a time that is read, it is another spelling of that time.
   return !Object.entries(fields).some(([meaning, each]) => isTime(meaning) && isSet(each));
 }
 
-function statesEncoding({ name, value }: Field, fields: Fields): boolean {
-  // A longer text is no flag, but other data in base64.
-  const isFlag =
-    /^.{1,7}$/.test(toText(value)) && /b(?:ase)?64|\b(?:encoded|binary)\b/.test(toWords(name));
+/** A longer text is no flag, but other data in base64. */
+export const canBeFlag = ({ value }: Field): boolean => /^.{1,7}$/.test(toText(value));
+
+function statesEncoding(field: Field, fields: Fields): boolean {
+  const { name, value } = field;
+  const isFlag = canBeFlag(field) && /b(?:ase)?64|\b(?:encoded|binary)\b/.test(toWords(name));
   const isName = /enc|format|type/i.test(name) && encodingName.test(toText(value));
   return (isFlag || isName) && !fields.base64 && !fields.value_b64?.value && !meaningOf(name);
 }

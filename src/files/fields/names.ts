@@ -1,4 +1,5 @@
 import { quoteValue } from "../../protocol/json/quote.ts";
+import type { ColumnUse } from "../formats.ts";
 import { InvalidFile } from "../invalid-file.ts";
 
 /** The most names that an error or a report lists, and the longest one. */
@@ -32,6 +33,8 @@ export interface Field {
   readonly name: string;
   readonly value: unknown;
   readonly meaning?: Meaning | null;
+  /** The text to store for a value that is JSON. */
+  readonly json?: string;
 }
 
 /** The content of a row or object, by its meaning. */
@@ -58,50 +61,64 @@ export function meaningOf(name: string): Meaning | null {
 
 export const isTime = (meaning: string | null): boolean => /^(?:ttl|expires)/.test(meaning ?? "");
 
-/** The columns or fields that the user has named. */
+export const isValueMeaning = (meaning: Meaning | null): boolean =>
+  meaning === "value" || meaning === "value_b64";
+
+/** True if an empty text is a value, and not a field that was left out. */
+export const isText = (meaning: Meaning | null): boolean =>
+  meaning === "key" || isValueMeaning(meaning);
+
+/** What the user has said about the columns or fields. */
 export interface NamedColumns {
   readonly keyColumn?: string | undefined;
   readonly valueColumn?: string | undefined;
+  /** True if the value is the whole row or record, as JSON. */
+  readonly wholeRow?: boolean | undefined;
+  readonly otherColumns?: ColumnUse | undefined;
 }
 
 export const hasNamed = (named: NamedColumns): boolean =>
-  (named.keyColumn ?? named.valueColumn) !== undefined;
+  (named.keyColumn ?? named.valueColumn) !== undefined || named.wholeRow === true;
 
-/** Returns the meaning of each column or field; null for those that are ignored. */
+type Noun = "column" | "field";
+
+/** Returns the meaning of each column or field; null for those that are data. */
 export function findMeanings(
+  noun: Noun,
   names: readonly string[],
-  { keyColumn, valueColumn }: NamedColumns,
+  named: NamedColumns,
 ): readonly (Meaning | null)[] {
-  const isKey = keyColumn === undefined ? [] : match(names, keyColumn);
-  const isValue = valueColumn === undefined ? [] : match(names, valueColumn);
-  const normalized = names.map(normalize);
-  const hasKey = normalized.some((name, i) => name === "key" && !isValue[i]);
-  const usual = normalized.map((name) => (name === "name" && hasKey ? null : meaningOf(name)));
+  const { keyColumn, valueColumn, wholeRow, otherColumns } = named;
+  const [isKey, isValue] = [match(noun, names, keyColumn), match(noun, names, valueColumn)];
+  const hasKey = names.some((name, i) => normalize(name) === "key" && !isValue[i]);
+  const usual = names.map((name) =>
+    hasKey && normalize(name) === "name" ? null : meaningOf(name),
+  );
   const hasOtherValue = usual.some((each, i) => each === "value" && !isValue[i] && !isKey[i]);
+  const applies = (meaning: Meaning | null): boolean => {
+    if (meaning === "key") return keyColumn === undefined;
+    if (isValueMeaning(meaning)) return valueColumn === undefined && !wholeRow;
+    if (otherColumns === "ignore" || (wholeRow && meaning === "content_type")) return false;
+    // The flag belongs to the column with the name value, or else to the chosen one.
+    if (meaning === "base64") return !wholeRow && !(valueColumn !== undefined && hasOtherValue);
+    return otherColumns === "use" || !hasNamed(named);
+  };
   return usual.map((meaning, i) => {
     if (isKey[i]) return "key";
-    if (isValue[i])
-      return meaning === "value_b64" || /\bb(?:ase)?64\b/.test(toWords(names[i]!))
-        ? "value_b64"
-        : "value";
-    // In a table that was not made for a store, this can be the TTL of a DNS record, or the expiry of milk.
-    if (isTime(meaning) && hasNamed({ keyColumn, valueColumn })) return null;
-    if (keyColumn !== undefined && meaning === "key") return null;
-    // The flag belongs to the column with the name value.
-    const isOfValue = isValueMeaning(meaning) || (meaning === "base64" && hasOtherValue);
-    return valueColumn !== undefined && isOfValue ? null : meaning;
+    if (!isValue[i]) return applies(meaning) ? meaning : null;
+    const isEncoded = meaning === "value_b64" || /\bb(?:ase)?64\b/.test(toWords(names[i]!));
+    return isEncoded ? "value_b64" : "value";
   });
 }
 
-/** An exact name wins, so that "Price ($)" is not "Price (€)". */
-function match(names: readonly string[], wanted: string): readonly boolean[] {
-  const normalized = normalize(wanted);
-  const isExact = names.includes(wanted) || normalized === "";
-  return names.map((name) => (isExact ? name === wanted : normalize(name) === normalized));
+/** An exact name wins. A record can lack "Price ($)", so symbols count in a field: it is not "Price (€)". */
+function match(noun: Noun, names: readonly string[], wanted?: string): readonly boolean[] {
+  if (wanted === undefined) return [];
+  const simplify = (name: string): string =>
+    noun === "column" ? normalize(name) : name.toLowerCase().replaceAll(/[\s_-]/g, "");
+  const isExact = names.includes(wanted) || simplify(wanted) === "";
+  return names.map((name) => (isExact ? name === wanted : simplify(name) === simplify(wanted)));
 }
-
-export const isValueMeaning = (meaning: Meaning | null): boolean =>
-  meaning === "value" || meaning === "value_b64";
 
 /** @throws InvalidFile if two columns or fields have the same meaning. */
 export function refuseRepeated(names: readonly string[], found: readonly (Meaning | null)[]): void {
@@ -115,20 +132,18 @@ export function refuseRepeated(names: readonly string[], found: readonly (Meanin
 
 /** Returns the error for columns or fields that lack the key or the value; null if they have both. */
 export function findMissing(
-  noun: "column" | "field",
+  noun: Noun,
   names: readonly string[],
   named: NamedColumns,
 ): InvalidFile | null {
-  const found = findMeanings(names, named);
+  const found = findMeanings(noun, names, named);
   const missing = [
     ...(found.includes("key") ? [] : (["key"] as const)),
-    ...(found.some(isValueMeaning) ? [] : (["value"] as const)),
+    ...(named.wholeRow || found.some(isValueMeaning) ? [] : (["value"] as const)),
   ];
   if (missing.length === 0) return null;
   const wanted = missing.map((each) => quoteValue(named[`${each}Column`] ?? each));
-  const listed = names
-    .filter((name) => name !== "" && name.length <= maxNameChars)
-    .slice(0, maxNames);
+  const listed = names.filter((name) => name.length <= maxNameChars).slice(0, maxNames);
   return new InvalidFile(
     `has the ${noun}s ${listed.map((name) => quoteValue(name)).join(", ")}, but no ${noun} ${wanted.join(" or ")}: ` +
       `choose a ${noun} for the ${missing.join(" and another for the ")}`,

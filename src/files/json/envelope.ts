@@ -1,4 +1,4 @@
-import { meaningOf } from "../fields/names.ts";
+import { findMeanings, meaningOf, type NamedColumns } from "../fields/names.ts";
 import { InvalidFile } from "../invalid-file.ts";
 import type { ImportSummary } from "../report/report.ts";
 import type { TextSource } from "../text/source.ts";
@@ -21,16 +21,16 @@ const isDescription = ({ name }: OutlinedField): boolean => /^(?:header|count|mo
 const headChars = 4096;
 
 /** Returns null for another object. */
-export function findEnvelope({ fields }: Outline): Envelope | null {
+export function findEnvelope({ fields }: Outline, named: NamedColumns = {}): Envelope | null {
   const array = fields.find((field) => !isDescription(field));
   if (array === undefined) {
     const header = outlineObject(fields.find(({ name }) => name === "header")?.text ?? "");
     const isEtcd = header.fields.some(({ name }) => /^cluster_?id$/i.test(name));
     return isEtcd ? { type: "etcd", array: null } : null;
   }
-  if (!array.text.startsWith("[") || fields.some(({ name }) => meaningOf(name) === "key")) {
-    return null;
-  }
+  const isKey = (name: string): boolean =>
+    meaningOf(name) === "key" || findMeanings("field", [name], named)[0] === "key";
+  if (!array.text.startsWith("[") || fields.some(({ name }) => isKey(name))) return null;
   if (array.name === "kvs") return { type: "etcd", array };
   return array.name === "value" ? { type: "powershell", array } : null;
 }

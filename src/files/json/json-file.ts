@@ -3,6 +3,7 @@ import { recognizeOrigin } from "../dumps/origin.ts";
 import { requireValues } from "../dumps/values.ts";
 import { readExport, toExportLines } from "../export-lines.ts";
 import type { Choices } from "../fields/ignored.ts";
+import { hasNamed } from "../fields/names.ts";
 import type { FileFormat } from "../formats.ts";
 import type { ImportSummary } from "../report/report.ts";
 import { type FileLine, splitLines } from "../text/lines.ts";
@@ -13,6 +14,7 @@ import { splitElements } from "./json-elements.ts";
 import { readObject } from "./json-object.ts";
 import { convertBulk, type Convert, convertRecord, readElements } from "./json.ts";
 import { type Layout, recognizeLayout } from "./layout.ts";
+import { RecordReader } from "./record-reader.ts";
 
 /** The most text whose elements wait for a decision, however much memory there is. */
 const maxHeldChars = 64 * 1024 * 1024;
@@ -45,7 +47,7 @@ export async function readJson(
       return { format: "export", lines: readExport(texts, report) };
     }
     case "object": {
-      const lines = readObject(splitElements(source, maxChars), report, options);
+      const lines = readObject(splitElements(source, maxChars), new RecordReader(report, options));
       return { format: "object", lines };
     }
     default:
@@ -53,16 +55,14 @@ export async function readJson(
   }
 }
 
-async function chooseLayout(
-  source: TextSource,
-  { maxChars, format: stated, expectsExport }: JsonOptions,
-): Promise<Layout> {
+async function chooseLayout(source: TextSource, options: JsonOptions): Promise<Layout> {
+  const { format: stated, expectsExport } = options;
   if (stated === "object") return "object";
   if (stated === "export") return /^\s*\[/.test(await source.peek(0)) ? "export array" : "export";
-  if (stated === undefined) {
-    return recognizeLayout(source, { maxChars, single: expectsExport ? "export" : null });
+  if (stated === undefined && !hasNamed(options)) {
+    return recognizeLayout(source, { ...options, single: expectsExport ? "export" : null });
   }
-  const layout = await recognizeLayout(source, { maxChars, single: "one key" });
+  const layout = await recognizeLayout(source, { ...options, single: "one key" });
   if (layout === "export array") return "array";
   return layout === "export" || layout === "object" ? "lines" : layout;
 }
@@ -86,14 +86,15 @@ async function readRecords(
 ): Promise<Content> {
   const { maxChars, isBulkFile } = options;
   const heldChars = Math.min(maxChars, maxHeldChars);
-  const convertPlain: Convert = (element, text) =>
+  const convertPlain: Convert = (element, text, reader) =>
     isBulkFile
-      ? convertBulk(element, text, report, maxChars / 2)
-      : convertRecord(element, text, report, options, layout === "lines");
+      ? convertBulk(element, text, reader, maxChars / 2)
+      : convertRecord(element, text, reader, layout === "lines");
   const read = (format: FileFormat, elements: AsyncIterable<Element>): Content => {
     const convert =
       format === "consul" ? convertConsul : format === "etcd" ? convertEtcd : convertPlain;
-    return { format, lines: readElements(elements, report, convert) };
+    const reader = new RecordReader(report, format === "consul" ? { ...options, format } : options);
+    return { format, lines: readElements(elements, reader, convert) };
   };
   const all = splitRecords(source, report, layout, maxChars);
   if (options.format !== undefined) return read(options.format, all);
@@ -105,6 +106,7 @@ async function readRecords(
       flatten(pages, (page) => requireValues(page, "etcd", heldChars)),
     );
   }
+  if (hasNamed(options)) return read(plainFormats[layout], all);
   const { origin, elements } = await recognizeOrigin(all, heldChars);
   if (origin === null) return read(plainFormats[layout], elements);
   return read(origin, requireValues(elements, origin, heldChars));

@@ -1,40 +1,33 @@
 import { parseExactJson } from "../../protocol/json/text.ts";
 import { leaseIdPattern } from "../../protocol/limits.ts";
 import { addKeyOf } from "../export-lines.ts";
-import { isText, toFields, toLine } from "../fields/fields.ts";
-import type { Choices } from "../fields/ignored.ts";
-import {
-  type Fields,
-  findMeanings,
-  findMissing,
-  hasNamed,
-  meaningOf,
-  refuseRepeated,
-} from "../fields/names.ts";
+import { toLine, withJson } from "../fields/fields.ts";
+import { findMissing, hasNamed, meaningOf } from "../fields/names.ts";
 import { InvalidFile, withPlace } from "../invalid-file.ts";
-import type { ImportSummary } from "../report/report.ts";
 import type { FileLine } from "../text/lines.ts";
 import { type Element, type JsonObject, parseElement } from "./elements.ts";
+import type { RecordReader } from "./record-reader.ts";
 
 /** Returns the line of an export for an element. */
-export type Convert = (element: JsonObject, text: string, report: ImportSummary) => string;
+export type Convert = (element: JsonObject, text: string, reader: RecordReader) => string;
 
 /** Converts elements that each have the same form. */
 export async function* readElements(
   elements: AsyncIterable<Element>,
-  report: ImportSummary,
+  reader: RecordReader,
   convert: Convert,
 ): AsyncGenerator<FileLine> {
   for await (const { text, place } of elements) {
     if (typeof text !== "string") {
-      addKeyOf(text, report);
+      if (hasNamed(reader.choices)) throw new InvalidFile(`${place}: ${tooLong}`);
+      addKeyOf(text, reader.report);
       // Only the reader of exports can stream a value. It refuses all fields that an export lacks.
       yield { text, place };
       continue;
     }
     const element = parseElement(text, place);
     try {
-      yield { text: convert(element, text, report), place };
+      yield { text: convert(element, text, reader), place };
     } catch (error) {
       throw withPlace(error, place);
     }
@@ -42,14 +35,11 @@ export async function* readElements(
 }
 
 /** Converts an object such as those for `wrangler kv bulk put`. */
-function convertPair(
-  element: JsonObject,
-  text: string,
-  report: ImportSummary,
-  choices: Choices,
-): string {
-  const fields = readFields(element, text, report, choices);
-  const hasValue = fields.value !== undefined || fields.value_b64 !== undefined;
+function convertPair(element: JsonObject, text: string, reader: RecordReader): string {
+  const { report, choices } = reader;
+  const fields = reader.read(element, text);
+  const { value } = fields;
+  const hasValue = choices.wholeRow || value !== undefined || fields.value_b64 !== undefined;
   if (!hasValue || fields.key === undefined) {
     const names = Object.keys(element);
     const canChoose = names.some((name) => meaningOf(name) === null);
@@ -58,16 +48,23 @@ function convertPair(
     if (fields.key?.name === "name") throw new InvalidFile(namesOnly);
   }
   if (Array.isArray(fields.key?.value)) throw new InvalidFile(keyInParts);
-  return toLine(fields, report);
+  const content = choices.wholeRow ? parseExactJson(text) : value?.value;
+  if (content === null && fields.value_b64 === undefined) {
+    throw new InvalidFile(`${value!.name}: is null: give the record a value, or leave it out`);
+  }
+  // Workers KV takes only text.
+  const isJson = typeof (content ?? "") !== "string" && !choices.isBulkFile;
+  return toLine(isJson ? withJson(fields, JSON.stringify(content)) : fields, report);
 }
+
+const tooLong = "is too long to choose its fields: put this value by itself";
 
 const namesOnly =
   "key: must be of type string, but is missing; a list of names, like the output of wrangler kv key list, " +
   "has no values: get them with wrangler kv bulk get";
 
 const keyInParts =
-  'key: is a list of parts, as in Deno KV, but must be of type string: join the parts, like "users/1", ' +
-  "and write each value as text";
+  'key: is a list of parts, as in Deno KV, but must be of type string: join the parts, like "users/1"';
 
 /**
  * Converts an element of a bulk write, whose response lists the keys that have expired, however long ago.
@@ -78,7 +75,7 @@ const keyInParts =
 export function convertBulk(
   element: JsonObject,
   text: string,
-  report: ImportSummary,
+  reader: RecordReader,
   maxChars: number,
 ): string {
   if (text.length > maxChars && /[\u0100-\uffff]|\\u(?!00)/.test(text)) {
@@ -87,7 +84,7 @@ export function convertBulk(
   const [time, yearAgo] = [Number(element["expiration"]), Date.now() / 1000 - 365 * 86_400];
   const isOld = time > 0 && time < yearAgo;
   const pair = isOld ? { ...element, expiration: yearAgo } : element;
-  return convertPair(pair, text, report, { isBulkFile: true });
+  return convertPair(pair, text, reader);
 }
 
 /** The id of a lease with the time of its grant, like `10.mjkq1x2a`. */
@@ -101,50 +98,19 @@ const datedLeasePattern = /^\d+(?:-\d+)?\.[\da-z]{8,9}$/;
 export function convertRecord(
   element: JsonObject,
   text: string,
-  report: ImportSummary,
-  choices: Choices,
+  reader: RecordReader,
   isLine = false,
 ): string {
-  if (hasNamed(choices)) return convertPair(element, text, report, choices);
+  if (hasNamed(reader.choices)) return convertPair(element, text, reader);
   const { key, format, done, lease, lease_ttl: ttl, metadata_json: json } = element;
   if (isLine && key === undefined && (format === "quorumkv-export" || typeof done === "boolean"))
     return text;
   const pattern = isLine || typeof ttl === "number" ? leaseIdPattern : datedLeasePattern;
   const hasLease = typeof lease === "string" && pattern.test(lease);
   const isOfExport = hasLease || (typeof json === "string" && json !== "");
-  if (typeof key !== "string" || !isOfExport) return convertPair(element, text, report, choices);
-  report.addKey(key);
+  if (typeof key !== "string" || !isOfExport) return convertPair(element, text, reader);
+  reader.report.addKey(key);
   // The text can have several lines, and lacks the key if that is the name of its field.
   const fields = Object.entries({ ...(parseExactJson(text) as JsonObject), key });
   return JSON.stringify(Object.fromEntries(fields.filter(([, value]) => value !== null)));
-}
-
-export function readFields(
-  element: JsonObject,
-  text: string,
-  report: ImportSummary,
-  choices: Choices,
-): Fields {
-  const entries = Object.entries(element).filter(([, value]) => value !== null);
-  const names = entries.map(([name]) => name);
-  const meanings = findMeanings(names, choices);
-  refuseRepeated(names, meanings);
-  const all = entries.flatMap(([name, value], i) => {
-    const meaning = meanings[i]!;
-    if (value === "" && meaning !== null && meaning !== "metadata" && !isText(meaning)) return [];
-    const column =
-      meaning === "key" ? choices.keyColumn : meaning === "value" ? choices.valueColumn : undefined;
-    const isLiteral = column !== undefined && ["number", "boolean"].includes(typeof value);
-    if (meaning !== "metadata" && !isLiteral) return { name, meaning, value };
-    // With each digit of its numbers, which JSON.parse has rounded.
-    const exact = (parseExactJson(text) as JsonObject)[name];
-    return { name, meaning, value: isLiteral ? JSON.stringify(exact) : exact };
-  });
-  const fields = { ...toFields(all, report, "list", choices) };
-  // A field with null counts as left out, but an error about a required one names the null.
-  for (const [name, value] of Object.entries(element)) {
-    const meaning = value === null ? findMeanings([name], choices)[0] : null;
-    if (meaning === "key" || meaning === "value") fields[meaning] ??= { name, value };
-  }
-  return fields;
 }

@@ -1,5 +1,5 @@
 import { quoteValue } from "../../protocol/json/quote.ts";
-import { meaningOf } from "../fields/names.ts";
+import { meaningOf, type NamedColumns } from "../fields/names.ts";
 import { needsFormat } from "../invalid-file.ts";
 import type { TextSource } from "../text/source.ts";
 import { findEnvelope } from "./envelope.ts";
@@ -33,7 +33,7 @@ export const headerChars = 4096;
  */
 const aheadChars = 8 * 1024 * 1024 + headerChars;
 
-export interface LayoutOptions {
+export interface LayoutOptions extends NamedColumns {
   /** The longest element. */
   readonly maxChars: number;
   /** What the user has said that a single object is. */
@@ -58,7 +58,7 @@ export async function recognizeLayout(source: TextSource, options: LayoutOptions
   }
   text = await source.peek(aheadChars);
   outline = outlineObject(text);
-  const envelope = findEnvelope(outline);
+  const envelope = findEnvelope(outline, options);
   if (envelope !== null) return envelope.type;
   if (outline.end === null && outline.fields.length < maxFields) {
     text = await source.peek(options.maxChars);
@@ -90,7 +90,7 @@ const exportFields: ReadonlySet<string> = new Set([
   "done",
 ]);
 
-/** The version is a number, which no object with a field for each key has. */
+/** With a version in quotes, the object has a field for each key. */
 const isHeader = ({ fields }: Outline): boolean =>
   fields.some(({ name, text }) => name === "format" && text === '"quorumkv-export"') &&
   fields.some(({ name, text }) => name === "version" && /^\d/.test(text));
@@ -100,6 +100,8 @@ function endsWithTrailer(file: string): boolean {
   const { fields } = outlineObject(lines.slice(lines.lastIndexOf("\n") + 1));
   return (
     fields.some(({ name, text }) => name === "done" && /^(?:true|false)$/.test(text)) &&
+    // Settings can have a flag with this name.
+    (lines.trim().includes("\n") || fields.some(({ name }) => name === "count")) &&
     !fields.some(({ name }) => meaningOf(name) === "key")
   );
 }
@@ -107,7 +109,7 @@ function endsWithTrailer(file: string): boolean {
 const isValue = (field: OutlinedField | undefined): boolean =>
   meaningOf(field?.name ?? "")?.startsWith("value") ?? false;
 
-/** True for a text, null, or an object like `{"value":"1"}`: an object of keys has only these. */
+/** True for a text, null, or an object like `{"value":"1"}`: the output of `wrangler kv bulk get` has only these. */
 const canBeValue = ({ text }: OutlinedField): boolean =>
   /^["n]/.test(text) || (text.startsWith("{") && outlineObject(text).fields.some(isValue));
 
@@ -120,7 +122,7 @@ function isOneKey(fields: readonly OutlinedField[], isOneLine: boolean): boolean
   const keys = fields.filter(({ name }) => meaningOf(name) === "key");
   const named = keys.filter(({ name }) => /key/i.test(name));
   const [key, another] = named.length > 0 ? named : keys;
-  if (key === undefined || another !== undefined || /^[{n]/.test(key.text)) return false;
+  if (key === undefined || another !== undefined || key.text.startsWith("{")) return false;
   if (fields.length === maxFields || !fields.some(isValue)) return false;
   // Settings often have a field `name`, and also numbers.
   if (key.name !== "name" && !fields.every(canBeValue)) return true;

@@ -13,8 +13,11 @@ export class ImportSummary {
   /** Counts the values, and those that decode to text. Null once a value shows that the file is not unmarked base64. */
   #base64: { values: number; texts: number } | null = { values: 0, texts: 0 };
 
-  addKey(key: string): void {
-    if (!this.#keys.add(key)) this.count("repeated");
+  /** Returns false if the file has had the key before. */
+  addKey(key: string): boolean {
+    const isNew = this.#keys.add(key);
+    if (!isNew) this.count("repeated");
+    return isNew;
   }
 
   count(name: Counted): void {

@@ -308,6 +308,15 @@ describe("import", () => {
     expect(await contentOf(cli)).toEqual({ AT: "Austria" });
   });
 
+  test("stores whole rows, and asks for a decision about their expiry", async () => {
+    const cli = new CliUnderTest();
+    const args = ["import", "--key-column", "host", "--whole-row"];
+    const stdin = ["host,ttl\na,60\n"];
+    expect((await cli.run(args, { stdin })).stderr).toContain("(--other-columns)");
+    await cli.output([...args, "--other-columns", "ignore"], { stdin });
+    expect(await contentOf(cli)).toEqual({ a: '{"host":"a","ttl":"60"}' });
+  });
+
   test("reads all fields of a file for Workers KV", async () => {
     const cli = new CliUnderTest();
     const elements = [
@@ -341,7 +350,8 @@ describe("import", () => {
     ["key,value,metadata\na,1,{x}", "row 2: metadata is not JSON"],
     [Buffer.from("key,value\na,\u00e4", "latin1"), "the file is not valid UTF-8"],
     ["[1]", "element 0: must be an object with the texts key and value"],
-    ['[{"key":"a","value":1}]', "element 0: value: must be of type string, not 1"],
+    ['[{"key":1,"value":"a"}]', "element 0: key: must be of type string, not 1"],
+    ['{"cfg":{"n":1}}', /choose the format object;.* \(--format\)$/m],
     ['[{"key":"a"', "the JSON array is not valid"],
     ['{"key":"a","value":"1"}\n', "choose the format list (--format)"],
     [

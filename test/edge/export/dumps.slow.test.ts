@@ -100,18 +100,13 @@ describe("JSON Lines", () => {
   });
 
   const first = { key: "a", value: "1" };
+  test("with a list and a hash of Redis store them as JSON", async () => {
+    const rows = [{ value: ["x"], key: "l" }, first, { key: "h", type: "hash", value: { a: "1" } }];
+    expect((await imported(lines(rows))).content).toEqual({ l: '["x"]', a: "1", h: '{"a":"1"}' });
+  });
+
   test.each([
     ["a cut line", `${json(first)}\n\n{"key":"b","val`, "line 3: is not valid JSON"],
-    [
-      "a hash of Redis",
-      lines([first, { key: "h", type: "hash", value: { a: "1" } }]),
-      "line 2: value: must be of type string",
-    ],
-    [
-      "a list of Redis at the start",
-      lines([{ value: ["x"], key: "l" }, first]),
-      "line 1: value: must be of type string",
-    ],
     [
       "the keys of Deno KV",
       lines([1, 2].map((n) => ({ key: ["users", n], value: "1", versionstamp: "01" }))),

@@ -101,8 +101,8 @@ describe("a bulk file of Workers KV", () => {
   });
 
   test.each([
-    [[{ key: "a", value: 5 }], "element 0: value: must be of type string, not 5"],
-    [[{ key: "a", value: null }], "element 0: value: must be of type string, not null"],
+    [[{ key: "a", value: 5, base64: true }], "element 0: value: must be of type string, not 5"],
+    [[{ key: "a", value: null }], "element 0: value: is null"],
     [[{ key: null, value: "1" }], "element 0: key: must be of type string, not null"],
     [[{ name: "a" }], "element 0: key: must be of type string, but is missing"],
     [[{ key: "", value: "" }], "element 0: the key is empty"],

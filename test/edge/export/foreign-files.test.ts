@@ -90,6 +90,33 @@ describe("an import reads", () => {
   });
 });
 
+test("whole_row stores each row as JSON, and other_columns decides about its expiry", async () => {
+  const [store, query] = [new StoreUnderTest(), "?key_column=host&whole_row"];
+  const table = "host,ip,ttl\na,10.0.0.1,60\n";
+  expect(await problemIn(await importFile(store, table, query))).toMatchObject({
+    parameters: ["other_columns"],
+  });
+  for (const [use, expires] of [
+    ["use", String(startMs / 1000 + 60)],
+    ["ignore", null],
+  ]) {
+    await jsonIn(await importFile(store, table, `${query}&overwrite&other_columns=${use}`));
+    const response = await store.get("a");
+    expect(await response.text()).toBe('{"host":"a","ip":"10.0.0.1","ttl":"60"}');
+    expect(response.headers.get("Content-Type")).toBe("application/json");
+    expect(response.headers.get("KV-Expires")).toBe(expires);
+  }
+});
+
+test.each(['{"a":"1","b":"2","a":null}', '{"a":{"value":"1"},"b":"2","a":{"value":null}}'])(
+  "The last entry of a key counts in %s, although it is null",
+  async (file) => {
+    const store = new StoreUnderTest();
+    await jsonIn(await importFile(store, file));
+    expect(await contentOf(store)).toEqual({ b: "2" });
+  },
+);
+
 test("Keys of etcd with a lease are skipped, since the file does not tell when they end", async () => {
   const store = new StoreUnderTest();
   const kvs = [{ ...etcd.kvs[0], lease: 7587862094480113000 }, etcd.kvs[1]];
@@ -134,7 +161,7 @@ test.each<[string, string | Uint8Array, string]>([
   ["text and base64", '[{"key":"a","value":"x","value_b64":"eA=="}]', "element 0: has both value"],
   ["two expiries", '[{"key":"a","value":"x","expires":1,"expiry":2}]', "have the same meaning"],
   ["names only", '[{"name":"a"},{"name":"b"}]', "wrangler kv bulk get"],
-  ["other JSON", '{"result":[],"success":true}', '"result" must be text, not []'],
+  ["other JSON", '{"result":[],"success":true}', '"result" can be a key with a JSON value'],
   [
     "a wrong value of Consul",
     '[{"key":"a","flags":0,"value":"eA=="},{"key":"b","flags":0,"value":"é"}]',

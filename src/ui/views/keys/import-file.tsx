@@ -6,7 +6,7 @@ import { addUpload, pieceOf, previewUpload, type Upload } from "../../../admin/i
 import { Stopped } from "../../../admin/operation.ts";
 import { replaceKeys } from "../../../admin/replace.ts";
 import { QuorumKVError } from "../../../client/error.ts";
-import { statedFormats } from "../../../files/formats.ts";
+import { type ColumnUse, statedFormats } from "../../../files/formats.ts";
 import { describeDifferences } from "../../../files/report/summary.ts";
 import type { ProblemFields } from "../../../protocol/problem.ts";
 import { collectionsWrittenBy } from "../../../structures/collection/inspect.ts";
@@ -185,6 +185,25 @@ function ImportDialog({ namespace, file, onKept, onClose }: ImportDialogProps): 
           <option key={each} value={each} />
         ))}
       </datalist>
+      <label class="field">
+        <span>Other columns, like ttl and metadata</span>
+        <select
+          value={fields.otherColumns ?? ""}
+          onChange={({ currentTarget: { value } }) =>
+            setFields({ ...fields, otherColumns: value as ColumnUse | "" })
+          }
+        >
+          <option value="">Default</option>
+          <option>use</option>
+          <option>ignore</option>
+        </select>
+      </label>
+      <Checkbox
+        isChecked={fields.wholeRow ?? false}
+        onChange={(wholeRow) => setFields({ ...fields, wholeRow })}
+      >
+        Store each whole row as JSON
+      </Checkbox>
       {replace ? null : (
         <Checkbox isChecked={overwrite} onChange={setOverwrite}>
           Overwrite keys that have another value
