@@ -38,6 +38,7 @@ test.each<[string, ReadOptions]>([
   ['"";"code";"country"\r\n"1";"AT";"Austria"', named],
   [",country\nAT,Austria", { ...named, keyColumn: "column 1" }],
   // Titles.
+  ['\t"Länder, 2027"\ncode\tcountry\nAT\tAustria', named],
   [',"Länder; 2027",\n,,\n,code,country\n,AT,Austria', named],
   ['"Länder,\n2027";\n\nsep=;\ncode;country\nAT;Austria', named],
   ['Maps of 5" disks\ncode,country\nAT,Austria', named],

@@ -107,7 +107,8 @@ function readHeader(
   const names = toNames(cells);
   const known = findMeanings("column", names, named).filter(Boolean).length;
   // With another delimiter than the file's, the quotes of its cells stay in the text.
-  const isDoubtful = found === -1 || (known === 0 && names.some((name) => name.includes('"')));
+  const hasStrayQuote = known === 0 && names.some((name) => name.includes('"'));
+  const isDoubtful = found === -1 || names.length < 2 || hasStrayQuote;
   const row = Math.max(1, rowOf(info));
   const rank = isDoubtful ? maxStartChars + row : row;
   return { dialect: { ...dialect, trim }, names, known, row, rank, before };
