@@ -33,7 +33,7 @@ export class RecordReader {
     refuseRepeated(names, meanings);
     const all = Object.entries(record).flatMap(([name, value], i) => {
       const meaning = meanings[i]!;
-      const isChosen = isText(meaning) && this.#assign(meaning!, name);
+      const isChosen = isText(meaning) && this.#assign(meaning, name);
       if (value === null && meaning !== "key" && meaning !== "value") return [];
       if (value === "" && meaning !== null && meaning !== "metadata" && !isText(meaning)) return [];
       const isLiteral = isChosen && meaning !== "value_b64" && /number|boolean/.test(typeof value);
