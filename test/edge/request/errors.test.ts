@@ -40,6 +40,8 @@ const parameterRows: Readonly<Record<string, Row>> = {
   skip: ["POST /import?skip=X", "-1", "the field skip"],
   written: ["POST /import?written=X", "5-7", "like 5.2.2.0"],
   format: ["POST /import?format=X", "yaml", "consul or etcd"],
+  whole_row: ["POST /import?whole_row=X", "no", "true or false"],
+  other_columns: ["POST /import?other_columns=X", "keep", "use or ignore"],
   from: ["GET /watch?wait=1s&from=X", "first", revision],
   keep: ["PUT /history?keep=X", "1w", "from 1 s to 3660 d"],
   index: ["POST /compact?index=X", "first", "index"],
