@@ -11,7 +11,7 @@ import {
 } from "../../../admin/import/upload.ts";
 import { replaceKeys } from "../../../admin/replace.ts";
 import { QuorumKVError } from "../../../client/error.ts";
-import { statedFormats } from "../../../files/formats.ts";
+import { type ColumnUse, statedFormats } from "../../../files/formats.ts";
 import { describeDifferences } from "../../../files/report/summary.ts";
 import type { ProblemFields } from "../../../protocol/problem.ts";
 import { collectionsWrittenBy } from "../../../structures/collection/inspect.ts";
@@ -174,6 +174,25 @@ function ImportDialog({ namespace, file, onClose }: ImportDialogProps): VNode {
           <option key={each} value={each} />
         ))}
       </datalist>
+      <label class="field">
+        <span>Other columns, like ttl and metadata</span>
+        <select
+          value={fields.otherColumns ?? ""}
+          onChange={({ currentTarget: { value } }) =>
+            setFields({ ...fields, otherColumns: value as ColumnUse | "" })
+          }
+        >
+          <option value="">Default</option>
+          <option>use</option>
+          <option>ignore</option>
+        </select>
+      </label>
+      <Checkbox
+        isChecked={fields.wholeRow ?? false}
+        onChange={(wholeRow) => setFields({ ...fields, wholeRow })}
+      >
+        Store each whole row as JSON
+      </Checkbox>
       {replace ? null : (
         <Checkbox isChecked={overwrite} onChange={setOverwrite}>
           Overwrite keys that have another value
