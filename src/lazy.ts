@@ -9,6 +9,30 @@
 
 const loaders: (() => unknown)[] = [];
 
+let begunLoads = 0;
+let endedLoads = 0;
+let interruptionHandler: (() => void) | undefined;
+
+/**
+ * At its CPU limit, Cloudflare terminates a request in the middle of a statement, and keeps the isolate. A module that
+ * was loading then stays half initialised, and cannot be loaded again. Each later load calls `handler` before it returns.
+ */
+export function onInterruptedLoad(handler: () => void): void {
+  interruptionHandler = handler;
+}
+
+/**
+ * An `import()` runs its modules at once, or in the next microtask. Microtasks run in order, and a termination drops
+ * all that are queued. So two microtasks later, only an interrupted load can be missing from the count. A load
+ * that is slow, or whose request was cancelled, is counted.
+ */
+function checkEarlierLoads(): Promise<void> {
+  const position = ++begunLoads;
+  return Promise.resolve()
+    .then()
+    .then(() => (++endedLoads < position ? interruptionHandler?.() : undefined));
+}
+
 export interface Loader<T> {
   (): T | Promise<T>;
   /** Undefined until a call has succeeded. */
@@ -17,11 +41,12 @@ export interface Loader<T> {
 
 /**
  * Returns a function that calls `load` until one call has succeeded, and from then on returns its result.
- * Call `lazy` only at the top level of a module.
+ * Call `lazy` only at the top level of a module, and let `load` call `import()` before it awaits anything.
  */
 export function lazy<T extends object>(load: () => Promise<T>): Loader<T> {
   const loader: Loader<T> = () =>
-    loader.loaded ?? load().then((result) => (loader.loaded ??= result));
+    loader.loaded ??
+    Promise.all([checkEarlierLoads(), load()]).then(([, result]) => (loader.loaded ??= result));
   loaders.push(loader);
   return loader;
 }

@@ -1,4 +1,5 @@
 import type { CsvError, Info } from "csv-parse/browser/esm/sync";
+import { lazy } from "../../lazy.ts";
 import { quoteValue } from "../../protocol/json/quote.ts";
 import { isText, parseMetadataCell, toFields, toLine } from "../fields/fields.ts";
 import type { Choices } from "../fields/ignored.ts";
@@ -66,13 +67,15 @@ export async function* readTable(
   if (/^(?:(?:grand |sub-?)?totals?|sum):?$/i.test(key)) report.note({ total_row: key });
 }
 
+/** Few requests need the parser, and the Worker starts sooner without it. */
+const loadParser = lazy(() => import("csv-parse/browser/esm/sync"));
+
 async function* readRows(
   source: TextSource,
   maxRowChars: number,
   named: NamedColumns,
 ): AsyncGenerator<Row> {
-  // Few requests need the parser, and the Worker starts sooner without it.
-  const { parse } = await import("csv-parse/browser/esm/sync");
+  const { parse } = await loadParser();
   const { dialect, skippedRows } = await findHeader(source, named, parse);
   const options = { ...dialect, info: true, skip_empty_lines: true, relax_column_count: true };
   let before = skippedRows;
