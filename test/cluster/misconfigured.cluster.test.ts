@@ -14,7 +14,7 @@ beforeAll(async () => {
 interface Configuration {
   readonly compatibilityDate?: string;
   readonly compatibilityFlags?: readonly string[];
-  readonly durableObjects?: object;
+  readonly durableObjects?: object | undefined;
 }
 
 /** Sends requests to a Worker. Returns the responses, and the log. */
@@ -55,10 +55,23 @@ async function request(
 
 const key = "/v1/ns/default/keys/a";
 
-test("A missing binding is named in the response and in the log", async () => {
+test("A Worker needs no binding for its own class Replica", async () => {
+  const unbound = {
+    durableObjects: undefined,
+    additionalUnboundDurableObjects: [{ className: "Replica", useSQLite: true }],
+  };
+  const { responses } = await request(
+    unbound,
+    ["PUT", key],
+    ["GET", key],
+    ["GET", "/readyz?verbose"],
+  );
+  expect(responses.map((response) => response.slice(0, 3))).toEqual(["201", "200", "200"]);
+});
+
+test("A class that is not declared as a Durable Object is named in the response and in the log", async () => {
   const { responses, log } = await request({ durableObjects: {} }, ["GET", key], ["PUT", key]);
-  const remedy =
-    'add [[durable_objects.bindings]] with name = "REPLICA" and class_name = "Replica"';
+  const remedy = "the Worker has no Durable Object class Replica: export it from the main module";
   for (const response of responses) {
     expect(response).toMatch(/^500 .*"code":"misconfigured","outcome":"not_applied"/);
     expect(response).toContain(JSON.stringify(remedy).slice(1, -1));

@@ -183,7 +183,7 @@ describe("With invalid settings", () => {
   test("a missing binding is named too", async () => {
     const { REPLICA: _, ...vars } = new EdgeUnderTest().group.env();
     const response = await createApp().request("/v1/ns/shop/keys/a", {}, vars, lifetime);
-    expect((await problemIn(response)).detail).toContain("no Durable Object binding REPLICA");
+    expect((await problemIn(response)).detail).toContain("no Durable Object class Replica");
   });
 
   test.each([

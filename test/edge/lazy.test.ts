@@ -67,6 +67,7 @@ test("An isolate loads only the code of its roles", () => {
     "src/edge/runtime-flags.ts",
     "src/lazy.ts",
     "src/roles/load-edge.ts",
+    "src/roles/own-objects.ts",
     "src/worker.ts",
   ]);
   const below = (folder: string, role: string): string[] =>
@@ -83,6 +84,15 @@ test("A cold start runs no code that a request for a key does not need", () => {
   expect(eager).toContain("src/edge/api/keys.ts");
   expect(eager).toContain("src/edge/access/props.ts");
   expect(Object.keys(metafile.inputs).filter((path) => path.includes("zod-openapi"))).toEqual([]);
+});
+
+test("Each file that imports code later uses `lazy`, which notices a terminated load", () => {
+  const unguarded = Object.entries(metafile.inputs).filter(
+    ([, { imports }]) =>
+      imports.some(({ kind }) => kind === "dynamic-import") &&
+      !imports.some(({ path }) => path === "src/lazy.ts"),
+  );
+  expect(unguarded.map(([path]) => path)).toEqual([]);
 });
 
 test("The code of the Worker is ASCII, which is decoded faster and takes half of the memory", () => {

@@ -11,6 +11,7 @@ import { membersOf } from "../../raft/membership.ts";
 import { ensureOnlyInstance } from "../../replica/object/only-instance.ts";
 import type { ReplicaEnv } from "../../replica/replica.ts";
 import { StoreObject } from "../../roles/object.ts";
+import { type WorkerEnv, withOwnObjects } from "../../roles/own-objects.ts";
 import { allCounts } from "./counts.ts";
 import { allBatchers, faultIdOf, faults, killedStatus, killReason } from "./faults.ts";
 import { envOfReplica, envWithPauses } from "./local-network.ts";
@@ -30,8 +31,8 @@ export class LocalReplica extends StoreObject {
   readonly #pausedEvents: (() => void)[] = [];
   #batcherEnv: ReplicaEnv | null = null;
 
-  constructor(ctx: DurableObjectState, env: ReplicaEnv) {
-    super(ctx, envOfReplica(ctx.id.name!, env));
+  constructor(ctx: DurableObjectState, env: WorkerEnv) {
+    super(ctx, envOfReplica(ctx.id.name!, withOwnObjects(env)));
     ensureOnlyInstance(ctx);
     this.#id = faultIdOf(ctx.id.name!);
     if (this.#id !== allBatchers) allCounts.push(this.counts);

@@ -55,7 +55,7 @@ export function callWriter(
   call: Pick<ReplicaCall, "path" | "body">,
 ): Promise<Response> {
   if (!hasOwnObjects) {
-    const detail = `there is no Durable Object binding REPLICA, which the backups of ${namespace} need`;
+    const detail = `the Worker has no Durable Object class Replica, which the backups of ${namespace} need`;
     throw new Problem("misconfigured", detail);
   }
   const address = { namespace, id: backupWriterId, region: anyRegion };
