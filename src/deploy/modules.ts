@@ -5,9 +5,7 @@
 import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join, relative, resolve, sep } from "node:path";
-
-/** In the order in which wrangler looks for them. */
-const configNames = ["wrangler.json", "wrangler.jsonc", "wrangler.toml"];
+import { findConfig } from "./config-file.ts";
 
 /** Matches the setting in TOML and JSON, but not in a comment. */
 const baseDirPattern =
@@ -22,7 +20,7 @@ const versionedPattern = /\/quorumkv[@/].+\/node_modules\/quorumkv\//;
  * @param named the file in the option `--config`.
  */
 export function describeWrongModules(folder: string, named: string | undefined): string | null {
-  const config = named === undefined ? findConfig(resolve(folder)) : resolve(folder, named);
+  const config = findConfig(folder, named);
   if (config === undefined || !existsSync(config)) return null;
   const project = realpathSync(dirname(config));
   const modules = findModules(project);
@@ -45,11 +43,6 @@ export function describeWrongModules(folder: string, named: string | undefined):
     );
   }
   return null;
-}
-
-function findConfig(folder: string): string | undefined {
-  const found = configNames.map((name) => join(folder, name)).find(existsSync);
-  return found ?? (dirname(folder) === folder ? undefined : findConfig(dirname(folder)));
 }
 
 /** Returns the real folder of the modules; null if the project has no package quorumkv. */

@@ -2,6 +2,7 @@ import { createRequire } from "node:module";
 import { extname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { describeWrongBuild, findBuild } from "./built-environment.ts";
+import { describeReplacedConfig } from "./config-file.ts";
 import { canCronPlaceData, readWorkerConfig } from "./cron-placement.ts";
 import { deploy } from "./deploy.ts";
 import { cronPlacementMessage } from "./messages.ts";
@@ -23,15 +24,15 @@ const quietWrangler = join(import.meta.dirname, `quiet-wrangler${extname(import.
  */
 export async function runDeploy(args: readonly string[]): Promise<number> {
   const print = (text: string): void => void process.stdout.write(text);
+  const folder = valueOf(args, "cwd") ?? ".";
+  const named = valueOf(args, "config");
   // With --config, wrangler uses no build.
-  const build =
-    valueOf(args, "config") === undefined ? findBuild(valueOf(args, "cwd") ?? ".") : null;
+  const build = named === undefined ? findBuild(folder) : null;
   const environment = valueOf(args, "env") ?? (process.env["CLOUDFLARE_ENV"] || undefined);
   const mistake =
     describeKeptOptions(deployOptions, args, process.env) ??
-    (build === null
-      ? describeWrongModules(valueOf(args, "cwd") ?? ".", valueOf(args, "config"))
-      : describeWrongBuild(build, environment));
+    describeReplacedConfig(folder, named) ??
+    (build === null ? describeWrongModules(folder, named) : describeWrongBuild(build, environment));
   if (mistake !== null) {
     print(`Nothing was deployed: ${mistake}\n`);
     return 2;
