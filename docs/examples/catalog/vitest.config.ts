@@ -4,7 +4,7 @@ import { defineConfig } from "vitest/config";
 export default defineConfig({
   plugins: [
     cloudflareTest({
-      wrangler: { configPath: "./wrangler.jsonc" },
+      config: "./cloudflare.config.ts",
       miniflare: {
         bindings: {
           KV_ROOT_TOKEN: "a-root-token-only-for-these-tests",

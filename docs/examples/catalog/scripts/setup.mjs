@@ -25,7 +25,7 @@ if (source.endsWith(".tgz") && fs.existsSync(source)) {
 execSync(`npm install ./${packedFile}`, { stdio: "inherit" });
 
 // npm leaves .gitignore out of a package, so the example cannot come with one.
-createFile(".gitignore", "node_modules/\n.wrangler/\ndist/\n.dev.vars*\n.env*\n");
+createFile(".gitignore", "node_modules/\n.cloudflare/\n.dev.vars*\n.env*\n");
 createFile(".dev.vars", `KV_ROOT_TOKEN=${createToken()}\nADMIN_TOKEN=${createToken()}\n`, 0o600);
 console.log("\nStart the application with: npm run dev");
 

@@ -58,3 +58,13 @@ test("an open watch delivers changes until the API key is replaced", async () =>
   }
   expect(events).toContain("products/mug");
 });
+
+test("invalid input is the visitor's error", async () => {
+  const tenant = await createTenant();
+  const long = "x".repeat(3000);
+  const paths = [`products/${long}`, "products/%E0", `skus/${long}`, "events?from=-1", "events"];
+  for (const path of paths) expect((await tenant.send("GET", path)).status, path).toBe(400);
+  const headers = { Authorization: `Bearer ${tenant.apiKey}`, "Last-Event-ID": "-1" };
+  const url = `http://localhost/api/${tenant.id}/events?from=0`;
+  expect((await exports.default.fetch(url, { headers })).status).toBe(400);
+});

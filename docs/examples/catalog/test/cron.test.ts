@@ -90,7 +90,7 @@ test("the daily trigger backs up the accounts and each tenant", async () => {
   await tenant.save("mug");
   await runCron("0 3 * * *");
 
-  const files = (await env.BACKUPS.list()).objects.map(({ key }) => key);
+  const files = (await env.BACKUPS!.list()).objects.map(({ key }) => key);
   for (const namespace of ["shared", namespaceOf(tenant.id)])
     expect(files).toContainEqual(expect.stringContaining(`${namespace}/`));
 });

@@ -27,7 +27,7 @@ export default {
   fetch: app.fetch,
   async scheduled(controller, env, ctx) {
     if (controller.cron === "* * * * *") await retryWebhooks();
-    // The other trigger in wrangler.jsonc backs up each namespace that has changed.
+    // The other trigger in cloudflare.config.ts backs up each namespace that has changed.
     else await storeWorker.scheduled(controller, env, ctx);
   },
 } satisfies ExportedHandler<Env>;
