@@ -20,6 +20,18 @@ export const createProxy = (runtimePort: Promise<number>): Server =>
     void runtimePort.then((port) => new ProxiedConnection(client, port));
   });
 
+/** Ends before the header Accept-Language of a request whose first header is spelled `host`. */
+const nodeRequest = /^[A-Z]+ \S+ HTTP\/1\.1\r\nhost: (?:.+\r\n)+?(?=accept-language:)/;
+
+/**
+ * Node's `fetch` sends only headers that a web page can send too, but it spells `Host` in lower case, which a page cannot
+ * choose. workerd hides the spelling. So this renames the header for which browser-hosts.ts would refuse the request.
+ */
+function markNodeRequest(chunk: Buffer): void {
+  const [before] = nodeRequest.exec(chunk.toString("latin1", 0, 16_384)) ?? [];
+  if (before !== undefined) chunk.write("x-node-language", before.length, "latin1");
+}
+
 class ProxiedConnection {
   readonly #client: Socket;
   readonly #port: number;
@@ -45,6 +57,7 @@ class ProxiedConnection {
       this.#runtime = null;
     }
     this.#lastUseMs = nowMs;
+    if (this.#responses.isIdle) markNodeRequest(chunk);
     this.#responses.onRequest(chunk);
     this.#runtime ??= this.#connect();
     if (!this.#runtime.write(chunk)) this.#client.pause();

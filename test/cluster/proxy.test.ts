@@ -1,10 +1,12 @@
 /** The server in front of a local cluster. */
 import { Agent, createServer, type IncomingMessage, request } from "node:http";
-import { type AddressInfo, connect, type Server, type Socket } from "node:net";
+import { type AddressInfo, connect, type LookupFunction, type Server, type Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
+import { Agent as FetchAgent } from "undici";
 import { afterEach, expect, test, vi } from "vitest";
 import { createProxy } from "../../src/cluster/proxy.ts";
+import { refuseBrowser } from "../../src/cluster/worker/browser-hosts.ts";
 
 const servers: Server[] = [];
 
@@ -164,4 +166,28 @@ test("a WebSocket is forwarded in both directions", async () => {
   });
   sent.end();
   expect(await echoed).toBe("hello");
+});
+
+test("Node's fetch is served under any host name, but not a page that sends the same headers", async () => {
+  using _ = vi.spyOn(console, "warn").mockReturnValue();
+  const upstream = createServer(({ headers }, response) => {
+    const received = new Request(`http://${headers.host}/`, { headers: headers as never });
+    response.writeHead(refuseBrowser(received, "")?.status ?? 200, { "Content-Length": 0 }).end();
+  });
+  const port = await listen(createProxy(listen(upstream)));
+  const lookup: LookupFunction = (_host, _options, done) =>
+    done(null, [{ address: "127.0.0.1", family: 4 }]);
+  const dispatcher = new FetchAgent({ connect: { lookup } });
+  for (const method of ["GET", "PUT", "GET"]) {
+    const response = await fetch(`http://kv.test:${port}/`, { method, dispatcher } as RequestInit);
+    expect(response.status).toBe(200);
+  }
+  await dispatcher.destroy();
+
+  const page = connect(port, "127.0.0.1");
+  const chosen = "user-agent: node\r\naccept-language: *\r\naccept: */*";
+  page.write(
+    `GET / HTTP/1.1\r\nHost: kv.test\r\n${chosen}\r\nAccept-Encoding: gzip, deflate\r\nConnection: close\r\n\r\n`,
+  );
+  expect(await text(page)).toMatch(/^HTTP\/1.1 403/);
 });

@@ -57,7 +57,8 @@ function isFromBrowser(headers: Headers): boolean {
   // PowerShell calls itself Mozilla, too.
   if (/^Mozilla\/(?!.*PowerShell\/)/.test(headers.get("User-Agent") ?? "")) return true;
   // In some browsers a page can choose the User-Agent. It can neither leave out the language, nor choose the
-  // encodings, which are these over http. The `fetch` of Node.js sends the same, but also Sec-Fetch-Mode.
+  // encodings, which are these over http. The `fetch` of Node.js sends the same, so ../proxy.ts renames its
+  // Accept-Language. Up to Node 24, it also sends Sec-Fetch-Mode, which passes other proxies too.
   return (
     headers.has("Accept-Language") &&
     /^(?:gzip, deflate(?:, identity)?|identity)$/.test(headers.get("Accept-Encoding") ?? "") &&

@@ -20,7 +20,7 @@ const browsers: Readonly<Record<string, Record<string, string>>> = {
 
 const others: Readonly<Record<string, Record<string, string>>> = {
   curl: { "User-Agent": "curl/8.0", Accept: "*/*" },
-  "Node.js": { ...chosenByBrowser, "User-Agent": "node", "Sec-Fetch-Mode": "cors" },
+  "Node.js 24": { ...chosenByBrowser, "User-Agent": "node", "Sec-Fetch-Mode": "cors" },
   Deno: { "User-Agent": "Deno/2.9", "Accept-Language": "*", "Accept-Encoding": "gzip,br" },
   Python: { "User-Agent": "python-requests/2.32", "Accept-Encoding": "gzip, deflate" },
   "an Android app": {
