@@ -22,6 +22,23 @@ test("A raw item that is undefined is removed, also with the options of a write"
   await expect(storage.removeItem("a", { ifRevision: 1 })).rejects.toThrow("has no option");
 });
 
+test("The options of other drivers are ignored, but not a condition of the client", async () => {
+  const { storage } = open();
+  const foreign = { tags: ["a"], ttl: 600, type: "text", consistency: "strong", access: "public" };
+  await storage.setItem("a", "x", foreign);
+  await storage.setItems([{ key: "b", value: "y", options: foreign }], foreign);
+  expect(await storage.getItem("a", foreign)).toBe("x");
+  expect(await storage.getItems(["b"], foreign)).toEqual([{ key: "b", value: "y" }]);
+  expect(await storage.getItemRaw("a", foreign)).toHaveLength(1);
+  expect(await storage.hasItem("a", foreign)).toBe(true);
+  expect(await storage.getMeta("a", foreign)).toMatchObject({ ttl: 600 });
+  await storage.removeItem("a", foreign);
+  expect(await storage.getKeys("", foreign)).toEqual(["b"]);
+  await expect(storage.setItem("b", "z", { ifRevision: 0 })).rejects.toThrow("has no option");
+  await storage.clear("", foreign);
+  expect(await storage.getKeys()).toEqual([]);
+});
+
 /** The same cases as those of unstorage for its own drivers. */
 describe.each(["", "app", "app:"])("The driver for unstorage with the base %j", (base) => {
   test("has no keys at first", async () => {
