@@ -1,7 +1,8 @@
 import { existsSync, rmSync } from "node:fs";
-import { mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, readdir, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { replaceFile } from "./replace-file.ts";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isAlive } from "./runtime-process.ts";
 import { isSystemFile } from "./system-files.ts";
@@ -66,9 +67,7 @@ export async function openStateFolder(
   }
   await mkdir(folder, { recursive: true, mode: 0o700 });
   const write = async (user: Omit<ClusterFile, "replicas">): Promise<void> => {
-    // On a full disk, the old file must stay complete.
-    await writeFile(`${file}.new`, `${JSON.stringify({ replicas, ...user })}\n`);
-    await rename(`${file}.new`, file);
+    replaceFile(file, `${JSON.stringify({ replicas, ...user })}\n`);
   };
   await write({ process: process.pid, runtime: null });
   ownFolders.add(folder);

@@ -1,4 +1,4 @@
-import { appendFileSync, existsSync, readFileSync, rmSync } from "node:fs";
+import { appendFileSync, existsSync, readFileSync, truncateSync } from "node:fs";
 
 /** A key and the expiration of its value, as Unix time in seconds. A key that the migration has deleted expires at 0. */
 export type SeenKey = readonly [name: string, expiration: number | null];
@@ -39,6 +39,6 @@ export class SeenKeys {
 
   clear(): void {
     this.#expirations.clear();
-    rmSync(this.#path, { force: true });
+    if (existsSync(this.#path)) truncateSync(this.#path);
   }
 }
