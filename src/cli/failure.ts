@@ -36,7 +36,16 @@ export const usageError = (message: string): Failure =>
 
 /** Removes the credentials and the query from each URL in a message that quotes the command line. */
 export const withoutSecrets = (message: string): string =>
-  message.replaceAll(/(?<=\/\/|url=)(?!\w+:\/\/)(?:\S*@)?([^\s?#']*)[^\s']*/g, "$1");
+  withoutPasswords(message, true)
+    .replace(/^(unknown option '[^=']*)=.*'/s, "$1'")
+    .replaceAll(/(?<=\/\/|url=)(?!\w+:\/\/)(?:\S*@)?([^\s?#']*)[^\s']*/g, "$1");
+
+/** @param isUsage true to include addresses without a scheme, which other messages could confuse with a key like `user:ann@example.com`. */
+const withoutPasswords = (message: string, isUsage: boolean): string =>
+  (isUsage ? message.replaceAll(/(?<=\w):(?!\/\/|\d+\/)\S+@/g, ":…@") : message).replaceAll(
+    /(?<=:\/\/[^\s/:]*):(?!\d+\/)\S+@/g,
+    ":…@",
+  );
 
 /** The description of an error, and the exit code. */
 export interface Report {
@@ -48,6 +57,14 @@ export interface Report {
 
 /** @param options those that the command has passed on to the store, like `--ttl`. */
 export function describeError(thrown: unknown, options: readonly string[] = []): Report {
+  // An error can quote any argument or environment variable, into which an address may have slipped.
+  const { exitCode, problem, ...report } = toReport(thrown, options);
+  const hide = (text: string): string => withoutPasswords(text, exitCode === exitCodes.usage);
+  const message = hide(report.message);
+  return { exitCode, message, problem: { ...problem, detail: hide(String(problem["detail"])) } };
+}
+
+function toReport(thrown: unknown, options: readonly string[]): Report {
   const found = causeOf(thrown);
   const error = found instanceof AdminError ? toFailure(found) : found;
   if (error instanceof QuorumKVError) {

@@ -206,4 +206,15 @@ describe("REPLICA_URLS and REPLICA_SECRET", () => {
       expect(() => parseSettings(settings)).toThrow("https://…@three.example");
     }
   });
+
+  test.each([
+    "https://:hunter2@three.example",
+    "ann:hunter2@three.example",
+    "https://ann:hunter2/x@three.example",
+    "https://three.example?token=hunter2",
+  ])("cannot have %s, and the error hides its secret", (url) => {
+    const REPLICA_URLS = JSON.stringify({ ...urls, 3: url });
+    const settings = { ...vars, REPLICA_URLS, REPLICA_SECRET: secret };
+    expect(() => parseSettings(settings)).toThrow(/^(?!.*hunter2)REPLICA_URLS has /);
+  });
 });

@@ -635,8 +635,12 @@ describe("migrate", () => {
     expect(code).toBe(expected);
   });
 
-  test("does not print an invalid URL of the API, which can have a password", async () => {
-    const env = { CLOUDFLARE_API_BASE_URL: "app:secret@cloudflare.test" };
+  test.each([
+    "app:secret@cloudflare.test",
+    "https://app:secret@cloudflare.test",
+    "https://cloudflare.test?key=secret",
+  ])("does not print the invalid URL %s of the API", async (url) => {
+    const env = { CLOUDFLARE_API_BASE_URL: url };
     const { code, stderr } = await new Migration().run([], env);
     expect(code).toBe(2);
     expect(stderr).not.toContain("secret");

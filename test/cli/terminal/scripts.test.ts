@@ -35,9 +35,26 @@ test.each([
   ["--url", "http://store.test?token=secret"],
   ["--url=http://:secret@a.test", "--url=http://:secret@b.test"],
   ["--yes", "--ulr=http://:secret@store.test?token=secret"],
+  ["--yes", "--uri=app:secret@store.test"],
+  ["--yes", "--tokn=secret"],
+  ["--yes", "-token=secret"],
+  ["--namespace", "https://app:secret@store.test"],
+  ["--namespace", "app:secret@store.test"],
 ])("%s %s is refused without showing the secret", async (...flags) => {
   const { code, stderr } = await new CliUnderTest().run(["del", "--prefix", "a", ...flags]);
   expect([code, stderr]).toEqual([2, expect.not.stringContaining("secret")]);
+});
+
+test.each([
+  "import https://app:secret@files.test/a.csv",
+  "import https://app:secret@files.test/a.csv --json",
+  "backup verify https://app:secret@files.test/a",
+  "dev --allow-host app:secret@kv.test",
+  "help https://app:secret@store.test",
+])("%s does not show the password", async (line) => {
+  const { stderr } = await new CliUnderTest().run(line.split(" "));
+  expect(stderr).toContain(".test");
+  expect(stderr).not.toContain("secret");
 });
 
 test("a command names the local store once, and only if no URL is set", async () => {
