@@ -153,3 +153,16 @@ test.each([" ", "\n", "\r\n"])("%j around a URL or a token is ignored", async (s
     expect(requests[0]!.headers.get("Authorization")).toBe("Bearer secret");
   }
 });
+
+test("Half of an emoji in an option is named as the cause", async () => {
+  const { kv } = new ClientUnderTest();
+  const half = "hi \ud83d";
+  const calls = [
+    async () => kv.list({ prefix: half }),
+    async () => kv.count({ start: half }),
+    async () => kv.put("a", "1", { idempotencyKey: half }),
+    async () => kv.follow({ prefix: half }).next(),
+    async () => kv.watch({ key: half }).next(),
+  ];
+  for (const call of calls) await expect(call()).rejects.toThrow("not valid Unicode");
+});

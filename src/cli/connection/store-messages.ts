@@ -43,7 +43,7 @@ const setUpBucket = (args: string): string =>
 
 /** Each advice of the store that needs the HTTP API, and what to do with the CLI instead. */
 const adviceFor = (namespace: string): readonly (readonly [http: RegExp, cli: string])[] => [
-  [/: send it as Authorization: Bearer TOKEN/, ""],
+  [/: send it as Authorization: Bearer TOKEN.*/, ""],
   [/^Authorization must have the form: Bearer TOKEN/, "the token is empty, or contains a space"],
   [
     /PUT \/v1\/ns\/(\S+) creates it/,

@@ -118,7 +118,8 @@ function isForData({ req }: Context<EdgeEnv>): boolean {
   return path.startsWith("/v1/") || isWorkersKvPath(path) || path === "/metrics";
 }
 
-export const missingToken = "this store requires a token: send it as Authorization: Bearer TOKEN";
+export const missingToken =
+  "this store requires a token: send it as Authorization: Bearer TOKEN; the store sends no challenge for Basic authentication, so a client must send its password without one";
 
 /** The runtime shows missing props as `{}`, so empty props cannot grant anything. */
 const missingProps =
@@ -154,7 +155,9 @@ function tokenInHeader(header: string, request: Request): string {
   // After the challenge of a proxy, a browser adds the password to the requests of other sites too.
   const { headers } = request;
   if (headers.has("Origin") || headers.get("Sec-Fetch-Site")?.endsWith("-site"))
-    throw unauthorized("a request of a web page needs Bearer TOKEN");
+    throw unauthorized(
+      "a request with the header Origin, or from another site, cannot use Basic authentication: send Bearer TOKEN",
+    );
   const password = readBasic(request)?.password;
   if (password) return password;
   throw unauthorized("Basic authentication needs the token as its password: curl -u any:TOKEN");

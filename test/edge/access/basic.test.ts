@@ -45,6 +45,15 @@ test.each<[string, Record<string, string>]>([
   expect(text).not.toContain(headers["Authorization"]?.slice(6) ?? rootToken);
 });
 
+test.each(["/v1/ns", "/client/v4/accounts/a/storage/kv/namespaces"])(
+  "the refusals of %s name the challenge and the Origin",
+  async (path) => {
+    expect(await (await get({}, path)).text()).toContain("no challenge for Basic authentication");
+    const headers = { Authorization: basic(`ann:${rootToken}`), Origin: "http://localhost" };
+    expect(await (await get(headers, path)).text()).toContain("with the header Origin");
+  },
+);
+
 test("the header decides, also if the URL has a token", async () => {
   const store = new GuardedStore();
   await store.send("PUT", "/keys/a", { body: "1" });
