@@ -110,3 +110,12 @@ test.skipIf(browserPath === null)(
     await expect.poll(() => post("/left"), { timeout: 60_000 }).toBe(true);
   },
 );
+
+test("An invalid reply or Last-Event-ID is the visitor's error", async () => {
+  const url = await startWorker();
+  const statusOf = async (reply: string, id = ""): Promise<number> =>
+    (await fetch(`${url}/idle?reply=${reply}`, { headers: { "Last-Event-ID": id } })).status;
+  for (const id of ["-1", "0", "replies/b/1800000000000000", "replies/a/1"])
+    expect(await statusOf("a", id), id).toBe(400);
+  for (const reply of ["", "..", "x".repeat(3000)]) expect(await statusOf(reply)).toBe(404);
+});

@@ -30,9 +30,9 @@ const contents = `
     },
   };`;
 
-async function startShop(): Promise<string> {
+async function startShop(program = contents): Promise<string> {
   const { outputFiles } = await build({
-    stdin: { contents, loader: "ts", resolveDir: source },
+    stdin: { contents: program, loader: "ts", resolveDir: source },
     alias: {
       quorumkv: join(source, "client/index.ts"),
       "quorumkv/worker": join(source, "package/worker.ts"),
@@ -97,4 +97,10 @@ test("At the limit of watches, the page polls, and shows each new value", async 
     expect(shown).toEqual([{ key: "stock/gig", value }]);
   }
   expect(visitors.length).toBe(maxWatchers);
+});
+
+test("A session cookie that is too long for a key gets 401", async () => {
+  const shop = await startShop(workerExamples.get("live.ts"));
+  const headers = { Cookie: `session=${"x".repeat(3000)}` };
+  expect((await fetch(`${shop}/events`, { headers })).status).toBe(401);
 });

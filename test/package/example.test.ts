@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, inject, onTestFinished, test } f
 import { browserPath } from "../support/programs/browser.ts";
 import { launchBrowser } from "../support/programs/dashboard.ts";
 import { reservePort } from "../support/clusters/reserved-ports.ts";
-import { createProject, root, run, userEnv } from "./user-project.ts";
+import { createProject, root, run, runWithStderr, userEnv } from "./user-project.ts";
 
 const patience = { timeout: 120_000, interval: 200 };
 
@@ -49,15 +49,24 @@ describe("The example catalog", { tags: "long" }, () => {
 
   test("builds, and passes a dry run of its first deployment", async () => {
     const options = ["--dry-run", "--secrets-file", ".dev.vars"];
-    const output = await npmRun("deploy", "--", ...options);
-    expect(output).toContain("env.REPLICA (Replica)");
+    const { stderr: output } = await runWithStderr(
+      project,
+      "npm",
+      "run",
+      "deploy",
+      "--",
+      ...options,
+    );
+    // In a Preview, this binding would lead to production.
+    expect(output).not.toContain("env.REPLICA");
     expect(output).toContain("env.BACKUPS (catalog-backups)");
   });
 
   /** Starts `npm run dev`, which ends with the test. */
   async function serve(): Promise<{ url: string; apiKey: string; log: () => string }> {
     // The machine may be busy.
-    writeFileSync(join(project, "wrangler.jsonc"), read("wrangler.jsonc").replace('"5s"', '"50s"'));
+    const config = "cloudflare.config.ts";
+    writeFileSync(join(project, config), read(config).replace('"5s"', '"50s"'));
     // The servers of concurrent tests would race for the inspector's default port.
     writeFileSync(
       join(project, "vite.config.ts"),

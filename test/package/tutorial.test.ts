@@ -129,6 +129,13 @@ test.each(cases)("docs/guides/tutorial.md works as it says, with %s", async (_, 
   }
   expect(terminal.server!.log().match(/Welcome, .*/g)).toEqual(["Welcome, Ann!"]);
 
+  const long = "x".repeat(3000);
+  const statusOf = async (path: string, init?: RequestInit): Promise<number> =>
+    (await fetch(terminal.server!.url + path, init)).status;
+  const bodies = ["{", JSON.stringify({ name: "Long", email: `${long}@example.com` })];
+  for (const body of bodies) expect(await statusOf("/users", { method: "POST", body })).toBe(400);
+  expect(await statusOf(`/users/${long}`)).toBe(400);
+
   // The page leaves no job for its cron trigger.
   const program = `
     import { readFileSync } from "node:fs";

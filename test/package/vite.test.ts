@@ -168,26 +168,8 @@ describe("Version 1 of the plugin", { tags: "long" }, () => {
 });
 
 test("Version 2 of the plugin serves and builds the store", { tags: "long" }, async () => {
-  const project = await createViteProject([plugin2], []);
+  const project = await createViteProject([plugin2, "cf@1.6.0"], ["cloudflare.config.ts"]);
   onTestFinished(() => rmSync(project, { recursive: true, force: true }));
-  const settings = `
-    export default {
-      worker: {
-        name: "my-worker",
-        entrypoint: "./index.ts",
-        compatibilityDate: "2026-11-04",
-        compatibilityFlags: ["enable_request_signal", "new_module_registry"],
-        exports: { Replica: { type: "durable-object", storage: "sqlite" } },
-        env: {
-          REPLICA: { type: "durable-object", worker: "my-worker", exportName: "Replica" },
-          CF_VERSION_METADATA: { type: "version-metadata" },
-          KV_ROOT_TOKEN: { type: "secret" },
-          REGIONS: { type: "text", value: "auto" },
-        },
-        assets: { notFoundHandling: "single-page-application", runWorkerFirst: ["/kv/*", "/events"] },
-      },
-    };`;
-  writeFileSync(join(project, "cloudflare.config.ts"), settings);
   await run(project, process.execPath, viteProgram, "build");
   for (const command of ["dev", "preview"] as const) {
     const { url, stop } = await serve(project, command);
