@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { MigrationState } from "../../src/cli/migrate/state.ts";
 import { openStateFolder } from "../../src/cluster/state.ts";
 
-function migrate(folder: string): void {
+async function migrate(folder: string): Promise<void> {
   const state = new MigrationState(join(folder, "state.json"), "from", "to");
   state.beginAgain(null);
   state.seen.add([[crypto.randomUUID(), null]]);
