@@ -1,4 +1,5 @@
 import type { CsvError, Info } from "csv-parse/browser/esm/sync";
+import { lazy } from "../../lazy.ts";
 import { quoteValue } from "../../protocol/json/quote.ts";
 import { parseMetadataCell, toFields, toLine, withJson } from "../fields/fields.ts";
 import type { Choices } from "../fields/ignored.ts";
@@ -64,13 +65,15 @@ export async function* readTable(
   if (/^(?:(?:grand |sub-?)?totals?|sum):?$/i.test(key)) report.note({ total_row: key });
 }
 
+/** Few requests need the parser, and the Worker starts sooner without it. */
+const loadParser = lazy(() => import("csv-parse/browser/esm/sync"));
+
 async function* readRows(
   source: TextSource,
   maxRowChars: number,
   named: NamedColumns,
 ): AsyncGenerator<Row> {
-  // Few requests need the parser, and the Worker starts sooner without it.
-  const parse = (await import("csv-parse/browser/esm/sync")).parse as unknown as Parse;
+  const parse = (await loadParser()).parse as unknown as Parse;
   const { dialect, skippedRows } = await findHeader(source, named, parse);
   let before = skippedRows;
   for await (const text of splitRows(source, maxRowChars)) {
