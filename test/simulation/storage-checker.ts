@@ -52,6 +52,7 @@ export class StorageChecker {
     const { keys, leases } = this.#history.changedIn(after, upTo);
     this.#hasRows(id, keys, upTo, storage);
     this.#hasLeases(id, leases, upTo, storage);
+    if (keys.length > 0) this.#hasKeyCount(id, upTo, storage);
   }
 
   /**
@@ -60,11 +61,16 @@ export class StorageChecker {
   checkAll(id: string, index: number, storage: StateStorage): void {
     this.#hasRows(id, this.#history.keysEver(), index, storage);
     this.#hasLeases(id, [...this.#history.leasesEver], index, storage);
-    const { length: count } = this.#history.keys(index);
-    const more = storage.table.count({ from: "", to: null }, count + 1);
-    check(more === count, invariant, () => `${id} has ${more} keys at ${index}, expected ${count}`);
+    this.#hasKeyCount(id, index, storage);
     this.#hasOutcomes(id, index, storage);
     this.#hasRecords(id, [...storage.machine.requestRecords()], this.#history.at(index));
+  }
+
+  /** A count uses what earlier counts have left in memory. */
+  #hasKeyCount(id: string, index: number, { table }: Stored): void {
+    const { length: count } = this.#history.keys(index);
+    const more = table.count({ from: "", to: null }, count + 1);
+    check(more === count, invariant, () => `${id} has ${more} keys at ${index}, expected ${count}`);
   }
 
   #hasRows(id: string, keys: readonly string[], index: number, { table }: Stored): void {

@@ -9,6 +9,15 @@ export const mutants: readonly Mutant[] = [
     replace: "",
   },
   {
+    name: "outdated-filter",
+    what: "a filter hides a key that a merge has added to its block",
+    in: "Blocks.#cache",
+    find: "this.#filters.put(partId(handle, part), filterOf(entries));",
+    replace: "continue;",
+    caughtBy: "test/replica/storage/summaries.slow.test.ts",
+    named: "agree with a scan",
+  },
+  {
     name: "end-of-a-block-outdated",
     what: "a read looks for a key in the block that had it before a merge has added another one",
     in: "Blocks.#insert",

@@ -5,6 +5,7 @@ import type { Row } from "../../../src/kv/table.ts";
 import { WriteSet } from "../../../src/kv/write-set.ts";
 import { Entries } from "../../../src/replica/storage/lsm/entries.ts";
 import { LsmTree } from "../../../src/replica/storage/lsm/tree.ts";
+import { toName } from "../../../src/replica/storage/lsm/versions.ts";
 import { StoredState } from "../../../src/replica/storage/state.ts";
 import { prepareTables } from "../../../src/replica/storage/tables/schema.ts";
 import { bare } from "../../support/kv/row-defaults.ts";
@@ -147,3 +148,33 @@ test("the deletion of a range looks up only the values that its write set cannot
   expect(get).toHaveBeenCalledTimes(600 - Math.floor(2 ** 20 / 2000));
   expect(table.count(allKeys, 9)).toBe(0);
 });
+
+test("scanned values share small buffers, but no bytes, and later scans and writes leave them unchanged", () => {
+  const rows = Array.from({ length: 200 }, (_, i) => [`k${1000 + i}`, rowOf(i * 9, i)] as const);
+  const table = storedTable(rows);
+  const scan = (): Uint8Array[] =>
+    table.scan(allKeys, "ascending", 200, 1e6).map(([, { value }]) => value!);
+  const values = scan();
+  for (const value of scan()) value.fill(255);
+  for (const [key] of rows) table.put(key, { ...rowOf(9, 254), modRevision: 2 });
+  expect(values.map((value) => value.toHex())).toEqual(rows.map(([, { value }]) => value.toHex()));
+  const sizes = [...new Set(values.map(({ buffer }) => buffer))].map((each) => each.byteLength);
+  expect(sizes.length).toBeLessThan(20);
+  expect(Math.max(...sizes)).toBe(32 * 1024);
+});
+
+test("a scanned value that is stored again does not keep the buffer of its scan", () => {
+  const table = storedTable(keys.map((key) => [key, rowOf(100, 1)] as const));
+  const { value } = table.scan(allKeys, "ascending", 200, 1e6)[150]![1];
+  expect(value!.buffer.byteLength).toBeGreaterThan(100);
+  table.put("copy", { ...rowOf(0, 0), value: value! });
+  expect(table.get("copy")!.value.buffer.byteLength).toBe(100);
+});
+
+test.each([0, 255, 256, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 48 + 1, Number.MAX_SAFE_INTEGER])(
+  "a name ends with version %i in seven bytes",
+  (version) => {
+    const bytes = Buffer.from(toName("k", version), "latin1");
+    expect(bytes.toString("hex")).toBe(`6b00${version.toString(16).padStart(14, "0")}`);
+  },
+);

@@ -23,12 +23,21 @@ export type Name = string;
 /** The value is null for a tombstone, which hides the entries of deeper levels. */
 export type Entry = readonly [name: Name, value: Uint8Array | null];
 
+/** An entry in a part of a block. */
+export interface Position {
+  readonly part: Entries;
+  readonly index: number;
+}
+
 /**
  * The bit in the number of entries that says: no entry is a tombstone, and no key has two versions.
  */
 const plainFlag = 2 ** 31;
 
 const checksumBytes = 4;
+
+/** Reused for the characters of short names. With a new array, reading a name takes 40 % longer. */
+const codesByLength = Array.from({ length: 96 }, (_, length) => Array.from({ length }, () => 0));
 
 /** Reads sorted entries from their packed bytes. */
 export class Entries {
@@ -43,7 +52,7 @@ export class Entries {
   static readonly empty = new Entries(new Uint8Array(4));
 
   get length(): number {
-    return this.#view.getUint32(0) % plainFlag;
+    return this.#view.getUint32(0) & (plainFlag - 1);
   }
 
   /** True if no entry can become superfluous unless its key changes. */
@@ -53,9 +62,9 @@ export class Entries {
 
   nameAt(index: number): Name {
     const start = this.startOf(index) + 2;
-    // With `push`, this takes 50 % longer.
-    const codes: number[] = Array(this.#view.getUint16(start - 2));
-    for (let i = 0; i < codes.length; i++) codes[i] = this.data[start + i]!;
+    const length = this.#view.getUint16(start - 2);
+    const codes = codesByLength[length] ?? Array<number>(length);
+    for (let i = 0; i < length; i++) codes[i] = this.data[start + i]!;
     return String.fromCharCode(...codes);
   }
 
@@ -76,6 +85,8 @@ export class Entries {
   /** Returns the number of entries whose names are less than the given one. */
   rankOf(name: Name): number {
     let [from, to] = [0, this.length];
+    // Imports and appends look behind the last entry for each key.
+    if (to > 0 && this.#isLess(to - 1, name)) return to;
     while (from < to) {
       const middle = (from + to) >>> 1;
       if (this.#isLess(middle, name)) from = middle + 1;

@@ -20,7 +20,7 @@
 
 import type { SqlDatabase } from "../../ports.ts";
 import { type BlockLimits, Blocks, lastNameOf } from "./blocks.ts";
-import { Entries, EntriesWriter, joinEntries, type Name } from "./entries.ts";
+import { Entries, EntriesWriter, joinEntries, type Name, type Position } from "./entries.ts";
 import type { BlockHandle } from "./handle-cache.ts";
 import { type EntryOwner, Merge } from "./merge.ts";
 import { haveSameKey, isStart, keyOf, startOf } from "./versions.ts";
@@ -30,12 +30,6 @@ export interface LevelsOwner extends EntryOwner {
   readonly hasLegacyLevel: () => boolean;
   /** Called with the size of the garbage that a merge has removed. */
   readonly onCompacted: (bytes: number) => void;
-}
-
-/** An entry in a part of a block. */
-export interface Position {
-  readonly part: Entries;
-  readonly index: number;
 }
 
 /** A range of whole keys: each of the two names is before all versions of its key. */
@@ -61,6 +55,9 @@ const maxMergedBlocks = 8;
  * of a long value.
  */
 const maxMovedEntries = 1024;
+
+/** A scan that has passed so many parts probably goes on, and a whole block takes as long to read as three parts. */
+const partsBeforeReadAhead = 2;
 
 /** Finds, merges and compacts the entries in the levels of one tree. */
 export class Levels {
@@ -96,11 +93,10 @@ export class Levels {
   find(level: number, name: Name): Position | null {
     let handle = this.#blocks.at(level, name);
     while (handle !== null) {
-      const part = this.#blocks.read(handle, partOf(handle, name));
-      const index = part.rankOf(`${name}\0`) - 1;
-      if (index >= 0) return haveSameKey(part.nameAt(index), name) ? { part, index } : null;
+      const found = this.#blocks.find(handle, partOf(handle, name), name);
+      if (found !== null) return found;
       // The block before can have older versions of the same key.
-      if (isStart(handle.first)) return null;
+      if (isStart(handle.first) || !haveSameKey(handle.first, name)) return null;
       handle = this.#blocks.before(level, handle.first);
     }
     return null;
@@ -109,9 +105,12 @@ export class Levels {
   /** Yields the parts of a level that can have names from `from` on, in order. */
   *partsFrom(level: number, from: Name): Generator<Entries, void, undefined> {
     const blocks = this.#blocks;
+    let passed = 0;
     for (let handle = blocks.from(level, from); handle !== null; handle = blocks.next(handle)) {
-      for (let part = partOf(handle, from); part <= handle.starts.length; part++)
+      for (let part = partOf(handle, from); part <= handle.starts.length; part++) {
+        if (passed++ >= partsBeforeReadAhead) blocks.readAhead(handle, part);
         yield blocks.read(handle, part);
+      }
     }
   }
 

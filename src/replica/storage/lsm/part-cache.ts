@@ -1,27 +1,25 @@
 /**
- * A cache of the parts of blocks, which drops the least recently used part beyond its size. It also
+ * A cache of the parts of blocks or of their filters, which drops the least recently used part beyond its size. It also
  * counts towards the budget of the isolate (../cache-budget.ts), which can clear it. `Blocks` must
  * replace or delete the cached parts of each block that it writes, or reads would see old entries.
  */
 
 import { type Cache, isolateCaches } from "../cache-budget.ts";
-import type { Entries } from "./entries.ts";
-
-/** The approximate size of the objects of a cached part. */
-const overheadBytes = 400;
 
 /** The parts that were used last, by an id that is made of the block and the part's number. */
-export class PartCache implements Cache {
+export class PartCache<Part> implements Cache {
   readonly #maxBytes: number;
+  readonly #sizeOf: (part: Part) => number;
   /** The cached parts, with the most recently used at the end. */
-  readonly #parts = new Map<number, Entries>();
+  readonly #parts = new Map<number, Part>();
   #bytes = 0;
 
-  constructor(maxBytes: number) {
+  constructor(maxBytes: number, sizeOf: (part: Part) => number) {
+    this.#sizeOf = sizeOf;
     this.#maxBytes = maxBytes;
   }
 
-  get(id: number): Entries | null {
+  get(id: number): Part | null {
     const part = this.#parts.get(id);
     if (part === undefined) return null;
     this.#parts.delete(id);
@@ -29,26 +27,31 @@ export class PartCache implements Cache {
     return part;
   }
 
-  put(id: number, part: Entries): void {
+  put(id: number, part: Part): void {
     this.delete(id);
     this.#parts.set(id, part);
-    this.#bytes += part.data.byteLength + overheadBytes;
-    for (const oldest of this.#parts.keys()) {
-      if (this.#bytes <= this.#maxBytes) break;
-      this.delete(oldest);
-    }
+    this.#bytes += this.#sizeOf(part);
+    if (this.#bytes > this.#maxBytes) this.#trim();
     isolateCaches.charge(this, this.#bytes);
   }
 
   delete(id: number): void {
     const part = this.#parts.get(id);
     if (part === undefined) return;
-    this.#bytes -= part.data.byteLength + overheadBytes;
+    this.#bytes -= this.#sizeOf(part);
     this.#parts.delete(id);
   }
 
   clear(): void {
     this.#parts.clear();
     this.#bytes = 0;
+  }
+
+  /** Drops more than necessary, because each new iterator first passes the gaps of all deleted parts. */
+  #trim(): void {
+    for (const oldest of this.#parts.keys()) {
+      if (this.#bytes <= this.#maxBytes * (31 / 32)) return;
+      this.delete(oldest);
+    }
   }
 }

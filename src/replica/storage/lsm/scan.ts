@@ -9,8 +9,8 @@
 
 import type { SortOrder } from "../../../kv/table.ts";
 import { lastNameOf } from "./blocks.ts";
-import type { Entries, Name } from "./entries.ts";
-import type { Levels, NameRange, Position } from "./levels.ts";
+import type { Entries, Name, Position } from "./entries.ts";
+import type { Levels, NameRange } from "./levels.ts";
 import { endOf, haveSameKey, keyOf, startOf, toName, versionOf } from "./versions.ts";
 
 /** The entries that a scan wants. It ignores versions after `last`. */

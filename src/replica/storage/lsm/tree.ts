@@ -81,6 +81,12 @@ export interface Version<Value> extends Change<Value> {
   readonly key: string;
 }
 
+/** The number of keys that were passed, and the key after them; null at the end of the range. */
+export interface Advance {
+  readonly count: number;
+  readonly next: string | null;
+}
+
 /** Entries that another format has stored. They are older than all others. */
 export interface LegacyLevel<Value> {
   /**
@@ -249,20 +255,14 @@ export class LsmTree<Value> {
       yield [keyIn(name), read!()];
   }
 
-  /** Counts the keys of a range that had values at a version, up to a limit. */
-  count(range: KeyRange, limit: number, version: number = newest): number {
+  /** Passes the keys of a range that had values at a version, up to a limit. */
+  advance(range: KeyRange, limit: number, version: number = newest): Advance {
     let count = 0;
-    for (const _ of this.#present(range, { order: "ascending", last: version }))
-      if (++count === limit) break;
-    return count;
-  }
-
-  /** Returns the key at a position in a range, among those that had values at a version. */
-  keyAt(range: KeyRange, offset: number, version: number = newest): string | null {
-    let left = offset;
-    for (const { name } of this.#present(range, { order: "ascending", last: version }))
-      if (left-- === 0) return keyIn(name);
-    return null;
+    for (const { name } of this.#present(range, { order: "ascending", last: version })) {
+      if (count === limit) return { count, next: keyIn(name) };
+      count++;
+    }
+    return { count, next: null };
   }
 
   /**
@@ -368,28 +368,38 @@ export class LsmTree<Value> {
     let tested: KeyRange | null = null;
     for (const key of samples) {
       if (tested !== null && isInRange(key, tested)) continue;
-      const before = this.#passTombstones({ from: "", to: key }, "descending");
+      // The tombstones of a run are not passed again.
+      const run: KeyRange | null = tested === runs.at(-1) ? tested : null;
+      const before = this.#passTombstones({ from: run?.to ?? "", to: key }, "descending");
       const after = this.#passTombstones({ from: key, to: null }, "ascending");
-      tested = { from: before.lastKey ?? key, to: nextKey(after.lastKey ?? key) };
-      if (before.parts + after.parts >= maxParts) runs.push(tested);
+      const continues = run !== null && before.isAtEnd;
+      const from: string = continues ? runs.pop()!.from : (before.lastKey ?? key);
+      tested = { from, to: nextKey(after.lastKey ?? key) };
+      if (continues || before.parts + after.parts >= maxParts) runs.push(tested);
     }
     return runs;
   }
 
   /** Skips the tombstones at the start of a range that a compaction could drop. Stops after about one block. */
-  #passTombstones(range: KeyRange, order: SortOrder): { lastKey: string | null; parts: number } {
+  #passTombstones(
+    range: KeyRange,
+    order: SortOrder,
+  ): { lastKey: string | null; parts: number; isAtEnd: boolean } {
     const { counters } = this.#levels;
     let last: Name | null = null;
     let [start, parts] = [0, 0];
+    let isAtEnd = true;
     for (const { name, read } of this.#visible(range, { order, last: newest })) {
+      isAtEnd = false;
       if (read !== null || this.#options.isInHistory?.(versionOf(name)) === true) break;
       // The first key takes a part of each level, as in any scan.
       if (last === null) start = counters.partsRead;
       last = name;
       parts = counters.partsRead - start;
       if (parts >= maxParts) break;
+      isAtEnd = true;
     }
-    return { lastKey: last === null ? null : keyIn(last), parts };
+    return { lastKey: last === null ? null : keyIn(last), parts, isAtEnd };
   }
 
   /** Yields the values of a range. Seeks past the ranges that are known to be empty. */
