@@ -24,15 +24,13 @@ import { importApplyBatch } from "../tables/machine.ts";
 import { deleteMeta, writeMeta } from "../../object/meta.ts";
 import type { Records } from "../tables/records.ts";
 import { putRevisionTime } from "../tables/revision-times.ts";
-import { createStateTable, type StateTable, stateTables } from "../tables/schema.ts";
+import { createStateTable, incoming, stateTables } from "../tables/schema.ts";
 import type { Generations } from "../tables/generations.ts";
 import { maxDeletedParts, putUpload, writePart } from "../tables/uploads.ts";
 import { unpackChunk } from "./chunk.ts";
 
 /** The rows of former states that are deleted with each chunk, so that they do not pile up. */
 const deletedRows = 128;
-
-const incoming = (table: StateTable): string => `${table}_incoming`;
 
 interface IncomingState {
   readonly state: MachineState;
@@ -53,6 +51,8 @@ export class SnapshotImport {
   #nextPlace = 0;
   /** True if the tables of a received snapshot exist, perhaps of an earlier instance. */
   #hasTables: boolean;
+  /** True while the conversion of `parts` fills the tables. A snapshot takes them away from it. */
+  areTablesLent = false;
 
   constructor(
     sql: SqlDatabase,
@@ -141,7 +141,7 @@ export class SnapshotImport {
 
   /** True if `deleteSome` has something to delete. */
   get hasFormer(): boolean {
-    return this.#hasTables && !this.isReceiving;
+    return this.#hasTables && !this.isReceiving && !this.areTablesLent;
   }
 
   /**
@@ -160,9 +160,7 @@ export class SnapshotImport {
 
   #begin(state: MachineState, restore: Restore | null): void {
     this.abandon();
-    this.dropTables();
-    this.#hasTables = true;
-    for (const table of stateTables) createStateTable(this.#sql, table, incoming(table));
+    this.createTables();
     this.#incoming = {
       state,
       restore,
@@ -170,10 +168,18 @@ export class SnapshotImport {
     };
   }
 
+  /** Creates empty incoming tables. */
+  createTables(): void {
+    this.dropTables();
+    this.#hasTables = true;
+    for (const table of stateTables) createStateTable(this.#sql, table, incoming(table));
+  }
+
   /** Deletes what `deleteSome` has left. */
   dropTables(): void {
     if (!this.#hasTables) return;
     for (const table of stateTables) this.#sql.exec(`DROP TABLE ${incoming(table)}`);
     this.#hasTables = false;
+    this.areTablesLent = false;
   }
 }
