@@ -199,15 +199,18 @@ test("A restore of 10 transactions of overwritten keys takes at most 20 round tr
     expect(await roundTripsOf(store, await overwrite(store, 1280))).toBeLessThanOrEqual(20);
   }));
 
-test.each(["this release", "the previous release"])(
-  "With a store of %s, a count lists from both ends, and leaves out other collections in its folder",
-  async (release) =>
+test.each([
+  ["this release", 20_000, 1],
+  ["the previous release", 1500, 3],
+])(
+  "With a store of %s, a count of %i records takes %i round trips, and leaves out other collections in its folder",
+  async (release, records, roundTrips) =>
     withStore(
       async (store) => {
         const nested = ["rows/10500/a", "rows/13900/a", "rows/13900:indexes"];
-        await setItems(store.kv, [...names(4500, "rows/"), ...nested]);
-        const count = async (kv: QuorumKV) => expect(await rows(kv).count()).toBe(4500);
-        expect(await roundTripsOf(store, count)).toBe(3);
+        await setItems(store.kv, [...names(records, "rows/"), ...nested]);
+        const count = async (kv: QuorumKV) => expect(await rows(kv).count()).toBe(records);
+        expect(await roundTripsOf(store, count)).toBe(roundTrips);
       },
       release === "this release" ? {} : { worker: await importRelease(previousRelease) },
     ),
