@@ -277,8 +277,9 @@ export const mutants: readonly Mutant[] = [
     name: "old-content-type-stays",
     what: "a put without a content type keeps the old one",
     in: "WriteSet.put",
-    find: "contentType, metadata, ...expiry",
-    replace: "contentType: contentType ?? row?.contentType ?? null, metadata, ...expiry",
+    find: "const { value, contentType, metadata = null, large = null } = newValue;",
+    replace:
+      "const { value, metadata = null, large = null } = newValue;\n    const contentType = newValue.contentType ?? row?.contentType ?? null;",
   },
   {
     name: "version-for-each-put",
@@ -298,9 +299,9 @@ export const mutants: readonly Mutant[] = [
     name: "expiry-outlives-its-value",
     what: "a put without an expiry keeps the previous one",
     in: "WriteSet.put",
-    find: "this.#set(key, { ...this.#nextVersion(row), value, large, contentType, metadata, ...expiry })",
+    find: "const { expiresMs, lease } = expiry;",
     replace:
-      "const { expiresMs = null } = row ?? {};\n    const kept = expiry.lease === null && expiry.expiresMs === null ? { expiresMs } : {};\n    this.#set(key, { ...this.#nextVersion(row), value, large, contentType, metadata, ...expiry, ...kept })",
+      "const { lease } = expiry;\n    const expiresMs = expiry.expiresMs ?? (lease === null ? (row?.expiresMs ?? null) : null);",
   },
   {
     name: "listed-across-epochs",
