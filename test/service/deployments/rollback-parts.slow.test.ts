@@ -27,6 +27,13 @@ const tablesOf = ({ world }: Deployment): string[] =>
       .join(),
   );
 
+const isCopying = (store: Deployment): boolean =>
+  tablesOf(store).some(
+    (tables, i) =>
+      tables === "old parts,parts_incoming" &&
+      store.world.replicas()[i]!.disk.exec("SELECT 1 FROM parts_incoming").toArray().length > 0,
+  );
+
 test("[V8] The previous release serves large values during and after the conversion of their table", () =>
   new Deployment(previousRelease).run(async (store) => {
     const { world } = store;
@@ -35,12 +42,12 @@ test("[V8] The previous release serves large values during and after the convers
 
     store.deploy("present");
     await expectValues(store, "a");
-    for (let ms = 0; !tablesOf(store).includes("old parts,parts_incoming"); ms += 4) {
+    // A sleeping group sets no alarm for a read.
+    await store.ask("POST", "/cluster/leader", JSON.stringify({ replica: "2" }));
+    for (let ms = 0; !isCopying(store); ms += 4) {
       expect(ms).toBeLessThan(10_000);
       await world.pause(4);
     }
-    await world.pause(6);
-    expect(tablesOf(store)).toContain("old parts,parts_incoming");
     store.deploy(previousRelease);
     await put(store, "d");
     await expectValues(store, "abcd");
@@ -49,6 +56,7 @@ test("[V8] The previous release serves large values during and after the convers
 
     store.deploy("present");
     await put(store, "e");
+    await store.ask("POST", "/cluster/leader", JSON.stringify({ replica: "1" }));
     await expectIntactReplicas(store);
     await world.pause(minuteMs);
     expect(tablesOf(store)).toEqual(Array(3).fill("parts"));
