@@ -8,9 +8,16 @@
  */
 
 import type { SqlDatabase } from "../../ports.ts";
-import type { SnapshotImport } from "../snapshots/import.ts";
 import { incoming } from "./schema.ts";
-import type { PartId } from "./uploads.ts";
+
+/** The owner of the incoming tables: see ../snapshots/import.ts. */
+interface Snapshots {
+  readonly isReceiving: boolean;
+  readonly hasFormer: boolean;
+  areTablesLent: boolean;
+  createTables(): void;
+  deleteSome(): void;
+}
 
 /** A slice copies 2 MiB. */
 const partsPerSlice = 4;
@@ -19,11 +26,11 @@ const partsPerSlice = 4;
 const room = { toBegin: 0.4, toContinue: 0.85 } as const;
 
 const copy = incoming("parts");
-const beforeAll: PartId = { upload: "", part: -1 };
+const beforeAll = { upload: "", part: -1 };
 
 export class PartsConversion {
   readonly #sql: SqlDatabase;
-  readonly #snapshots: SnapshotImport;
+  readonly #snapshots: Snapshots;
   readonly #usedShare: () => number;
   /** A namespace that uses no large values would gain nothing, so it stays "unused". */
   #stage: "unused" | "due" | "deleting" | "done";
@@ -34,7 +41,7 @@ export class PartsConversion {
   constructor(
     sql: SqlDatabase,
     tables: ReadonlySet<string>,
-    snapshots: SnapshotImport,
+    snapshots: Snapshots,
     usedShare: () => number,
   ) {
     this.#sql = sql;
