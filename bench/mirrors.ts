@@ -7,7 +7,7 @@
  */
 import { parseArgs } from "node:util";
 import { QuorumKV } from "../src/client/index.ts";
-import type { Region } from "../src/edge/group/regions.ts";
+import type { Region } from "../src/base/regions.ts";
 import { workerDollars } from "../src/protocol/prices.ts";
 import { type Mirror, mirror } from "../src/structures/mirror.ts";
 import { countsOfAll, dollarsOf, secondsAMonth } from "../test/world/bill.ts";

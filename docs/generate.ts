@@ -5,7 +5,7 @@ import { advice } from "../src/edge/openapi/advice.ts";
 import { responseHeaders } from "../src/edge/openapi/headers.ts";
 import { metrics } from "../src/edge/metrics/catalog.ts";
 import { storeMetrics } from "../src/edge/overview/metrics.ts";
-import { type ProblemCode, type ProblemKind, problemKinds } from "../src/edge/problem.ts";
+import { type ProblemCode, type ProblemKind, problemKinds } from "../src/base/problem.ts";
 import { writeFigures } from "./figures.ts";
 import { limits } from "./limits.ts";
 import { formatLlmsText } from "./llms.ts";

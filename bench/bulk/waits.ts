@@ -1,5 +1,5 @@
 /** Measures in virtual time how long a distant client waits for each operation. */
-import { type Region, roundTripMs } from "../../src/edge/group/regions.ts";
+import { type Region, roundTripMs } from "../../src/base/regions.ts";
 import { World } from "../../test/world/world.ts";
 import { connectToStore } from "./clients.ts";
 import type { Operation } from "./operations.ts";

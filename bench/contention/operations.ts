@@ -2,7 +2,7 @@
 import { z } from "zod";
 import { reserve, settle, topUp } from "../../docs/examples/ledger/src/credits.ts";
 import type { QuorumKV } from "../../src/client/index.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { collection, transact, type Tx } from "../../src/structures/collection.ts";
 import { queue } from "../../src/structures/queue.ts";
 import { connect, createWorld, limit } from "./world.ts";

@@ -1,6 +1,6 @@
 /** Changes one key at random times from many isolates. */
 import { hasCode, QuorumKVError } from "../../src/client/index.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { workerDollars } from "../../src/protocol/prices.ts";
 import { Random } from "../../src/raft/random.ts";
 import { countsOfAll, dollarsOf } from "../../test/world/bill.ts";

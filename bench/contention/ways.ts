@@ -7,7 +7,7 @@ import {
 } from "../../docs/examples/ledger/src/auction.ts";
 import { reserve, topUp } from "../../docs/examples/ledger/src/credits.ts";
 import type { QuorumKV } from "../../src/client/index.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { toBytes } from "../../src/protocol/codec.ts";
 import { replicaOrigin } from "../../src/protocol/replica-call.ts";
 import { transact } from "../../src/structures/collection.ts";

@@ -1,5 +1,5 @@
 import { QuorumKV } from "../../src/client/index.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { replicas } from "../../test/world/in-world.ts";
 import { World, type OtherWorker } from "../../test/world/world.ts";
 

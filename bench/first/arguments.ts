@@ -1,6 +1,6 @@
 /** The command line of `npm run bench -- first`. */
 import { parseArgs } from "node:util";
-import { type Region, regions } from "../../src/edge/group/regions.ts";
+import { type Region, regions } from "../../src/base/regions.ts";
 import { refusalsFor } from "../refusals.ts";
 import { previousRelease, releases } from "../releases.ts";
 import { type Case, cases } from "./cases.ts";

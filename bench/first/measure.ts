@@ -1,4 +1,4 @@
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import type { Code } from "../../test/fixtures/recorded-code.ts";
 import type { Case } from "./cases.ts";
 import { type Sample, Trial } from "./trial.ts";

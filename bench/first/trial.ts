@@ -1,6 +1,6 @@
 import { QuorumKV } from "../../src/client/index.ts";
 import { createApp } from "../../src/edge/app.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import type { Code } from "../../test/fixtures/recorded-code.ts";
 import { countsOfAll, dollarsOf } from "../../test/world/bill.ts";
 import { difference } from "../../test/world/counts.ts";

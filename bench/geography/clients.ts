@@ -1,4 +1,4 @@
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { type Spread, spreadOf } from "./spread.ts";
 import { type Latencies, type OperationKind, whileWorking } from "../../test/world/clients.ts";
 import type { NetworkConditions } from "../../test/world/ways.ts";

@@ -1,4 +1,4 @@
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { medianOf } from "../../test/world/clients.ts";
 import { regionsOf } from "../../test/world/follow-clients.ts";
 import { World } from "../../test/world/world.ts";

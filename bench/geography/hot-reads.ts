@@ -1,4 +1,4 @@
-import { regions } from "../../src/edge/group/regions.ts";
+import { regions } from "../../src/base/regions.ts";
 import { type HotReads, measureHotReads } from "../../test/world/hot-reads.ts";
 import { table } from "../markdown.ts";
 

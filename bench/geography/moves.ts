@@ -1,4 +1,4 @@
-import { type Region, regions, roundTripMs } from "../../src/edge/group/regions.ts";
+import { type Region, regions, roundTripMs } from "../../src/base/regions.ts";
 import { whileWorking } from "../../test/world/clients.ts";
 import { followClients, regionsOf } from "../../test/world/follow-clients.ts";
 import { World } from "../../test/world/world.ts";

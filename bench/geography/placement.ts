@@ -1,4 +1,4 @@
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 
 /** Regions of the replicas in wrangler.toml. */
 export const defaultRegions: readonly Region[] = ["wnam", "enam", "weur"];

@@ -1,4 +1,4 @@
-import { type Region, regions, roundTripMs } from "../../src/edge/group/regions.ts";
+import { type Region, regions, roundTripMs } from "../../src/base/regions.ts";
 import { canShareRegion } from "../../src/edge/placement/overlap.ts";
 import { majority } from "../../src/raft/quorum.ts";
 import { table } from "../markdown.ts";

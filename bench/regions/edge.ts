@@ -1,6 +1,6 @@
 /** The process of an edge: the deployed Worker, whose requests come from the region `CLIENT_REGION`. */
 import { envWithoutDelays, regionLocations } from "../../src/cluster/worker/local-network.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import type { ReplicaEnv } from "../../src/replica/replica.ts";
 import worker from "../../src/worker.ts";
 

@@ -1,7 +1,7 @@
 import type { ChildProcess } from "node:child_process";
 import { join } from "node:path";
 import { guardRuntime } from "../../src/cluster/runtime-process.ts";
-import { type Region, roundTripMs } from "../../src/edge/group/regions.ts";
+import { type Region, roundTripMs } from "../../src/base/regions.ts";
 import { reservePorts } from "../../test/support/clusters/reserved-ports.ts";
 import { type MemberUrls, killMember, leaderOf, spawnMembers, statusOf } from "../peers/etcd.ts";
 import { leaderRegion, replicaRegions } from "./network.ts";

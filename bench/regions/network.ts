@@ -1,4 +1,4 @@
-import { type Region, roundTripMs } from "../../src/edge/group/regions.ts";
+import { type Region, roundTripMs } from "../../src/base/regions.ts";
 
 /** The regions of replicas 1, 2 and 3, and of the members of etcd. */
 export const replicaRegions = ["enam", "wnam", "weur"] as const satisfies readonly Region[];

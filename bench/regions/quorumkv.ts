@@ -2,7 +2,7 @@ import { join } from "node:path";
 import type { Binding } from "../../src/client/connection.ts";
 import { QuorumKV } from "../../src/client/index.ts";
 import { deployedTimers } from "../../src/cluster/vars.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { fromBytes } from "../../src/protocol/codec.ts";
 import type { StatusResult } from "../../src/protocol/management.ts";
 import { gatewayPrefix, replicaPaths } from "../../src/protocol/replica-call.ts";

@@ -1,4 +1,4 @@
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { type Network, leaderRegion, replicaRegions } from "./network.ts";
 import type { Store } from "./store.ts";
 

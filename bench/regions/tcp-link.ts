@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { type AddressInfo, type Socket, connect, createServer } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import type { Network } from "./network.ts";
 
 /**

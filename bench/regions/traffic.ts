@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { QuorumKVError } from "../../src/client/index.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import type { Scenario } from "./scenarios.ts";
 import { type Client, type Store, sampleKey, setupTimeoutMs } from "./store.ts";
 

@@ -1,4 +1,4 @@
-/** The body of an error response. edge/problem.ts has the status and the title of each code. */
+/** The body of an error response. base/problem.ts has the status and the title of each code. */
 import type { ImportProgress } from "./import.ts";
 import type { Integer } from "./json/value.ts";
 

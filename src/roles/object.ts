@@ -8,7 +8,7 @@ import {
 } from "../protocol/replica-call.ts";
 import { Replica } from "../replica/replica.ts";
 
-const loadBatcher = lazy(() => import("../batcher/batcher.ts"));
+const loadBatcher = lazy(() => import("../routing/batcher/batcher.ts"));
 const loadWriter = lazy(() => import("../edge/backups/jurisdiction.ts"));
 const loadCleanup = lazy(() => import("../edge/backups/cleanup.ts"));
 

@@ -5,7 +5,7 @@ import { Hono } from "hono";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { hasCode, QuorumKVError } from "../../src/client/index.ts";
-import { outcomeUnknown } from "../../src/edge/group/result.ts";
+import { outcomeUnknown } from "../../src/base/result.ts";
 import { collection, transact } from "../../src/structures/collection.ts";
 import { queue } from "../../src/structures/queue.ts";
 import { codeOf, withStore } from "../structures/store.ts";

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { transformSync } from "esbuild";
 import { describe, expect, test } from "vitest";
 import { QuorumKV } from "../../src/client/index.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { World } from "../world/world.ts";
 import { apiKeysExample } from "./guide-programs.ts";
 

@@ -8,7 +8,7 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import { type Cluster, startCluster } from "../../src/cluster/start.ts";
 import { authorize } from "../../src/cluster/vars.ts";
-import { Problem } from "../../src/edge/problem.ts";
+import { Problem } from "../../src/base/problem.ts";
 import { createNamespaces, retryingFetch } from "../support/clients/retrying-fetch.ts";
 import { eventually, maxWaitMs } from "../support/eventually.ts";
 import { read } from "../support/imports.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { Problem, type ProblemCode } from "../../src/edge/problem.ts";
+import { Problem, type ProblemCode } from "../../src/base/problem.ts";
 import { Random } from "../../src/raft/random.ts";
 import { problemIn } from "./edge-under-test.ts";
 import { type Sent, StoreUnderTest, onRealStores, startMs } from "./store-under-test.ts";

@@ -64,7 +64,7 @@ function loadedWith(entry: string): Set<string> {
 test("An isolate loads only the code of its roles", () => {
   expect([...loadedWith("src/worker.ts")].toSorted()).toEqual([
     "cloudflare:workers",
-    "src/edge/runtime-flags.ts",
+    "src/base/runtime-flags.ts",
     "src/lazy.ts",
     "src/roles/load-edge.ts",
     "src/worker.ts",

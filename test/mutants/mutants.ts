@@ -1,4 +1,4 @@
-/** Loads the lists of mutants. `lists/edge-group.ts` changes `src/edge/group`, and those of its subfolders that have no list. */
+/** Loads the lists of mutants. `lists/routing.ts` changes `src/routing`, and those of its subfolders that have no list. */
 import { readdirSync } from "node:fs";
 import { basename, join } from "node:path";
 import type { Mutant } from "./mutant.ts";
@@ -15,7 +15,7 @@ export const allMutants = [...lists.values()].flat();
 /** `npm run sim:mutants` runs these, and tested-mutants.test.ts the others. */
 export const simulatorMutants = allMutants.filter(({ caughtBy }) => caughtBy === undefined);
 
-/** Returns the mutant of this name, or the mutants of a source folder and its subfolders, such as `edge-group`. */
+/** Returns the mutant of this name, or the mutants of a source folder and its subfolders, such as `routing`. */
 export function mutantsNamed(name: string): readonly Mutant[] {
   const named = [...lists].flatMap(([list, mutants]) =>
     `${list}-`.startsWith(`${name}-`) ? mutants : mutants.filter((each) => each.name === name),

@@ -1,6 +1,6 @@
 /** The log of errors that the store handles without passing them on. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { Problem } from "../../src/edge/problem.ts";
+import { Problem } from "../../src/base/problem.ts";
 import { logError } from "../../src/protocol/error-log.ts";
 
 const lines: string[] = [];

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { pause } from "../../src/edge/deadline.ts";
+import { pause } from "../../src/base/deadline.ts";
 import { LeaderExamination } from "../../src/replica/health/leader-examination.ts";
 import { inVirtualTime } from "../edge/virtual-time.ts";
 

@@ -1,11 +1,11 @@
 import { env } from "cloudflare:workers";
 import { vi } from "vitest";
-import { Deadline } from "../../src/edge/deadline.ts";
+import { Deadline } from "../../src/base/deadline.ts";
 import { fetchNamespaceState } from "../../src/edge/metrics/fetch-state.ts";
-import { sendWithEarlyResult } from "../../src/edge/group/attempts/early-result.ts";
-import { ConfirmedRead } from "../../src/edge/group/attempts/confirmed-read.ts";
-import { execute } from "../../src/edge/group/execute.ts";
-import { ReplicaGroupClient } from "../../src/edge/group/calls/client.ts";
+import { sendWithEarlyResult } from "../../src/routing/attempts/early-result.ts";
+import { ConfirmedRead } from "../../src/routing/attempts/confirmed-read.ts";
+import { execute } from "../../src/routing/execute.ts";
+import { ReplicaGroupClient } from "../../src/routing/calls/client.ts";
 import type { ClientCommand, PutCommand } from "../../src/kv/command.ts";
 import type {
   ClientBatchResult,

@@ -1,4 +1,4 @@
-import type { RequestDraft, WriteDraft } from "../../src/edge/group/draft.ts";
+import type { RequestDraft, WriteDraft } from "../../src/base/draft.ts";
 import type { ClientResult } from "../../src/protocol/client.ts";
 import { check } from "../invariants/check.ts";
 

@@ -1,6 +1,6 @@
 /** Simulator: the model of the store against the state machine, on random commands. */
 import { expect, test } from "vitest";
-import { isWrite } from "../../src/edge/group/draft.ts";
+import { isWrite } from "../../src/base/draft.ts";
 import type { ClientCommand, Command, TickCommand } from "../../src/kv/command.ts";
 import { Random } from "../../src/raft/random.ts";
 import { RequestGenerator } from "./request-generator.ts";

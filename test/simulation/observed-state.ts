@@ -1,6 +1,6 @@
 import type { Idempotency } from "../../src/kv/command.ts";
 import type { OperationResult } from "../../src/kv/result.ts";
-import type { RequestDraft, WriteDraft } from "../../src/edge/group/draft.ts";
+import type { RequestDraft, WriteDraft } from "../../src/base/draft.ts";
 import type { ClientResult } from "../../src/protocol/client.ts";
 
 /** The last known state of a key. */

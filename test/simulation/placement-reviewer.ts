@@ -1,4 +1,4 @@
-import { regions } from "../../src/edge/group/regions.ts";
+import { regions } from "../../src/base/regions.ts";
 import { membersOf } from "../../src/raft/membership.ts";
 import type { Random } from "../../src/raft/random.ts";
 import type { SimulatedEdge } from "./edge.ts";

@@ -8,7 +8,7 @@ import type {
 } from "../../src/kv/command.ts";
 import type { Condition, KeyCondition, RangeCondition } from "../../src/kv/condition.ts";
 import type { KeyRange } from "../../src/kv/key-range.ts";
-import { type RequestDraft, type WriteDraft, isWrite } from "../../src/edge/group/draft.ts";
+import { type RequestDraft, type WriteDraft, isWrite } from "../../src/base/draft.ts";
 import type { ConsistencyLevel, ReadRequest } from "../../src/protocol/client.ts";
 import type { Random } from "../../src/raft/random.ts";
 import { logPrefixes } from "./append-checker.ts";

@@ -1,4 +1,4 @@
-import type { RequestDraft } from "../../src/edge/group/draft.ts";
+import type { RequestDraft } from "../../src/base/draft.ts";
 import type { StagedKey } from "../../src/kv/command.ts";
 import type { Random } from "../../src/raft/random.ts";
 import type { Coverage } from "./coverage.ts";

@@ -1,4 +1,4 @@
-import type { RequestDraft } from "../../src/edge/group/draft.ts";
+import type { RequestDraft } from "../../src/base/draft.ts";
 import type { Random } from "../../src/raft/random.ts";
 import type { Coverage } from "./coverage.ts";
 import { type Outcome, resultIn } from "./edge.ts";

@@ -1,6 +1,6 @@
 /** The faults of the seeded test: lost messages, killed leaders, and changes that the store has dropped. */
 import type { QuorumKV } from "../../src/client/index.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import type { Random } from "../../src/raft/random.ts";
 import type { Interceptor, Store } from "./store.ts";
 

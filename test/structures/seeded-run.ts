@@ -1,7 +1,7 @@
 /** One run of the seeded test: writers, consumers, a watch and an auditor, at first with faults and then without. */
 import { isDeepStrictEqual } from "node:util";
 import { hasCode, type QuorumKV, QuorumKVError } from "../../src/client/index.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { transact, type Tx } from "../../src/structures/collection.ts";
 import {
   type Effects,

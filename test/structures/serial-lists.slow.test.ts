@@ -10,7 +10,7 @@
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { type QuorumKV, QuorumKVError } from "../../src/client/index.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { Random } from "../../src/raft/random.ts";
 import { transact, type Tx } from "../../src/structures/collection.ts";
 import { queue } from "../../src/structures/queue.ts";

@@ -1,7 +1,7 @@
 /** Clients of a simulated store, for the tests of collections and queues. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { QuorumKV, type QuorumKVOptions } from "../../src/client/index.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { inWorld } from "../world/in-world.ts";
 import type { World, WorldOptions } from "../world/world.ts";
 

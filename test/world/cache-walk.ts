@@ -1,6 +1,6 @@
 /** One random run of bounded reads, writes and faults, and the check of its answers. */
 import { expect } from "vitest";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { Random } from "../../src/raft/random.ts";
 import {
   controlEdgeClocks,

@@ -1,6 +1,6 @@
 /** Cached reads from all over the world: 100 a second, from 24 isolates in six regions. */
 import { type CachedOptions, QuorumKV } from "../../src/client/index.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { Random } from "../../src/raft/random.ts";
 import { World } from "./world.ts";
 import { zipfKey } from "./zipf.ts";

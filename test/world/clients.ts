@@ -1,4 +1,4 @@
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import type { World } from "./world.ts";
 
 /** The operations of each client, in this order: a session reads what it has just written. */

@@ -1,6 +1,6 @@
 /** The faults of links and the noise, on objects that only count their calls. */
 import { expect, test } from "vitest";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { replicaOrigin } from "../../src/protocol/replica-call.ts";
 import type { LinkDegradationOptions } from "./degradation.ts";
 import { World, type OtherWorker, type WorldOptions } from "./world.ts";

@@ -1,4 +1,4 @@
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import type { CallEnds, Degradation } from "./degradation.ts";
 import type { Noise } from "./noise.ts";
 import type { SimulatedObject } from "./object.ts";

@@ -3,8 +3,8 @@
  * longest, so that it holds with every seed.
  */
 import { deployedTimers } from "../../src/cluster/vars.ts";
-import { maxHoldMs } from "../../src/edge/group/calls/batcher-call.ts";
-import { type Region, roundTripMs } from "../../src/edge/group/regions.ts";
+import { maxHoldMs } from "../../src/routing/calls/batcher-call.ts";
+import { type Region, roundTripMs } from "../../src/base/regions.ts";
 import { maxColdStartMs, maxDelayMs } from "../../src/protocol/cold-starts.ts";
 import { parseSettings } from "../../src/protocol/settings.ts";
 import { defaultNetworkConditions } from "./ways.ts";
@@ -26,10 +26,10 @@ export const oceanMs = 300;
 /** The timers of a deployed store. */
 export const { heartbeatMs, contactTimeoutMs, electionMinMs } = parseSettings(deployedTimers);
 
-/** The longest pause of an edge before its first retry: `initialBackoffMs` in src/edge/deadline.ts. */
+/** The longest pause of an edge before its first retry: `initialBackoffMs` in src/base/deadline.ts. */
 export const firstBackoffMs = 100;
 
-/** The pause between the first hedges of a late request: `hedgeLimits` in src/edge/group/attempts/next-attempt.ts. */
+/** The pause between the first hedges of a late request: `hedgeLimits` in src/routing/attempts/next-attempt.ts. */
 export const hedgePauseMs = 0.3 * contactTimeoutMs;
 
 /** A round trip over the real distance, with the usual jitter. */
@@ -67,10 +67,10 @@ export const failoverWriteMs =
 /** The longest wait of a call in the queue of an object: the default of `maxQueueMs` in capacity.ts. */
 const maxQueueMs = 1000;
 
-/** The time for which a lane can refuse requests after a delayed call: `congestedMs` in src/batcher/pace.ts. */
+/** The time for which a lane can refuse requests after a delayed call: `congestedMs` in src/routing/batcher/pace.ts. */
 const congestedMs = 2000;
 
-/** The longest time for which an isolate throttles after a refusal: `lastingThrottle` in src/edge/group/known/throttle.ts. */
+/** The longest time for which an isolate throttles after a refusal: `lastingThrottle` in src/routing/known/throttle.ts. */
 const maxThrottleMs = 1500;
 
 /** The time from the end of an overload to its last refusal. The last request waits in a batcher, and then at the leader. */

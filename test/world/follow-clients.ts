@@ -1,4 +1,4 @@
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import type { World } from "./world.ts";
 
 /** Takes the steps that make requests faster, until there is none. */

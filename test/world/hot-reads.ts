@@ -1,5 +1,5 @@
 /** Measures reads of a Zipf distribution of keys, while a client in another region writes them. */
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { workerDollars } from "../../src/protocol/prices.ts";
 import { Random } from "../../src/raft/random.ts";
 import { dollarsOf } from "./bill.ts";

@@ -1,4 +1,4 @@
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { oceanMs } from "./durations.ts";
 import { World, type TimedResponse, type WorldOptions } from "./world.ts";
 

@@ -1,6 +1,6 @@
 /** The short-lived isolates of a Worker that is used all over the world. */
 import { QuorumKV } from "../../src/client/index.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import type { Binding, World, WorldRequest } from "./world.ts";
 
 /** The share of each region in the isolates, in percent. */

@@ -11,7 +11,7 @@ import {
 } from "../../docs/examples/ledger/src/combiner.ts";
 import { createApp } from "../../src/edge/app.ts";
 import type { EdgeBindings } from "../../src/edge/env.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import { replicaOrigin } from "../../src/protocol/replica-call.ts";
 import { Replica } from "../../src/worker.ts";

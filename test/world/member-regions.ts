@@ -1,6 +1,6 @@
 /** Compares the regions that replicas report for their members with those in which the objects are. */
 import { anyRegion, type SettingsVars } from "../../src/protocol/settings.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { membersOf } from "../../src/raft/membership.ts";
 import type { Configuration, Learner } from "../../src/raft/types.ts";
 import type { SimulatedObject } from "./object.ts";

@@ -1,6 +1,6 @@
 /** Mirrors in a simulated store whose group sleeps while it is idle. */
 import { QuorumKV } from "../../src/client/index.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { type Mirror, mirror } from "../../src/structures/mirror.ts";
 import { isolateReplica } from "./cache-faults.ts";
 import { inWorld } from "./in-world.ts";

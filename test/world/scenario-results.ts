@@ -1,4 +1,4 @@
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 
 /** One operation of a client, with the client's own retries. */
 export interface ScenarioCall {

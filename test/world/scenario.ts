@@ -1,5 +1,5 @@
 /** Sends calls at random times through the real client, beside faults and noise, and counts those that fail. */
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { type Draw, drawsFor } from "./draws.ts";
 import { counterKey } from "./scenario-operations.ts";
 import type { ScenarioCall } from "./scenario-results.ts";

@@ -1,6 +1,6 @@
 /** Turns the records of a run of traffic.ts into figures. */
 import type { QuorumKVError } from "../../src/client/index.ts";
-import type { Region } from "../../src/edge/group/regions.ts";
+import type { Region } from "../../src/base/regions.ts";
 import { workerDollars } from "../../src/protocol/prices.ts";
 import { dollarsOf } from "./bill.ts";
 import type { ThreadCounts } from "./capacity.ts";

@@ -1,4 +1,4 @@
-import { Problem } from "../../edge/problem.ts";
+import { Problem } from "../../base/problem.ts";
 
 /**
  * A web page can give its own host name the address of this machine (DNS rebinding). To the browser, the

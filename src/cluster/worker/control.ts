@@ -4,7 +4,7 @@ import { isOpen } from "../../edge/access/authenticate.ts";
 import { allowedOrigin } from "../../edge/cors.ts";
 import { runScheduledBackups } from "../../edge/backups/scheduled.ts";
 import type { EdgeEnv } from "../../edge/env.ts";
-import { Problem } from "../../edge/problem.ts";
+import { Problem } from "../../base/problem.ts";
 import { readShortJsonBody } from "../../edge/request/json-body.ts";
 import { replicaOrigin, replicaPaths } from "../../protocol/replica-call.ts";
 import { parseSettings } from "../../protocol/settings.ts";

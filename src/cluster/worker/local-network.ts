@@ -1,5 +1,5 @@
-import { pause } from "../../edge/deadline.ts";
-import { type Region, roundTripMs } from "../../edge/group/regions.ts";
+import { pause } from "../../base/deadline.ts";
+import { type Region, roundTripMs } from "../../base/regions.ts";
 import { ExpectedError } from "../../protocol/error-log.ts";
 import { anyRegion, parseSettings } from "../../protocol/settings.ts";
 import { parseDurableObjectName } from "../../replica/object/identity.ts";

@@ -1,4 +1,4 @@
-import { serveBatcherCall } from "../../batcher/batcher.ts";
+import { serveBatcherCall } from "../../routing/batcher/batcher.ts";
 import { isDeleted } from "../../kv/state-machine.ts";
 import { ExpectedError } from "../../protocol/error-log.ts";
 import {

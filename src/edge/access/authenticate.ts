@@ -2,7 +2,7 @@ import type { Context, Next } from "hono";
 import { auth as readBasic } from "hono/utils/basic-auth";
 import { messageOf, takeTurnAmong } from "../../protocol/error-log.ts";
 import type { EdgeBindings, EdgeEnv } from "../env.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import { isWatchPath, isWorkersKvPath, namespaceInPath } from "../request/target.ts";
 import { principalOf, readProps } from "./binding.ts";
 import { admitToken, unauthorized } from "./check-token.ts";

@@ -2,7 +2,7 @@
 import { listFirst } from "../../protocol/json/quote.ts";
 import { namespacePattern } from "../../protocol/limits.ts";
 import { isValidPattern } from "../../protocol/namespace-set.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import { quoteValue } from "../../protocol/json/quote.ts";
 import { maxScopeItems, type Right, rights } from "../permissions/principal.ts";
 

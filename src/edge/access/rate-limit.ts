@@ -1,7 +1,7 @@
 import type { Context, Next } from "hono";
 import { logErrorOf } from "../../protocol/error-log.ts";
 import type { EdgeEnv } from "../env.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 
 /**
  * Limits the requests of each token, if the Worker has the binding RATE_LIMIT. In an open store, and

@@ -5,7 +5,7 @@
 import type { Context } from "hono";
 import { takeTurnAmong } from "../../protocol/error-log.ts";
 import type { EdgeEnv } from "../env.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import { describeCaller } from "../permissions/principal.ts";
 
 /** Ordinary transactions, such as those of collections and queues, delete fewer keys. */

@@ -1,5 +1,5 @@
 import type { ApiOperation } from "../operation.ts";
-import { type ProblemCode, problemKinds } from "../problem.ts";
+import { type ProblemCode, problemKinds } from "../../base/problem.ts";
 
 type Codes = readonly ProblemCode[];
 

@@ -1,6 +1,6 @@
 import { html } from "hono/html";
 import type { ApiOperation } from "../operation.ts";
-import { type ProblemCode, problemKinds, problemPath } from "../problem.ts";
+import { type ProblemCode, problemKinds, problemPath } from "../../base/problem.ts";
 import { consistencyParameters } from "../request/consistency.ts";
 import { describeParameter } from "../request/parameters.ts";
 import { renderBody } from "./body-section.ts";

@@ -1,11 +1,11 @@
 import { internalTimeoutMs } from "../../protocol/limits.ts";
 import { locationHints } from "../../protocol/settings.ts";
 import { openRegistry } from "../access/group-access.ts";
-import { Deadline } from "../deadline.ts";
+import { Deadline } from "../../base/deadline.ts";
 import { readLeftRegions, setRegionLeft } from "../namespaces/registry/left-regions.ts";
 import { requestIdHeaders } from "../openapi/headers.ts";
 import { type ApiOperation, jsonResponse, operation } from "../operation.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import { invalidValue } from "../request/invalid-value.ts";
 import { readQuery } from "../request/query.ts";
 import { readRequestId, retryParameters } from "../request/retry.ts";

@@ -11,11 +11,11 @@ import { formatMetrics, type MetricFamily, metricsType } from "../metrics/text-f
 import { type ApiOperation, operation } from "../operation.ts";
 import { readStoreMetrics } from "../overview/metrics.ts";
 import { advanceSummary } from "../overview/summary.ts";
-import { Problem } from "../problem.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { statusTimeoutMs } from "../group/discovery/members.ts";
+import { Problem } from "../../base/problem.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
+import { statusTimeoutMs } from "../../routing/discovery/members.ts";
 import { systemNamespace } from "../../protocol/limits.ts";
-import { Deadline } from "../deadline.ts";
+import { Deadline } from "../../base/deadline.ts";
 import { parseTimeout, readQuery, readRepeated } from "../request/query.ts";
 import { checkNamespace } from "../request/target.ts";
 import { commonHeaders } from "../response/headers.ts";

@@ -2,8 +2,8 @@ import { isCallerLimit } from "../../protocol/platform-errors.ts";
 import { logError } from "../../protocol/error-log.ts";
 import { type Jurisdiction, jurisdictionOf } from "../../protocol/limits.ts";
 import { bucketBindings, type EdgeBindings } from "../env.ts";
-import { Problem } from "../problem.ts";
-import { backoffMs, pause } from "../deadline.ts";
+import { Problem } from "../../base/problem.ts";
+import { backoffMs, pause } from "../../base/deadline.ts";
 
 /** The name of the binding for the backups of a namespace. */
 function bindingOf(namespace: string): "BACKUPS" | (typeof bucketBindings)[Jurisdiction] {

@@ -2,9 +2,9 @@ import * as z from "zod/mini";
 import { namespacePattern } from "../../protocol/limits.ts";
 import { bucketsOf, type EdgeBindings } from "../env.ts";
 import { savedSettingsSchema } from "../namespaces/saved-settings.ts";
-import { withEffect } from "../effects.ts";
+import { withEffect } from "../../base/effects.ts";
 import { describeCreation } from "../export/source.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import { bucketOf, isLocked, listNames, retrying } from "./bucket.ts";
 
 /**

@@ -10,7 +10,7 @@
 import { logError, logErrorOf } from "../../protocol/error-log.ts";
 import { reportsSubrequestLimit } from "../../protocol/platform-errors.ts";
 import type { EdgeBindings } from "../env.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import { bucketOf } from "./bucket.ts";
 import { type Catalog, deleteBackup, readCatalog } from "./catalog.ts";
 

@@ -1,10 +1,10 @@
 import pMap from "p-map";
 import { type KeyRange, prefixRange } from "../../kv/key-range.ts";
 import { maxListKeys } from "../../protocol/limits.ts";
-import { Deadline } from "../deadline.ts";
+import { Deadline } from "../../base/deadline.ts";
 import type { EdgeBindings } from "../env.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { recordPrefix } from "../group/discovery/registry-keys.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
+import { recordPrefix } from "../../base/registry-keys.ts";
 import { listEntries, type RegistryPage } from "../namespaces/registry/list.ts";
 import type { RegistryEntry } from "../namespaces/registry/entries.ts";
 import { bucketOf } from "./bucket.ts";

@@ -8,8 +8,8 @@ import {
 } from "../../protocol/replica-call.ts";
 import { anyRegion } from "../../protocol/settings.ts";
 import type { EdgeBindings } from "../env.ts";
-import { Problem, type ProblemCode } from "../problem.ts";
-import { refuseCreation, ReplicaGroupClient } from "../group/calls/client.ts";
+import { Problem, type ProblemCode } from "../../base/problem.ts";
+import { refuseCreation, ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { bucketOrThrow } from "./bucket.ts";
 import {
   type BackupOrigin,

@@ -1,4 +1,4 @@
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import { retrying } from "./bucket.ts";
 import { fileKey, type Manifest } from "./catalog.ts";
 

@@ -12,14 +12,14 @@ import pMap from "p-map";
 import { logError, logErrorOf } from "../../protocol/error-log.ts";
 import { internalTimeoutMs, isVerification, systemNamespace } from "../../protocol/limits.ts";
 import { readRevocationTimes, revoke } from "../access/revoked-list.ts";
-import { Deadline } from "../deadline.ts";
+import { Deadline } from "../../base/deadline.ts";
 import { bucketsOf, type EdgeBindings } from "../env.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import {
   revocationsCheckedKey,
   revocationsRestoredKey,
   revokedMsOf,
-} from "../group/discovery/registry-keys.ts";
+} from "../../base/registry-keys.ts";
 import { revokeAll, updateDeletion } from "../namespaces/registry/deletions.ts";
 import { readName } from "../namespaces/registry/records.ts";
 import { readNote, saveNote } from "../namespaces/registry/requests.ts";

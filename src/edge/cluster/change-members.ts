@@ -7,12 +7,12 @@ import type {
   ReplicaStatus,
 } from "../../protocol/management.ts";
 import { anyRegion } from "../../protocol/settings.ts";
-import type { Deadline } from "../deadline.ts";
-import { Problem } from "../problem.ts";
-import { canReplicasRun } from "../group/calls/account-limit.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { manage } from "../group/calls/management.ts";
-import { newestLeaderOrThrow, statusTimeoutMs } from "../group/discovery/members.ts";
+import type { Deadline } from "../../base/deadline.ts";
+import { Problem } from "../../base/problem.ts";
+import { canReplicasRun } from "../../routing/calls/account-limit.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
+import { manage } from "../../routing/calls/management.ts";
+import { newestLeaderOrThrow, statusTimeoutMs } from "../../routing/discovery/members.ts";
 import { fetchGroupMembers, waitForGroupLeader } from "./deleted-group.ts";
 
 /** A requested change of the members of a group. */

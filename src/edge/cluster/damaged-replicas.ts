@@ -2,10 +2,10 @@
 import type { ClusterWarning } from "../../protocol/cluster-status.ts";
 import type { StatusResult } from "../../protocol/management.ts";
 import { damagedReason, verifyingReason } from "../../protocol/salvage.ts";
-import type { Deadline } from "../deadline.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import type { MemberWithStatus } from "../group/discovery/members.ts";
-import { Problem } from "../problem.ts";
+import type { Deadline } from "../../base/deadline.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
+import type { MemberWithStatus } from "../../routing/discovery/members.ts";
+import { Problem } from "../../base/problem.ts";
 import { fetchGroupMembers } from "./deleted-group.ts";
 import type { DescribedMember } from "./describe-members.ts";
 

@@ -1,8 +1,8 @@
 /** A deleted namespace keeps its group, whose members an operator may have to change. */
 import type { ReplicaStatus } from "../../protocol/management.ts";
-import type { Deadline } from "../deadline.ts";
-import { canReplicasRun } from "../group/calls/account-limit.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
+import type { Deadline } from "../../base/deadline.ts";
+import { canReplicasRun } from "../../routing/calls/account-limit.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import {
   existenceOf,
   fetchMemberStatuses,
@@ -13,7 +13,7 @@ import {
   newestLeader,
   newestLeaderOrThrow,
   waitForLeader,
-} from "../group/discovery/members.ts";
+} from "../../routing/discovery/members.ts";
 
 /** The longest pause between two polls, in ms. */
 const maxBackoffMs = 100;

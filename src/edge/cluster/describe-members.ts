@@ -1,13 +1,13 @@
 import type { ReplicaMetrics } from "../../protocol/metrics.ts";
-import type { Deadline } from "../deadline.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { describeReplica } from "../group/calls/status.ts";
+import type { Deadline } from "../../base/deadline.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
+import { describeReplica } from "../../routing/calls/status.ts";
 import {
   fetchMemberStatuses,
   type MemberWithStatus,
   type Needed,
   statusTimeoutMs,
-} from "../group/discovery/members.ts";
+} from "../../routing/discovery/members.ts";
 
 /** A member with its metrics; null if it did not respond in time. */
 export interface DescribedMember extends MemberWithStatus {

@@ -1,11 +1,11 @@
 import type { ReplicaStatus } from "../../protocol/management.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { describeReplica, type StatusCall } from "../group/calls/status.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
+import { describeReplica, type StatusCall } from "../../routing/calls/status.ts";
 import {
   fetchMemberStatusesOrThrow,
   type MemberWithStatus,
   newestLeader,
-} from "../group/discovery/members.ts";
+} from "../../routing/discovery/members.ts";
 
 export interface GroupStatus {
   readonly members: readonly MemberWithStatus[];

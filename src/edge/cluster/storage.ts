@@ -1,6 +1,6 @@
 import type { ClusterWarning } from "../../protocol/cluster-status.ts";
 import type { ReplicaStatus } from "../../protocol/management.ts";
-import { adviseOnHistory } from "../group/result.ts";
+import { adviseOnHistory } from "../../base/result.ts";
 
 /** The share of STORAGE_BYTES above which a replica is nearly full, as in docs/monitoring/alerts.yml. */
 const fullShare = 0.8;

@@ -1,15 +1,15 @@
 import type { Member } from "../../raft/types.ts";
 import type { LeadershipTransferRequest, ReplicaStatus } from "../../protocol/management.ts";
-import type { Deadline } from "../deadline.ts";
-import { Problem } from "../problem.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { manage } from "../group/calls/management.ts";
+import type { Deadline } from "../../base/deadline.ts";
+import { Problem } from "../../base/problem.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
+import { manage } from "../../routing/calls/management.ts";
 import {
   type MemberWithStatus,
   statusTimeoutMs,
   waitForLeader,
   waitForLeadership,
-} from "../group/discovery/members.ts";
+} from "../../routing/discovery/members.ts";
 
 /** The requested leader: one replica, or any replica of a region. */
 export type LeadershipTarget = { readonly replica: string } | { readonly region: string };

@@ -5,7 +5,7 @@ import { describeExcess } from "../../protocol/json/size.ts";
 import { parseExactJson, toJsonLine } from "../../protocol/json/text.ts";
 import { toJsonValue, encodeBase64Stream } from "../../protocol/json/value.ts";
 import { leaseIdPattern, maxTtlMs, minTtlMs } from "../../protocol/limits.ts";
-import { omitUndefined } from "../defined.ts";
+import { omitUndefined } from "../../base/defined.ts";
 import { type SavedSettings, savedSettingsSchema } from "../namespaces/saved-settings.ts";
 import { toSeconds } from "../request/expiry.ts";
 import { checkKey } from "../request/target.ts";
@@ -13,7 +13,7 @@ import { checkMetadata, formatMetadata, parseMetadata } from "../request/headers
 import { quoteValue } from "../../protocol/json/quote.ts";
 import { invalidValue } from "../request/invalid-value.ts";
 import { describeIssue } from "../request/json-body.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import { contentTypeSchema, textSchema } from "../request/transaction-body.ts";
 import type { LineFormat } from "../response/ndjson.ts";
 

@@ -1,4 +1,4 @@
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 
 /** The most characters of a line besides its value. */
 const maxOtherChars = 64 * 1024;

@@ -3,12 +3,12 @@ import { maxKeptState } from "../../kv/history.ts";
 import { allKeys, type KeyRange } from "../../kv/key-range.ts";
 import type { ListResult, ReadData } from "../../protocol/client.ts";
 import { maxListKeys } from "../../protocol/limits.ts";
-import { Deadline } from "../deadline.ts";
-import { omitUndefined } from "../defined.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { execute } from "../group/execute.ts";
+import { Deadline } from "../../base/deadline.ts";
+import { omitUndefined } from "../../base/defined.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
+import { execute } from "../../routing/execute.ts";
 import { parseSettings } from "../namespaces/settings.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import type { ExportHeader } from "./format.ts";
 
 type Described = Pick<ExportHeader, "settings">;

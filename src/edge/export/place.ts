@@ -1,6 +1,6 @@
 import type { FileOption } from "../../files/formats.ts";
 import { InvalidFile } from "../../files/invalid-file.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import type { ParameterName } from "../request/parameters.ts";
 
 /** Adds the place of a mistake in the file to its error. */

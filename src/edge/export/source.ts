@@ -7,10 +7,10 @@
  * `settings`.
  */
 import { systemNamespace } from "../../protocol/limits.ts";
-import { Deadline } from "../deadline.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
+import { Deadline } from "../../base/deadline.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { findEntry } from "../namespaces/registry/entries.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import { type Consistency, linearizable } from "../request/consistency.ts";
 import { toSeconds } from "../request/expiry.ts";
 import type { NamespaceTarget } from "../target.ts";

@@ -1,8 +1,8 @@
 /** Compares the keys of a file with the stored ones. */
 import type { VersionedValue } from "../../kv/result.ts";
-import { Deadline } from "../deadline.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { execute } from "../group/execute.ts";
+import { Deadline } from "../../base/deadline.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
+import { execute } from "../../routing/execute.ts";
 import { hasFingerprint } from "../large-value.ts";
 import { type ExportItem, type ImportedValue } from "./format.ts";
 

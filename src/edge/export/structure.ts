@@ -1,6 +1,6 @@
 import { type FileFormat, partialExportRefused } from "../../files/formats.ts";
 import type { KeyCounts } from "../../kv/command.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import type { ExportLine } from "./format.ts";
 
 /** Checks the order of the lines of an export, and counts its keys. */

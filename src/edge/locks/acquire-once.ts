@@ -4,11 +4,11 @@
  * The attempts of a request cannot share the result of one command, as those of other writes do: an attempt releases its
  * grant if its client has disconnected. So each attempt has commands of its own, and a retry ends the request before it responds.
  */
-import { Deadline } from "../deadline.ts";
-import { withEffect } from "../effects.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { execute } from "../group/execute.ts";
-import { Problem } from "../problem.ts";
+import { Deadline } from "../../base/deadline.ts";
+import { withEffect } from "../../base/effects.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
+import { execute } from "../../routing/execute.ts";
+import { Problem } from "../../base/problem.ts";
 import { asFirstAttempt, isFloorRefusal } from "../request/retry.ts";
 import { acquireLock, type LockDraft, type LockOptions } from "./acquire.ts";
 

@@ -1,5 +1,5 @@
-import { pause } from "../deadline.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
+import { pause } from "../../base/deadline.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 
 /**
  * The pauses in which a closed connection fails after the first byte is sent, in ms. Until then a

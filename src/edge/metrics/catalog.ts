@@ -12,7 +12,7 @@ import {
 import { findRecentDamage } from "../cluster/damaged-replicas.ts";
 import { countBatchers, measureWindows } from "../cluster/load.ts";
 import { warnAboutStates } from "../cluster/state-hashes.ts";
-import { type ProblemCode, problemKinds } from "../problem.ts";
+import { type ProblemCode, problemKinds } from "../../base/problem.ts";
 import type { NamespaceState, ReplicaState } from "./state.ts";
 import { formatNumber, type Labels, type MetricFamily, type Sample } from "./text-format.ts";
 

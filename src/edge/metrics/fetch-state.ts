@@ -1,10 +1,10 @@
-import type { Deadline } from "../deadline.ts";
+import type { Deadline } from "../../base/deadline.ts";
 import { damageIn } from "../cluster/damaged-replicas.ts";
 import { isGroupMissing } from "../cluster/deleted-group.ts";
 import { describeMembers } from "../cluster/describe-members.ts";
 import { findUnfinishedCopies } from "../cluster/missing-copies.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { newestLeader } from "../group/discovery/members.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
+import { newestLeader } from "../../routing/discovery/members.ts";
 import type { NamespaceState } from "./state.ts";
 
 /**

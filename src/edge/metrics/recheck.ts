@@ -1,4 +1,4 @@
-import type { Deadline } from "../deadline.ts";
+import type { Deadline } from "../../base/deadline.ts";
 
 /** Keeps a scrape of a full page below the 1,000 subrequests of the Free plan. */
 const maxRechecks = 20;

@@ -1,16 +1,16 @@
 import * as z from "zod/mini";
 import { jurisdictionOf, systemNamespace } from "../../protocol/limits.ts";
 import { anyRegion } from "../../protocol/settings.ts";
-import { Deadline } from "../deadline.ts";
-import { Problem } from "../problem.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
+import { Deadline } from "../../base/deadline.ts";
+import { Problem } from "../../base/problem.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import {
   existenceOf,
   fetchMajorityStatuses,
   type MemberWithStatus,
   statusTimeoutMs,
   votersOrThrow,
-} from "../group/discovery/members.ts";
+} from "../../routing/discovery/members.ts";
 import type { RetryFields } from "../request/retry.ts";
 import { toSeconds } from "../request/expiry.ts";
 import { ensureNamespace, keepHistory, readHistory } from "./ensure.ts";

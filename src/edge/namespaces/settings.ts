@@ -3,8 +3,8 @@ import { jurisdictionOf, jurisdictions } from "../../protocol/limits.ts";
 import { choosesIds, placedIdFor } from "../../protocol/member-ids.ts";
 import { anyRegion, locationHints } from "../../protocol/settings.ts";
 import type { Member } from "../../raft/types.ts";
-import { Problem } from "../problem.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
+import { Problem } from "../../base/problem.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { parseTtl } from "../request/expiry.ts";
 import { type PlacementMode, placementModes } from "./registry/entries.ts";
 

@@ -1,5 +1,5 @@
 import { html } from "hono/html";
-import { type ProblemCode, problemKinds, problemPath } from "../problem.ts";
+import { type ProblemCode, problemKinds, problemPath } from "../../base/problem.ts";
 import { advice } from "./advice.ts";
 import { type Page, renderRow } from "./layout.ts";
 

@@ -3,7 +3,7 @@ import type { Attention } from "../../protocol/store-status.ts";
 import { bucketOf } from "../backups/bucket.ts";
 import { type CoveredRange, isCovered, isRecent } from "../backups/coverage.ts";
 import { bucketsOf, type EdgeBindings } from "../env.ts";
-import { statusTimeoutMs } from "../group/discovery/members.ts";
+import { statusTimeoutMs } from "../../routing/discovery/members.ts";
 import { fetchLastBackup, ofPresentLife } from "../metrics/last-backup.ts";
 import type { RegistryEntry } from "../namespaces/registry/entries.ts";
 import { type ReplicasState, statusesIn } from "./attention.ts";

@@ -9,16 +9,16 @@ import {
   type RemovedReplica,
 } from "../../protocol/store-status.ts";
 import type { CoveredRange } from "../backups/coverage.ts";
-import { Deadline } from "../deadline.ts";
+import { Deadline } from "../../base/deadline.ts";
 import type { EdgeBindings } from "../env.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { sendClientBatch } from "../group/calls/client-batch.ts";
-import { describeReplica } from "../group/calls/status.ts";
-import { statusTimeoutMs } from "../group/discovery/members.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
+import { sendClientBatch } from "../../routing/calls/client-batch.ts";
+import { describeReplica } from "../../routing/calls/status.ts";
+import { statusTimeoutMs } from "../../routing/discovery/members.ts";
 import { fetchNamespaceState } from "../metrics/fetch-state.ts";
 import type { RegistryEntry } from "../namespaces/registry/entries.ts";
 import { isRegionUncertain } from "../regions/uncertain-regions.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import { toSeconds } from "../request/expiry.ts";
 import { findAttention, newestStatusIn, type ReplicasState, statusesIn } from "./attention.ts";
 import { checkBackupAge } from "./backup-age.ts";

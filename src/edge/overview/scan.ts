@@ -4,14 +4,14 @@ import { systemNamespace } from "../../protocol/limits.ts";
 import type { NamespaceStatus } from "../../protocol/store-status.ts";
 import type { RegistryAccess } from "../access/group-access.ts";
 import type { CoveredRange } from "../backups/coverage.ts";
-import { Deadline } from "../deadline.ts";
+import { Deadline } from "../../base/deadline.ts";
 import { bucketsOf, type EdgeBindings } from "../env.ts";
-import { statusTimeoutMs } from "../group/discovery/members.ts";
-import { backupCoverageKey, entryKeyOf } from "../group/discovery/registry-keys.ts";
+import { statusTimeoutMs } from "../../routing/discovery/members.ts";
+import { backupCoverageKey, entryKeyOf } from "../../base/registry-keys.ts";
 import { recheckAlone } from "../metrics/recheck.ts";
 import { listEntries, listGroups } from "../namespaces/registry/list.ts";
 import { readNote, type StoredNote } from "../namespaces/registry/requests.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import { type Consistency, linearizable } from "../request/consistency.ts";
 import { type Examination, examineNamespace } from "./examine.ts";
 

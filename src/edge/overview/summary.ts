@@ -9,12 +9,12 @@ import { nextKey } from "../../kv/key-range.ts";
 import type { NamespaceSet } from "../../protocol/namespace-set.ts";
 import type { NamespaceStatus } from "../../protocol/store-status.ts";
 import type { RegistryAccess } from "../access/group-access.ts";
-import { Deadline } from "../deadline.ts";
+import { Deadline } from "../../base/deadline.ts";
 import type { EdgeBindings } from "../env.ts";
-import { entryKeyOf, summaryKeyOf } from "../group/discovery/registry-keys.ts";
+import { entryKeyOf, summaryKeyOf } from "../../base/registry-keys.ts";
 import { entryRange } from "../namespaces/registry/entries.ts";
 import { saveNote } from "../namespaces/registry/requests.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import { maxPageNamespaces, StoreScan } from "./scan.ts";
 import { addToTally, combineTallies, emptyTally, type Tally } from "./tally.ts";
 

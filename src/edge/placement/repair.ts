@@ -1,5 +1,5 @@
 /** Chooses the replacement that separates replicas whose regions overlap. */
-import type { Region } from "../group/regions.ts";
+import type { Region } from "../../base/regions.ts";
 import {
   type Clients,
   meanMs,

@@ -1,8 +1,8 @@
 import type { Context } from "hono";
 import type { EdgeEnv } from "../env.ts";
-import { refuseCreation, ReplicaGroupClient } from "../group/calls/client.ts";
-import { connectionsOf } from "../group/calls/connections.ts";
-import { findKnownGroup } from "../group/known/known-group.ts";
+import { refuseCreation, ReplicaGroupClient } from "../../routing/calls/client.ts";
+import { connectionsOf } from "../../routing/calls/connections.ts";
+import { findKnownGroup } from "../../routing/known/known-group.ts";
 import { lazy } from "../../lazy.ts";
 
 const loadReview = lazy(() => import("./review.ts"));

@@ -1,14 +1,14 @@
 import { systemNamespace } from "../../protocol/limits.ts";
-import { Deadline } from "../deadline.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { newestLeader } from "../group/discovery/members.ts";
+import { Deadline } from "../../base/deadline.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
+import { newestLeader } from "../../routing/discovery/members.ts";
 import {
   findEntry,
   type RegistryEntry,
   replaceEntry,
   updateEntry,
 } from "../namespaces/registry/entries.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import type { PlacementStep } from "./choose.ts";
 import { takeNextStep } from "./next-step.ts";
 import { checkWithRegistry, type PlacementSummary, summarisePlacement } from "./summary.ts";

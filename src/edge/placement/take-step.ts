@@ -1,4 +1,4 @@
-import type { Deadline } from "../deadline.ts";
+import type { Deadline } from "../../base/deadline.ts";
 import {
   changeMembers,
   type KnownMember,
@@ -6,8 +6,8 @@ import {
   waitForMembers,
 } from "../cluster/change-members.ts";
 import { transferLeadership } from "../cluster/transfer-leadership.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { Problem } from "../problem.ts";
+import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
+import { Problem } from "../../base/problem.ts";
 import type { PlacementStep } from "./choose.ts";
 
 type Replacement = Extract<PlacementStep, { type: "replace" }>;

@@ -1,5 +1,5 @@
 import type { Condition } from "../../kv/condition.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import { invalidValue } from "./invalid-value.ts";
 
 /** Conditions on dates. Only revisions identify versions here. */

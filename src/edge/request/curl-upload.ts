@@ -1,4 +1,4 @@
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 
 const remedy = "send the file itself, with curl --data-binary @FILE";
 

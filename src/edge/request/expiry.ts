@@ -3,7 +3,7 @@ import { parseDuration } from "../../protocol/duration.ts";
 import { maxPastExpiryMs, maxSenderLagMs, maxTtlMs, minTtlMs } from "../../protocol/limits.ts";
 import { invalidValue } from "./invalid-value.ts";
 import { parameters } from "./parameters.ts";
-import { Problem, type ProblemCode } from "../problem.ts";
+import { Problem, type ProblemCode } from "../../base/problem.ts";
 
 /** The expiry of a value as given in a request: at most one of the three. */
 export interface ExpiryParameters {

@@ -1,6 +1,6 @@
 import { toAscii } from "../../protocol/json/text.ts";
 import { maxContentTypeBytes, maxMetadataBytes } from "../../protocol/limits.ts";
-import { Problem, type ProblemCode } from "../problem.ts";
+import { Problem, type ProblemCode } from "../../base/problem.ts";
 import { invalidValue } from "./invalid-value.ts";
 
 /**

@@ -1,5 +1,5 @@
 import { quoteValue } from "../../protocol/json/quote.ts";
-import { Problem, type ProblemCode } from "../problem.ts";
+import { Problem, type ProblemCode } from "../../base/problem.ts";
 
 /**
  * The error for an invalid value.

@@ -1,5 +1,5 @@
 import * as z from "zod/mini";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import { readBody } from "./body.ts";
 import { maxJsonValues } from "../../protocol/limits.ts";
 import { listFirst, quoteValue } from "../../protocol/json/quote.ts";

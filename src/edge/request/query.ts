@@ -6,7 +6,7 @@ import {
   maxWatchWaitMs,
   minTimeoutMs,
 } from "../../protocol/limits.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import { invalidValue } from "./invalid-value.ts";
 import { type ParameterForm, type ParameterName, parameters, trueValues } from "./parameters.ts";
 

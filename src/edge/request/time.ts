@@ -1,6 +1,6 @@
 import { parseDuration } from "../../protocol/duration.ts";
 import { invalidParameter } from "./query.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 
 /** A time may be this far ahead of the edge's clock, in ms, so that a client can send its own "now". */
 const maxLeadMs = 10_000;

@@ -2,7 +2,13 @@ import type { Context } from "hono";
 import { toJsonLine } from "../../protocol/json/text.ts";
 import { eventStreamType, formatEvent } from "../../protocol/watch/messages.ts";
 import type { EdgeEnv } from "../env.ts";
-import { type HeaderMap, Problem, type ProblemCode, problemKinds, retryAfter } from "../problem.ts";
+import {
+  type HeaderMap,
+  Problem,
+  type ProblemCode,
+  problemKinds,
+  retryAfter,
+} from "../../base/problem.ts";
 import { acceptsByName } from "../request/headers.ts";
 import { isWatchPath } from "../request/target.ts";
 import { commonHeaders } from "./headers.ts";

@@ -1,7 +1,7 @@
 import type { Context } from "hono";
 import type { EdgeEnv } from "../env.ts";
 import { urlOf } from "../mount.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 
 /** Returns the error for a path that no route handles. */
 export function noSuchPath(c: Context<EdgeEnv>): Problem {

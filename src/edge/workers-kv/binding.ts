@@ -3,10 +3,10 @@ import { authenticateBinding, isOpen } from "../access/authenticate.ts";
 import { unauthorized } from "../access/check-token.ts";
 import { hasProps } from "../access/binding.ts";
 import { limitRate } from "../access/rate-limit.ts";
-import { explainOutage } from "../group/calls/account-limit.ts";
-import { effectsOf } from "../effects.ts";
+import { explainOutage } from "../../routing/calls/account-limit.ts";
+import { effectsOf } from "../../base/effects.ts";
 import type { EdgeEnv } from "../env.ts";
-import { Problem, problemKinds } from "../problem.ts";
+import { Problem, problemKinds } from "../../base/problem.ts";
 import { discardBody } from "../request/body.ts";
 import { deleteValue, getList, getValue, postBulkGet, putValue } from "./binding-calls.ts";
 

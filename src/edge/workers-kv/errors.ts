@@ -1,5 +1,5 @@
 import type { ProblemFields } from "../../protocol/problem.ts";
-import { type HeaderMap, Problem, type ProblemCode, problemKinds } from "../problem.ts";
+import { type HeaderMap, Problem, type ProblemCode, problemKinds } from "../../base/problem.ts";
 
 /** Error codes of Workers KV that say more than the kind of a problem. */
 export const errorCodes = {

@@ -1,5 +1,5 @@
 import { concatenate } from "../request/body.ts";
-import { Problem } from "../problem.ts";
+import { Problem } from "../../base/problem.ts";
 import { quoteValue } from "../../protocol/json/quote.ts";
 
 /** A piece of a field. A field has at least one, which may be empty. */

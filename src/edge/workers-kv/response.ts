@@ -1,6 +1,6 @@
 import type { Context } from "hono";
 import type { EdgeEnv } from "../env.ts";
-import type { HeaderMap } from "../problem.ts";
+import type { HeaderMap } from "../../base/problem.ts";
 import { commonHeaders } from "../response/headers.ts";
 
 /** Builds a successful response in the form of Cloudflare's API. */

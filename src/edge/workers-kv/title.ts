@@ -1,5 +1,5 @@
 import { type Jurisdiction, namespacePattern } from "../../protocol/limits.ts";
-import type { Problem } from "../problem.ts";
+import type { Problem } from "../../base/problem.ts";
 import { quoteValue } from "../../protocol/json/quote.ts";
 import { errorCodes, problemWithCode } from "./errors.ts";
 

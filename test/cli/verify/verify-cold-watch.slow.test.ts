@@ -1,6 +1,6 @@
 /** The idle watch of `quorumkv verify --cold`, with simulated replicas in virtual time. */
 import { afterEach, expect, test, vi } from "vitest";
-import { PositionCheck } from "../../../src/edge/watch/position-check.ts";
+import { PositionCheck } from "../../../src/routing/watch/position-check.ts";
 import { inWorld } from "../../world/in-world.ts";
 import { fetchInWorld, runInWorld } from "../cli-in-world.ts";
 

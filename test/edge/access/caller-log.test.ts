@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { readAccessKeys } from "../../../src/edge/access/keys.ts";
 import { logRemoval } from "../../../src/edge/access/removal-log.ts";
 import { createApp } from "../../../src/edge/app.ts";
-import { Problem } from "../../../src/edge/problem.ts";
+import { Problem } from "../../../src/base/problem.ts";
 import { logError } from "../../../src/protocol/error-log.ts";
 import { lifetime } from "../edge-under-test.ts";
 import { GuardedStore } from "./guarded-store.ts";

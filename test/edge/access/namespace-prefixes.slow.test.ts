@@ -2,9 +2,9 @@
 import { expect, test } from "vitest";
 import { type Right, rights } from "../../../src/edge/permissions/principal.ts";
 import { createApp } from "../../../src/edge/app.ts";
-import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
-import { execute } from "../../../src/edge/group/execute.ts";
-import { Deadline } from "../../../src/edge/deadline.ts";
+import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
+import { execute } from "../../../src/routing/execute.ts";
+import { Deadline } from "../../../src/base/deadline.ts";
 import { nameVerification, systemNamespace } from "../../../src/protocol/limits.ts";
 import { bearer, createToken, withAccessControl } from "../../world/access-control.ts";
 import { lifetime, problemIn } from "../edge-under-test.ts";

@@ -4,7 +4,7 @@ import limits from "../../../docs/reference/limits.md?raw";
 import { updateParts } from "../../../docs/generate.ts";
 import { documentTextAt } from "../../../src/edge/openapi/document-text.ts";
 import { operations } from "../../../src/edge/api-docs/operations.ts";
-import { Problem, type ProblemCode, problemKinds } from "../../../src/edge/problem.ts";
+import { Problem, type ProblemCode, problemKinds } from "../../../src/base/problem.ts";
 import { parameters } from "../../../src/edge/request/parameters.ts";
 import { apiShape } from "../../support/manual/api-description.ts";
 import { EdgeUnderTest, gist, type ProblemBody, problemIn } from "../edge-under-test.ts";

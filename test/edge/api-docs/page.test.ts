@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { expect, test } from "vitest";
 import { createApp } from "../../../src/edge/app.ts";
 import { operations } from "../../../src/edge/api-docs/operations.ts";
-import { problemKinds } from "../../../src/edge/problem.ts";
+import { problemKinds } from "../../../src/base/problem.ts";
 import { EdgeUnderTest, lifetime, type ProblemBody } from "../edge-under-test.ts";
 import { onRealStores, type Sent, StoreUnderTest } from "../store-under-test.ts";
 

@@ -1,8 +1,8 @@
 /** The routes that create, show, list and delete namespaces. */
-import { Deadline } from "../../../src/edge/deadline.ts";
+import { Deadline } from "../../../src/base/deadline.ts";
 import { describe, expect, test, vi } from "vitest";
 import { register } from "../../../src/edge/namespaces/registry/entries.ts";
-import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
+import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import { gist, problemIn } from "../edge-under-test.ts";
 import {
   accessControl,

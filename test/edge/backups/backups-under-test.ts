@@ -1,5 +1,5 @@
 import { gunzipSync } from "node:zlib";
-import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
+import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import { beginBackup, type BackupStep, continueBackup } from "../../../src/edge/backups/writer.ts";
 import { StoreUnderTest } from "../store-under-test.ts";
 

@@ -2,7 +2,7 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { BackupRunner } from "../../../src/edge/backups/run.ts";
 import { runScheduledBackups } from "../../../src/edge/backups/scheduled.ts";
-import { Problem } from "../../../src/edge/problem.ts";
+import { Problem } from "../../../src/base/problem.ts";
 import { lifetime } from "../edge-under-test.ts";
 import { smallLimits } from "./backups-under-test.ts";
 import { Scheduled } from "./scheduled-under-test.ts";

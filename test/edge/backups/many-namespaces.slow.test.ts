@@ -1,7 +1,7 @@
 /** Scheduled backups of more namespaces than one event can handle. */
 import { afterEach, expect, test, vi } from "vitest";
-import { Deadline } from "../../../src/edge/deadline.ts";
-import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
+import { Deadline } from "../../../src/base/deadline.ts";
+import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import { register } from "../../../src/edge/namespaces/registry/entries.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { lifetime } from "../edge-under-test.ts";

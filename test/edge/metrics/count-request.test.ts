@@ -1,6 +1,6 @@
 /** The requests that edges count by the region of the client. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { addClients, type MutableCountsByRegion } from "../../../src/protocol/metrics.ts";
 import { EdgeUnderTest } from "../edge-under-test.ts";
 

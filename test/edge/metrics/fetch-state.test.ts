@@ -1,7 +1,7 @@
-import { Deadline } from "../../../src/edge/deadline.ts";
+import { Deadline } from "../../../src/base/deadline.ts";
 import { expect, test } from "vitest";
 import { fetchNamespaceState } from "../../../src/edge/metrics/fetch-state.ts";
-import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
+import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import type { EdgeBindings } from "../../../src/edge/env.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
 

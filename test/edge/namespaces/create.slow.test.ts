@@ -1,15 +1,15 @@
 /** Creation of namespaces by their first write. */
-import { Deadline } from "../../../src/edge/deadline.ts";
+import { Deadline } from "../../../src/base/deadline.ts";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { createForWrite } from "../../../src/edge/namespaces/create.ts";
-import { execute } from "../../../src/edge/group/execute.ts";
+import { execute } from "../../../src/routing/execute.ts";
 import {
   type NamespaceCreator,
   refuseCreation,
   ReplicaGroupClient,
-} from "../../../src/edge/group/calls/client.ts";
-import type { Executed } from "../../../src/edge/group/result.ts";
-import type { RequestDraft } from "../../../src/edge/group/draft.ts";
+} from "../../../src/routing/calls/client.ts";
+import type { Executed } from "../../../src/base/result.ts";
+import type { RequestDraft } from "../../../src/base/draft.ts";
 import { problemIn } from "../edge-under-test.ts";
 import {
   accessControl,

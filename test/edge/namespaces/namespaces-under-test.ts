@@ -1,6 +1,6 @@
 import { regionLocations } from "../../../src/cluster/worker/local-network.ts";
 import type { EdgeBindings } from "../../../src/edge/env.ts";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import type { ClientBatchResult } from "../../../src/protocol/client.ts";
 import type {

@@ -1,6 +1,6 @@
 /** Groups that take the steps of choosePlacement, for many mixtures of clients. */
 import { describe, expect, test } from "vitest";
-import { regions, roundTripMs } from "../../../src/edge/group/regions.ts";
+import { regions, roundTripMs } from "../../../src/base/regions.ts";
 import {
   choosePlacement,
   type ClientRequests,
@@ -10,7 +10,7 @@ import {
   type PlacementStep,
   type RoundTrips,
 } from "../../../src/edge/placement/choose.ts";
-import { homeRegions } from "../../../src/edge/group/first-regions.ts";
+import { homeRegions } from "../../../src/base/first-regions.ts";
 import { Random } from "../../../src/raft/random.ts";
 
 /** The most steps that a group may need. */

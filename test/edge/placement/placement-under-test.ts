@@ -1,7 +1,7 @@
-import { Deadline } from "../../../src/edge/deadline.ts";
+import { Deadline } from "../../../src/base/deadline.ts";
 import { ExpectedError } from "../../../src/protocol/error-log.ts";
 import type { EdgeBindings } from "../../../src/edge/env.ts";
-import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
+import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import {
   type PlacementMode,
   registerExisting,

@@ -1,7 +1,7 @@
 /** The clients and the next step that `GET /v1/ns/{ns}` shows. */
 import { expect, test } from "vitest";
 import type { EdgeBindings } from "../../../src/edge/env.ts";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";

@@ -5,7 +5,7 @@ import {
   parseBookmark,
 } from "../../../src/edge/request/consistency.ts";
 import { firstRevisionAfterRestore, firstRevisionOfEpoch } from "../../../src/kv/epochs.ts";
-import { Problem } from "../../../src/edge/problem.ts";
+import { Problem } from "../../../src/base/problem.ts";
 
 describe("a bookmark", () => {
   test.each([

@@ -1,6 +1,6 @@
 /** The edge parses plain URLs and checks short keys itself. The results must be those of the standard classes. */
 import { expect, test } from "vitest";
-import { Problem } from "../../../src/edge/problem.ts";
+import { Problem } from "../../../src/base/problem.ts";
 import { readQuery } from "../../../src/edge/request/query.ts";
 import { checkKey, pathOf } from "../../../src/edge/request/target.ts";
 import { maxKeyBytes } from "../../../src/protocol/limits.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from "vitest";
-import { Problem } from "../../../src/edge/problem.ts";
+import { Problem } from "../../../src/base/problem.ts";
 import { toErrorResponse } from "../../../src/edge/workers-kv/errors.ts";
 import { onRealStores, startMs } from "../store-under-test.ts";
 import { envelopeIn, errorIn, KvUnderTest, longBody, resultIn } from "./kv-under-test.ts";

@@ -8,8 +8,8 @@
  * A step stands for any call that shows an empty replica: a status call, a reservation, or one of the request's first batches. The
  * reader can ask the registry before, between or after those. Each founder gets the bootstrap, in any order.
  */
-import { founders, toRecord } from "../../../src/edge/group/discovery/bootstrap.ts";
-import { Survey, type Verdict } from "../../../src/edge/group/discovery/survey.ts";
+import { founders, toRecord } from "../../../src/routing/discovery/bootstrap.ts";
+import { Survey, type Verdict } from "../../../src/routing/discovery/survey.ts";
 import type { BootstrapRecord } from "../../../src/protocol/management.ts";
 import { hasPlacedId } from "../../../src/protocol/member-ids.ts";
 import {

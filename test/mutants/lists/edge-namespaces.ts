@@ -23,7 +23,7 @@ export const mutants: readonly Mutant[] = [
     name: "bootstrap-is-no-effect",
     what: "a failed write does not report that it has created its namespace",
     in: "bootstrap",
-    file: "src/edge/namespaces/create-group.ts",
+    file: "src/routing/creation/create-group.ts",
     find: 'if (creation !== "unconfirmed") group.request.effects.add("created");',
     replace: "",
     caughtBy: "test/service/writes/not-applied.slow.test.ts",

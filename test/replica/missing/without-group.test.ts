@@ -1,4 +1,4 @@
-/** The responses of a replica without a group to an edge. The evidence of the edge is in test/edge/group/discovery/missing-namespace.test.ts. */
+/** The responses of a replica without a group to an edge. The evidence of the edge is in test/routing/discovery/missing-namespace.test.ts. */
 import { describe, expect, test } from "vitest";
 import type { ClientBatch, ClientRequest } from "../../../src/protocol/client.ts";
 import { emptyView, emptyViewPage } from "../../../src/protocol/empty-view.ts";

@@ -361,7 +361,7 @@ test("a session from before a rebuild reaches only the leader, which reports its
     log: { configuration: { epoch: 2 } },
   });
   // An edge that compares the epochs must not accept this for the session: see
-  // src/edge/group/execute.ts.
+  // src/routing/execute.ts.
   expect(await read(all, "3", session(2))).toBe("old linearizable 0");
   expect(await read(all, "3", session(1, 0, 2))).toMatch(/^old session/);
 });

@@ -1,6 +1,6 @@
 /** The creation of groups: while a region is down, and never a second time. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import type { FailureMode } from "../../world/object.ts";

@@ -1,6 +1,6 @@
 /** Cloudflare creates a replica at its first request, even a read of a namespace that does not exist yet. */
 import { expect, test } from "vitest";
-import { type Region, regions, roundTripMs } from "../../../src/edge/group/regions.ts";
+import { type Region, regions, roundTripMs } from "../../../src/base/regions.ts";
 import { timeBusyPuts, whileWorking } from "../../world/clients.ts";
 import { followClients } from "../../world/follow-clients.ts";
 import { World, type WorldOptions } from "../../world/world.ts";

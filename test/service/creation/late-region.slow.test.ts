@@ -1,7 +1,7 @@
 /** A creation and a read of a missing namespace do not wait for a late replica, and are safe without it (B1, B2, B5 to B7). */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { type Region, roundTripMs } from "../../../src/edge/group/regions.ts";
-import { regionsNear } from "../../../src/edge/group/first-regions.ts";
+import { type Region, roundTripMs } from "../../../src/base/regions.ts";
+import { regionsNear } from "../../../src/base/first-regions.ts";
 import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import type { BootstrapRecord } from "../../../src/protocol/management.ts";

@@ -1,4 +1,4 @@
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import type { World, TimedResponse } from "../../world/world.ts";
 
 export const keysOf = (count: number, prefix = "k/"): string[] =>

@@ -1,6 +1,6 @@
 /** A restore does not discard another one that is in progress. */
 import { expect, test } from "vitest";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { inWorld } from "../../world/in-world.ts";
 import { Tenants } from "../../world/tenants.ts";

@@ -3,7 +3,7 @@ import { gunzipSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { fileKey, type Manifest } from "../../../src/edge/backups/catalog.ts";
 import { BackupRunner } from "../../../src/edge/backups/run.ts";
-import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
+import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import store, { Replica } from "../../../src/worker.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";

@@ -1,6 +1,6 @@
 /** The recovery of docs/guides/backups.md after the loss of a whole store: only its bucket and its secrets are left. */
 import { expect, test } from "vitest";
-import { pause } from "../../../src/edge/deadline.ts";
+import { pause } from "../../../src/base/deadline.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { bearer, createToken } from "../../world/access-control.ts";
 import { importRelease } from "../../world/releases.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import { type Region, regions } from "../../../src/edge/group/regions.ts";
+import { type Region, regions } from "../../../src/base/regions.ts";
 import { deployedTimers } from "../../../src/cluster/vars.ts";
 import { writeMs } from "../../world/durations.ts";
 import { replicas } from "../../world/in-world.ts";

@@ -1,5 +1,5 @@
 /** Clients that send each request through an old or a new edge, and record what they are told. */
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { checkLinearizability } from "../../../src/linearizability/checker.ts";
 import type { Operation, OperationStatus } from "../../../src/linearizability/operation.ts";
 import { checkRevisions } from "../../../src/linearizability/revisions.ts";

@@ -1,7 +1,7 @@
 /** Writes that meet replaced members, an old floor, or several cold starts in sequence. */
 import { describe, expect, test } from "vitest";
-import { maxBackoffMs } from "../../../src/edge/group/calls/lateness.ts";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import { maxBackoffMs } from "../../../src/routing/calls/lateness.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { flushMs } from "../../world/durations.ts";
 import { World } from "../../world/world.ts";
 

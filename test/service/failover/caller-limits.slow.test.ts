@@ -1,6 +1,6 @@
 /** Calls that the caller's own runtime refuses say nothing about the replica. */
 import { afterEach, expect, test, vi } from "vitest";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { Replica } from "../../../src/replica/replica.ts";
 import { inWorld, served } from "../../world/in-world.ts";
 import { World } from "../../world/world.ts";

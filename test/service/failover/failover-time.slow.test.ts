@@ -1,7 +1,7 @@
 /** Each step of the replacement of an active leader that hangs, and what the edges and followers must not wait for. */
 import { expect, test } from "vitest";
 import { maxDelayMs } from "../../../src/protocol/cold-starts.ts";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { medianOf } from "../../world/clients.ts";
 import {

@@ -1,7 +1,7 @@
 /** Writes while the leader hangs, is slow, or cannot be reached by some. */
 import { afterEach, describe, expect, test, vi } from "vitest";
-import { takeoverAfterMs } from "../../../src/edge/group/attempts/next-attempt.ts";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import { takeoverAfterMs } from "../../../src/routing/attempts/next-attempt.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { medianOf } from "../../world/clients.ts";
 import {

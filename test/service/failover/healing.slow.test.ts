@@ -1,6 +1,6 @@
 /** Work that an outage leaves undone in a sleeping group, which must finish without any request. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { coldStartMs, electionMs, firstBackoffMs, writeMs } from "../../world/durations.ts";
 import type { FailureMode } from "../../world/object.ts";
 import { GroupView } from "../../world/walk/group-view.ts";

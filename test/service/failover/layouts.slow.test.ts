@@ -1,6 +1,6 @@
 /** Faults in the default layouts outside America, and in the default layout of five replicas. */
 import { describe, expect, test } from "vitest";
-import { type Region, roundTripMs } from "../../../src/edge/group/regions.ts";
+import { type Region, roundTripMs } from "../../../src/base/regions.ts";
 import { runScenario } from "../../world/scenario.ts";
 import { World } from "../../world/world.ts";
 

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { QuorumKV } from "../../../src/client/index.ts";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { collection } from "../../../src/structures/collection.ts";
 import { burst } from "../../support/clients/burst.ts";
 import { World } from "../../world/world.ts";

@@ -1,6 +1,6 @@
 /** An edge that cannot reach a healthy leader, but reaches a follower. */
 import { describe, expect, test, vi } from "vitest";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { relayBusyStatus } from "../../../src/protocol/relay.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";

@@ -1,6 +1,6 @@
 /** A minute in which all objects are too slow for their timers, while the clients keep writing. */
 import { QuorumKVError } from "../../../src/client/index.ts";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { Random } from "../../../src/raft/random.ts";
 import { Isolates, regionShares } from "../../world/isolates.ts";
 import { currentOwner } from "../../world/timers.ts";

@@ -1,8 +1,8 @@
 /** The work of the registry for a request does not grow with the number of namespaces, or grows by pages of 1,000. */
 import { expect, test } from "vitest";
-import { Deadline } from "../../../src/edge/deadline.ts";
+import { Deadline } from "../../../src/base/deadline.ts";
 import { createApp } from "../../../src/edge/app.ts";
-import { ReplicaGroupClient } from "../../../src/edge/group/calls/client.ts";
+import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import { register } from "../../../src/edge/namespaces/registry/entries.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { World, type OtherWorker } from "../../world/world.ts";

@@ -1,6 +1,6 @@
 /** The round trips between the replicas settle a region that the creation has left uncertain. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { bearer, rootToken } from "../../world/access-control.ts";
 import { whileWorking } from "../../world/clients.ts";
 import { Tenants } from "../../world/tenants.ts";

@@ -1,7 +1,7 @@
 /** Members are in the regions that the store reports: docs/internals/edge-rules.md, B7. `world.run` checks that too. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { Namespaces } from "../../../src/client/namespaces.ts";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { bearer, rootToken } from "../../world/access-control.ts";

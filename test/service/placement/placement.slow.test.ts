@@ -1,6 +1,6 @@
 /** Replicas near their clients, wherever those are. */
 import { expect, test } from "vitest";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import type { SettingsVars } from "../../../src/protocol/settings.ts";
 import { medianOf, timeBusyPuts, whileWorking } from "../../world/clients.ts";
 import { followClients, regionsOf } from "../../world/follow-clients.ts";

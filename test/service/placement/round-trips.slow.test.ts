@@ -1,6 +1,6 @@
 /** The number of times that a request crosses an ocean: the deployed Worker in simulated time, where only distances count. */
 import { describe, expect, test } from "vitest";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { inWorld, replicas, trips } from "../../world/in-world.ts";
 import { World, type TimedResponse } from "../../world/world.ts";
 

@@ -1,7 +1,7 @@
 /** Bounded reads from the memory of the edge: docs/internals/edge-rules.md, K1 to K8. */
 import { afterEach, describe, expect, test, vi } from "vitest";
-import type { Region } from "../../../src/edge/group/regions.ts";
-import { roundTripMs } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
+import { roundTripMs } from "../../../src/base/regions.ts";
 import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
 import {

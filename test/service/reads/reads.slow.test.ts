@@ -1,6 +1,6 @@
 /** Reads of sessions, of sleeping groups, and after failures, in a world where each region has an edge. */
 import { expect, test } from "vitest";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { inWorld, served } from "../../world/in-world.ts";
 import type { World } from "../../world/world.ts";
 

@@ -1,7 +1,7 @@
 /** Rare requests to a sleeping group whose replicas need time to start: E24. */
 import { describe, expect, test } from "vitest";
 import { startingMs } from "../../../src/protocol/cold-starts.ts";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import type { ObjectCounts } from "../../world/counts.ts";
 import { failoverWriteMs } from "../../world/durations.ts";
 import { World } from "../../world/world.ts";

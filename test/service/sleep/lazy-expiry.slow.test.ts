@@ -1,7 +1,7 @@
 /** Values that expire while their group is quiescent and its replicas are evicted: docs/internals/replica-rules.md, X1 to X7. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { startingMs } from "../../../src/protocol/cold-starts.ts";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { MonotonicClock } from "../../../src/replica/time/clock.ts";
 import { coldStartMs, commitMs, tripMs } from "../../world/durations.ts";
 import { inWorld, replicas, served, trips } from "../../world/in-world.ts";

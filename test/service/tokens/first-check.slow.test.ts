@@ -1,6 +1,6 @@
 /** A new isolate checks a token beside the search for the leader, and changes nothing before that check has succeeded. */
 import { expect, test } from "vitest";
-import { roundTripMs } from "../../../src/edge/group/regions.ts";
+import { roundTripMs } from "../../../src/base/regions.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
 import type { World } from "../../world/world.ts";

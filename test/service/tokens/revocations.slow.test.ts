@@ -1,7 +1,7 @@
 /** A revoked token stops working within 10 s, whatever happens to the registry. */
 import { once } from "node:events";
 import { describe, expect, test } from "vitest";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import {
   bearer,

@@ -1,6 +1,6 @@
 /** A stream with `max_staleness` proves its age to a client in any language, and never understates it. */
 import { expect, test } from "vitest";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { watchWindowBytes } from "../../../src/protocol/limits.ts";
 import { Random } from "../../../src/raft/random.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";

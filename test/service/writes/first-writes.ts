@@ -1,5 +1,5 @@
 /** Helpers for the first write of a new isolate. */
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import type { ClientBatch } from "../../../src/protocol/client.ts";
 import { replicas } from "../../world/in-world.ts";
 import type { ObservedCall } from "../../world/network.ts";

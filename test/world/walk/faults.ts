@@ -1,4 +1,4 @@
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import {
   type Degradation,

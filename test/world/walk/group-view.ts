@@ -1,4 +1,4 @@
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { initialConfiguration, membersOf, quorumGroupsOf } from "../../../src/raft/membership.ts";
 import type { Configuration, Member } from "../../../src/raft/types.ts";
 import type { Degradation } from "../degradation.ts";

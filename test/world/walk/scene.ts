@@ -1,6 +1,6 @@
-import type { BatcherRequest } from "../../../src/edge/group/calls/batcher-messages.ts";
+import type { BatcherRequest } from "../../../src/routing/calls/batcher-messages.ts";
 import { batcherPath } from "../../../src/protocol/replica-call.ts";
-import type { Region } from "../../../src/edge/group/regions.ts";
+import type { Region } from "../../../src/base/regions.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { rootToken } from "../access-control.ts";
 import type { Connections } from "../connections.ts";

@@ -1,6 +1,6 @@
 /** Shows in a trace when the edge sends a hedge, and when it stops waiting for an attempt. */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { AttemptSchedule } from "../../../src/edge/group/attempts/schedule.ts";
+import { AttemptSchedule } from "../../../src/routing/attempts/schedule.ts";
 
 const tracers = new AsyncLocalStorage<(line: string) => void>();
 

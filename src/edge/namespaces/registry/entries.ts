@@ -9,10 +9,10 @@
  */
 import { type KeyRange, prefixRange } from "../../../kv/key-range.ts";
 import type { ListItem } from "../../../protocol/client.ts";
-import type { Deadline } from "../../deadline.ts";
-import { Problem } from "../../problem.ts";
-import type { ReplicaGroupClient } from "../../group/calls/client.ts";
-import { entryKeyOf, entryPrefix } from "../../group/discovery/registry-keys.ts";
+import type { Deadline } from "../../../base/deadline.ts";
+import { Problem } from "../../../base/problem.ts";
+import type { ReplicaGroupClient } from "../../../routing/calls/client.ts";
+import { entryKeyOf, entryPrefix } from "../../../base/registry-keys.ts";
 import { linearizable } from "../../request/consistency.ts";
 import type { RetryFields } from "../../request/retry.ts";
 import { roundOf, send, toJsonPut, write } from "./requests.ts";

@@ -1,8 +1,8 @@
 /** The regions that the store has left, and in which it places no new replica. */
-import type { Deadline } from "../../deadline.ts";
-import type { ReplicaGroupClient } from "../../group/calls/client.ts";
-import { entryKeyOf, leftRegionsKey } from "../../group/discovery/registry-keys.ts";
-import { execute } from "../../group/execute.ts";
+import type { Deadline } from "../../../base/deadline.ts";
+import type { ReplicaGroupClient } from "../../../routing/calls/client.ts";
+import { entryKeyOf, leftRegionsKey } from "../../../base/registry-keys.ts";
+import { execute } from "../../../routing/execute.ts";
 import type { RetryFields } from "../../request/retry.ts";
 import { type RegistryEntry, toEntry } from "./entries.ts";
 import { getMany, isUnchanged, readNote, roundOf, toJsonPut, toNote } from "./requests.ts";

@@ -9,15 +9,10 @@ import {
 } from "../../../kv/key-range.ts";
 import { maxListKeys } from "../../../protocol/limits.ts";
 import type { NamespaceSet } from "../../../protocol/namespace-set.ts";
-import { Deadline } from "../../deadline.ts";
-import type { ReplicaGroupClient } from "../../group/calls/client.ts";
-import {
-  entryKeyOf,
-  entryPrefix,
-  recordKeyOf,
-  recordPrefix,
-} from "../../group/discovery/registry-keys.ts";
-import type { KnownGroup } from "../../group/known/known-group.ts";
+import { Deadline } from "../../../base/deadline.ts";
+import type { ReplicaGroupClient } from "../../../routing/calls/client.ts";
+import { entryKeyOf, entryPrefix, recordKeyOf, recordPrefix } from "../../../base/registry-keys.ts";
+import type { KnownGroup } from "../../../routing/known/known-group.ts";
 import { type Consistency, linearizable } from "../../request/consistency.ts";
 import { entryRange, type RegistryEntry, toEntry } from "./entries.ts";
 import { getMany, send } from "./requests.ts";

@@ -1,14 +1,14 @@
 /** The bootstrap records of groups (group/discovery/bootstrap.ts), which change together with their entries. */
 import type { VersionedValue } from "../../../kv/result.ts";
 import type { BootstrapRecord } from "../../../protocol/management.ts";
-import type { Deadline } from "../../deadline.ts";
-import type { ReplicaGroupClient } from "../../group/calls/client.ts";
+import type { Deadline } from "../../../base/deadline.ts";
+import type { ReplicaGroupClient } from "../../../routing/calls/client.ts";
 import {
   type Deletion,
   deletionKeyOf,
   entryKeyOf,
   recordKeyOf,
-} from "../../group/discovery/registry-keys.ts";
+} from "../../../base/registry-keys.ts";
 import { type RegistryEntry, toEntry, toPut } from "./entries.ts";
 import type { StoredNote } from "./requests.ts";
 import { foundBy, getMany, hasRevision, send, toJsonPut, toNote, transact } from "./requests.ts";

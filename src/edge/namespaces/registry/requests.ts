@@ -2,13 +2,13 @@
 import type { Condition, KeyCondition } from "../../../kv/condition.ts";
 import type { OperationResult, TransactionResult, VersionedValue } from "../../../kv/result.ts";
 import type { TransactionSpec } from "../../../kv/transaction.ts";
-import type { Deadline } from "../../deadline.ts";
-import type { Effect } from "../../effects.ts";
-import { Problem } from "../../problem.ts";
-import { execute } from "../../group/execute.ts";
-import type { ReplicaGroupClient } from "../../group/calls/client.ts";
-import type { RequestDraft, WriteDraft } from "../../group/draft.ts";
-import { type Executed, isOlderMembers } from "../../group/result.ts";
+import type { Deadline } from "../../../base/deadline.ts";
+import type { Effect } from "../../../base/effects.ts";
+import { Problem } from "../../../base/problem.ts";
+import { execute } from "../../../routing/execute.ts";
+import type { ReplicaGroupClient } from "../../../routing/calls/client.ts";
+import type { RequestDraft, WriteDraft } from "../../../base/draft.ts";
+import { type Executed, isOlderMembers } from "../../../base/result.ts";
 import { linearizable } from "../../request/consistency.ts";
 import { isFloorRefusal, type RetryFields, stepOf } from "../../request/retry.ts";
 

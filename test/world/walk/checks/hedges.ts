@@ -1,5 +1,5 @@
 /** Checks that a request without any fault sends no hedge, which would multiply its price. */
-import type { BatcherResponse } from "../../../../src/edge/group/calls/batcher-messages.ts";
+import type { BatcherResponse } from "../../../../src/routing/calls/batcher-messages.ts";
 import type { ClientBatchResult } from "../../../../src/protocol/client.ts";
 import type { ObservedCall } from "../../network.ts";
 import type { Clients } from "../clients/clients.ts";

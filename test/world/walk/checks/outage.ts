@@ -1,5 +1,5 @@
 /** Brings a walk under the rule of oracle/availability.ts, which random faults rarely last long enough for. */
-import type { Region } from "../../../../src/edge/group/regions.ts";
+import type { Region } from "../../../../src/base/regions.ts";
 import type { Degradation } from "../../degradation.ts";
 import { leadershipOf } from "../../scenario-run.ts";
 import type { Clients } from "../clients/clients.ts";
