@@ -1,5 +1,5 @@
 /** Records the calls of a Worker to its objects. */
-import type { EdgeBindings } from "../../src/edge/env.ts";
+import type { EdgeBindings } from "../../src/base/bindings.ts";
 import { fromBytes } from "../../src/protocol/codec.ts";
 import type { OtherWorker } from "../../test/world/world.ts";
 

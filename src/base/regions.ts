@@ -90,3 +90,12 @@ export function roundTripMs(from: string, to: string): number {
   const [a, b] = [from, to].map((region) => (regions as readonly string[]).indexOf(region));
   return latencyTableMs[Math.max(a!, b!)]?.[Math.min(a!, b!)] ?? 0;
 }
+
+/** Asking another replica than the leader costs two more requests, so it must save this much, in ms. */
+export const minSavingMs = 20;
+
+/** A round trip may exceed that of the table by this time, in ms, or by this share. */
+export const tolerance = { ms: 50, share: 0.4 };
+
+export const allowedDelayMs = (expectedMs: number): number =>
+  Math.max(tolerance.ms, tolerance.share * expectedMs);

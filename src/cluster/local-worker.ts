@@ -1,7 +1,7 @@
 import { WorkerEntrypoint } from "cloudflare:workers";
 import type { StoreProps } from "../edge/access/props.ts";
 import { createApp } from "../edge/app.ts";
-import type { EdgeBindings } from "../edge/env.ts";
+import type { EdgeBindings } from "../base/bindings.ts";
 import { Problem } from "../base/problem.ts";
 import { type Region, regions } from "../base/regions.ts";
 import { discardBody } from "../edge/request/body.ts";

@@ -1,4 +1,4 @@
-import type { EdgeBindings } from "../../src/edge/env.ts";
+import type { EdgeBindings } from "../../src/base/bindings.ts";
 import { QuorumKV, type QuorumKVOptions } from "../../src/client/index.ts";
 import { app, lifetime } from "../edge/edge-under-test.ts";
 import { RealStore } from "../support/edge/real-store.ts";

@@ -1,7 +1,7 @@
 import { expect } from "vitest";
 import { createApp } from "../../src/edge/app.ts";
 import { regionLocations } from "../../src/cluster/worker/local-network.ts";
-import type { EdgeBindings } from "../../src/edge/env.ts";
+import type { EdgeBindings } from "../../src/base/bindings.ts";
 import { loadAllLazyCode } from "../../src/lazy.ts";
 import type { ProblemCode } from "../../src/base/problem.ts";
 import type { Region } from "../../src/base/regions.ts";

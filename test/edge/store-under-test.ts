@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, vi } from "vitest";
-import type { EdgeBindings } from "../../src/edge/env.ts";
+import type { EdgeBindings } from "../../src/base/bindings.ts";
 import { MemoryBucket } from "../support/edge/memory-bucket.ts";
 import { RealStore } from "../support/edge/real-store.ts";
 import { app, lifetime, problemIn } from "./edge-under-test.ts";

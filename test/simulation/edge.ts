@@ -1,6 +1,6 @@
 import { Deadline } from "../../src/base/deadline.ts";
 import { createApp } from "../../src/edge/app.ts";
-import type { EdgeBindings } from "../../src/edge/env.ts";
+import type { EdgeBindings } from "../../src/base/bindings.ts";
 import { loadAllLazyCode } from "../../src/lazy.ts";
 import { Problem } from "../../src/base/problem.ts";
 import { runExecution } from "../../src/routing/execute.ts";

@@ -10,7 +10,7 @@ import {
   send,
 } from "../../docs/examples/ledger/src/combiner.ts";
 import { createApp } from "../../src/edge/app.ts";
-import type { EdgeBindings } from "../../src/edge/env.ts";
+import type { EdgeBindings } from "../../src/base/bindings.ts";
 import type { Region } from "../../src/base/regions.ts";
 import { fromBytes, toBytes } from "../../src/protocol/codec.ts";
 import { replicaOrigin } from "../../src/protocol/replica-call.ts";

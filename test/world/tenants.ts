@@ -1,7 +1,7 @@
 /** A simulated store with several namespaces, and the CLI for it. */
 import { runScheduledBackups } from "../../src/edge/backups/scheduled.ts";
 import { createApp } from "../../src/edge/app.ts";
-import type { EdgeBindings } from "../../src/edge/env.ts";
+import type { EdgeBindings } from "../../src/base/bindings.ts";
 import type { StatusPage } from "../../src/protocol/store-status.ts";
 import { CliUnderTest, type Surroundings } from "../cli/cli-under-test.ts";
 import { bearer, guardedWorld, rootToken } from "./access-control.ts";

@@ -1,7 +1,8 @@
 import type { Context, Next } from "hono";
 import { auth as readBasic } from "hono/utils/basic-auth";
 import { messageOf, takeTurnAmong } from "../../protocol/error-log.ts";
-import type { EdgeBindings, EdgeEnv } from "../env.ts";
+import type { EdgeEnv } from "../env.ts";
+import type { EdgeBindings } from "../../base/bindings.ts";
 import { Problem } from "../../base/problem.ts";
 import { isWatchPath, isWorkersKvPath, namespaceInPath } from "../request/target.ts";
 import { principalOf, readProps } from "./binding.ts";

@@ -1,7 +1,8 @@
 import type { Context } from "hono";
 import { readUnrevoked } from "../access/check-token.ts";
 import { openGroup, openRegistry } from "../access/group-access.ts";
-import type { EdgeBindings, EdgeEnv } from "../env.ts";
+import type { EdgeEnv } from "../env.ts";
+import type { EdgeBindings } from "../../base/bindings.ts";
 import { readMetrics } from "../metrics/catalog.ts";
 import { fetchNamespaceState } from "../metrics/fetch-state.ts";
 import { fetchLastBackup, ofPresentLife } from "../metrics/last-backup.ts";
@@ -13,7 +14,7 @@ import { readStoreMetrics } from "../overview/metrics.ts";
 import { advanceSummary } from "../overview/summary.ts";
 import { Problem } from "../../base/problem.ts";
 import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import { statusTimeoutMs } from "../../routing/discovery/members.ts";
+import { statusTimeoutMs } from "../../base/statuses.ts";
 import { systemNamespace } from "../../protocol/limits.ts";
 import { Deadline } from "../../base/deadline.ts";
 import { parseTimeout, readQuery, readRepeated } from "../request/query.ts";

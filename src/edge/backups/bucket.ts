@@ -1,7 +1,8 @@
 import { isCallerLimit } from "../../protocol/platform-errors.ts";
 import { logError } from "../../protocol/error-log.ts";
 import { type Jurisdiction, jurisdictionOf } from "../../protocol/limits.ts";
-import { bucketBindings, type EdgeBindings } from "../env.ts";
+import { bucketBindings } from "../env.ts";
+import type { EdgeBindings } from "../../base/bindings.ts";
 import { Problem } from "../../base/problem.ts";
 import { backoffMs, pause } from "../../base/deadline.ts";
 

@@ -1,6 +1,7 @@
 import * as z from "zod/mini";
 import { namespacePattern } from "../../protocol/limits.ts";
-import { bucketsOf, type EdgeBindings } from "../env.ts";
+import { bucketsOf } from "../env.ts";
+import type { EdgeBindings } from "../../base/bindings.ts";
 import { savedSettingsSchema } from "../namespaces/saved-settings.ts";
 import { withEffect } from "../../base/effects.ts";
 import { describeCreation } from "../export/source.ts";

@@ -9,7 +9,7 @@
  */
 import { logError, logErrorOf } from "../../protocol/error-log.ts";
 import { reportsSubrequestLimit } from "../../protocol/platform-errors.ts";
-import type { EdgeBindings } from "../env.ts";
+import type { EdgeBindings } from "../../base/bindings.ts";
 import { Problem } from "../../base/problem.ts";
 import { bucketOf } from "./bucket.ts";
 import { type Catalog, deleteBackup, readCatalog } from "./catalog.ts";

@@ -2,7 +2,7 @@ import pMap from "p-map";
 import { type KeyRange, prefixRange } from "../../kv/key-range.ts";
 import { maxListKeys } from "../../protocol/limits.ts";
 import { Deadline } from "../../base/deadline.ts";
-import type { EdgeBindings } from "../env.ts";
+import type { EdgeBindings } from "../../base/bindings.ts";
 import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { recordPrefix } from "../../base/registry-keys.ts";
 import { listEntries, type RegistryPage } from "../namespaces/registry/list.ts";

@@ -7,7 +7,7 @@ import {
   type ReplicaCall,
 } from "../../protocol/replica-call.ts";
 import { anyRegion } from "../../protocol/settings.ts";
-import type { EdgeBindings } from "../env.ts";
+import type { EdgeBindings } from "../../base/bindings.ts";
 import { Problem, type ProblemCode } from "../../base/problem.ts";
 import { refuseCreation, ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { bucketOrThrow } from "./bucket.ts";

@@ -13,7 +13,8 @@ import { logError, logErrorOf } from "../../protocol/error-log.ts";
 import { internalTimeoutMs, isVerification, systemNamespace } from "../../protocol/limits.ts";
 import { readRevocationTimes, revoke } from "../access/revoked-list.ts";
 import { Deadline } from "../../base/deadline.ts";
-import { bucketsOf, type EdgeBindings } from "../env.ts";
+import { bucketsOf } from "../env.ts";
+import type { EdgeBindings } from "../../base/bindings.ts";
 import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import {
   revocationsCheckedKey,

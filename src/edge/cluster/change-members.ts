@@ -12,7 +12,7 @@ import { Problem } from "../../base/problem.ts";
 import { canReplicasRun } from "../../routing/calls/account-limit.ts";
 import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { manage } from "../../routing/calls/management.ts";
-import { newestLeaderOrThrow, statusTimeoutMs } from "../../routing/discovery/members.ts";
+import { newestLeaderOrThrow, statusTimeoutMs } from "../../base/statuses.ts";
 import { fetchGroupMembers, waitForGroupLeader } from "./deleted-group.ts";
 
 /** A requested change of the members of a group. */

@@ -4,7 +4,7 @@ import type { StatusResult } from "../../protocol/management.ts";
 import { damagedReason, verifyingReason } from "../../protocol/salvage.ts";
 import type { Deadline } from "../../base/deadline.ts";
 import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import type { MemberWithStatus } from "../../routing/discovery/members.ts";
+import type { MemberWithStatus } from "../../base/statuses.ts";
 import { Problem } from "../../base/problem.ts";
 import { fetchGroupMembers } from "./deleted-group.ts";
 import type { DescribedMember } from "./describe-members.ts";

@@ -3,17 +3,15 @@ import type { ReplicaStatus } from "../../protocol/management.ts";
 import type { Deadline } from "../../base/deadline.ts";
 import { canReplicasRun } from "../../routing/calls/account-limit.ts";
 import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
+import { existenceOf, fetchMemberStatuses, isNotFound } from "../../routing/discovery/members.ts";
+import { waitForLeader } from "./wait-for-leader.ts";
 import {
-  existenceOf,
-  fetchMemberStatuses,
-  isNotFound,
   type MemberWithStatus,
-  namespaceNotFound,
   type Needed,
   newestLeader,
   newestLeaderOrThrow,
-  waitForLeader,
-} from "../../routing/discovery/members.ts";
+} from "../../base/statuses.ts";
+import { namespaceNotFound } from "../../base/result.ts";
 
 /** The longest pause between two polls, in ms. */
 const maxBackoffMs = 100;

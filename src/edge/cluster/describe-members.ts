@@ -2,12 +2,8 @@ import type { ReplicaMetrics } from "../../protocol/metrics.ts";
 import type { Deadline } from "../../base/deadline.ts";
 import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { describeReplica } from "../../routing/calls/status.ts";
-import {
-  fetchMemberStatuses,
-  type MemberWithStatus,
-  type Needed,
-  statusTimeoutMs,
-} from "../../routing/discovery/members.ts";
+import { fetchMemberStatuses } from "../../routing/discovery/members.ts";
+import { type MemberWithStatus, type Needed, statusTimeoutMs } from "../../base/statuses.ts";
 
 /** A member with its metrics; null if it did not respond in time. */
 export interface DescribedMember extends MemberWithStatus {

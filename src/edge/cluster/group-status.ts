@@ -1,11 +1,8 @@
 import type { ReplicaStatus } from "../../protocol/management.ts";
 import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { describeReplica, type StatusCall } from "../../routing/calls/status.ts";
-import {
-  fetchMemberStatusesOrThrow,
-  type MemberWithStatus,
-  newestLeader,
-} from "../../routing/discovery/members.ts";
+import { fetchMemberStatusesOrThrow } from "../../routing/discovery/members.ts";
+import { type MemberWithStatus, newestLeader } from "../../base/statuses.ts";
 
 export interface GroupStatus {
   readonly members: readonly MemberWithStatus[];

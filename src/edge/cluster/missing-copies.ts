@@ -1,6 +1,6 @@
 import type { ClusterWarning } from "../../protocol/cluster-status.ts";
 import type { ReplicaStatus } from "../../protocol/management.ts";
-import type { MemberWithStatus } from "../../routing/discovery/members.ts";
+import type { MemberWithStatus } from "../../base/statuses.ts";
 import { damageIn, warnAboutDamage } from "./damaged-replicas.ts";
 
 /** The copies of the data that an outage has left missing, or left behind. */

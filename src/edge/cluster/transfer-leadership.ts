@@ -4,12 +4,8 @@ import type { Deadline } from "../../base/deadline.ts";
 import { Problem } from "../../base/problem.ts";
 import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { manage } from "../../routing/calls/management.ts";
-import {
-  type MemberWithStatus,
-  statusTimeoutMs,
-  waitForLeader,
-  waitForLeadership,
-} from "../../routing/discovery/members.ts";
+import { waitForLeader, waitForLeadership } from "./wait-for-leader.ts";
+import { type MemberWithStatus, statusTimeoutMs } from "../../base/statuses.ts";
 
 /** The requested leader: one replica, or any replica of a region. */
 export type LeadershipTarget = { readonly replica: string } | { readonly region: string };

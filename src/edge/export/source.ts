@@ -11,7 +11,7 @@ import { Deadline } from "../../base/deadline.ts";
 import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { findEntry } from "../namespaces/registry/entries.ts";
 import { Problem } from "../../base/problem.ts";
-import { type Consistency, linearizable } from "../request/consistency.ts";
+import { type Consistency, linearizable } from "../../base/consistency.ts";
 import { toSeconds } from "../request/expiry.ts";
 import type { NamespaceTarget } from "../target.ts";
 import { describeExportHeader, type ExportHeader } from "./format.ts";

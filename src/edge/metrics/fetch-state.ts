@@ -4,7 +4,7 @@ import { isGroupMissing } from "../cluster/deleted-group.ts";
 import { describeMembers } from "../cluster/describe-members.ts";
 import { findUnfinishedCopies } from "../cluster/missing-copies.ts";
 import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import { newestLeader } from "../../routing/discovery/members.ts";
+import { newestLeader } from "../../base/statuses.ts";
 import type { NamespaceState } from "./state.ts";
 
 /**

@@ -2,7 +2,7 @@ import { ExpectedError, logError } from "../../protocol/error-log.ts";
 import { systemNamespace } from "../../protocol/limits.ts";
 import { bucketOf } from "../backups/bucket.ts";
 import { latestBackup } from "../backups/catalog.ts";
-import type { EdgeBindings } from "../env.ts";
+import type { EdgeBindings } from "../../base/bindings.ts";
 import type { LastBackup, NamespaceState } from "./state.ts";
 
 /** The time for which an isolate remembers a backup, in ms. Listing a bucket costs as much as 15 scrapes. */

@@ -4,14 +4,9 @@ import { anyRegion } from "../../protocol/settings.ts";
 import { Deadline } from "../../base/deadline.ts";
 import { Problem } from "../../base/problem.ts";
 import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import {
-  existenceOf,
-  fetchMajorityStatuses,
-  type MemberWithStatus,
-  statusTimeoutMs,
-  votersOrThrow,
-} from "../../routing/discovery/members.ts";
-import type { RetryFields } from "../request/retry.ts";
+import { existenceOf, fetchMajorityStatuses } from "../../routing/discovery/members.ts";
+import { type MemberWithStatus, statusTimeoutMs, votersOrThrow } from "../../base/statuses.ts";
+import type { RetryFields } from "../../base/draft.ts";
 import { toSeconds } from "../request/expiry.ts";
 import { ensureNamespace, keepHistory, readHistory } from "./ensure.ts";
 import { listAllEntries } from "./registry/list.ts";

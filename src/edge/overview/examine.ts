@@ -10,11 +10,11 @@ import {
 } from "../../protocol/store-status.ts";
 import type { CoveredRange } from "../backups/coverage.ts";
 import { Deadline } from "../../base/deadline.ts";
-import type { EdgeBindings } from "../env.ts";
+import type { EdgeBindings } from "../../base/bindings.ts";
 import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { sendClientBatch } from "../../routing/calls/client-batch.ts";
 import { describeReplica } from "../../routing/calls/status.ts";
-import { statusTimeoutMs } from "../../routing/discovery/members.ts";
+import { statusTimeoutMs } from "../../base/statuses.ts";
 import { fetchNamespaceState } from "../metrics/fetch-state.ts";
 import type { RegistryEntry } from "../namespaces/registry/entries.ts";
 import { isRegionUncertain } from "../regions/uncertain-regions.ts";

@@ -5,14 +5,15 @@ import type { NamespaceStatus } from "../../protocol/store-status.ts";
 import type { RegistryAccess } from "../access/group-access.ts";
 import type { CoveredRange } from "../backups/coverage.ts";
 import { Deadline } from "../../base/deadline.ts";
-import { bucketsOf, type EdgeBindings } from "../env.ts";
-import { statusTimeoutMs } from "../../routing/discovery/members.ts";
+import { bucketsOf } from "../env.ts";
+import type { EdgeBindings } from "../../base/bindings.ts";
+import { statusTimeoutMs } from "../../base/statuses.ts";
 import { backupCoverageKey, entryKeyOf } from "../../base/registry-keys.ts";
 import { recheckAlone } from "../metrics/recheck.ts";
 import { listEntries, listGroups } from "../namespaces/registry/list.ts";
 import { readNote, type StoredNote } from "../namespaces/registry/requests.ts";
 import { Problem } from "../../base/problem.ts";
-import { type Consistency, linearizable } from "../request/consistency.ts";
+import { type Consistency, linearizable } from "../../base/consistency.ts";
 import { type Examination, examineNamespace } from "./examine.ts";
 
 /** With seven replicas, a count and a list of the bucket, a page stays below the 1,000 subrequests of the Free plan. */

@@ -10,7 +10,7 @@ import type { NamespaceSet } from "../../protocol/namespace-set.ts";
 import type { NamespaceStatus } from "../../protocol/store-status.ts";
 import type { RegistryAccess } from "../access/group-access.ts";
 import { Deadline } from "../../base/deadline.ts";
-import type { EdgeBindings } from "../env.ts";
+import type { EdgeBindings } from "../../base/bindings.ts";
 import { entryKeyOf, summaryKeyOf } from "../../base/registry-keys.ts";
 import { entryRange } from "../namespaces/registry/entries.ts";
 import { saveNote } from "../namespaces/registry/requests.ts";

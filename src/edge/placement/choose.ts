@@ -1,7 +1,6 @@
 /** Finds out where the replicas of a namespace and its leader should be, from where its clients are. */
 import { homeRegions } from "../../base/first-regions.ts";
-import { minSavingMs } from "../../routing/known/fastest-follower.ts";
-import { type Region, roundTripMs } from "../../base/regions.ts";
+import { minSavingMs, type Region, roundTripMs } from "../../base/regions.ts";
 import { canShareRegion } from "./overlap.ts";
 
 export interface PlacedMember {

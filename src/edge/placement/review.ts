@@ -1,7 +1,7 @@
 import { systemNamespace } from "../../protocol/limits.ts";
 import { Deadline } from "../../base/deadline.ts";
 import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import { newestLeader } from "../../routing/discovery/members.ts";
+import { newestLeader } from "../../base/statuses.ts";
 import {
   findEntry,
   type RegistryEntry,

@@ -1,7 +1,7 @@
 import type { ClusterWarning } from "../../protocol/cluster-status.ts";
 import type { Member } from "../../raft/types.ts";
 import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import { type MemberWithStatus, votersOrThrow } from "../../routing/discovery/members.ts";
+import { type MemberWithStatus, votersOrThrow } from "../../base/statuses.ts";
 import { findOverlaps } from "./overlap.ts";
 import { findOffReason } from "./summary.ts";
 

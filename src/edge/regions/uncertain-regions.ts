@@ -4,9 +4,8 @@ import type { ReplicaStatus } from "../../protocol/management.ts";
 import { anyRegion } from "../../protocol/settings.ts";
 import type { Member } from "../../raft/types.ts";
 import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import { type Region, regions, roundTripMs } from "../../base/regions.ts";
+import { allowedDelayMs, type Region, regions, roundTripMs } from "../../base/regions.ts";
 import { possibleRegionsOf, regionsNear } from "../../base/first-regions.ts";
-import { allowedDelayMs } from "../../routing/creation/locate.ts";
 
 /** Regions are large, so a round trip can be shorter than in the table. Below these shares of that time, a layout is impossible or doubtful. */
 const minShares = { possible: 0.75, likely: 0.9 };

@@ -3,7 +3,7 @@ import { authenticateBinding, isOpen } from "../access/authenticate.ts";
 import { unauthorized } from "../access/check-token.ts";
 import { hasProps } from "../access/binding.ts";
 import { limitRate } from "../access/rate-limit.ts";
-import { explainOutage } from "../../routing/calls/account-limit.ts";
+import { explainOutage } from "../../routing/group.ts";
 import { effectsOf } from "../../base/effects.ts";
 import type { EdgeEnv } from "../env.ts";
 import { Problem, problemKinds } from "../../base/problem.ts";

@@ -1,7 +1,7 @@
 /** The state that all attempts of one request share. An ambiguous write (write-safety.ts) fails with the outcome `unknown`. */
 import type { Deadline } from "../../base/deadline.ts";
 import { Problem } from "../../base/problem.ts";
-import { settingsOf } from "../../edge/env.ts";
+import { settingsOf } from "../../base/bindings.ts";
 import type { Attempt } from "../attempt.ts";
 import { accountLimitOf, withAccountLimit } from "../calls/account-limit.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";

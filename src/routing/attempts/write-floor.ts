@@ -1,6 +1,6 @@
 /** Offers a write the floor that is least likely to expire. `WriteSafety` decides whether the write may take it. */
 import { Problem } from "../../base/problem.ts";
-import { timeFloorMarginMs } from "../../edge/request/retry.ts";
+import { timeFloorMarginMs } from "../../base/draft.ts";
 import type { Attempt } from "../attempt.ts";
 import type { KnownGroup } from "../known/known-group.ts";
 import type { Floor, WriteSafety } from "./write-safety.ts";

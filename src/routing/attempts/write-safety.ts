@@ -24,8 +24,7 @@ import {
   mayPrecedeDeletion,
 } from "../attempt.ts";
 import type { WriteDraft } from "../../base/draft.ts";
-import { isWithoutGroup } from "../known/known-leader.ts";
-import type { Completed } from "../../base/result.ts";
+import { type Completed, isWithoutGroup } from "../../base/result.ts";
 
 export interface Floor {
   readonly sequence: number;

@@ -1,8 +1,7 @@
 import { costs, smallCostOf } from "../../protocol/cost.ts";
 import { Deadline } from "../../base/deadline.ts";
 import { withoutResponse } from "../attempt.ts";
-import { isLarge } from "../calls/batchable.ts";
-import { maxBatch } from "../attempts/limits.ts";
+import { isLarge, maxBatch } from "../calls/batchable.ts";
 import type { HeldRequest } from "./held-request.ts";
 import { Pace } from "./pace.ts";
 

@@ -17,7 +17,7 @@
 import { TravelTime } from "../../raft/leader/travel-time.ts";
 import { costs } from "../../protocol/cost.ts";
 import { loadedWork } from "../../protocol/load.ts";
-import { maxBaseLatencyMs, maxBatch } from "../attempts/limits.ts";
+import { maxBaseLatencyMs, maxBatch } from "../calls/batchable.ts";
 
 /** The range of the time between two batches, in ms. */
 const minIntervalMs = 25;

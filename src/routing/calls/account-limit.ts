@@ -1,19 +1,15 @@
 /** Names a limit of the Cloudflare account, a refused secret or an incomplete deployment as the cause of a problem. */
-import { type EdgeBindings, haveReplicasStorage } from "../../edge/env.ts";
-import { accountLimitSince, hasMixedReleasesSince } from "../known/call-errors.ts";
+import { haveReplicasStorage } from "../../base/bindings.ts";
 import { Problem, type ProblemCode } from "../../base/problem.ts";
 import type { ReplicaGroupClient } from "./client.ts";
-import { refusedSecretSince } from "./refused-secret.ts";
 
 /** The problems that failed calls to replicas lead to. */
-const outageCodes: ReadonlySet<ProblemCode> = new Set([
+export const outageCodes: ReadonlySet<ProblemCode> = new Set([
   "unavailable",
   "no_leader",
   "not_ready",
   "outcome_unknown",
 ]);
-
-const incomplete = "the deployment is not complete";
 
 /** A raised limit takes effect after minutes, so clients should not spend their timeout on retries. */
 const retryLater = { "Retry-After": "60" };
@@ -44,21 +40,4 @@ export function withAccountLimit(problem: Problem, limit: string, stopsGroup: bo
   const headers = { ...problem.headers, ...(stopsGroup ? retryLater : {}) };
   const detail = message.includes(limit) ? message : `${cause}: ${message}`;
   return new Problem(code, detail, { outcome, headers, extra });
-}
-
-/**
- * Adds the cause to the problem of a request during which a call has met a limit, a refusal of the secret or mixed releases. A
- * request with several steps describes its failure in its own words, which leave that cause out.
- */
-export function explainOutage(error: Error, env: EdgeBindings, startMs: number): Error {
-  if (!(error instanceof Problem)) return error;
-  const limit = accountLimitSince(env, startMs);
-  if (limit !== null) return withAccountLimit(error, limit, env.REPLICA_URLS === undefined);
-  const { code, message, outcome, headers, extra } = error;
-  const isMixed = hasMixedReleasesSince(env, startMs) && !message.includes(incomplete);
-  const cause =
-    refusedSecretSince(env, startMs) ??
-    (isMixed ? `${incomplete}, and the old release is not compatible with the new one` : null);
-  if (cause === null || !outageCodes.has(code)) return error;
-  return new Problem(code, `${cause}: ${message}`, { outcome, headers, extra });
 }

@@ -11,7 +11,7 @@ import type { Member } from "../../raft/types.ts";
 import { jurisdictionOf, systemNamespace } from "../../protocol/limits.ts";
 import type { BootstrapRecord } from "../../protocol/management.ts";
 import { anyRegion, type Settings } from "../../protocol/settings.ts";
-import { checkJurisdiction, type EdgeBindings, ownUrlOf, settingsOf } from "../../edge/env.ts";
+import { checkJurisdiction, type EdgeBindings, ownUrlOf, settingsOf } from "../../base/bindings.ts";
 import type { Deadline } from "../../base/deadline.ts";
 import type { RequestTiming } from "../../base/timing.ts";
 import { canWakeOtherRequests } from "../../base/runtime-flags.ts";
@@ -22,18 +22,7 @@ import type { ReplicaHealth } from "../known/replica-health.ts";
 import type { Region } from "../../base/regions.ts";
 import type { FirstCalls } from "./first-calls.ts";
 import { RequestContext, type RequestOptions } from "./request-context.ts";
-
-/** The reason why the namespace of a write was not created. */
-export type CreationFailure =
-  | "no_namespace"
-  | "deleted"
-  | "not_created"
-  | "no_members"
-  | "older_members"
-  | "storage_lost";
-
-/** Null if the write can be retried. */
-export type CreationResult = CreationFailure | null;
+import type { CreationResult } from "../../base/result.ts";
 
 /** Creates the namespace of a write that needs it. `wasDeleted`: its group exists. */
 export type NamespaceCreator = (

@@ -12,7 +12,7 @@
 import type { Context } from "hono";
 import { maxDelayMs } from "../../protocol/cold-starts.ts";
 import { Deadline } from "../../base/deadline.ts";
-import type { EdgeBindings } from "../../edge/env.ts";
+import type { EdgeBindings } from "../../base/bindings.ts";
 import { edgeOf } from "../known/known-group.ts";
 import { Running } from "../known/running.ts";
 

@@ -4,9 +4,8 @@
  */
 import { logError } from "../../protocol/error-log.ts";
 import { isCallerLimit, isOverloaded } from "../../protocol/platform-errors.ts";
-import { isRefusedBatch, isUnknownRequestType } from "./refusals.ts";
+import { isRefusedBatch, isUnknownRequestType, RefusedCall } from "./refused-call.ts";
 import { type Attempt, withoutResponse } from "../attempt.ts";
-import { RefusedCall } from "./refused-call.ts";
 
 type Failure =
   /** The called object does not know the type of a request. */

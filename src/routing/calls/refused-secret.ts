@@ -1,5 +1,5 @@
 /** Names a wrong REPLICA_SECRET as the cause of failed calls to separate Workers. */
-import type { EdgeBindings } from "../../edge/env.ts";
+import type { EdgeBindings } from "../../base/bindings.ts";
 
 export const secretAdvice = "all Workers need the same REPLICA_SECRET";
 

@@ -1,20 +1,10 @@
 /** The state that the calls of one client request share, whichever namespace they go to. */
 import type { ClientBatchResult } from "../../protocol/client.ts";
-import type { Deadline } from "../../base/deadline.ts";
 import { RequestEffects } from "../../base/effects.ts";
 import type { RequestTiming } from "../../base/timing.ts";
 import { Connections } from "./connections.ts";
-
-/** The part of a Worker's execution context that keeps its request running. */
-export type WorkerContext = Pick<ExecutionContext, "waitUntil">;
-
-/** The call before which a token is checked. */
-export interface CheckedCall {
-  /** True if the call changes nothing, and so need not wait for the first check. */
-  readonly isRead?: boolean;
-  /** The deadline of the call. A wait for the first check postpones it. */
-  readonly deadline?: Deadline;
-}
+import type { WorkerContext } from "../../base/bindings.ts";
+import type { CheckedCall } from "../../base/draft.ts";
 
 export interface RequestOptions {
   /** The context of the client's request. Without it, no call continues when the client disconnects. */

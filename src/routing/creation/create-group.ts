@@ -1,4 +1,4 @@
-import { systemNamespace } from "../../protocol/limits.ts";
+import { jurisdictionOf, systemNamespace } from "../../protocol/limits.ts";
 import type { BootstrapRecord } from "../../protocol/management.ts";
 import { hasPlacedId } from "../../protocol/member-ids.ts";
 import type { Member } from "../../raft/types.ts";
@@ -14,7 +14,6 @@ import {
 } from "../discovery/bootstrap.ts";
 import { refuseCreation, type ReplicaGroupClient } from "../calls/client.ts";
 import { isLate } from "../calls/lateness.ts";
-import { hasNearVoter } from "../discovery/leader-hint.ts";
 import { confirmNoGroup } from "../discovery/no-group.ts";
 import {
   type BootstrapObstacle,
@@ -29,6 +28,13 @@ import {
   type StoredRecord,
 } from "../../edge/namespaces/registry/records.ts";
 import { registerExisting } from "../../edge/namespaces/registry/entries.ts";
+import { maxCreationMs } from "../../protocol/cold-starts.ts";
+import { askWhoLeads } from "../calls/warm-up.ts";
+import { fetchMajorityStatuses } from "../discovery/members.ts";
+import type { MemberWithStatus } from "../../base/statuses.ts";
+import { jurisdictionHints } from "../../protocol/replica-call.ts";
+import { anyRegion } from "../../protocol/settings.ts";
+import { roundTripMs } from "../../base/regions.ts";
 
 export type GroupCreation =
   | BootstrapObstacle
@@ -178,3 +184,42 @@ const idsOf = (members: readonly Member[]): string => members.map(({ id }) => id
 const hasMembers = ({ members }: BootstrapRecord, wanted: readonly Member[]): boolean =>
   members.length === wanted.length &&
   members.every(({ region }, i) => region === wanted[i]!.region);
+
+/** The time for the status of a replica, in ms: the creation of its object, and a round trip between continents. */
+const firstStatusMs = maxCreationMs + 200;
+
+/** Fetches the statuses, and meanwhile starts the objects that the next steps need, so that their cold starts overlap. */
+export async function fetchFirstStatuses(
+  group: ReplicaGroupClient,
+  initialMembers: readonly Member[],
+  needed: "majority" | "creation",
+  deadline: Deadline,
+): Promise<MemberWithStatus[]> {
+  await group.request.checkClient();
+  const ended = new AbortController();
+  const placed = needed === "creation" && hasPlacedId(initialMembers) ? initialMembers : [];
+  // A status or a reservation that waits for one of the six connections would time out.
+  const spare = Math.max(0, 6 - group.members.length);
+  for (const { id } of placed.slice(0, spare))
+    askWhoLeads(group, id, deadline.until(ended.signal)).catch(() => null);
+  const fetching = fetchMajorityStatuses(group, Math.min(firstStatusMs, deadline.leftMs), needed);
+  // The calls to the registry must not take the connections of the others.
+  if (placed.length <= spare && (await isLate(fetching, 0)))
+    startRegistry(group.ofNamespace(systemNamespace));
+  // A call that hangs would take a connection of the reservation.
+  return fetching.finally(() => ended.abort());
+}
+
+/** A question to a voter with at most this round trip is cheap, in ms. */
+const nearMs = 50;
+
+/** True if the edge expects a voter near its client. A local cluster has no distances. */
+export function hasNearVoter({ namespace, voters, clientRegion }: ReplicaGroupClient): boolean {
+  const jurisdiction = jurisdictionOf(namespace);
+  const places = jurisdiction
+    ? jurisdictionHints[jurisdiction]
+    : voters.map(({ region }) => region);
+  return places.some((place) =>
+    clientRegion === null ? place === anyRegion : roundTripMs(clientRegion, place) <= nearMs,
+  );
+}

@@ -5,7 +5,7 @@ import type { Member } from "../../raft/types.ts";
 import type { Deadline } from "../../base/deadline.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { fetchStatus } from "../calls/status.ts";
-import { type Region, roundTripMs } from "../../base/regions.ts";
+import { allowedDelayMs, type Region, roundTripMs, tolerance } from "../../base/regions.ts";
 import { possibleRegionsOf } from "../../base/first-regions.ts";
 
 /** A replica is elsewhere only if each of so many calls shows it: the first one may have to start its object. */
@@ -13,12 +13,6 @@ const calls = 3;
 
 /** The longest time for all calls, in ms. */
 const maxLocatingMs = 1500;
-
-/** A round trip may exceed that of the table by this time, in ms, or by this share. */
-const tolerance = { ms: 50, share: 0.4 };
-
-export const allowedDelayMs = (expectedMs: number): number =>
-  Math.max(tolerance.ms, tolerance.share * expectedMs);
 
 /**
  * Returns the founding members of a new group near its first client, with the regions in which their objects are.

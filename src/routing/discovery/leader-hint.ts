@@ -8,9 +8,7 @@
 import { isCallerLimit, isOverloaded } from "../../protocol/platform-errors.ts";
 import type { ClientBatchResult } from "../../protocol/client.ts";
 import { isAborted } from "../../protocol/error-log.ts";
-import { jurisdictionOf, systemNamespace } from "../../protocol/limits.ts";
-import { jurisdictionHints } from "../../protocol/replica-call.ts";
-import { anyRegion } from "../../protocol/settings.ts";
+import { systemNamespace } from "../../protocol/limits.ts";
 import type { Deadline } from "../../base/deadline.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { askNearest, nearestVoters } from "../calls/hedged-call.ts";
@@ -18,22 +16,7 @@ import { askWhoLeads, type WarmUps, warmUpVoters } from "../calls/warm-up.ts";
 import { reaches } from "../calls/lateness.ts";
 import { findFastestFollower } from "../known/fastest-follower.ts";
 import { wasJustEmpty } from "../known/seen-empty.ts";
-import { roundTripMs } from "../../base/regions.ts";
 import { bypassLostEntries, bypassSilentEntries } from "./signposts.ts";
-
-/** A question to a voter with at most this round trip is cheap, in ms. */
-const nearMs = 50;
-
-/** True if the edge expects a voter near its client. A local cluster has no distances. */
-export function hasNearVoter({ namespace, voters, clientRegion }: ReplicaGroupClient): boolean {
-  const jurisdiction = jurisdictionOf(namespace);
-  const places = jurisdiction
-    ? jurisdictionHints[jurisdiction]
-    : voters.map(({ region }) => region);
-  return places.some((place) =>
-    clientRegion === null ? place === anyRegion : roundTripMs(clientRegion, place) <= nearMs,
-  );
-}
 
 /** The follower that can return the result of a write first; null without one. */
 export function earlyFollowerOf(group: ReplicaGroupClient, leader: string): string | null {

@@ -9,41 +9,29 @@
  */
 import { idAbove } from "../../protocol/member-ids.ts";
 import type { Member } from "../../raft/types.ts";
-import { maxColdStartMs } from "../../protocol/cold-starts.ts";
-import { systemNamespace } from "../../protocol/limits.ts";
-import type { MemberStatus, ReplicaStatus, StatusResult } from "../../protocol/management.ts";
+import type { ReplicaStatus, StatusResult } from "../../protocol/management.ts";
 import { isReplicaId } from "../../protocol/replica-call.ts";
 import { byNewestLog } from "../../protocol/salvage.ts";
 import { anyRegion } from "../../protocol/settings.ts";
 import { isWithoutGroup } from "../../protocol/signposts.ts";
-import { Problem } from "../../base/problem.ts";
 import { Deadline } from "../../base/deadline.ts";
 import { waitUnlessDelayed } from "../calls/hedged-call.ts";
-import { canReplicasRun } from "../calls/account-limit.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { findRelay } from "../calls/find-relay.ts";
 import { reaches, waitOrLeaveOut } from "../calls/lateness.ts";
-import { checkLeader, fetchStatus, peekStatus, type StatusCall } from "../calls/status.ts";
+import { fetchStatus, peekStatus, type StatusCall } from "../calls/status.ts";
 import { manage } from "../calls/management.ts";
-import { membersUnavailable } from "../../base/result.ts";
+import { namespaceNotFound } from "../../base/result.ts";
 import { askSignposts } from "./signposts.ts";
 import { Survey } from "./survey.ts";
-
-/** A replica that does not return its status within this time, in ms, counts as unreachable. It may have to start. */
-export const statusTimeoutMs = maxColdStartMs + 500;
-
-/** A member of a group with its status; null if it did not respond in time. */
-export interface MemberWithStatus {
-  readonly member: Member;
-  readonly status: StatusResult | null;
-}
-
-/**
- * The statuses that a caller needs. A majority that knows no group is enough only for a creation (docs/internals/edge-rules.md, B1).
- * `creation` is like `majority`, but asks no signpost about a missing namespace, because the registry gets asked next.
- * `leader` is like `all`, but also asks through relays while no leader has responded (F2).
- */
-export type Needed = "all" | "leader" | "majority" | "creation";
+import {
+  type MemberWithStatus,
+  type Needed,
+  newestLeader,
+  newestMembers,
+  newestStatus,
+  statusTimeoutMs,
+} from "../../base/statuses.ts";
 
 /**
  * Fetches the status of all members of a group in parallel.
@@ -160,10 +148,6 @@ export async function fetchMemberStatuses(
   return withUnlistedDamaged(shown(), [...statuses.values()]);
 }
 
-/** The revision of the last deletion that a replica has applied; 0 without one. */
-export const deletedAtOf = ({ status }: MemberWithStatus): number =>
-  status?.type === "status" ? (status.deletedAt ?? 0) : 0;
-
 /** Adds the damaged replicas that have a newer log than all members, since the list of members is then outdated. */
 function withUnlistedDamaged(
   members: readonly MemberWithStatus[],
@@ -279,94 +263,6 @@ export function isNotFound(
   return surveyOf(group, members).isEmpty(members[0]!.member.id);
 }
 
-export function namespaceNotFound(namespace: string): Problem {
-  const creation =
-    namespace === systemNamespace
-      ? "it is created with the first other namespace"
-      : `PUT /v1/ns/${namespace} creates it`;
-  const detail = `the namespace "${namespace}" does not exist; ${creation}`;
-  return new Problem("namespace_not_found", detail);
-}
-
-/**
- * Returns the leader of the newest term, or null. A leader of an older term is deposed and has not
- * noticed yet, unless a majority still follows it.
- */
-export function newestLeader(members: readonly MemberWithStatus[]): ReplicaStatus | null {
-  const statuses = members.flatMap(({ status }) => (status?.type === "status" ? [status] : []));
-  const newestTerm = Math.max(...statuses.map(({ term }) => term));
-  const leaders = statuses.filter(({ role, diverged }) => role === "leader" && !diverged);
-  const newest = leaders.find(({ term }) => term === newestTerm);
-  return newest ?? leaders.find((each) => isFollowed(each, statuses)) ?? null;
-}
-
-/** True if a majority names a leader. A replica that this leader cannot reach may keep a newer term, and never win. */
-export function isFollowed(
-  { id, term, epoch, members, outgoing = [] }: ReplicaStatus,
-  statuses: readonly ReplicaStatus[],
-): boolean {
-  const showsSuccessor = (each: ReplicaStatus): boolean =>
-    each.epoch > epoch || (each.term > term && each.leader !== null);
-  if (outgoing.length > 0 || statuses.some(showsSuccessor)) return false;
-  const voters = members.filter(({ role }) => role === "voter").map((voter) => voter.id);
-  const following = statuses.filter(
-    (each) => voters.includes(each.id) && each.leader === id && each.term === term,
-  );
-  return following.length > voters.length / 2;
-}
-
-/** Like `newestLeader`, but throws a Problem if there is none. */
-export function newestLeaderOrThrow(members: readonly MemberWithStatus[]): ReplicaStatus {
-  const leader = newestLeader(members);
-  if (leader !== null) return leader;
-  throw noLeaderAmong(members);
-}
-
-const hasAnyResponse = (members: readonly MemberWithStatus[]): boolean =>
-  members.some(({ status }) => status !== null);
-
-const noLeaderAmong = (members: readonly MemberWithStatus[]): Problem =>
-  hasAnyResponse(members)
-    ? new Problem("no_leader", "the group has no leader at the moment; nothing was changed")
-    : unreachableInTime();
-
-export const unreachableInTime = (): Problem =>
-  new Problem("unavailable", "no replica could be reached in time; nothing was changed");
-
-/**
- * Fetches the status of all members until one of them leads. The calls wake a quiescent group, which may have
- * to elect its leader first.
- *
- * @throws Problem if there is no leader by the deadline, or no replica responds.
- */
-export async function waitForLeader(
-  group: ReplicaGroupClient,
-  statusMs: number,
-  deadline: Deadline,
-): Promise<{ readonly leader: ReplicaStatus; readonly members: readonly MemberWithStatus[] }> {
-  let members: readonly MemberWithStatus[] = [];
-  for await (const n of deadline.attempts(maxBackoffMs)) {
-    // A leader check makes the followers replace a dead leader before their election timeout.
-    const isLeaderMissing = n > 0 && members.some(({ status }) => status === null);
-    const ask = isLeaderMissing ? checkLeader : fetchStatus;
-    members = await fetchMemberStatusesOrThrow(group, statusMs, ask, "leader");
-    const leader = newestLeader(members);
-    if (leader !== null) return { leader, members };
-    if (!hasAnyResponse(members) || !canReplicasRun(group)) break;
-  }
-  throw noLeaderAmong(members);
-}
-
-/** Returns the voters of the newest known configuration. Throws a Problem if none has responded. */
-export function votersOrThrow(members: readonly MemberWithStatus[]): readonly MemberStatus[] {
-  const known = newestMembers(members.map(({ status }) => status));
-  if (known !== null) return known.filter(({ role }) => role === "voter");
-  if (members.some(({ status }) => status?.type === "uninitialised")) {
-    throw new Problem(membersUnavailable.code, membersUnavailable.detail);
-  }
-  throw unreachableInTime();
-}
-
 /** The statuses of the newest known voters; null if those that have responded are no majority. */
 function majorityIn(
   statuses: ReadonlyMap<string, StatusResult | null>,
@@ -404,37 +300,4 @@ export function membersIn(status: StatusResult | null): readonly Member[] {
   // A call would place the object of an added member, whose id another leader can still assign to another region (M3).
   const newest = status.members.findLast(({ role }) => role === "learner");
   return status.members.filter((member) => member !== newest);
-}
-
-/** Returns the members in the newest known configuration; null if no member has responded. */
-const newestMembers = (
-  statuses: readonly (StatusResult | null)[],
-): readonly MemberStatus[] | null => newestStatus(statuses)?.members ?? null;
-
-function newestStatus(statuses: readonly (StatusResult | null)[]): ReplicaStatus | null {
-  const known = statuses.flatMap((status) => (status?.type === "status" ? [status] : []));
-  return known.sort((a, b) => b.epoch - a.epoch || b.membersIndex - a.membersIndex)[0] ?? null;
-}
-
-/** The longest pause between two polls, in ms. */
-const maxBackoffMs = 100;
-
-/**
- * Polls a replica until it leads in a term after `term`. Returns null if it does not by the
- * deadline.
- */
-export async function waitForLeadership(
-  group: ReplicaGroupClient,
-  id: string,
-  term: number,
-  deadline: Deadline,
-): Promise<ReplicaStatus | null> {
-  for await (const _ of deadline.attempts(maxBackoffMs)) {
-    // A leader check makes the replica act on its deadlines even if its alarm is late.
-    const status = await checkLeader(group, id, deadline).catch(() => null);
-    const isLeader = status?.type === "status" && status.role === "leader";
-    if (isLeader && status.term > term) return status;
-    if (!canReplicasRun(group)) break;
-  }
-  return null;
 }

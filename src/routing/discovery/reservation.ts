@@ -8,7 +8,7 @@ import type { StorageId } from "../../protocol/peer.ts";
 import { replicaPaths } from "../../protocol/replica-call.ts";
 import { isWithoutGroup } from "../../protocol/signposts.ts";
 import type { Member } from "../../raft/types.ts";
-import { isUnknownPath } from "../calls/refusals.ts";
+import { isUnknownPath } from "../calls/refused-call.ts";
 import type { Deadline } from "../../base/deadline.ts";
 import { canReplicasRun } from "../calls/account-limit.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";

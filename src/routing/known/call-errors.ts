@@ -8,7 +8,7 @@
  */
 import { accountLimitIn } from "../../protocol/platform-errors.ts";
 import { messageOf } from "../../protocol/error-log.ts";
-import type { EdgeBindings } from "../../edge/env.ts";
+import type { EdgeBindings } from "../../base/bindings.ts";
 import { type KnownGroup, perGroup } from "./known-group.ts";
 
 export interface CallError {

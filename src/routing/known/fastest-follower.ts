@@ -8,10 +8,7 @@
  * A wrong estimate costs time or requests, and never affects a result.
  */
 import type { Member } from "../../raft/types.ts";
-import { type Region, roundTripMs } from "../../base/regions.ts";
-
-/** Asking another replica than the leader costs two more requests, so it must save this much, in ms. */
-export const minSavingMs = 20;
+import { minSavingMs, type Region, roundTripMs } from "../../base/regions.ts";
 
 /**
  * Finds the follower that can tell a client the result of a write before the leader can. Returns null if that

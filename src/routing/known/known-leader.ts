@@ -13,6 +13,7 @@
  */
 import type { ClientBatchResult, ServedBy } from "../../protocol/client.ts";
 import type { StatusResult } from "../../protocol/management.ts";
+import { isWithoutGroup } from "../../base/result.ts";
 
 type Presence =
   | { readonly type: "unknown" }
@@ -160,6 +161,3 @@ export class KnownLeader {
     this.#reader = null;
   }
 }
-
-/** True if a replica belongs to no group. In the group of a deleted namespace, replicas have no role either, but a term. */
-export const isWithoutGroup = ({ role, term }: ServedBy): boolean => role === "none" && term === 0;

@@ -3,6 +3,8 @@
  * A wrong belief costs one trip and does no harm, because the next calls find a group that exists.
  */
 import { type KnownGroup, perGroup } from "./known-group.ts";
+import type { ServedBy } from "../../protocol/client.ts";
+import { isWithoutGroup } from "../../base/result.ts";
 
 /** After this time, in ms, another isolate may well have created the namespace. */
 const maxAgeMs = 1000;
@@ -31,3 +33,14 @@ export function emptyResponseOf(known: KnownGroup, id: string): EmptyResponse | 
 
 export const wasJustEmpty = (known: KnownGroup, id: string): boolean =>
   emptyResponseOf(known, id) !== null;
+
+const missing = new WeakSet<KnownGroup>();
+
+/** Records the replica that has served a linearizable read of the registry. */
+export function noteRegistryRead(known: KnownGroup, servedBy: ServedBy): void {
+  if (isWithoutGroup(servedBy)) missing.add(known);
+  else missing.delete(known);
+}
+
+export const isMissingRegistry = (known: KnownGroup): boolean =>
+  missing.has(known) && known.leader.presence !== "group";

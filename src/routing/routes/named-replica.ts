@@ -5,11 +5,11 @@ import { Problem } from "../../base/problem.ts";
 import { ifCompleted } from "../attempt.ts";
 import { isLate } from "../calls/lateness.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
-import { isWithoutGroup } from "../known/known-leader.ts";
+import { type Completed, isWithoutGroup } from "../../base/result.ts";
 import type { NamespaceCreation } from "./namespace-creation.ts";
 import type { Execution } from "../attempts/execution.ts";
-import type { Completed } from "../../base/result.ts";
-import { newestLeader, peekMemberStatuses, statusTimeoutMs } from "../discovery/members.ts";
+import { peekMemberStatuses } from "../discovery/members.ts";
+import { newestLeader, statusTimeoutMs } from "../../base/statuses.ts";
 
 interface NamedReplica {
   readonly replica: string;

@@ -11,8 +11,13 @@ import type { ReplicaGroupClient } from "../calls/client.ts";
 import { nearestVoters } from "../calls/hedged-call.ts";
 import { isLate } from "../calls/lateness.ts";
 import type { Completed } from "../../base/result.ts";
-import { acceptedBy, completeAt } from "./as-bounded.ts";
-import { isKnownToServe, type NearestRead, readAtNearest } from "./nearest-read.ts";
+import {
+  acceptedBy,
+  completeAt,
+  isKnownToServe,
+  type NearestRead,
+  readAtNearest,
+} from "./nearest-read.ts";
 
 type Reading = Promise<Completed | null>;
 

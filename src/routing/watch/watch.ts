@@ -23,7 +23,7 @@ import {
 import type { WatchRequest } from "../../protocol/watch/messages.ts";
 import { replicaPaths } from "../../protocol/replica-call.ts";
 import type { Member } from "../../raft/types.ts";
-import { Deadline } from "../../base/deadline.ts";
+import { Deadline, pause } from "../../base/deadline.ts";
 import { Problem } from "../../base/problem.ts";
 import { readCacheOf } from "../cache/read-cache.ts";
 import { askNearest } from "../calls/hedged-call.ts";
@@ -33,12 +33,14 @@ import { type Region, sortByLatency } from "../../base/regions.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { describeReplica, fetchStatus } from "../calls/status.ts";
 import { requestSocket, socketTimeoutMs } from "./socket-call.ts";
-import {
-  fetchMemberStatuses,
-  type MemberWithStatus,
-  newestLeader,
-  statusTimeoutMs,
-} from "../discovery/members.ts";
+import { fetchMemberStatuses } from "../discovery/members.ts";
+import { type MemberWithStatus, newestLeader, statusTimeoutMs } from "../../base/statuses.ts";
+import type { Context } from "hono";
+import type { EdgeEnv } from "../../edge/env.ts";
+import { PositionCheck } from "./position-check.ts";
+import { registryClientOf } from "../../edge/access/check-token.ts";
+import { Stopwatch } from "./stopwatch.ts";
+import { AgeProver, type OpenStream, pollMs } from "./age-proof.ts";
 
 /** A follower that is more revisions behind its leader counts as cut off. */
 const maxLagRevisions = 1000;
@@ -472,3 +474,33 @@ async function readNewestRevision(group: ReplicaGroupClient): Promise<Candidate>
 
 const compactRevisionIn = (body: string): number =>
   (JSON.parse(body) as { readonly compact_revision: number }).compact_revision;
+
+/** The time between two position checks of the registry, in ms. A check usually ends before a stream needs a read. */
+const positionIntervalMs = 6700;
+
+/** Keeps the proofs of the isolate young while the registry does not change, so that the checks of streams need no call. */
+export async function confirmRegistry(c: Context<EdgeEnv>, ended: AbortSignal): Promise<void> {
+  const registry = registryClientOf(c);
+  const positions = new PositionCheck(registry, positionIntervalMs);
+  while (!ended.aborted) {
+    void readCacheOf(registry.known).confirm(() => positions.run());
+    await pause(positionIntervalMs, ended);
+  }
+  positions.end();
+}
+
+/** Sends proofs until the stream ends. To be called when it begins to open, since `current_ms` counts from this call. */
+export async function proveAge(
+  group: ReplicaGroupClient,
+  maxStalenessMs: number,
+  opening: Promise<OpenStream>,
+): Promise<void> {
+  // The stopwatch notices only the jumps of the clock that come after this reading.
+  readCacheOf(group.known).observeClock();
+  const stopwatch = new Stopwatch();
+  const opened: { stream?: OpenStream | null } = {};
+  void opening.catch(() => null).then((stream) => (opened.stream = stream));
+  while (opened.stream === undefined) await stopwatch.tick(pollMs);
+  if (opened.stream !== null)
+    await new AgeProver(group, maxStalenessMs, opened.stream, stopwatch).run();
+}

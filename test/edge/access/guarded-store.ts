@@ -1,4 +1,4 @@
-import type { EdgeBindings } from "../../../src/edge/env.ts";
+import type { EdgeBindings } from "../../../src/base/bindings.ts";
 import type { Right } from "../../../src/edge/permissions/principal.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { RealStore } from "../../support/edge/real-store.ts";

@@ -1,7 +1,7 @@
 import { runScheduledBackups } from "../../../src/edge/backups/scheduled.ts";
 import { handleWriterCall } from "../../../src/edge/backups/jurisdiction.ts";
 import type { WriteLimits } from "../../../src/edge/backups/writer.ts";
-import type { EdgeBindings } from "../../../src/edge/env.ts";
+import type { EdgeBindings } from "../../../src/base/bindings.ts";
 import { backupWriterId } from "../../../src/protocol/replica-call.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { GuardedStore } from "../access/guarded-store.ts";

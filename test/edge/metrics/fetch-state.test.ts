@@ -2,7 +2,7 @@ import { Deadline } from "../../../src/base/deadline.ts";
 import { expect, test } from "vitest";
 import { fetchNamespaceState } from "../../../src/edge/metrics/fetch-state.ts";
 import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
-import type { EdgeBindings } from "../../../src/edge/env.ts";
+import type { EdgeBindings } from "../../../src/base/bindings.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
 
 const members = ["1", "2", "3"].map((id) => ({ id, region: "weur", role: "voter" }));

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { EdgeBindings } from "../../../src/edge/env.ts";
+import type { EdgeBindings } from "../../../src/base/bindings.ts";
 import { fetchLastBackup } from "../../../src/edge/metrics/last-backup.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { app, lifetime } from "../edge-under-test.ts";

@@ -1,5 +1,5 @@
 import { regionLocations } from "../../../src/cluster/worker/local-network.ts";
-import type { EdgeBindings } from "../../../src/edge/env.ts";
+import type { EdgeBindings } from "../../../src/base/bindings.ts";
 import type { Region } from "../../../src/base/regions.ts";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import type { ClientBatchResult } from "../../../src/protocol/client.ts";

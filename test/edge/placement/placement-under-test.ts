@@ -1,6 +1,6 @@
 import { Deadline } from "../../../src/base/deadline.ts";
 import { ExpectedError } from "../../../src/protocol/error-log.ts";
-import type { EdgeBindings } from "../../../src/edge/env.ts";
+import type { EdgeBindings } from "../../../src/base/bindings.ts";
 import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import {
   type PlacementMode,

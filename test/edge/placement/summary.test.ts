@@ -1,6 +1,6 @@
 /** The clients and the next step that `GET /v1/ns/{ns}` shows. */
 import { expect, test } from "vitest";
-import type { EdgeBindings } from "../../../src/edge/env.ts";
+import type { EdgeBindings } from "../../../src/base/bindings.ts";
 import type { Region } from "../../../src/base/regions.ts";
 import { fromBytes, toBytes } from "../../../src/protocol/codec.ts";
 import type { ClientBatch } from "../../../src/protocol/client.ts";

@@ -1,9 +1,6 @@
 import { describe, expect, test } from "vitest";
-import {
-  formatBookmark,
-  isBookmarkReached,
-  parseBookmark,
-} from "../../../src/edge/request/consistency.ts";
+import { formatBookmark, parseBookmark } from "../../../src/edge/request/consistency.ts";
+import { isBookmarkReached } from "../../../src/base/consistency.ts";
 import { firstRevisionAfterRestore, firstRevisionOfEpoch } from "../../../src/kv/epochs.ts";
 import { Problem } from "../../../src/base/problem.ts";
 

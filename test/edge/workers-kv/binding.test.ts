@@ -1,6 +1,6 @@
 import { describe, expect, test, vi } from "vitest";
 import type { StoreProps } from "../../../src/edge/access/props.ts";
-import type { EdgeBindings } from "../../../src/edge/env.ts";
+import type { EdgeBindings } from "../../../src/base/bindings.ts";
 import { createNamespaceService } from "../../../src/edge/workers-kv/binding.ts";
 import { lifetime } from "../edge-under-test.ts";
 import { onRealStores, StoreUnderTest } from "../store-under-test.ts";

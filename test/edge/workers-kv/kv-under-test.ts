@@ -1,5 +1,5 @@
 import { expect } from "vitest";
-import type { EdgeBindings } from "../../../src/edge/env.ts";
+import type { EdgeBindings } from "../../../src/base/bindings.ts";
 import { app, lifetime } from "../edge-under-test.ts";
 import { NamespacesUnderTest, newName } from "../namespaces/namespaces-under-test.ts";
 

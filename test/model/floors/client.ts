@@ -2,7 +2,8 @@
 import { Hono } from "hono";
 import { RetrySafety } from "../../../src/client/connection/retry-safety.ts";
 import type { EdgeEnv } from "../../../src/edge/env.ts";
-import { readRetryFields, type RetryFields } from "../../../src/edge/request/retry.ts";
+import { readRetryFields } from "../../../src/edge/request/retry.ts";
+import type { RetryFields } from "../../../src/base/draft.ts";
 import { clockReadings, type Scenario } from "./scenario.ts";
 
 export type Client = Pick<RetrySafety, "floors" | "outcome">;

@@ -4,7 +4,7 @@ import { Deadline } from "../../../src/base/deadline.ts";
 import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import { confirmMissing } from "../../../src/routing/discovery/missing-namespace.ts";
 import { KnownGroup } from "../../../src/routing/known/known-group.ts";
-import type { EdgeBindings } from "../../../src/edge/env.ts";
+import type { EdgeBindings } from "../../../src/base/bindings.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import type { StatusResult } from "../../../src/protocol/management.ts";

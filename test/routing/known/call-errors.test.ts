@@ -1,7 +1,7 @@
 /** The conclusions and log lines of an edge after failed calls. */
 import { Deadline, pause } from "../../../src/base/deadline.ts";
 import { afterEach, expect, test, vi } from "vitest";
-import type { EdgeBindings } from "../../../src/edge/env.ts";
+import type { EdgeBindings } from "../../../src/base/bindings.ts";
 import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import { sendClientBatch } from "../../../src/routing/calls/client-batch.ts";
 import { ConfirmedRead } from "../../../src/routing/attempts/confirmed-read.ts";

@@ -1,7 +1,7 @@
 /** Requests of new isolates beside a region that is down, usually long after the failover. */
 import { expect, test } from "vitest";
 import { startingMs } from "../../../src/protocol/cold-starts.ts";
-import { statusTimeoutMs } from "../../../src/routing/discovery/members.ts";
+import { statusTimeoutMs } from "../../../src/base/statuses.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import {
   bearer,

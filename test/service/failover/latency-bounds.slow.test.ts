@@ -1,6 +1,6 @@
 /** Rates and latencies of scenarios that also run on real clusters, where they depend on the machine. */
 import { expect, test } from "vitest";
-import { maxBaseLatencyMs } from "../../../src/routing/attempts/limits.ts";
+import { maxBaseLatencyMs } from "../../../src/routing/calls/batchable.ts";
 import { steadyTimers } from "../../support/clusters/steady-timers.ts";
 import { firstBackoffMs, flushMs } from "../../world/durations.ts";
 import { inWorld, served } from "../../world/in-world.ts";

@@ -1,6 +1,6 @@
 /** The status and the metrics of replicas that respond late. */
 import { expect, test, vi } from "vitest";
-import type { EdgeBindings } from "../../../src/edge/env.ts";
+import type { EdgeBindings } from "../../../src/base/bindings.ts";
 import { Tenants } from "../../world/tenants.ts";
 import { wakes } from "../../world/wakes.ts";
 

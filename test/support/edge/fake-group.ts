@@ -1,4 +1,4 @@
-import type { EdgeBindings } from "../../../src/edge/env.ts";
+import type { EdgeBindings } from "../../../src/base/bindings.ts";
 import type { DeleteCommand, PutCommand } from "../../../src/kv/command.ts";
 import { dedupWindowSize } from "../../../src/kv/dedup/dedup-window.ts";
 import type { CommandResult } from "../../../src/kv/result.ts";

@@ -1,4 +1,4 @@
-import type { EdgeBindings } from "../../../src/edge/env.ts";
+import type { EdgeBindings } from "../../../src/base/bindings.ts";
 import { fromBytes } from "../../../src/protocol/codec.ts";
 import type { ObservedCall } from "../network.ts";
 

@@ -13,8 +13,8 @@ import type { Deadline } from "../../../base/deadline.ts";
 import { Problem } from "../../../base/problem.ts";
 import type { ReplicaGroupClient } from "../../../routing/calls/client.ts";
 import { entryKeyOf, entryPrefix } from "../../../base/registry-keys.ts";
-import { linearizable } from "../../request/consistency.ts";
-import type { RetryFields } from "../../request/retry.ts";
+import { linearizable } from "../../../base/consistency.ts";
+import type { RetryFields } from "../../../base/draft.ts";
 import { roundOf, send, toJsonPut, write } from "./requests.ts";
 
 export interface RegistryEntry {

@@ -3,7 +3,7 @@ import type { Deadline } from "../../../base/deadline.ts";
 import type { ReplicaGroupClient } from "../../../routing/calls/client.ts";
 import { entryKeyOf, leftRegionsKey } from "../../../base/registry-keys.ts";
 import { execute } from "../../../routing/execute.ts";
-import type { RetryFields } from "../../request/retry.ts";
+import type { RetryFields } from "../../../base/draft.ts";
 import { type RegistryEntry, toEntry } from "./entries.ts";
 import { getMany, isUnchanged, readNote, roundOf, toJsonPut, toNote } from "./requests.ts";
 

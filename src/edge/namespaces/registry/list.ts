@@ -13,7 +13,7 @@ import { Deadline } from "../../../base/deadline.ts";
 import type { ReplicaGroupClient } from "../../../routing/calls/client.ts";
 import { entryKeyOf, entryPrefix, recordKeyOf, recordPrefix } from "../../../base/registry-keys.ts";
 import type { KnownGroup } from "../../../routing/known/known-group.ts";
-import { type Consistency, linearizable } from "../../request/consistency.ts";
+import { type Consistency, linearizable } from "../../../base/consistency.ts";
 import { entryRange, type RegistryEntry, toEntry } from "./entries.ts";
 import { getMany, send } from "./requests.ts";
 

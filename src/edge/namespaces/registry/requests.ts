@@ -7,10 +7,10 @@ import type { Effect } from "../../../base/effects.ts";
 import { Problem } from "../../../base/problem.ts";
 import { execute } from "../../../routing/execute.ts";
 import type { ReplicaGroupClient } from "../../../routing/calls/client.ts";
-import type { RequestDraft, WriteDraft } from "../../../base/draft.ts";
+import type { RequestDraft, RetryFields, WriteDraft } from "../../../base/draft.ts";
 import { type Executed, isOlderMembers } from "../../../base/result.ts";
-import { linearizable } from "../../request/consistency.ts";
-import { isFloorRefusal, type RetryFields, stepOf } from "../../request/retry.ts";
+import { linearizable } from "../../../base/consistency.ts";
+import { isFloorRefusal, stepOf } from "../../request/retry.ts";
 
 /**
  * Returns the fields for a conditional write that a client's request repeats until its condition holds. All attempts of the
