@@ -1,4 +1,6 @@
+/** The door for reads of data that cannot change, and that one replica holds: the pages of a view, and the parts of a large value. */
 import type {
+  OpenViewRequest,
   ReadPartRequest,
   ReadPartResult,
   ServedBy,
@@ -10,13 +12,15 @@ import type { KeyRange } from "../kv/key-range.ts";
 import { emptyView, emptyViewPage } from "../protocol/empty-view.ts";
 import { Deadline } from "../base/deadline.ts";
 import { omitUndefined } from "../base/defined.ts";
-import { type Executed, isWithoutGroup } from "../base/result.ts";
-import type { ReplicaGroupClient } from "./calls/client.ts";
+import { type Executed, isWithoutGroup, type ResultOf } from "../base/result.ts";
+import { inside } from "./calls/client.ts";
 import { sendClientBatch } from "./calls/client-batch.ts";
 import { uploadPartBytes } from "../kv/command.ts";
 import type { LargeValue } from "../kv/table.ts";
 import { edgeOf } from "./known/known-group.ts";
 import { Running } from "./known/running.ts";
+import type { ExecutionOptions } from "../base/draft.ts";
+import type { Group } from "./group.ts";
 
 /** An open view: the state of one revision, which one replica holds until it has been read. */
 export interface View {
@@ -37,7 +41,7 @@ export const partTimeoutMs = 5000;
 const pageTimeoutMs = 10_000;
 
 export async function readPage(
-  group: ReplicaGroupClient,
+  group: Group,
   view: View,
   range: KeyRange,
   values: boolean,
@@ -53,42 +57,55 @@ export async function readPage(
     ...omitUndefined({ bytes }),
   };
   const deadline = new Deadline(pageTimeoutMs);
-  const { results } = await sendClientBatch(group, view.replica.replica, [request], deadline);
+  const { results } = await sendClientBatch(
+    group[inside],
+    view.replica.replica,
+    [request],
+    deadline,
+  );
   const result = results[0] as ViewPageResult | undefined;
   // A replica that was removed from its group only responds that it does not lead.
   return result?.type === "page" ? result : { type: "noView" };
 }
 
 /** A request for a part restarts the idle timeout of its view, even if that part does not exist. A page could close the view. */
-export async function keepViewOpen(
-  group: ReplicaGroupClient,
-  { id, replica }: View,
-): Promise<void> {
+export async function keepViewOpen(group: Group, { id, replica }: View): Promise<void> {
   if (id === emptyView) return;
   const request = { type: "part", upload: "none", part: 0, view: id } as const;
-  await sendClientBatch(group, replica.replica, [request], new Deadline(keepOpenMs)).catch(
+  await sendClientBatch(group[inside], replica.replica, [request], new Deadline(keepOpenMs)).catch(
     logErrorOf("keeping a view open"),
   );
 }
 
 /** The first page of an empty range is also the last, and the replica closes the view after that. */
-export async function closeView(group: ReplicaGroupClient, view: View): Promise<void> {
+export async function closeView(group: Group, view: View): Promise<void> {
   await readPage(group, view, { from: "", to: "" }, false).catch(logErrorOf("closing a view"));
 }
 
 /**
- * Closes the views that hedged or late attempts have opened beside the one that is used.
+ * Opens a view, and closes those that hedged or late attempts have opened beside it.
  *
  * @param client aborts when the client disconnects. Nobody cancels a stream that has not begun, so its view is unused too.
  */
-export async function closeUnusedViews(
-  group: ReplicaGroupClient,
+export function openView(
+  group: Group,
+  request: OpenViewRequest,
+  options: ExecutionOptions,
+  client?: AbortSignal,
+): Promise<Executed<ResultOf<OpenViewRequest>>> {
+  const opening = group.execute(request, options);
+  group.request.waitUntil(closeUnusedViews(group, opening, client));
+  return opening;
+}
+
+async function closeUnusedViews(
+  group: Group,
   opening: Promise<Executed>,
   client?: AbortSignal,
 ): Promise<void> {
   const used = (await opening.catch(logErrorOf("opening a view")))?.result;
   const usedId = used?.type === "viewOpened" && client?.aborted !== true ? used.view : null;
-  const closing = group.request.viewCalls.splice(0).map(async (call) => {
+  const closing = group[inside].request.viewCalls.splice(0).map(async (call) => {
     const { results, servedBy } = await call;
     const [result] = results;
     if (result?.type === "viewOpened" && result.view !== usedId)
@@ -110,7 +127,7 @@ const readsAheadOfEdges = new WeakMap<object, Running>();
 
 /** Reads the parts of a large value, in an open view if one is named. The first part is read alone, to measure the speed. */
 export async function* readLargeValueParts(
-  group: ReplicaGroupClient,
+  group: Group,
   servedBy: ServedBy,
   { upload, size }: LargeValue,
   view?: string,
@@ -141,7 +158,7 @@ export async function* readLargeValueParts(
  * change.
  */
 async function readParts(
-  group: ReplicaGroupClient,
+  group: Group,
   { replica }: ServedBy,
   first: Omit<ReadPartRequest, "type">,
   count: number,
@@ -155,7 +172,12 @@ async function readParts(
       part: first.part + i,
     }));
     try {
-      const response = await sendClientBatch(group, id, requests, new Deadline(partTimeoutMs));
+      const response = await sendClientBatch(
+        group[inside],
+        id,
+        requests,
+        new Deadline(partTimeoutMs),
+      );
       const results = response.results as ReadPartResult[];
       // Without the copy, one part would keep the whole response in memory.
       if (results.every((each) => each.type === "part"))

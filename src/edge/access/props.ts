@@ -1,9 +1,8 @@
 /** Checks the props of a service binding. It uses no schema, because loading zod would lengthen the first request of each isolate. */
-import { listFirst } from "../../protocol/json/quote.ts";
+import { listFirst, quoteValue } from "../../protocol/json/quote.ts";
 import { namespacePattern } from "../../protocol/limits.ts";
 import { isValidPattern } from "../../protocol/namespace-set.ts";
 import { Problem } from "../../base/problem.ts";
-import { quoteValue } from "../../protocol/json/quote.ts";
 import { maxScopeItems, type Right, rights } from "../permissions/principal.ts";
 
 /**

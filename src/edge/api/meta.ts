@@ -1,5 +1,4 @@
 import { Problem } from "../../base/problem.ts";
-import { accountLimitIn } from "../../protocol/platform-errors.ts";
 import { ExpectedError, logError } from "../../protocol/error-log.ts";
 import { Deadline } from "../../base/deadline.ts";
 import type { Context } from "hono";
@@ -11,8 +10,6 @@ import type { EdgeEnv } from "../env.ts";
 import { type EdgeBindings, settingsOf } from "../../base/bindings.ts";
 import { renderCommands, respondWithPage, tokenArgument } from "../openapi/layout.ts";
 import { type ApiOperation, operation } from "../operation.ts";
-import { refusedSecretSince } from "../../routing/calls/refused-secret.ts";
-import { execute } from "../../routing/execute.ts";
 import { missingFlags } from "../../base/runtime-flags.ts";
 import { acceptsByName } from "../request/headers.ts";
 import { falseValues } from "../request/parameters.ts";
@@ -20,6 +17,7 @@ import { parseTimeout, readQuery } from "../request/query.ts";
 import { checkNamespace } from "../request/target.ts";
 import { commonHeaders } from "../response/headers.ts";
 import { urlOf } from "../mount.ts";
+import { lastingCauseOf } from "../../routing/group.ts";
 
 /**
  * Builds a text response. The common headers are set afterwards, because Hono spells the Content-Type
@@ -110,9 +108,9 @@ async function runCheck(name: string, run: () => Promise<void>): Promise<Check> 
 async function checkRead(c: Context<EdgeEnv>, namespace: string, timeoutMs: number): Promise<void> {
   const draft = { type: "get", key: "readyz", metadataOnly: true } as const;
   const group = openGroup(c, namespace, { type: "checkHealth" }, null);
-  await execute(group, draft, { deadline: new Deadline(timeoutMs) }).catch((error: unknown) => {
+  await group.execute(draft, { deadline: new Deadline(timeoutMs) }).catch((error: unknown) => {
     if (!(error instanceof Problem)) throw error;
-    const cause = accountLimitIn(error) ?? refusedSecretSince(c.env, c.get("startMs"));
+    const cause = lastingCauseOf(error, c.env, c.get("startMs"));
     throw new ExpectedError(cause ?? "no leader responded in time");
   });
 }

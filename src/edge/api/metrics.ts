@@ -13,13 +13,13 @@ import { type ApiOperation, operation } from "../operation.ts";
 import { readStoreMetrics } from "../overview/metrics.ts";
 import { advanceSummary } from "../overview/summary.ts";
 import { Problem } from "../../base/problem.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { statusTimeoutMs } from "../../base/statuses.ts";
 import { systemNamespace } from "../../protocol/limits.ts";
 import { Deadline } from "../../base/deadline.ts";
 import { parseTimeout, readQuery, readRepeated } from "../request/query.ts";
 import { checkNamespace } from "../request/target.ts";
 import { commonHeaders } from "../response/headers.ts";
+import type { Group } from "../../routing/group.ts";
 
 const maxNamespaces = 20;
 
@@ -74,10 +74,10 @@ function readNamespaces(url: string): string[] {
 
 async function fetchStates(
   env: EdgeBindings,
-  groups: readonly ReplicaGroupClient[],
+  groups: readonly Group[],
   timeoutMs: number,
 ): Promise<NamespaceState[]> {
-  const fetchState = async (group: ReplicaGroupClient): Promise<NamespaceState> => {
+  const fetchState = async (group: Group): Promise<NamespaceState> => {
     const [state, lastBackup] = await Promise.all([
       fetchNamespaceState(group, new Deadline(timeoutMs)),
       fetchLastBackup(env, group.namespace, Math.min(statusTimeoutMs, timeoutMs)),

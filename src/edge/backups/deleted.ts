@@ -3,13 +3,13 @@ import { type KeyRange, prefixRange } from "../../kv/key-range.ts";
 import { maxListKeys } from "../../protocol/limits.ts";
 import { Deadline } from "../../base/deadline.ts";
 import type { EdgeBindings } from "../../base/bindings.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { recordPrefix } from "../../base/registry-keys.ts";
 import { listEntries, type RegistryPage } from "../namespaces/registry/list.ts";
 import type { RegistryEntry } from "../namespaces/registry/entries.ts";
 import { bucketOf } from "./bucket.ts";
 import { type Backup, listBackedUp, readCatalog } from "./catalog.ts";
 import { readRemovals } from "./removals.ts";
+import type { Group } from "../../routing/group.ts";
 
 /**
  * Returns the deleted namespaces that still have backups. Only a record in the registry shows a deletion: backups of a
@@ -20,7 +20,7 @@ import { readRemovals } from "./removals.ts";
  */
 export async function findDeletedWithBackups(
   env: EdgeBindings,
-  registry: ReplicaGroupClient,
+  registry: Group,
   existing: readonly RegistryEntry[],
   timeoutMs: number,
 ): Promise<RegistryEntry[]> {

@@ -9,7 +9,7 @@ import {
 import { anyRegion } from "../../protocol/settings.ts";
 import type { EdgeBindings } from "../../base/bindings.ts";
 import { Problem, type ProblemCode } from "../../base/problem.ts";
-import { refuseCreation, ReplicaGroupClient } from "../../routing/calls/client.ts";
+import { refuseCreation } from "../../base/result.ts";
 import { bucketOrThrow } from "./bucket.ts";
 import {
   type BackupOrigin,
@@ -18,6 +18,7 @@ import {
   continueBackup,
   type WriteLimits,
 } from "./writer.ts";
+import { Group } from "../../routing/group.ts";
 
 /**
  * The data of a namespace in a jurisdiction must not be processed elsewhere, but requests and cron triggers can
@@ -30,7 +31,7 @@ export type BackupPart = { readonly origin: BackupOrigin } | { readonly id: stri
 
 /** Writes a part of a backup, in the jurisdiction of the namespace if it has one. */
 export async function writePart(
-  group: ReplicaGroupClient,
+  group: Group,
   bucket: R2Bucket,
   part: BackupPart,
   limits: WriteLimits,
@@ -51,7 +52,7 @@ export async function writePart(
 
 /** Calls the object of this Worker that writes the backups of the namespace in its jurisdiction. */
 export function callWriter(
-  { env, namespace, hasOwnObjects }: ReplicaGroupClient,
+  { env, namespace, hasOwnObjects }: Group,
   call: Pick<ReplicaCall, "path" | "body">,
 ): Promise<Response> {
   if (!hasOwnObjects) {
@@ -64,7 +65,7 @@ export function callWriter(
 }
 
 function writeHere(
-  group: ReplicaGroupClient,
+  group: Group,
   bucket: R2Bucket,
   part: BackupPart,
   limits: WriteLimits,
@@ -98,7 +99,7 @@ type WriterResult =
 export async function handleWriterCall(request: Request, env: EdgeBindings): Promise<Response> {
   const { namespace, part, limits } = await request.json<WriterCall>();
   try {
-    const group = new ReplicaGroupClient(env, namespace, { creator: refuseCreation });
+    const group = Group.open(env, namespace, { creator: refuseCreation });
     const step = await writeHere(group, bucketOrThrow(env, namespace), part, limits);
     return Response.json({ step } satisfies WriterResult);
   } catch (error) {

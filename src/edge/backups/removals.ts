@@ -15,7 +15,6 @@ import { readRevocationTimes, revoke } from "../access/revoked-list.ts";
 import { Deadline } from "../../base/deadline.ts";
 import { bucketsOf } from "../env.ts";
 import type { EdgeBindings } from "../../base/bindings.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import {
   revocationsCheckedKey,
   revocationsRestoredKey,
@@ -25,6 +24,7 @@ import { revokeAll, updateDeletion } from "../namespaces/registry/deletions.ts";
 import { readName } from "../namespaces/registry/records.ts";
 import { readNote, saveNote } from "../namespaces/registry/requests.ts";
 import { bucketOf, ignoreLock, listNames, retrying } from "./bucket.ts";
+import type { Group } from "../../routing/group.ts";
 
 type Kind = "token" | "owner" | "deleted";
 
@@ -72,17 +72,17 @@ export async function readRemovals(env: EdgeBindings): Promise<Removals> {
   return removals;
 }
 
-const inBackground = ({ request }: ReplicaGroupClient, keeping: Promise<void>): void =>
+const inBackground = ({ request }: Group, keeping: Promise<void>): void =>
   request.waitUntil(
     keeping.catch(logErrorOf("the copy of a revocation or deletion to the bucket")),
   );
 
 /** Copies the revocation of a token to the bucket, in the background. */
-export const keepRevocation = (registry: ReplicaGroupClient, id: string, expiresMs: number): void =>
+export const keepRevocation = (registry: Group, id: string, expiresMs: number): void =>
   inBackground(registry, keep(registry.env, "token", id, expiresMs));
 
 /** Copies the registry's record of a deletion to the bucket, in the background. A failed or late request so copies nothing wrong. */
-export function keepDeletion(registry: ReplicaGroupClient, namespace: string): void {
+export function keepDeletion(registry: Group, namespace: string): void {
   const [{ env }, nowMs] = [registry, Date.now()];
   if (bucketOf(env, namespace) === null) return;
   const copy = async (): Promise<void> => {
@@ -105,7 +105,7 @@ const newerIn = (
 
 /** Adds the revocations that only the bucket has to the registry. Returns what both had before. */
 async function adopt(
-  registry: ReplicaGroupClient,
+  registry: Group,
   reading: Promise<Removals> = readRemovals(registry.env),
 ): Promise<[Removals, Omit<Times, "deleted">]> {
   const [kept, known] = await Promise.all([reading, readRevocationTimes(registry)]);
@@ -124,7 +124,7 @@ const bucketWaitMs = 1000;
  * Revokes the tokens that a lost store had revoked, for the first check of a token. Returns true once that is done, and false
  * if the check need not wait: the buckets have no records, fail or are slow. The work then continues in the background.
  */
-export async function adoptForTokenCheck(registry: ReplicaGroupClient): Promise<boolean> {
+export async function adoptForTokenCheck(registry: Group): Promise<boolean> {
   const reading = readRemovals(registry.env);
   const adopting = adopt(registry, reading)
     .then(() => saveNote(registry, revocationsCheckedKey, {}, new Deadline(internalTimeoutMs)))
@@ -140,10 +140,7 @@ export async function adoptForTokenCheck(registry: ReplicaGroupClient): Promise<
  *
  * @param isFile true for the import of a file, which must also work while a bucket fails.
  */
-export async function restoreRevocations(
-  registry: ReplicaGroupClient,
-  isFile: boolean,
-): Promise<void> {
+export async function restoreRevocations(registry: Group, isFile: boolean): Promise<void> {
   if (bucketsOf(registry.env).length === 0) return;
   const reading = readNote(registry, revocationsRestoredKey, new Deadline(internalTimeoutMs));
   // An outage of the registry must not stop a restore. No access token is accepted meanwhile.
@@ -163,7 +160,7 @@ export async function restoreRevocations(
  * @param deleted the `lastBeginOf` of each namespace that was deleted at `deletedMs`.
  */
 export async function reconcileRemovals(
-  registry: ReplicaGroupClient,
+  registry: Group,
   deleted: ReadonlyMap<string, number>,
   deletedMs: number,
 ): Promise<void> {

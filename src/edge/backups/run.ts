@@ -4,12 +4,11 @@ import { jurisdictionOf } from "../../protocol/limits.ts";
 import type { RequestOutcome } from "../../protocol/problem.ts";
 import { backupCleanupPath } from "../../protocol/replica-call.ts";
 import { Problem } from "../../base/problem.ts";
-import { accountLimitOf } from "../../routing/calls/account-limit.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { deleteBackup, type Manifest, readCatalog } from "./catalog.ts";
 import { cleanUpAfter, deleteAbandoned } from "./cleanup.ts";
 import { callWriter, writePart } from "./jurisdiction.ts";
 import { type BackupOrigin, type BackupStep, type WriteLimits, writeLimits } from "./writer.ts";
+import type { Group } from "../../routing/group.ts";
 
 /** For what a backup writes in the first invocation, which may have several to make. */
 const ownLimits: WriteLimits = { ...writeLimits, step: 32 * 1024 * 1024 };
@@ -31,11 +30,11 @@ type StoreFactory = (options: { readonly props: object }) => Pick<Fetcher, "fetc
  * Returns Cloudflare's message if an error shows a limit of an account that stops a group. With separate Workers, an
  * error can also quote the limit of one replica, although the others still work.
  */
-export const stoppingLimitIn = (error: unknown, group: ReplicaGroupClient): string | null =>
-  group.settings.remoteReplicas === null ? accountLimitIn(error) : accountLimitOf(group);
+export const stoppingLimitIn = (error: unknown, group: Group): string | null =>
+  group.settings.remoteReplicas === null ? accountLimitIn(error) : group.accountLimit;
 
 /** Does for a backup on request what no cron trigger may do: deletes abandoned backups now, and this one later (cleanup.ts). */
-export async function planCleanup(group: ReplicaGroupClient, bucket: R2Bucket): Promise<void> {
+export async function planCleanup(group: Group, bucket: R2Bucket): Promise<void> {
   const { namespace, hasOwnObjects } = group;
   const steps = [
     readCatalog(bucket, namespace).then((catalog) => deleteAbandoned(bucket, namespace, catalog)),
@@ -73,11 +72,11 @@ export class BackupRunner {
   }
 
   /** Writes the first part of a backup. */
-  begin(group: ReplicaGroupClient, bucket: R2Bucket, origin: BackupOrigin): Promise<BackupStep> {
+  begin(group: Group, bucket: R2Bucket, origin: BackupOrigin): Promise<BackupStep> {
     return writePart(group, bucket, { origin }, this.#limits);
   }
 
-  async run(group: ReplicaGroupClient, bucket: R2Bucket, origin: BackupOrigin): Promise<Manifest> {
+  async run(group: Group, bucket: R2Bucket, origin: BackupOrigin): Promise<Manifest> {
     /** The failure of an attempt that may have completed its backup. */
     let unknown: Problem | null = null;
     for (let attempt = 1; ; attempt++) {
@@ -107,7 +106,7 @@ export class BackupRunner {
   }
 
   /** Writes the next part of a backup, in another invocation if possible. */
-  async #continue(group: ReplicaGroupClient, bucket: R2Bucket, id: string): Promise<BackupStep> {
+  async #continue(group: Group, bucket: R2Bucket, id: string): Promise<BackupStep> {
     const store = this.#context.exports?.Store;
     const isElsewhere = jurisdictionOf(group.namespace) !== null;
     if (isElsewhere || store === undefined || this.#calls === maxCalls) {

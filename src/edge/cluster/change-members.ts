@@ -9,11 +9,9 @@ import type {
 import { anyRegion } from "../../protocol/settings.ts";
 import type { Deadline } from "../../base/deadline.ts";
 import { Problem } from "../../base/problem.ts";
-import { canReplicasRun } from "../../routing/calls/account-limit.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import { manage } from "../../routing/calls/management.ts";
 import { newestLeaderOrThrow, statusTimeoutMs } from "../../base/statuses.ts";
 import { fetchGroupMembers, waitForGroupLeader } from "./deleted-group.ts";
+import type { Group } from "../../routing/group.ts";
 
 /** A requested change of the members of a group. */
 export type RequestedMemberChange = { readonly mayBeDeleted?: boolean } &
@@ -45,7 +43,7 @@ const maxBackoffMs = 100;
 
 /** Fetches the status of the leader, with its members. Throws a Problem if there is no leader. */
 const fetchLeaderStatus = async (
-  group: ReplicaGroupClient,
+  group: Group,
   statusMs: number,
   { mayBeDeleted = false }: RequestedMemberChange,
 ): Promise<ReplicaStatus> =>
@@ -60,7 +58,7 @@ const fetchLeaderStatus = async (
  * @throws Problem if the change is rejected, or if it is unknown whether it has begun.
  */
 export async function changeMembers(
-  group: ReplicaGroupClient,
+  group: Group,
   requested: RequestedMemberChange,
   deadline: Deadline,
   chosenFor: readonly KnownMember[] | null = null,
@@ -81,14 +79,14 @@ export async function changeMembers(
       // Replicas that have received a snapshot know another index, so it is always that of the leader.
       ...(chosenFor === null ? {} : { ifMembersIndex: leader.membersIndex }),
     };
-    const result = await manage(group, leader.id, "members", change, deadline).catch(() => null);
+    const result = await group.manage(leader.id, "members", change, deadline).catch(() => null);
     if (result?.type === "begun") {
       const begun = { id: result.id, isComplete: false, status: leader };
       return waitForMembers(group, requested, begun, deadline, statusMs);
     }
     throwIfRejected(result, requested, leader, group);
     leaderId = leader.id;
-    if (!canReplicasRun(group)) break;
+    if (!group.canRun) break;
   }
   throw new Problem(
     "not_ready",
@@ -102,7 +100,7 @@ export async function changeMembers(
 function toMemberChange(
   requested: RequestedMemberChange,
   { members, nextId }: ReplicaStatus,
-  { settings, namespace }: ReplicaGroupClient,
+  { settings, namespace }: Group,
 ): MembershipChangeRequest["change"] {
   if (requested.type === "remove") return { type: "remove", id: requested.id };
   const { replaces, region, confirmsRegions = false } = requested;
@@ -131,7 +129,7 @@ function throwIfRejected(
   result: MembershipChangeResult | null,
   requested: RequestedMemberChange,
   leader: ReplicaStatus,
-  group: ReplicaGroupClient,
+  group: Group,
 ): void {
   if (result === null || result.type === "unknown") {
     throw new Problem(
@@ -170,7 +168,7 @@ function throwIfRejected(
 
 /** Waits until a change that has begun completes or is cancelled, or the time limit is reached. */
 export async function waitForMembers(
-  group: ReplicaGroupClient,
+  group: Group,
   requested: RequestedMemberChange,
   { id, status: first }: MemberChangeProgress,
   deadline: Deadline,
@@ -190,7 +188,7 @@ export async function waitForMembers(
     const isCancelled =
       newest !== null && requested.type === "add" && members.every((member) => member.id !== id);
     if (isComplete || isCancelled) return { id, isComplete, status };
-    if (!canReplicasRun(group)) break;
+    if (!group.canRun) break;
   }
   return { id, isComplete: false, status };
 }
@@ -213,7 +211,7 @@ const areSame = (a: readonly KnownMember[], b: readonly KnownMember[]): boolean 
   return a.map(describe).toSorted().join() === b.map(describe).toSorted().join();
 };
 
-const haveMembersChanged = ({ namespace }: ReplicaGroupClient): Problem =>
+const haveMembersChanged = ({ namespace }: Group): Problem =>
   new Problem(
     "membership_conflict",
     `the members of ${namespace} have changed since this change was chosen; nothing was changed`,

@@ -3,11 +3,11 @@ import type { ClusterWarning } from "../../protocol/cluster-status.ts";
 import type { StatusResult } from "../../protocol/management.ts";
 import { damagedReason, verifyingReason } from "../../protocol/salvage.ts";
 import type { Deadline } from "../../base/deadline.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import type { MemberWithStatus } from "../../base/statuses.ts";
 import { Problem } from "../../base/problem.ts";
 import { fetchGroupMembers } from "./deleted-group.ts";
 import type { DescribedMember } from "./describe-members.ts";
+import type { Group } from "../../routing/group.ts";
 
 /**
  * The time limit for status requests, in ms. Longer than `statusTimeoutMs`, since a replica that
@@ -21,14 +21,14 @@ const patientStatusMs = 2000;
  * @throws Problem if a check continues after the deadline, or if the group is missing.
  */
 export async function fetchVerifiedMembers(
-  group: ReplicaGroupClient,
+  group: Group,
   deadline: Deadline,
   mayBeDeleted = false,
 ): Promise<readonly MemberWithStatus[]> {
   const half = deadline.within(deadline.leftMs / 2);
   const timeoutMs = Math.min(patientStatusMs, half.leftMs);
   const hasFailedWith = (reason: string, { member, status }: MemberWithStatus): boolean =>
-    status === null && group.errors.lastOf(member.id)?.message.includes(reason) === true;
+    status === null && group.contactWith(member.id).error?.message.includes(reason) === true;
   const fetchAll = (): Promise<readonly MemberWithStatus[]> =>
     fetchGroupMembers(group, timeoutMs, mayBeDeleted);
   let members = await fetchAll();

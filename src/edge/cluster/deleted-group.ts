@@ -1,9 +1,6 @@
 /** A deleted namespace keeps its group, whose members an operator may have to change. */
 import type { ReplicaStatus } from "../../protocol/management.ts";
 import type { Deadline } from "../../base/deadline.ts";
-import { canReplicasRun } from "../../routing/calls/account-limit.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import { existenceOf, fetchMemberStatuses, isNotFound } from "../../routing/discovery/members.ts";
 import { waitForLeader } from "./wait-for-leader.ts";
 import {
   type MemberWithStatus,
@@ -12,33 +9,34 @@ import {
   newestLeaderOrThrow,
 } from "../../base/statuses.ts";
 import { namespaceNotFound } from "../../base/result.ts";
+import type { Group } from "../../routing/group.ts";
 
 /** The longest pause between two polls, in ms. */
 const maxBackoffMs = 100;
 
 /** Like `isNotFound`, but false for a deleted namespace if `mayBeDeleted` is true. */
 export const isGroupMissing = (
-  group: ReplicaGroupClient,
+  group: Group,
   members: readonly MemberWithStatus[],
   mayBeDeleted: boolean,
 ): boolean =>
-  isNotFound(group, members) && !(mayBeDeleted && existenceOf(group, members) === "deleted");
+  group.isNotFoundIn(members) && !(mayBeDeleted && group.existenceIn(members) === "deleted");
 
 /** Fetches the status of all members. Throws a Problem if the group is missing. */
 export async function fetchGroupMembers(
-  group: ReplicaGroupClient,
+  group: Group,
   timeoutMs: number,
   mayBeDeleted: boolean,
   needed: Needed = "all",
 ): Promise<readonly MemberWithStatus[]> {
-  const members = await fetchMemberStatuses(group, timeoutMs, undefined, needed);
+  const members = await group.members(timeoutMs, { needed });
   if (isGroupMissing(group, members, mayBeDeleted)) throw namespaceNotFound(group.namespace);
   return members;
 }
 
 /** Returns the status of the leader. Throws a Problem if the group is missing, or has no leader by the deadline. */
 export async function waitForGroupLeader(
-  group: ReplicaGroupClient,
+  group: Group,
   statusMs: number,
   deadline: Deadline,
   mayBeDeleted: boolean,
@@ -47,7 +45,7 @@ export async function waitForGroupLeader(
   let members: readonly MemberWithStatus[] = [];
   for await (const _ of deadline.attempts(maxBackoffMs)) {
     members = await fetchGroupMembers(group, statusMs, true, "leader");
-    if (newestLeader(members) !== null || !canReplicasRun(group)) break;
+    if (newestLeader(members) !== null || !group.canRun) break;
   }
   return newestLeaderOrThrow(members);
 }

@@ -1,9 +1,8 @@
 import type { ReplicaMetrics } from "../../protocol/metrics.ts";
 import type { Deadline } from "../../base/deadline.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import { describeReplica } from "../../routing/calls/status.ts";
-import { fetchMemberStatuses } from "../../routing/discovery/members.ts";
 import { type MemberWithStatus, type Needed, statusTimeoutMs } from "../../base/statuses.ts";
+import type { Group } from "../../routing/group.ts";
+import type { StatusResult } from "../../protocol/management.ts";
 
 /** A member with its metrics; null if it did not respond in time. */
 export interface DescribedMember extends MemberWithStatus {
@@ -12,21 +11,17 @@ export interface DescribedMember extends MemberWithStatus {
 
 /** Fetches the status and the metrics of all members, without waking them. */
 export async function describeMembers(
-  group: ReplicaGroupClient,
+  group: Group,
   deadline: Deadline,
   needed?: Needed,
 ): Promise<readonly DescribedMember[]> {
   const metrics = new Map<string, ReplicaMetrics>();
-  const members = await fetchMemberStatuses(
-    group,
-    statusTimeoutMs,
-    async (_, id, call) => {
-      const described = await describeReplica(group, id, call.within(deadline.leftMs));
-      metrics.set(id, described.metrics);
-      return described.status;
-    },
-    needed,
-  );
+  const ask = async (id: string, call: Deadline): Promise<StatusResult> => {
+    const described = await group.status(id, call.within(deadline.leftMs));
+    metrics.set(id, described.metrics);
+    return described.status;
+  };
+  const members = await group.members(statusTimeoutMs, { ask, needed });
   return members.map(({ member, status }) => ({
     member,
     status,

@@ -1,8 +1,7 @@
-import type { ReplicaStatus } from "../../protocol/management.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import { describeReplica, type StatusCall } from "../../routing/calls/status.ts";
-import { fetchMemberStatusesOrThrow } from "../../routing/discovery/members.ts";
+import type { ReplicaStatus, StatusResult } from "../../protocol/management.ts";
 import { type MemberWithStatus, newestLeader } from "../../base/statuses.ts";
+import type { Group } from "../../routing/group.ts";
+import type { Deadline } from "../../base/deadline.ts";
 
 export interface GroupStatus {
   readonly members: readonly MemberWithStatus[];
@@ -15,22 +14,19 @@ export interface GroupStatus {
  * Fetches the status of a group. One that sleeps is woken only if it has something to do, such as to replace a
  * lost leader or to bring a replica up to date.
  */
-export async function fetchGroupStatus(
-  group: ReplicaGroupClient,
-  timeoutMs: number,
-): Promise<GroupStatus> {
+export async function fetchGroupStatus(group: Group, timeoutMs: number): Promise<GroupStatus> {
   const asleep = new Set<string>();
-  const describe: StatusCall = async (_, id, deadline) => {
-    const { status, metrics } = await describeReplica(group, id, deadline);
+  const describe = async (id: string, deadline: Deadline): Promise<StatusResult> => {
+    const { status, metrics } = await group.status(id, deadline);
     if (status.type === "status" && metrics.isAsleep) asleep.add(id);
     return status;
   };
-  const members = await fetchMemberStatusesOrThrow(group, timeoutMs, describe, "leader");
+  const options = { needed: "leader", mustExist: true } as const;
+  const members = await group.members(timeoutMs, { ...options, ask: describe });
   if (asleep.size === 0) return awakeStatus(members);
   const areAllAsleep = statusesOf(members).every(({ id }) => asleep.has(id));
   const leader = areAllAsleep ? findRestingLeader(members) : null;
-  if (leader === null)
-    return awakeStatus(await fetchMemberStatusesOrThrow(group, timeoutMs, undefined, "leader"));
+  if (leader === null) return awakeStatus(await group.members(timeoutMs, options));
   return { members: members.map((each) => restAround(leader.id, each)), leader, isAsleep: true };
 }
 

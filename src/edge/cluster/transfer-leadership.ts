@@ -2,10 +2,9 @@ import type { Member } from "../../raft/types.ts";
 import type { LeadershipTransferRequest, ReplicaStatus } from "../../protocol/management.ts";
 import type { Deadline } from "../../base/deadline.ts";
 import { Problem } from "../../base/problem.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import { manage } from "../../routing/calls/management.ts";
 import { waitForLeader, waitForLeadership } from "./wait-for-leader.ts";
 import { type MemberWithStatus, statusTimeoutMs } from "../../base/statuses.ts";
+import type { Group } from "../../routing/group.ts";
 
 /** The requested leader: one replica, or any replica of a region. */
 export type LeadershipTarget = { readonly replica: string } | { readonly region: string };
@@ -22,7 +21,7 @@ type TransferOptions = Pick<LeadershipTransferRequest, "ifHealthy">;
  * time. It may still complete later.
  */
 export async function transferLeadership(
-  group: ReplicaGroupClient,
+  group: Group,
   target: LeadershipTarget,
   deadline: Deadline,
   { ifHealthy = false }: TransferOptions = {},
@@ -58,7 +57,7 @@ function findCandidates(
 
 /** Begins the transfer to the most advanced candidate that the leader accepts. Returns its id. */
 async function transferToBestCandidate(
-  group: ReplicaGroupClient,
+  group: Group,
   leader: ReplicaStatus,
   candidates: readonly MemberWithStatus[],
   deadline: Deadline,
@@ -101,12 +100,12 @@ const mostAdvancedFirst = (candidates: readonly MemberWithStatus[]): ReplicaStat
  * unreachable.
  */
 async function requestTransfer(
-  group: ReplicaGroupClient,
+  group: Group,
   leader: string,
   request: Omit<LeadershipTransferRequest, "version">,
   deadline: Deadline,
 ): Promise<boolean> {
-  const result = await manage(group, leader, "transfer", request, deadline).catch(() => null);
+  const result = await group.manage(leader, "transfer", request, deadline).catch(() => null);
   switch (result?.type) {
     case "started":
       return true;

@@ -1,15 +1,12 @@
 import type { ReplicaStatus } from "../../protocol/management.ts";
 import { Deadline } from "../../base/deadline.ts";
-import { canReplicasRun } from "../../routing/calls/account-limit.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import { checkLeader, fetchStatus } from "../../routing/calls/status.ts";
 import {
   hasAnyResponse,
   type MemberWithStatus,
   newestLeader,
   noLeaderAmong,
 } from "../../base/statuses.ts";
-import { fetchMemberStatusesOrThrow } from "../../routing/discovery/members.ts";
+import type { Group } from "../../routing/group.ts";
 
 /** The longest pause between two polls, in ms. */
 const maxBackoffMs = 100;
@@ -21,7 +18,7 @@ const maxBackoffMs = 100;
  * @throws Problem if there is no leader by the deadline, or no replica responds.
  */
 export async function waitForLeader(
-  group: ReplicaGroupClient,
+  group: Group,
   statusMs: number,
   deadline: Deadline,
 ): Promise<{ readonly leader: ReplicaStatus; readonly members: readonly MemberWithStatus[] }> {
@@ -29,11 +26,11 @@ export async function waitForLeader(
   for await (const n of deadline.attempts(maxBackoffMs)) {
     // A leader check makes the followers replace a dead leader before their election timeout.
     const isLeaderMissing = n > 0 && members.some(({ status }) => status === null);
-    const ask = isLeaderMissing ? checkLeader : fetchStatus;
-    members = await fetchMemberStatusesOrThrow(group, statusMs, ask, "leader");
+    const ask = isLeaderMissing ? "checkLeader" : "wake";
+    members = await group.members(statusMs, { ask, needed: "leader", mustExist: true });
     const leader = newestLeader(members);
     if (leader !== null) return { leader, members };
-    if (!hasAnyResponse(members) || !canReplicasRun(group)) break;
+    if (!hasAnyResponse(members) || !group.canRun) break;
   }
   throw noLeaderAmong(members);
 }
@@ -43,17 +40,17 @@ export async function waitForLeader(
  * deadline.
  */
 export async function waitForLeadership(
-  group: ReplicaGroupClient,
+  group: Group,
   id: string,
   term: number,
   deadline: Deadline,
 ): Promise<ReplicaStatus | null> {
   for await (const _ of deadline.attempts(maxBackoffMs)) {
     // A leader check makes the replica act on its deadlines even if its alarm is late.
-    const status = await checkLeader(group, id, deadline).catch(() => null);
+    const status = await group.checkLeader(id, deadline).catch(() => null);
     const isLeader = status?.type === "status" && status.role === "leader";
     if (isLeader && status.term > term) return status;
-    if (!canReplicasRun(group)) break;
+    if (!group.canRun) break;
   }
   return null;
 }

@@ -5,11 +5,10 @@ import type { ListResult, ReadData } from "../../protocol/client.ts";
 import { maxListKeys } from "../../protocol/limits.ts";
 import { Deadline } from "../../base/deadline.ts";
 import { omitUndefined } from "../../base/defined.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import { execute } from "../../routing/execute.ts";
 import { parseSettings } from "../namespaces/settings.ts";
 import { Problem } from "../../base/problem.ts";
 import type { ExportHeader } from "./format.ts";
+import type { Group } from "../../routing/group.ts";
 
 type Described = Pick<ExportHeader, "settings">;
 
@@ -17,17 +16,13 @@ type Described = Pick<ExportHeader, "settings">;
 const recentMs = 1000;
 
 export class Losses {
-  readonly #group: ReplicaGroupClient;
+  readonly #group: Group;
   readonly #timeoutMs: number;
   readonly #readManifest: (() => Promise<Described>) | undefined;
   #checkedMs = -Infinity;
 
   /** @param readManifest left out unless the file is part of a backup. */
-  constructor(
-    group: ReplicaGroupClient,
-    timeoutMs: number,
-    readManifest?: () => Promise<Described>,
-  ) {
+  constructor(group: Group, timeoutMs: number, readManifest?: () => Promise<Described>) {
     this.#readManifest = readManifest;
     this.#group = group;
     this.#timeoutMs = timeoutMs;
@@ -87,8 +82,7 @@ export class Losses {
 
   async #readRetention(): Promise<Extract<ReadData, { type: "retention" }>> {
     const deadline = new Deadline(this.#timeoutMs);
-    const { result } = await execute(this.#group, { type: "retention" }, { deadline });
-    if (result.type !== "retention") throw new Error(`unexpected result ${result.type}`);
+    const { result } = await this.#group.execute({ type: "retention" }, { deadline });
     return result;
   }
 
@@ -96,8 +90,7 @@ export class Losses {
     const list = { type: "list", order: "ascending", fold: null, values: false } as const;
     const request = { ...list, range, limit, ...omitUndefined({ at }) };
     const deadline = new Deadline(this.#timeoutMs);
-    const { result } = await execute(this.#group, request, { deadline });
-    if (result.type !== "listed") throw new Error(`a list has the result ${result.type}`);
+    const { result } = await this.#group.execute(request, { deadline });
     return result;
   }
 }

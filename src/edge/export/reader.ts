@@ -5,11 +5,11 @@ import type { FileLine } from "../../files/text/lines.ts";
 import { omitUndefined } from "../../base/defined.ts";
 import { Problem } from "../../base/problem.ts";
 import { ValueUpload } from "../large-value.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { type ExportItem, type ExportLine, parseExportLine } from "./format.ts";
 import { LongLineReader } from "./long-line.ts";
 import { withPlace } from "./place.ts";
 import type { ExportStructure } from "./structure.ts";
+import type { Group } from "../../routing/group.ts";
 
 /**
  * Reads the lines of an export, and uploads large values while they arrive. Holds a few MiB of the
@@ -17,7 +17,7 @@ import type { ExportStructure } from "./structure.ts";
  */
 export class ExportReader {
   /** Null for a dry run, which uploads no values. */
-  readonly #group: ReplicaGroupClient | null;
+  readonly #group: Group | null;
   readonly #structure: ExportStructure;
   readonly #keepsLeases: boolean;
   /** Lines up to this one were staged by an earlier attempt: their values are not uploaded. */
@@ -33,7 +33,7 @@ export class ExportReader {
    * another state.
    */
   constructor(
-    group: ReplicaGroupClient | null,
+    group: Group | null,
     structure: ExportStructure,
     staged: PieceProgress | null = null,
     keepsLeases: boolean = staged !== null,
@@ -141,10 +141,7 @@ export async function* parseItems(
 }
 
 /** Uploads a value that is too large for a row although its line is short. */
-export async function uploadIfLarge(
-  item: ExportItem,
-  group: ReplicaGroupClient,
-): Promise<ExportItem> {
+export async function uploadIfLarge(item: ExportItem, group: Group): Promise<ExportItem> {
   if (typeof item.value === "string" || item.value.value.byteLength <= maxValueBytes) return item;
   const upload = new ValueUpload(group);
   await upload.add(item.value.value);

@@ -8,13 +8,13 @@
  */
 import { systemNamespace } from "../../protocol/limits.ts";
 import { Deadline } from "../../base/deadline.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { findEntry } from "../namespaces/registry/entries.ts";
 import { Problem } from "../../base/problem.ts";
 import { type Consistency, linearizable } from "../../base/consistency.ts";
 import { toSeconds } from "../request/expiry.ts";
 import type { NamespaceTarget } from "../target.ts";
 import { describeExportHeader, type ExportHeader } from "./format.ts";
+import type { Group } from "../../routing/group.ts";
 
 interface Creation {
   readonly created?: number;
@@ -27,7 +27,7 @@ export const describeCreation = (createdMs: number | null | undefined): Creation
 /** Builds the first line of an export. */
 export async function describeHeaderWithSource(
   revision: number,
-  group: ReplicaGroupClient,
+  group: Group,
   { timeoutMs, consistency }: NamespaceTarget,
 ): Promise<object> {
   const header = describeExportHeader(group.namespace)(revision);
@@ -42,10 +42,8 @@ export async function describeHeaderWithSource(
  * Reads the creation time for an export or backup, which must not need a majority of the registry. An outdated time
  * matches no namespace, which is safe.
  */
-export const readCreationAnywhere = async (
-  group: ReplicaGroupClient,
-  timeoutMs: number,
-): Promise<Creation> => (await readCreation(group, timeoutMs, { type: "any" })) ?? {};
+export const readCreationAnywhere = async (group: Group, timeoutMs: number): Promise<Creation> =>
+  (await readCreation(group, timeoutMs, { type: "any" })) ?? {};
 
 /**
  * Returns the revision of an export or backup if it is one of this namespace; null otherwise.
@@ -53,7 +51,7 @@ export const readCreationAnywhere = async (
  * @throws Problem if the registry cannot tell. The restore would lose its source for good.
  */
 export async function findSource(
-  group: ReplicaGroupClient,
+  group: Group,
   { namespace, revision, settings }: Omit<ExportHeader, "type">,
   timeoutMs: number,
 ): Promise<number | null> {
@@ -69,7 +67,7 @@ export async function findSource(
 
 /** Returns null if the registry does not respond. */
 async function readCreation(
-  group: ReplicaGroupClient,
+  group: Group,
   timeoutMs: number,
   consistency: Consistency,
 ): Promise<Creation | null> {

@@ -1,10 +1,9 @@
 /** Compares the keys of a file with the stored ones. */
 import type { VersionedValue } from "../../kv/result.ts";
 import { Deadline } from "../../base/deadline.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import { execute } from "../../routing/execute.ts";
 import { hasFingerprint } from "../large-value.ts";
 import { type ExportItem, type ImportedValue } from "./format.ts";
+import type { Group } from "../../routing/group.ts";
 
 export interface StoredKey {
   /** 0 if the key has no value. */
@@ -15,7 +14,7 @@ export interface StoredKey {
 
 /** Reads the keys of the items with one request. The replica compares the values, except for large ones. */
 export async function readStored(
-  group: ReplicaGroupClient,
+  group: Group,
   items: readonly ExportItem[],
   timeoutMs: number,
 ): Promise<StoredKey[]> {
@@ -28,8 +27,7 @@ export async function readStored(
         : ({ type: "value", value: value.value } as const),
   }));
   const query = { type: "query", if: conditions, then: gets, else: gets } as const;
-  const { result, servedBy } = await execute(group, query, { deadline: new Deadline(timeoutMs) });
-  if (result.type !== "transaction") throw new Error(`a query has the result ${result.type}`);
+  const { result, servedBy } = await group.execute(query, { deadline: new Deadline(timeoutMs) });
   const differing = new Set(result.failed);
   return result.results.map((each, i) => {
     const found = each.type === "get" ? each.found : null;

@@ -6,18 +6,17 @@
  */
 import { Deadline } from "../../base/deadline.ts";
 import { withEffect } from "../../base/effects.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import { execute } from "../../routing/execute.ts";
 import { Problem } from "../../base/problem.ts";
 import { asFirstAttempt, isFloorRefusal } from "../request/retry.ts";
 import { acquireLock, type LockDraft, type LockOptions } from "./acquire.ts";
+import type { Group } from "../../routing/group.ts";
 
 /** No lease has this id, so the replicas record the refusal `no_lease`, which an acquisition never gets by itself. */
 const end = { type: "keepAlive", lease: "ended" } as const;
 
 /** @throws Problem `lock_held` with the outcome `unknown` if the request has ended, or its floor has expired. */
 export async function acquireOnce(
-  group: ReplicaGroupClient,
+  group: Group,
   draft: LockDraft,
   options: LockOptions,
 ): ReturnType<typeof acquireLock> {
@@ -30,13 +29,13 @@ export async function acquireOnce(
   if (result.type === "refused" && result.reason === "no_lease") throw ended();
   if (!isRetry) return acquired;
   const deadline = new Deadline(timeoutMs);
-  await execute(group, { ...end, ...asFirstAttempt(retry) }, { deadline }).catch(
-    (error: unknown) => {
+  await group
+    .execute({ ...end, ...asFirstAttempt(retry) }, { deadline })
+    .catch((error: unknown) => {
       if (isFloorRefusal(error)) return;
       if (!(error instanceof Problem)) throw error;
       throw withEffect(error, "the request may have acquired the lock", "unknown");
-    },
-  );
+    });
   return acquired;
 }
 

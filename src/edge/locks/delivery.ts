@@ -1,5 +1,5 @@
 import { pause } from "../../base/deadline.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
+import type { Group } from "../../routing/group.ts";
 
 /**
  * The pauses in which a closed connection fails after the first byte is sent, in ms. Until then a
@@ -16,7 +16,7 @@ const disconnectDetectionMs = [5, 5, 5, 5];
  */
 export function deliveryCheckedBody(
   text: string,
-  group: ReplicaGroupClient,
+  group: Group,
   client: AbortSignal,
   onUndelivered: () => Promise<unknown>,
 ): ReadableStream<Uint8Array> {

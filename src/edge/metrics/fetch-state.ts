@@ -3,9 +3,9 @@ import { damageIn } from "../cluster/damaged-replicas.ts";
 import { isGroupMissing } from "../cluster/deleted-group.ts";
 import { describeMembers } from "../cluster/describe-members.ts";
 import { findUnfinishedCopies } from "../cluster/missing-copies.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { newestLeader } from "../../base/statuses.ts";
 import type { NamespaceState } from "./state.ts";
+import type { Group } from "../../routing/group.ts";
 
 /**
  * Asks all replicas of a namespace for their metrics, without waking them.
@@ -13,7 +13,7 @@ import type { NamespaceState } from "./state.ts";
  * @param mayBeDeleted true if the group of a deleted namespace counts as existing.
  */
 export async function fetchNamespaceState(
-  group: ReplicaGroupClient,
+  group: Group,
   deadline: Deadline,
   mayBeDeleted = false,
 ): Promise<Omit<NamespaceState, "lastBackup">> {

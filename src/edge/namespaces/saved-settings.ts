@@ -3,8 +3,6 @@ import { jurisdictionOf, systemNamespace } from "../../protocol/limits.ts";
 import { anyRegion } from "../../protocol/settings.ts";
 import { Deadline } from "../../base/deadline.ts";
 import { Problem } from "../../base/problem.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import { existenceOf, fetchMajorityStatuses } from "../../routing/discovery/members.ts";
 import { type MemberWithStatus, statusTimeoutMs, votersOrThrow } from "../../base/statuses.ts";
 import type { RetryFields } from "../../base/draft.ts";
 import { toSeconds } from "../request/expiry.ts";
@@ -12,6 +10,7 @@ import { ensureNamespace, keepHistory, readHistory } from "./ensure.ts";
 import { listAllEntries } from "./registry/list.ts";
 import { updateEntry } from "./registry/entries.ts";
 import { namespaceSchema, parseSettings } from "./settings.ts";
+import type { Group } from "../../routing/group.ts";
 
 const { regions, replicas, history } = namespaceSchema.shape;
 
@@ -30,7 +29,7 @@ export type SavedSettings = Readonly<z.infer<typeof savedSettingsSchema>>;
 
 /** Returns the settings for a backup. */
 export function saveSettings(
-  group: ReplicaGroupClient,
+  group: Group,
   members: readonly MemberWithStatus[],
   keepMs: number | null,
   title: string = group.namespace,
@@ -44,13 +43,13 @@ export function saveSettings(
 
 /** Leaves out what nobody has chosen: a new namespace then has the members of the store's settings. */
 function saveMembers(
-  group: ReplicaGroupClient,
+  group: Group,
   members: readonly MemberWithStatus[],
 ): Pick<SavedSettings, "regions" | "replicas"> {
   const voters = votersOrThrow(members);
   const wasRebuilt = members.some(({ status }) => status?.type === "status" && status.epoch > 1);
   // The lost replicas may not be replaced yet.
-  if (wasRebuilt && voters.length < group.members.length) return {};
+  if (wasRebuilt && voters.length < group.initialMembers.length) return {};
   const found = z.safeParse(z.pick(savedSettingsSchema, { regions: true, replicas: true }), {
     replicas: voters.length,
     ...(voters.some(({ region }) => region === anyRegion)
@@ -72,7 +71,7 @@ function saveMembers(
  * @throws Problem if that is impossible in time. No key has changed.
  */
 export async function restoreSettings(
-  group: ReplicaGroupClient,
+  group: Group,
   source: string,
   saved: SavedSettings,
   timeoutMs: number,
@@ -81,17 +80,16 @@ export async function restoreSettings(
   if (Object.keys(saved).join() === "created") return;
   const { namespace } = group;
   // Regions that count as chosen would cost each new isolate a further call.
-  const isDefault = saved.regions?.join() === group.members.map(({ region }) => region).join();
+  const isDefault =
+    saved.regions?.join() === group.initialMembers.map(({ region }) => region).join();
   const isUnchosen = isDefault || jurisdictionOf(namespace) !== null;
   const wanted = parseSettings(namespace, { ...saved, ...(isUnchosen && { regions: undefined }) });
   const step = (): Deadline => new Deadline(timeoutMs);
   try {
-    const members = await fetchMajorityStatuses(
-      group,
-      Math.min(statusTimeoutMs, timeoutMs),
-      "creation",
-    );
-    const existence = existenceOf(group, members);
+    const members = await group.members(Math.min(statusTimeoutMs, timeoutMs), {
+      needed: "creation",
+    });
+    const existence = group.existenceIn(members);
     const keepMs = wanted.keepMs ?? undefined;
     if (existence === "exists") {
       if (keepMs === undefined || keepMs <= ((await readHistory(group, step())) ?? 0)) return;

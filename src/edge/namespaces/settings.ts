@@ -4,9 +4,9 @@ import { choosesIds, placedIdFor } from "../../protocol/member-ids.ts";
 import { anyRegion, locationHints } from "../../protocol/settings.ts";
 import type { Member } from "../../raft/types.ts";
 import { Problem } from "../../base/problem.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { parseTtl } from "../request/expiry.ts";
 import { type PlacementMode, placementModes } from "./registry/entries.ts";
+import type { Group } from "../../routing/group.ts";
 
 /** The body of `PUT /v1/ns/{ns}`. A field that is left out has its default in a new namespace. */
 export const namespaceSchema = z.strictObject({
@@ -59,7 +59,7 @@ export function parseSettings(
 
 /** The members of a new group with these settings. Members with chosen regions get placed ids. */
 export function initialMembersOf(
-  { namespace, members, initialRegions, settings }: ReplicaGroupClient,
+  { namespace, initialMembers: members, initialRegions, settings }: Group,
   { regions: chosen, replicas = members.length }: NamespaceSettings,
 ): readonly Member[] {
   const inTurn = (regions: readonly string[]): string[] =>

@@ -11,9 +11,6 @@ import {
 import type { CoveredRange } from "../backups/coverage.ts";
 import { Deadline } from "../../base/deadline.ts";
 import type { EdgeBindings } from "../../base/bindings.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
-import { sendClientBatch } from "../../routing/calls/client-batch.ts";
-import { describeReplica } from "../../routing/calls/status.ts";
 import { statusTimeoutMs } from "../../base/statuses.ts";
 import { fetchNamespaceState } from "../metrics/fetch-state.ts";
 import type { RegistryEntry } from "../namespaces/registry/entries.ts";
@@ -22,12 +19,13 @@ import { Problem } from "../../base/problem.ts";
 import { toSeconds } from "../request/expiry.ts";
 import { findAttention, newestStatusIn, type ReplicasState, statusesIn } from "./attention.ts";
 import { checkBackupAge } from "./backup-age.ts";
+import type { Group } from "../../routing/group.ts";
 
 type Listed = Pick<RegistryEntry, "namespace" | "createdMs">;
 
 export interface Examination {
   readonly env: EdgeBindings;
-  readonly registry: ReplicaGroupClient;
+  readonly registry: Group;
   readonly countsKeys: boolean;
   readonly includesDeleted: boolean;
   readonly covered: readonly CoveredRange[];
@@ -68,31 +66,21 @@ export async function examineNamespace(
 }
 
 /** Asks the replica with the newest state. Returns null if it does not respond, or names no number. */
-async function countKeys(group: ReplicaGroupClient, state: ReplicasState): Promise<number | null> {
+async function countKeys(group: Group, state: ReplicasState): Promise<number | null> {
   const [newest] = statusesIn(state)
     .filter(({ diverged }) => !diverged)
     .toSorted((a, b) => b.revision - a.revision);
   if (newest === undefined) return null;
-  const options = { describe: true, countKeys: true };
-  const batch = await sendClientBatch(
-    group,
-    newest.id,
-    [],
-    new Deadline(statusTimeoutMs),
-    options,
-  ).catch(() => null);
-  return batch?.description?.keys ?? null;
+  return group.countKeys(newest.id, new Deadline(statusTimeoutMs));
 }
 
 /** Returns the removed replicas that may still have their data. */
 async function findRemoved(
-  group: ReplicaGroupClient,
+  group: Group,
   { unfinishedCopies }: ReplicasState,
 ): Promise<readonly RemovedReplica[]> {
   const asked = (unfinishedCopies?.removed ?? []).map(async (id): Promise<RemovedReplica[]> => {
-    const described = await describeReplica(group, id, new Deadline(statusTimeoutMs)).catch(
-      () => null,
-    );
+    const described = await group.status(id, new Deadline(statusTimeoutMs)).catch(() => null);
     if (described === null) return [{ id, region: null }];
     return described.status.type === "status" ? [{ id, region: described.status.region }] : [];
   });
@@ -101,7 +89,7 @@ async function findRemoved(
 
 function describe(
   { namespace, createdMs }: Listed,
-  group: ReplicaGroupClient,
+  group: Group,
   state: ReplicasState | null,
   keys: number | null,
   attention: readonly Attention[],

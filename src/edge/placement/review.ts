@@ -1,6 +1,5 @@
 import { systemNamespace } from "../../protocol/limits.ts";
 import { Deadline } from "../../base/deadline.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { newestLeader } from "../../base/statuses.ts";
 import {
   findEntry,
@@ -13,6 +12,7 @@ import type { PlacementStep } from "./choose.ts";
 import { takeNextStep } from "./next-step.ts";
 import { checkWithRegistry, type PlacementSummary, summarisePlacement } from "./summary.ts";
 import { abandonStep } from "./take-step.ts";
+import type { Group } from "../../routing/group.ts";
 
 /** Fewer requests may not show where the clients usually are. */
 const minRequests = 1000;
@@ -30,7 +30,7 @@ const requestMs = 2000;
 const stepMs = 20_000;
 
 /** Takes the next step by itself if the namespace has the placement `auto`. */
-export async function reviewPlacement(group: ReplicaGroupClient): Promise<void> {
+export async function reviewPlacement(group: Group): Promise<void> {
   const { namespace } = group;
   const registry = group.ofNamespace(systemNamespace);
   try {
@@ -83,7 +83,7 @@ function nextIdOf({ replicas, leader }: PlacementSummary): string {
  * same id, would count as lost.
  */
 async function forgetAdded(
-  registry: ReplicaGroupClient,
+  registry: Group,
   namespace: string,
   added: RegistryEntry["added"],
 ): Promise<void> {
@@ -107,8 +107,8 @@ function findLost({ replicas }: PlacementSummary, { added }: RegistryEntry): str
  * fails, the next review tries again.
  */
 async function giveUp(
-  group: ReplicaGroupClient,
-  registry: ReplicaGroupClient,
+  group: Group,
+  registry: Group,
   { replicas }: PlacementSummary,
   entry: RegistryEntry,
   lost: string,

@@ -6,9 +6,9 @@ import {
   waitForMembers,
 } from "../cluster/change-members.ts";
 import { transferLeadership } from "../cluster/transfer-leadership.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { Problem } from "../../base/problem.ts";
 import type { PlacementStep } from "./choose.ts";
+import type { Group } from "../../routing/group.ts";
 
 type Replacement = Extract<PlacementStep, { type: "replace" }>;
 
@@ -29,7 +29,7 @@ export interface StepProgress {
  * @throws Problem if the step has not begun, or if that is unknown.
  */
 export async function takeStep(
-  group: ReplicaGroupClient,
+  group: Group,
   step: PlacementStep,
   members: readonly KnownMember[],
   deadline: Deadline,
@@ -59,7 +59,7 @@ const changeOf = ({ region, id: replaces }: Replacement) =>
  * @returns false if the time was too short.
  */
 async function completeStep(
-  group: ReplicaGroupClient,
+  group: Group,
   step: Replacement,
   progress: MemberChangeProgress,
   deadline: Deadline,
@@ -84,7 +84,7 @@ async function completeStep(
  * @throws Problem if the removal has not begun, or if that is unknown.
  */
 export async function abandonStep(
-  group: ReplicaGroupClient,
+  group: Group,
   id: string,
   members: readonly KnownMember[],
   deadline: Deadline,

@@ -1,13 +1,13 @@
 import type { ClusterWarning } from "../../protocol/cluster-status.ts";
 import type { Member } from "../../raft/types.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { type MemberWithStatus, votersOrThrow } from "../../base/statuses.ts";
 import { findOverlaps } from "./overlap.ts";
 import { findOffReason } from "./summary.ts";
+import type { Group } from "../../routing/group.ts";
 
 /** Warns about each voter that can be in the same region as voters with other location hints. */
 export function warnAboutOverlaps(
-  group: ReplicaGroupClient,
+  group: Group,
   members: readonly MemberWithStatus[],
 ): readonly ClusterWarning[] {
   // Only a replica knows the actual regions.

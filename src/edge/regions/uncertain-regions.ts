@@ -1,11 +1,10 @@
 /** Decides which members may be in another region than they are reported in. */
-import { systemNamespace } from "../../protocol/limits.ts";
 import type { ReplicaStatus } from "../../protocol/management.ts";
 import { anyRegion } from "../../protocol/settings.ts";
 import type { Member } from "../../raft/types.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { allowedDelayMs, type Region, regions, roundTripMs } from "../../base/regions.ts";
 import { possibleRegionsOf, regionsNear } from "../../base/first-regions.ts";
+import type { Group } from "../../routing/group.ts";
 
 /** Regions are large, so a round trip can be shorter than in the table. Below these shares of that time, a layout is impossible or doubtful. */
 const minShares = { possible: 0.75, likely: 0.9 };
@@ -22,7 +21,7 @@ interface Trip {
 
 /** True if neither the creation nor the round trips in the statuses confirm the member's region. */
 export const isRegionUncertain = (
-  group: ReplicaGroupClient,
+  group: Group,
   member: Member,
   statuses: readonly ReplicaStatus[],
 ): boolean => isGuess(group, member) && measureRegion(group, member, statuses) !== member.region;
@@ -32,7 +31,7 @@ export const isRegionUncertain = (
  * A slow object looks like a distant one, but no distant object looks near. So only short trips exclude a layout.
  */
 export function measureRegion(
-  group: ReplicaGroupClient,
+  group: Group,
   { id }: Member,
   statuses: readonly ReplicaStatus[],
 ): string | null {
@@ -53,10 +52,10 @@ export function measureRegion(
 }
 
 /** False if another value of REGIONS may have placed the entry replicas. The registry says so, as does a guess where `auto` has no choice. */
-const isPlacedAutomatically = (group: ReplicaGroupClient, members: readonly Member[]): boolean =>
+const isPlacedAutomatically = (group: Group, members: readonly Member[]): boolean =>
   group.settings.isPlacementAutomatic &&
   group.settings.gatewaySecrets === null &&
-  group.ofNamespace(systemNamespace).known.changedEntries.length === 0 &&
+  !group.haveRegionsChanged &&
   !members.some((each) => each.isRegionUncertain && possibleRegionsOf(placeOf(each)).length === 1);
 
 const tripsIn = (layout: Layout, statuses: readonly ReplicaStatus[]): readonly Trip[] =>
@@ -69,7 +68,7 @@ const tripsIn = (layout: Layout, statuses: readonly ReplicaStatus[]): readonly T
   );
 
 /** Lists all combinations of regions. A guessed member that is no entry replica can be anywhere, and is left out. */
-const layoutsOf = (group: ReplicaGroupClient, members: readonly Member[]): readonly Layout[] =>
+const layoutsOf = (group: Group, members: readonly Member[]): readonly Layout[] =>
   members.reduce<readonly Layout[]>(
     (layouts, member) => {
       const guessed = isEntry(group, member) ? possibleRegionsOf(placeOf(member)) : [anyRegion];
@@ -82,11 +81,11 @@ const layoutsOf = (group: ReplicaGroupClient, members: readonly Member[]): reado
 
 const placeOf = ({ id }: Member): number => Number(id) - 1;
 
-const isEntry = (group: ReplicaGroupClient, member: Member): boolean =>
-  placeOf(member) < group.members.length;
+const isEntry = (group: Group, member: Member): boolean =>
+  placeOf(member) < group.initialMembers.length;
 
 /** True if the creation has not confirmed a member's region. A separate Worker follows its own settings. */
-function isGuess(group: ReplicaGroupClient, member: Member): boolean {
+function isGuess(group: Group, member: Member): boolean {
   const { settings } = group;
   const { id, region } = member;
   if (settings.gatewaySecrets === null || region === anyRegion)
@@ -95,7 +94,7 @@ function isGuess(group: ReplicaGroupClient, member: Member): boolean {
 }
 
 /** Releases before 0.7 did not mark their guesses. A guess shows if no client would have chosen these regions together. */
-function isUnmarkedGuess(group: ReplicaGroupClient, { id }: Member): boolean {
+function isUnmarkedGuess(group: Group, { id }: Member): boolean {
   const first = group.voters.filter((voter) => isEntry(group, voter));
   return (
     group.settings.isPlacementAutomatic &&

@@ -4,7 +4,6 @@ import { openGroup } from "../access/group-access.ts";
 import type { EdgeEnv } from "../env.ts";
 import { Problem } from "../../base/problem.ts";
 import { receiveValue, type UploadedValue, ValueUpload } from "../large-value.ts";
-import type { ReplicaGroupClient } from "../../routing/calls/client.ts";
 import { checkLengthIsKnown, concatenate, readChunks, readToEnd } from "../request/body.ts";
 import { checkWriteHeaders } from "../request/headers.ts";
 import { parseLimit } from "../request/query.ts";
@@ -25,6 +24,7 @@ import {
   writeValue,
 } from "./operations.ts";
 import { respond } from "./response.ts";
+import type { Group } from "../../routing/group.ts";
 
 /** `GET …/values/{key}`: the value, byte for byte. */
 export async function getValue(c: Context<EdgeEnv>): Promise<Response> {
@@ -120,7 +120,7 @@ const maxMetadataFieldBytes = 16 * maxMetadataBytes;
 async function receiveForm(
   chunks: AsyncIterable<Uint8Array>,
   contentType: string,
-  group: ReplicaGroupClient,
+  group: Group,
 ): Promise<ReceivedForm> {
   const upload = new ValueUpload(group);
   const metadata: Uint8Array[] = [];

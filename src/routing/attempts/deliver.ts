@@ -4,9 +4,8 @@ import {
   type ClientBatchResult,
   type ClientRequest,
   hasConsistencyLevel,
-  isBoundedRead,
-  isConfirmable,
 } from "../../protocol/client.ts";
+import { isBoundedRead, isConfirmable } from "../../protocol/request-types.ts";
 import type { Deadline } from "../../base/deadline.ts";
 import { type Attempt, attemptAt, isFinalResult } from "../attempt.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";

@@ -8,7 +8,7 @@
  * Two thresholds occur here. An attempt at the leader is _late_ when a commit and cold starts no longer explain the wait
  * (response-time.ts). A single call is _delayed_ at a fixed time, 250 ms after its round trip (calls/lateness.ts).
  */
-import { isConfirmable } from "../../protocol/client.ts";
+import { isConfirmable } from "../../protocol/request-types.ts";
 import { maxColdStartMs } from "../../protocol/cold-starts.ts";
 import { systemNamespace } from "../../protocol/limits.ts";
 import { Deadline } from "../../base/deadline.ts";

@@ -2,7 +2,8 @@
  * Decides which attempts of an isolate share a call (docs/internals/edge-rules.md, W8). A call has one target and one set of flags,
  * so only attempts that would have the same ones alone get the same queue (queue.ts).
  */
-import { type ClientRequest, isBoundedRead } from "../../protocol/client.ts";
+import type { ClientRequest } from "../../protocol/client.ts";
+import { isBoundedRead } from "../../protocol/request-types.ts";
 import { isClientCommand } from "../../kv/command.ts";
 import { isBatchable, isLarge } from "../calls/batchable.ts";
 import { kindOf, type RequestKind } from "../known/request-kind.ts";

@@ -10,11 +10,8 @@
  * - No batch has the flag `isFirstAttempt`, and none creates a namespace.
  */
 import { isClientCommand, returnsValues } from "../../kv/command.ts";
-import {
-  type ClientBatchResult,
-  type ClientRequest,
-  isBoundedRead,
-} from "../../protocol/client.ts";
+import type { ClientBatchResult, ClientRequest } from "../../protocol/client.ts";
+import { isBoundedRead } from "../../protocol/request-types.ts";
 import { costOf, extraCallsOf, isScan } from "../../protocol/cost.ts";
 import { maxTimeoutMs } from "../../protocol/limits.ts";
 import { Deadline } from "../../base/deadline.ts";

@@ -41,6 +41,7 @@ import { budgetsOf } from "./budget.ts";
 import { CachedState } from "./cached-state.ts";
 import { ElapsedTime } from "./elapsed-time.ts";
 import { OwnWrites } from "./own-writes.ts";
+import { propertiesOf } from "../../protocol/request-types.ts";
 
 /**
  * Sends a read to the replicas. It is linearizable unless it has `accepts`.
@@ -172,7 +173,7 @@ class ReadCache {
   /** True if the cache meets the bound of a read, which any replica with the cache's revision can then serve. */
   isFreshFor(known: KnownGroup, read: StateRead, maxStalenessMs: number): boolean {
     const isDeleted = this.#state.revision < known.leader.deletedAt;
-    return this.stalenessMs <= maxStalenessMs && hasRevision(read) && !isDeleted;
+    return this.stalenessMs <= maxStalenessMs && !propertiesOf(read).lacksRevision && !isDeleted;
   }
 
   /** @param maxStalenessMs is infinite for a read that accepts any age. */
@@ -194,7 +195,9 @@ class ReadCache {
       if (hit !== null) return withStaleness(hit, stalenessMs, "hit");
     }
     // Without a revision, only the time shows whether a state includes the own writes.
-    const sinceWriteMs = hasRevision(read) ? Infinity : Date.now() - this.#lastWriteWallMs - 1;
+    const sinceWriteMs = !propertiesOf(read).lacksRevision
+      ? Infinity
+      : Date.now() - this.#lastWriteWallMs - 1;
     const boundMs = Math.max(0, Math.min(maxStalenessMs, sinceWriteMs));
     const accepts: AcceptedState = {
       revision: Math.max(this.#state.revision, written ?? 0),
@@ -287,10 +290,6 @@ class ReadCache {
 }
 
 const noChanges = { maxKeys: 0, maxValues: 0 } as const;
-
-/** False for reads of state that can change without a new revision. */
-const hasRevision = (read: StateRead): boolean =>
-  read.type !== "lease" && read.type !== "retention";
 
 const shownIn = ({ result }: Executed) => ("shown" in result ? result.shown : undefined);
 

@@ -25,17 +25,14 @@ import { RequestContext, type RequestOptions } from "./request-context.ts";
 import type { CreationResult } from "../../base/result.ts";
 
 /** Creates the namespace of a write that needs it. `wasDeleted`: its group exists. */
-export type NamespaceCreator = (
-  group: ReplicaGroupClient,
+export type NamespaceCreator<Client = ReplicaGroupClient> = (
+  group: Client,
   wasDeleted: boolean,
   deadline: Deadline,
 ) => Promise<CreationResult>;
 
-/** For writes that may not create their namespace. */
-export const refuseCreation: NamespaceCreator = () => Promise.resolve("no_namespace");
-
 /** What the calls of a client tell a group that may be new. */
-interface CreationOptions {
+export interface CreationOptions {
   /** The replicas with the regions in which the first call creates their objects. They override those of the settings. */
   readonly members?: readonly Member[];
   /** Lets a group that has never had so many members refuse the requests. */
@@ -51,7 +48,7 @@ interface OpenBootstrap {
   readonly isConfirmed: Promise<boolean>;
 }
 
-interface GroupClientOptions extends RequestOptions {
+export interface GroupClientOptions extends RequestOptions {
   /** Left out for the requests of the store itself. */
   readonly caller?: Caller | undefined;
   /** Left out if the group exists, even if its namespace was deleted, and for the registry, whose first write creates it. */
@@ -64,6 +61,9 @@ interface GroupClientOptions extends RequestOptions {
   readonly errors?: CallErrors;
   readonly creation?: CreationOptions;
 }
+
+/** The key under which a `Group` (group.ts) has its client. Code outside of `routing` cannot import it. */
+export const inside = Symbol("client");
 
 export class ReplicaGroupClient {
   readonly env: EdgeBindings;

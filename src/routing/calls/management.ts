@@ -11,7 +11,7 @@ import { callForStatus } from "./status.ts";
 import { send } from "./transport.ts";
 
 /** The request and the result of each call. */
-interface Calls {
+export interface ManagementCalls {
   bootstrap: [messages.BootstrapRequest, messages.BootstrapResult];
   check: [CheckRequest, CheckProgress];
   erase: [ErasureRequest, ErasureProgress];
@@ -24,14 +24,14 @@ interface Calls {
 }
 
 /** @param via another member that passes the call on. */
-export function manage<Name extends keyof Calls>(
+export function manage<Name extends keyof ManagementCalls>(
   group: ReplicaGroupClient,
   id: string,
   name: Name,
-  request: Omit<Calls[Name][0], "version">,
+  request: Omit<ManagementCalls[Name][0], "version">,
   deadline: Deadline,
   via?: string,
-): Promise<Calls[Name][1]> {
+): Promise<ManagementCalls[Name][1]> {
   const call = { id, path: replicaPaths[name], deadline, body: { version, ...request }, via };
   return name === "retire" ? callForStatus(group, call) : send(group, call);
 }

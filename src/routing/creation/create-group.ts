@@ -1,3 +1,4 @@
+/** The door for the creation of a group (docs/internals/edge-rules.md, "Bootstrap"). */
 import { jurisdictionOf, systemNamespace } from "../../protocol/limits.ts";
 import type { BootstrapRecord } from "../../protocol/management.ts";
 import { hasPlacedId } from "../../protocol/member-ids.ts";
@@ -12,7 +13,8 @@ import {
   startRegistry,
   toRecord,
 } from "../discovery/bootstrap.ts";
-import { refuseCreation, type ReplicaGroupClient } from "../calls/client.ts";
+import { inside, type ReplicaGroupClient } from "../calls/client.ts";
+import { refuseCreation } from "../../base/result.ts";
 import { isLate } from "../calls/lateness.ts";
 import { confirmNoGroup } from "../discovery/no-group.ts";
 import {
@@ -22,19 +24,14 @@ import {
 } from "../discovery/reservation.ts";
 import { hasReferral } from "../discovery/signposts.ts";
 import { locateInitialMembers, markUncertainRegions, unlocated } from "./locate.ts";
-import {
-  recordGroup,
-  registerAgain,
-  type StoredRecord,
-} from "../../edge/namespaces/registry/records.ts";
-import { registerExisting } from "../../edge/namespaces/registry/entries.ts";
 import { maxCreationMs } from "../../protocol/cold-starts.ts";
 import { askWhoLeads } from "../calls/warm-up.ts";
-import { fetchMajorityStatuses } from "../discovery/members.ts";
+import { fetchMemberStatuses } from "../discovery/members.ts";
 import type { MemberWithStatus } from "../../base/statuses.ts";
 import { jurisdictionHints } from "../../protocol/replica-call.ts";
 import { anyRegion } from "../../protocol/settings.ts";
 import { roundTripMs } from "../../base/regions.ts";
+import { Group } from "../group.ts";
 
 export type GroupCreation =
   | BootstrapObstacle
@@ -44,7 +41,29 @@ export type GroupCreation =
   /** The group was created before, and none of its recorded members has its storage any more. */
   | "lost";
 
+/** The steps of a creation that write to the registry. Each throws a Problem if it is unavailable. */
+export interface GroupRecords {
+  /** Registers a namespace together with a record, unless it has one, or has an entry that it may not have. */
+  recordGroup(
+    registry: Group,
+    namespace: string,
+    record: BootstrapRecord,
+    mayBeListed: boolean,
+    deadline: Deadline,
+  ): Promise<"recorded" | "listed" | StoredRecord>;
+  /** Registers a namespace before its record is used again. Returns false if the record has been deleted. */
+  registerAgain(
+    registry: Group,
+    namespace: string,
+    record: StoredRecord,
+    deadline: Deadline,
+  ): Promise<boolean>;
+  /** Adds an entry for a namespace, unless it has one. */
+  registerExisting(registry: Group, namespace: string, deadline: Deadline): Promise<boolean>;
+}
+
 interface CreationOptions {
+  readonly records: GroupRecords;
   /** True if the client has named the regions of the members. */
   readonly isChosen?: boolean;
   /** True if a write follows. The result can then be "created" as soon as the bootstrap is sent. */
@@ -58,11 +77,13 @@ interface CreationOptions {
  * @throws Problem if the registry is unavailable.
  */
 export async function createGroup(
-  group: ReplicaGroupClient,
+  { [inside]: group }: Group,
   members: readonly Member[],
   deadline: Deadline,
-  { isChosen = false, isForWrite = false }: CreationOptions,
+  { records, isChosen = false, isForWrite = false }: CreationOptions,
 ): Promise<GroupCreation> {
+  if (isForWrite && group.openBootstrap !== null)
+    return (await group.openBootstrap.isConfirmed) ? "created" : "unconfirmed";
   // Only a client with a creator guesses the leader, and has a time floor (O6). The registry is never deleted.
   const registry = group.ofNamespace(systemNamespace, refuseCreation);
   const reserving = reserveMembers(group, members, deadline, {
@@ -82,14 +103,14 @@ export async function createGroup(
   const assumed = isChosen ? members : unlocated(group, members);
   let record = toRecord(assumed, reservation);
   const { namespace } = group;
-  let stored = await recordGroup(registry, namespace, record, false, deadline);
+  let stored = await records.recordGroup(new Group(registry), namespace, record, false, deadline);
   if (!reservation.isComplete) timed.abort();
   const located = await locating;
   // The group of an earlier release has no record, and may be at any replica that has not responded.
   const lastUsedId = stored === "listed" ? await confirmNoGroup(group, [], deadline) : null;
   if (lastUsedId !== null) {
     record = toRecord(assumed, { ...reservation, lastUsedId });
-    stored = await recordGroup(registry, namespace, record, true, deadline);
+    stored = await records.recordGroup(new Group(registry), namespace, record, true, deadline);
   }
   if (stored === "recorded")
     return bootstrap(group, withRegions(record, located), reservation, deadline, isForWrite);
@@ -106,7 +127,7 @@ export async function createGroup(
   if (typeof present === "string") return present;
   const isSame = hasMembers(stored, members);
   const resumed = isSame && hasSameIds ? withRegions(stored, located) : stored;
-  const creation = await resumeCreation(recorded, resumed, present, deadline);
+  const creation = await resumeCreation(recorded, records, resumed, present, deadline);
   return creation === "created" && !isSame ? "exists" : creation;
 }
 
@@ -122,11 +143,12 @@ const withRegions = <T extends BootstrapRecord>(record: T, located: readonly Mem
 /** Completes the creation of another request, which may have been interrupted long ago. */
 async function resumeCreation(
   group: ReplicaGroupClient,
+  records: GroupRecords,
   stored: StoredRecord,
   present: Reservation,
   deadline: Deadline,
 ): Promise<GroupCreation> {
-  const registry = group.ofNamespace(systemNamespace);
+  const registry = new Group(group.ofNamespace(systemNamespace));
   const { length: intactCount } = intactMembers(stored, present);
   // A member without a recorded id may have joined the group, and lost its storage since.
   if (!present.isComplete && intactCount <= stored.members.length / 2)
@@ -135,10 +157,11 @@ async function resumeCreation(
     if ((await confirmNoGroup(group, stored.members, deadline)) === null)
       return whyNotEmpty(group, deadline);
     // A deletion removes the record only together with an entry.
-    await registerExisting(registry, group.namespace, deadline);
+    await records.registerExisting(registry, group.namespace, deadline);
     return "lost";
   }
-  if (!(await registerAgain(registry, group.namespace, stored, deadline))) return "unreachable";
+  if (!(await records.registerAgain(registry, group.namespace, stored, deadline)))
+    return "unreachable";
   return bootstrap(group, stored, present, deadline);
 }
 
@@ -190,7 +213,7 @@ const firstStatusMs = maxCreationMs + 200;
 
 /** Fetches the statuses, and meanwhile starts the objects that the next steps need, so that their cold starts overlap. */
 export async function fetchFirstStatuses(
-  group: ReplicaGroupClient,
+  { [inside]: group }: Group,
   initialMembers: readonly Member[],
   needed: "majority" | "creation",
   deadline: Deadline,
@@ -202,7 +225,12 @@ export async function fetchFirstStatuses(
   const spare = Math.max(0, 6 - group.members.length);
   for (const { id } of placed.slice(0, spare))
     askWhoLeads(group, id, deadline.until(ended.signal)).catch(() => null);
-  const fetching = fetchMajorityStatuses(group, Math.min(firstStatusMs, deadline.leftMs), needed);
+  const fetching = fetchMemberStatuses(
+    group,
+    Math.min(firstStatusMs, deadline.leftMs),
+    undefined,
+    needed,
+  );
   // The calls to the registry must not take the connections of the others.
   if (placed.length <= spare && (await isLate(fetching, 0)))
     startRegistry(group.ofNamespace(systemNamespace));
@@ -222,4 +250,9 @@ export function hasNearVoter({ namespace, voters, clientRegion }: ReplicaGroupCl
   return places.some((place) =>
     clientRegion === null ? place === anyRegion : roundTripMs(clientRegion, place) <= nearMs,
   );
+}
+
+/** A bootstrap record with the revision of its key. */
+export interface StoredRecord extends BootstrapRecord {
+  readonly revision: number;
 }

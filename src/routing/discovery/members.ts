@@ -19,7 +19,7 @@ import { waitUnlessDelayed } from "../calls/hedged-call.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
 import { findRelay } from "../calls/find-relay.ts";
 import { reaches, waitOrLeaveOut } from "../calls/lateness.ts";
-import { fetchStatus, peekStatus, type StatusCall } from "../calls/status.ts";
+import { fetchStatus, type StatusCall } from "../calls/status.ts";
 import { manage } from "../calls/management.ts";
 import { namespaceNotFound } from "../../base/result.ts";
 import { askSignposts } from "./signposts.ts";
@@ -206,20 +206,6 @@ function repairReferrals(
     );
   }
 }
-
-/** Like `fetchMemberStatuses`, but does not wait for a delayed minority of a group. */
-export const fetchMajorityStatuses = (
-  group: ReplicaGroupClient,
-  timeoutMs: number,
-  needed: Exclude<Needed, "all" | "leader"> = "majority",
-): Promise<MemberWithStatus[]> => fetchMemberStatuses(group, timeoutMs, undefined, needed);
-
-/** Like `fetchMemberStatuses`, but wakes no replica. An evicted follower then names no leader. */
-export const peekMemberStatuses = (
-  group: ReplicaGroupClient,
-  timeoutMs: number,
-  needed?: Needed,
-): Promise<MemberWithStatus[]> => fetchMemberStatuses(group, timeoutMs, peekStatus, needed);
 
 /** Like `fetchMemberStatuses`, but throws a Problem if the namespace does not exist. */
 export async function fetchMemberStatusesOrThrow(

@@ -8,8 +8,9 @@ import type { ReplicaGroupClient } from "../calls/client.ts";
 import { type Completed, isWithoutGroup } from "../../base/result.ts";
 import type { NamespaceCreation } from "./namespace-creation.ts";
 import type { Execution } from "../attempts/execution.ts";
-import { peekMemberStatuses } from "../discovery/members.ts";
+import { fetchMemberStatuses } from "../discovery/members.ts";
 import { newestLeader, statusTimeoutMs } from "../../base/statuses.ts";
+import { peekStatus } from "../calls/status.ts";
 
 interface NamedReplica {
   readonly replica: string;
@@ -67,7 +68,11 @@ async function findLeaderOf(
   // The response may have shown that the replica was removed.
   if (term === 0) await checkIsMember(group, replica, deadline.within(statusTimeoutMs));
   if (term === 0 || level !== undefined) return null;
-  const members = await peekMemberStatuses(group, Math.min(statusTimeoutMs, deadline.leftMs));
+  const members = await fetchMemberStatuses(
+    group,
+    Math.min(statusTimeoutMs, deadline.leftMs),
+    peekStatus,
+  );
   const leader = newestLeader(members);
   return leader?.term === term ? leader.id : null;
 }
@@ -80,7 +85,9 @@ export async function checkIsMember(
 ): Promise<void> {
   const isReplica = ({ id }: { readonly id: string }): boolean => id === replica;
   if (group.voters.some(isReplica)) return;
-  const members = (await peekMemberStatuses(group, deadline.leftMs)).map(({ member }) => member);
+  const members = (await fetchMemberStatuses(group, deadline.leftMs, peekStatus)).map(
+    ({ member }) => member,
+  );
   if (members.some(isReplica)) return;
   const ids = members.map(({ id }) => id).join(", ");
   throw new Problem(

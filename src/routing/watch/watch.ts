@@ -1,5 +1,5 @@
 /**
- * Chooses the replica for a watch, and opens the watch there.
+ * The door for watches. Chooses the replica for a watch, and opens the watch there.
  *
  * Any replica can serve a watch. Followers come first, the nearest before the others, because each event
  * costs CPU time that the leader needs for writes. Replicas that are cut off from the leader come last. A watch
@@ -30,17 +30,15 @@ import { askNearest } from "../calls/hedged-call.ts";
 import { watchCheckOf } from "./watch-check.ts";
 import { execute } from "../execute.ts";
 import { type Region, sortByLatency } from "../../base/regions.ts";
-import type { ReplicaGroupClient } from "../calls/client.ts";
+import { inside, type ReplicaGroupClient } from "../calls/client.ts";
 import { describeReplica, fetchStatus } from "../calls/status.ts";
 import { requestSocket, socketTimeoutMs } from "./socket-call.ts";
 import { fetchMemberStatuses } from "../discovery/members.ts";
 import { type MemberWithStatus, newestLeader, statusTimeoutMs } from "../../base/statuses.ts";
-import type { Context } from "hono";
-import type { EdgeEnv } from "../../edge/env.ts";
 import { PositionCheck } from "./position-check.ts";
-import { registryClientOf } from "../../edge/access/check-token.ts";
 import { Stopwatch } from "./stopwatch.ts";
 import { AgeProver, type OpenStream, pollMs } from "./age-proof.ts";
+import type { Group } from "../group.ts";
 
 /** A follower that is more revisions behind its leader counts as cut off. */
 const maxLagRevisions = 1000;
@@ -111,7 +109,7 @@ const showsDeleted = (
  * @throws Problem if no replica accepts it, or the group has not reached its revision yet.
  */
 export async function openWatch(
-  group: ReplicaGroupClient,
+  { [inside]: group }: Group,
   options: WatchOptions,
 ): Promise<WatchResponse> {
   let { after } = options.request;
@@ -479,8 +477,10 @@ const compactRevisionIn = (body: string): number =>
 const positionIntervalMs = 6700;
 
 /** Keeps the proofs of the isolate young while the registry does not change, so that the checks of streams need no call. */
-export async function confirmRegistry(c: Context<EdgeEnv>, ended: AbortSignal): Promise<void> {
-  const registry = registryClientOf(c);
+export async function confirmRegistry(
+  { [inside]: registry }: Group,
+  ended: AbortSignal,
+): Promise<void> {
   const positions = new PositionCheck(registry, positionIntervalMs);
   while (!ended.aborted) {
     void readCacheOf(registry.known).confirm(() => positions.run());
@@ -491,7 +491,7 @@ export async function confirmRegistry(c: Context<EdgeEnv>, ended: AbortSignal): 
 
 /** Sends proofs until the stream ends. To be called when it begins to open, since `current_ms` counts from this call. */
 export async function proveAge(
-  group: ReplicaGroupClient,
+  { [inside]: group }: Group,
   maxStalenessMs: number,
   opening: Promise<OpenStream>,
 ): Promise<void> {

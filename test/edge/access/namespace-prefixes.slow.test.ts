@@ -2,7 +2,6 @@
 import { expect, test } from "vitest";
 import { type Right, rights } from "../../../src/edge/permissions/principal.ts";
 import { createApp } from "../../../src/edge/app.ts";
-import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import { execute } from "../../../src/routing/execute.ts";
 import { Deadline } from "../../../src/base/deadline.ts";
 import { nameVerification, systemNamespace } from "../../../src/protocol/limits.ts";
@@ -10,6 +9,7 @@ import { bearer, createToken, withAccessControl } from "../../world/access-contr
 import { lifetime, problemIn } from "../edge-under-test.ts";
 import { GuardedStore } from "./guarded-store.ts";
 import { workersKvPath } from "./sample-requests.ts";
+import { Group } from "../../../src/routing/group.ts";
 
 type Send = (method: string, path: string, body?: string) => Promise<Response>;
 type Grant = (
@@ -37,7 +37,7 @@ const credentials = [
 
 /** Adds names to the registry, without the cost of their replicas. */
 async function register(store: GuardedStore, names: readonly string[]): Promise<void> {
-  const registry = new ReplicaGroupClient(store.env, systemNamespace, { context: lifetime });
+  const registry = Group.open(store.env, systemNamespace, { context: lifetime });
   const value = new TextEncoder().encode("{}");
   for (let i = 0; i < names.length; i += 100) {
     const then = names

@@ -2,7 +2,6 @@
 import { Deadline } from "../../../src/base/deadline.ts";
 import { describe, expect, test, vi } from "vitest";
 import { register } from "../../../src/edge/namespaces/registry/entries.ts";
-import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import { gist, problemIn } from "../edge-under-test.ts";
 import {
   accessControl,
@@ -10,6 +9,7 @@ import {
   newName,
   rootHeaders,
 } from "../namespaces/namespaces-under-test.ts";
+import { Group } from "../../../src/routing/group.ts";
 
 const jsonOf = async (response: Response): Promise<unknown> => {
   const text = await response.text();
@@ -409,7 +409,7 @@ describe("DELETE /v1/ns/{ns}", () => {
   test("leaves no name behind if another first write has registered it again", async () => {
     const objects = new NamespacesUnderTest();
     const name = await create(objects);
-    const registry = new ReplicaGroupClient(objects.env, "_quorumkv");
+    const registry = Group.open(objects.env, "_quorumkv");
     objects.before.set(`${name} /client`, () => register(registry, name, new Deadline(1000)));
     expect(await gist(await objects.send("DELETE", `/${name}?confirm=${name}`))).toBe("204");
     expect(await jsonOf(await objects.send("GET", ""))).toMatchObject({ namespaces: [] });
@@ -418,7 +418,7 @@ describe("DELETE /v1/ns/{ns}", () => {
   test("removes an entry that changes during both of its steps", async () => {
     const objects = new NamespacesUnderTest();
     const name = await create(objects);
-    const registry = new ReplicaGroupClient(objects.env, "_quorumkv");
+    const registry = Group.open(objects.env, "_quorumkv");
     const change = () => register(registry, name, new Deadline(60_000));
     objects.before.set(`${name} /client`, () => {
       objects.before.set(`${name} /client`, change);

@@ -1,15 +1,15 @@
 import { gunzipSync } from "node:zlib";
-import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import { beginBackup, type BackupStep, continueBackup } from "../../../src/edge/backups/writer.ts";
 import { StoreUnderTest } from "../store-under-test.ts";
+import { Group } from "../../../src/routing/group.ts";
 
 /** Each page of a view becomes a file, and two files a step. */
 export const smallLimits = { page: 250_000, file: 1, step: 300_000 };
 
 /** A store that is backed up in small steps. */
 export class BackupsUnderTest extends StoreUnderTest {
-  get group(): ReplicaGroupClient {
-    return new ReplicaGroupClient(this.env, this.store.namespace);
+  get group(): Group {
+    return Group.open(this.env, this.store.namespace);
   }
 
   /** Fills the store with values that need several pages. */

@@ -1,11 +1,11 @@
 /** Scheduled backups of more namespaces than one event can handle. */
 import { afterEach, expect, test, vi } from "vitest";
 import { Deadline } from "../../../src/base/deadline.ts";
-import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import { register } from "../../../src/edge/namespaces/registry/entries.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { lifetime } from "../edge-under-test.ts";
 import { Scheduled } from "./scheduled-under-test.ts";
+import { Group } from "../../../src/routing/group.ts";
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -18,7 +18,7 @@ async function largeStore() {
   for (const name of [...real, "gone"]) await store.create(name);
   await store.delete("gone");
   const { env } = store.store;
-  const registry = new ReplicaGroupClient(env, systemNamespace, { context: lifetime });
+  const registry = Group.open(env, systemNamespace, { context: lifetime });
   const others = Array.from({ length: count }, (_, i) => `n${String(i).padStart(3, "0")}`)
     .filter((name) => !real.includes(name))
     .map((name) => `${name}-filler`);
@@ -119,7 +119,7 @@ test("The error of an event names ten failed namespaces, also at a limit", async
     options.prefix?.startsWith("n02") === true ? Promise.resolve({}) : list(options),
   );
   const { env } = store.store;
-  const registry = new ReplicaGroupClient(env, systemNamespace, { context: lifetime });
+  const registry = Group.open(env, systemNamespace, { context: lifetime });
   await register(registry, "n02a-filler", new Deadline(60_000));
   const get = env.REPLICA.get.bind(env.REPLICA);
   env.REPLICA.get = (id) =>

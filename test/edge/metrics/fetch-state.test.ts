@@ -1,9 +1,9 @@
 import { Deadline } from "../../../src/base/deadline.ts";
 import { expect, test } from "vitest";
 import { fetchNamespaceState } from "../../../src/edge/metrics/fetch-state.ts";
-import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import type { EdgeBindings } from "../../../src/base/bindings.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
+import { Group } from "../../../src/routing/group.ts";
 
 const members = ["1", "2", "3"].map((id) => ({ id, region: "weur", role: "voter" }));
 
@@ -26,7 +26,7 @@ async function stateOf(...replicas: readonly Replica[]) {
   });
   const env = { REGIONS: "weur", REPLICA: { idFromName: String, get } };
   const { isAsleep, leader } = await fetchNamespaceState(
-    new ReplicaGroupClient(env as unknown as EdgeBindings, "a"),
+    Group.open(env as unknown as EdgeBindings, "a"),
     new Deadline(60_000),
   );
   return { isAsleep, leader: leader?.id };

@@ -2,13 +2,7 @@
 import { Deadline } from "../../../src/base/deadline.ts";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { createForWrite } from "../../../src/edge/namespaces/create.ts";
-import { execute } from "../../../src/routing/execute.ts";
-import {
-  type NamespaceCreator,
-  refuseCreation,
-  ReplicaGroupClient,
-} from "../../../src/routing/calls/client.ts";
-import type { Executed } from "../../../src/base/result.ts";
+import { type Executed, refuseCreation } from "../../../src/base/result.ts";
 import type { RequestDraft } from "../../../src/base/draft.ts";
 import { problemIn } from "../edge-under-test.ts";
 import {
@@ -17,6 +11,7 @@ import {
   newName,
   rootHeaders,
 } from "./namespaces-under-test.ts";
+import { Group, type Creator } from "../../../src/routing/group.ts";
 
 const put = { type: "put", key: "a", value: new Uint8Array([1]), contentType: null } as const;
 
@@ -24,11 +19,11 @@ async function send(
   objects: NamespacesUnderTest,
   namespace: string,
   draft: RequestDraft = put,
-  creator: NamespaceCreator | null = createForWrite,
+  creator: Creator | null = createForWrite,
   timeoutMs = 120_000,
 ): Promise<Executed> {
-  const group = new ReplicaGroupClient(objects.env, namespace, { creator });
-  return execute(group, draft, { deadline: new Deadline(timeoutMs) });
+  const group = Group.open(objects.env, namespace, { creator });
+  return group.execute(draft, { deadline: new Deadline(timeoutMs) });
 }
 
 const completed = (result: object): object => ({ result });

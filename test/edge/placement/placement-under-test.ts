@@ -1,7 +1,6 @@
 import { Deadline } from "../../../src/base/deadline.ts";
 import { ExpectedError } from "../../../src/protocol/error-log.ts";
 import type { EdgeBindings } from "../../../src/base/bindings.ts";
-import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import {
   type PlacementMode,
   registerExisting,
@@ -21,6 +20,7 @@ import { replicaPaths } from "../../../src/protocol/replica-call.ts";
 import { FakeGroup, statusOf } from "../../support/edge/fake-group.ts";
 import { RealStore } from "../../support/edge/real-store.ts";
 import { app } from "../edge-under-test.ts";
+import { Group } from "../../../src/routing/group.ts";
 
 let count = 0;
 
@@ -104,7 +104,7 @@ export class PlacementUnderTest {
   }
 
   async setMode(placement: PlacementMode): Promise<void> {
-    const registry = new ReplicaGroupClient(this.#env, systemNamespace);
+    const registry = Group.open(this.#env, systemNamespace);
     await registerExisting(registry, this.group.namespace, new Deadline(1000));
     await updateEntry(registry, this.group.namespace, { placement }, new Deadline(1000));
   }

@@ -3,13 +3,13 @@ import { gunzipSync } from "node:zlib";
 import { expect, test } from "vitest";
 import { fileKey, type Manifest } from "../../../src/edge/backups/catalog.ts";
 import { BackupRunner } from "../../../src/edge/backups/run.ts";
-import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import store, { Replica } from "../../../src/worker.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
 import { inWorld, replicas } from "../../world/in-world.ts";
 import { importRelease } from "../../world/releases.ts";
 import type { World, OtherWorker } from "../../world/world.ts";
 import { lastLineBeforeBreak } from "../../support/stream.ts";
+import { Group } from "../../../src/routing/group.ts";
 
 const previous = await importRelease("0.7");
 const dayMs = 86_400_000;
@@ -21,7 +21,7 @@ const fetch: OtherWorker["fetch"] = async (request, env, context) => {
   if (request.method !== "POST" || !request.url.endsWith("/backups"))
     return store.fetch(request as never, env, context);
   const runner = new BackupRunner(context, Infinity, { page: 40_000, file: 1, step: Infinity });
-  const group = new ReplicaGroupClient(env, "shop", { context });
+  const group = Group.open(env, "shop", { context });
   return Response.json(await runner.run(group, env.BACKUPS!, { isManual: true }), { status: 201 });
 };
 

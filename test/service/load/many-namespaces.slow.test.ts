@@ -2,10 +2,10 @@
 import { expect, test } from "vitest";
 import { Deadline } from "../../../src/base/deadline.ts";
 import { createApp } from "../../../src/edge/app.ts";
-import { ReplicaGroupClient } from "../../../src/routing/calls/client.ts";
 import { register } from "../../../src/edge/namespaces/registry/entries.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { World, type OtherWorker } from "../../world/world.ts";
+import { Group } from "../../../src/routing/group.ts";
 
 const names = Array.from({ length: 1100 }, (_, i) => `tenant-${String(i).padStart(4, "0")}`);
 const kvPath = "/v1/../client/v4/accounts/any/storage/kv/namespaces";
@@ -15,7 +15,7 @@ function withManyNamespaces(work: (world: World) => Promise<void>): Promise<void
   const app = createApp();
   const fetch: OtherWorker["fetch"] = async (request, env, context) => {
     if (!request.url.endsWith("/v1/fill")) return app.fetch(request, env, context);
-    const registry = new ReplicaGroupClient(env, systemNamespace, { context });
+    const registry = Group.open(env, systemNamespace, { context });
     for (let at = 0; at < names.length; at += 100) {
       const batch = names.slice(at, at + 100);
       await Promise.all(batch.map((name) => register(registry, name, new Deadline(5000))));

@@ -12,8 +12,8 @@ import {
   type ClientResult,
   type GetRequest,
   hasConsistencyLevel,
-  isBoundedRead,
 } from "../../../src/protocol/client.ts";
+import { isBoundedRead } from "../../../src/protocol/request-types.ts";
 import type {
   MembershipChangeRequest,
   MembershipChangeResult,

@@ -11,11 +11,11 @@ import { type KeyRange, prefixRange } from "../../../kv/key-range.ts";
 import type { ListItem } from "../../../protocol/client.ts";
 import type { Deadline } from "../../../base/deadline.ts";
 import { Problem } from "../../../base/problem.ts";
-import type { ReplicaGroupClient } from "../../../routing/calls/client.ts";
 import { entryKeyOf, entryPrefix } from "../../../base/registry-keys.ts";
 import { linearizable } from "../../../base/consistency.ts";
 import type { RetryFields } from "../../../base/draft.ts";
 import { roundOf, send, toJsonPut, write } from "./requests.ts";
+import type { Group } from "../../../routing/group.ts";
 
 export interface RegistryEntry {
   readonly namespace: string;
@@ -41,7 +41,7 @@ export const entryRange = (prefix: string): KeyRange => prefixRange(`${entryPref
 
 /** Registers a namespace that is about to be created. Throws a Problem if that fails. */
 export async function register(
-  registry: ReplicaGroupClient,
+  registry: Group,
   namespace: string,
   deadline: Deadline,
   afterDeletion?: number,
@@ -52,7 +52,7 @@ export async function register(
 
 /** Registers a namespace that exists. Returns false if it is registered. */
 export async function registerExisting(
-  registry: ReplicaGroupClient,
+  registry: Group,
   namespace: string,
   deadline: Deadline,
   createdMs: number | null = null,
@@ -65,7 +65,7 @@ export async function registerExisting(
 
 /** Removes an entry. Returns false if the namespace was registered again since the entry was read. */
 export async function unregister(
-  registry: ReplicaGroupClient,
+  registry: Group,
   { namespace, revision }: RegistryEntry,
   deadline: Deadline,
 ): Promise<boolean> {
@@ -80,7 +80,7 @@ export async function unregister(
 
 /** Changes the title or the placement of a registered namespace. */
 export async function updateEntry(
-  registry: ReplicaGroupClient,
+  registry: Group,
   namespace: string,
   changes: Partial<Pick<RegistryEntry, "title" | "placement">>,
   deadline: Deadline,
@@ -101,7 +101,7 @@ export async function updateEntry(
 
 /** Replaces an entry. Returns false if it was changed or removed since it was read. */
 export async function replaceEntry(
-  registry: ReplicaGroupClient,
+  registry: Group,
   entry: RegistryEntry,
   deadline: Deadline,
   retry: RetryFields = {},
@@ -114,7 +114,7 @@ export async function replaceEntry(
 }
 
 export async function findEntry(
-  registry: ReplicaGroupClient,
+  registry: Group,
   namespace: string,
   deadline: Deadline,
   consistency = linearizable,

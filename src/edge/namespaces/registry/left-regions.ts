@@ -1,21 +1,20 @@
 /** The regions that the store has left, and in which it places no new replica. */
 import type { Deadline } from "../../../base/deadline.ts";
-import type { ReplicaGroupClient } from "../../../routing/calls/client.ts";
 import { entryKeyOf, leftRegionsKey } from "../../../base/registry-keys.ts";
-import { execute } from "../../../routing/execute.ts";
 import type { RetryFields } from "../../../base/draft.ts";
 import { type RegistryEntry, toEntry } from "./entries.ts";
 import { getMany, isUnchanged, readNote, roundOf, toJsonPut, toNote } from "./requests.ts";
+import type { Group } from "../../../routing/group.ts";
 
 export const readLeftRegions = async (
-  registry: ReplicaGroupClient,
+  registry: Group,
   deadline: Deadline,
 ): Promise<readonly string[]> =>
   (await readNote<string[]>(registry, leftRegionsKey, deadline))?.value ?? [];
 
 /** Adds a region to the left regions, or removes it. Returns all left regions. */
 export async function setRegionLeft(
-  registry: ReplicaGroupClient,
+  registry: Group,
   region: string,
   isLeft: boolean,
   deadline: Deadline,
@@ -29,7 +28,7 @@ export async function setRegionLeft(
     const others = before.filter((each) => each !== region);
     const after = isLeft ? [...others, region].toSorted() : others;
     const put = { ...toJsonPut(leftRegionsKey, after), condition: isUnchanged(note) };
-    const { result } = await execute(registry, { ...put, ...roundOf(retry, round) }, { deadline });
+    const { result } = await registry.execute({ ...put, ...roundOf(retry, round) }, { deadline });
     // An older revision is the result of an earlier attempt.
     if (result.type === "put") return result.revision > (note?.revision ?? 0) ? after : before;
   }
@@ -37,7 +36,7 @@ export async function setRegionLeft(
 
 /** Reads the entry of a namespace and the left regions with one request. */
 export async function findEntryAndLeftRegions(
-  registry: ReplicaGroupClient,
+  registry: Group,
   namespace: string,
   deadline: Deadline,
 ): Promise<{ readonly entry: RegistryEntry | null; readonly leftRegions: readonly string[] }> {

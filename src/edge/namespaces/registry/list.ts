@@ -10,12 +10,11 @@ import {
 import { maxListKeys } from "../../../protocol/limits.ts";
 import type { NamespaceSet } from "../../../protocol/namespace-set.ts";
 import { Deadline } from "../../../base/deadline.ts";
-import type { ReplicaGroupClient } from "../../../routing/calls/client.ts";
 import { entryKeyOf, entryPrefix, recordKeyOf, recordPrefix } from "../../../base/registry-keys.ts";
-import type { KnownGroup } from "../../../routing/known/known-group.ts";
 import { type Consistency, linearizable } from "../../../base/consistency.ts";
 import { entryRange, type RegistryEntry, toEntry } from "./entries.ts";
 import { getMany, send } from "./requests.ts";
+import type { Group } from "../../../routing/group.ts";
 
 export interface RegistryPage {
   /** In the order of their names. */
@@ -32,7 +31,7 @@ export interface RegistryPage {
  * @param visible the only namespaces to list; null for all.
  */
 export async function listEntries(
-  registry: ReplicaGroupClient,
+  registry: Group,
   visible: NamespaceSet | null,
   range: KeyRange,
   limit: number,
@@ -50,7 +49,6 @@ export async function listEntries(
     values: true,
   } as const;
   const { result, revision } = await send(registry, draft, deadline, consistency);
-  if (result.type !== "listed") throw new Error(`unexpected result of a list: ${result.type}`);
   const entries = result.items.flatMap((item) =>
     item.type === "key" ? [toEntry(item.key, item.found)] : [],
   );
@@ -95,7 +93,7 @@ export async function listGroups(
  * The last complete list of an isolate, if it had several pages. The API of Workers KV needs the whole list for each
  * of its own pages, because it counts the namespaces and sorts them by title.
  */
-const isolateLists = new WeakMap<KnownGroup, Omit<RegistryPage, "rest">>();
+const isolateLists = new WeakMap<WeakKey, Omit<RegistryPage, "rest">>();
 
 /**
  * Reads all entries, with one call for each 1,000. If the registry has not changed since this isolate last did so, one
@@ -104,13 +102,13 @@ const isolateLists = new WeakMap<KnownGroup, Omit<RegistryPage, "rest">>();
  * @param timeoutMs the time for each page.
  */
 export async function listAllEntries(
-  registry: ReplicaGroupClient,
+  registry: Group,
   visible: NamespaceSet | null,
   timeoutMs: number,
 ): Promise<readonly RegistryEntry[]> {
   const read = (range: KeyRange, limit: number): Promise<RegistryPage> =>
     listEntries(registry, visible, range, limit, new Deadline(timeoutMs));
-  const known = visible === null ? isolateLists.get(registry.known) : undefined;
+  const known = visible === null ? isolateLists.get(registry.cacheKey) : undefined;
   if (known !== undefined && (await read(entryRange(""), 1)).revision === known.revision)
     return known.entries;
   const first = await read(entryRange(""), maxListKeys);
@@ -122,14 +120,14 @@ export async function listAllEntries(
   }
   if (visible !== null) return entries;
   // After a change between two pages, the registry never has the revision of the first one again.
-  if (first.rest === null) isolateLists.delete(registry.known);
-  else isolateLists.set(registry.known, { entries, revision: first.revision });
+  if (first.rest === null) isolateLists.delete(registry.cacheKey);
+  else isolateLists.set(registry.cacheKey, { entries, revision: first.revision });
   return entries;
 }
 
 /** Reads only the entries of these names and prefixes: one call for the names, and about one for each prefix. */
 async function listEntriesAmong(
-  registry: ReplicaGroupClient,
+  registry: Group,
   visible: NamespaceSet,
   range: KeyRange,
   limit: number,

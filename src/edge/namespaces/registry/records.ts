@@ -2,7 +2,6 @@
 import type { VersionedValue } from "../../../kv/result.ts";
 import type { BootstrapRecord } from "../../../protocol/management.ts";
 import type { Deadline } from "../../../base/deadline.ts";
-import type { ReplicaGroupClient } from "../../../routing/calls/client.ts";
 import {
   type Deletion,
   deletionKeyOf,
@@ -10,13 +9,18 @@ import {
   recordKeyOf,
 } from "../../../base/registry-keys.ts";
 import { type RegistryEntry, toEntry, toPut } from "./entries.ts";
-import type { StoredNote } from "./requests.ts";
-import { foundBy, getMany, hasRevision, send, toJsonPut, toNote, transact } from "./requests.ts";
-
-/** A bootstrap record with the revision of its key. */
-export interface StoredRecord extends BootstrapRecord {
-  readonly revision: number;
-}
+import {
+  foundBy,
+  getMany,
+  hasRevision,
+  send,
+  type StoredNote,
+  toJsonPut,
+  toNote,
+  transact,
+} from "./requests.ts";
+import type { Group } from "../../../routing/group.ts";
+import type { StoredRecord } from "../../../routing/creation/create-group.ts";
 
 /**
  * Registers a new namespace together with its bootstrap record, unless it has one.
@@ -25,7 +29,7 @@ export interface StoredRecord extends BootstrapRecord {
  * @returns the record that it has; "listed" if it only has an entry.
  */
 export async function recordGroup(
-  registry: ReplicaGroupClient,
+  registry: Group,
   namespace: string,
   record: BootstrapRecord,
   mayBeListed: boolean,
@@ -48,7 +52,7 @@ const placeholderRecord: BootstrapRecord = { members: [], storages: [] };
 
 /** Registers a deleted namespace that is about to be created again. Returns what the registry has kept of its name. */
 export async function registerDeleted(
-  registry: ReplicaGroupClient,
+  registry: Group,
   namespace: string,
   deadline: Deadline,
   afterDeletion: number,
@@ -76,7 +80,7 @@ export interface StoredName {
 }
 
 export async function readName(
-  registry: ReplicaGroupClient,
+  registry: Group,
   namespace: string,
   deadline: Deadline,
 ): Promise<StoredName> {
@@ -92,7 +96,7 @@ export async function readName(
 
 /** Lets the registry remember a group without a record, before its entry is removed. */
 export async function rememberGroup(
-  registry: ReplicaGroupClient,
+  registry: Group,
   namespace: string,
   deadline: Deadline,
 ): Promise<void> {
@@ -114,7 +118,7 @@ const toRecord = ({ value, modRevision }: VersionedValue): StoredRecord => ({
  * Returns false if the record has been deleted.
  */
 export async function registerAgain(
-  registry: ReplicaGroupClient,
+  registry: Group,
   namespace: string,
   { revision }: StoredRecord,
   deadline: Deadline,
@@ -129,7 +133,7 @@ export async function registerAgain(
 
 /** Removes the entry and the record of a namespace that has no group. Returns false if it was registered again. */
 export async function forgetGroup(
-  registry: ReplicaGroupClient,
+  registry: Group,
   { namespace, revision }: RegistryEntry,
   deadline: Deadline,
 ): Promise<boolean> {

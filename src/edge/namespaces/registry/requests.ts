@@ -5,12 +5,16 @@ import type { TransactionSpec } from "../../../kv/transaction.ts";
 import type { Deadline } from "../../../base/deadline.ts";
 import type { Effect } from "../../../base/effects.ts";
 import { Problem } from "../../../base/problem.ts";
-import { execute } from "../../../routing/execute.ts";
-import type { ReplicaGroupClient } from "../../../routing/calls/client.ts";
 import type { RequestDraft, RetryFields, WriteDraft } from "../../../base/draft.ts";
-import { type Executed, isOlderMembers } from "../../../base/result.ts";
+import {
+  type Executed,
+  isOlderMembers,
+  refusedProblem,
+  type ResultOf,
+} from "../../../base/result.ts";
 import { linearizable } from "../../../base/consistency.ts";
 import { isFloorRefusal, stepOf } from "../../request/retry.ts";
+import type { Group } from "../../../routing/group.ts";
 
 /**
  * Returns the fields for a conditional write that a client's request repeats until its condition holds. All attempts of the
@@ -27,7 +31,7 @@ export const hasRevision = (key: string, revision: number): KeyCondition => ({
 });
 
 export async function transact(
-  registry: ReplicaGroupClient,
+  registry: Group,
   effect: Effect,
   deadline: Deadline,
   transaction: TransactionSpec,
@@ -38,13 +42,12 @@ export async function transact(
     { type: "transaction", ...transaction },
     deadline,
   );
-  if (result.type !== "transaction")
-    throw new Error(`unexpected result of a transaction: ${result.type}`);
+  if (result.type === "refused") throw refusedProblem(result, {});
   return result;
 }
 
 export async function getMany(
-  registry: ReplicaGroupClient,
+  registry: Group,
   keys: readonly string[],
   deadline: Deadline,
   consistency = linearizable,
@@ -52,8 +55,6 @@ export async function getMany(
   const then = keys.map((key) => ({ type: "get", key }) as const);
   const draft = { type: "query", if: [], then, else: [] } as const;
   const { result, revision } = await send(registry, draft, deadline, consistency);
-  if (result.type !== "transaction")
-    throw new Error(`unexpected result of a query: ${result.type}`);
   return { values: result.results.map(foundBy), revision };
 }
 
@@ -70,32 +71,32 @@ export const toJsonPut = (key: string, value: object) =>
   }) as const;
 
 /** Sends a request that changes nothing that clients can see. */
-export const send = (
-  registry: ReplicaGroupClient,
-  draft: RequestDraft,
+export const send = <Draft extends RequestDraft>(
+  registry: Group,
+  draft: Draft,
   deadline: Deadline,
   consistency = linearizable,
-): Promise<Executed> =>
-  orUnavailable(registry, execute(registry, draft, { deadline, consistency }));
+): Promise<Executed<ResultOf<Draft>>> =>
+  orUnavailable(registry, registry.execute(draft, { deadline, consistency }));
 
 /** Sends a write that has `effect` if its conditions hold, or if its other branch stores a key. */
-export function write(
-  registry: ReplicaGroupClient,
+export function write<Draft extends WriteDraft>(
+  registry: Group,
   effect: Effect,
-  draft: WriteDraft,
+  draft: Draft,
   deadline: Deadline,
-): Promise<Executed> {
+): Promise<Executed<ResultOf<Draft>>> {
   const hasEffect = ({ result }: Executed): boolean =>
     result.type === "transaction"
       ? result.succeeded || result.results.some(({ type }) => type === "put")
       : result.type !== "mismatch";
-  const writing = execute(registry, draft, { deadline });
+  const writing = registry.execute(draft, { deadline });
   return orUnavailable(registry, registry.request.effects.track(effect, writing, hasEffect));
 }
 
 /** @throws Problem `unavailable`, also if an entry may have changed. The effects of the request record that. */
 export async function orUnavailable<Result>(
-  registry: ReplicaGroupClient,
+  registry: Group,
   sending: Promise<Result>,
 ): Promise<Result> {
   try {
@@ -118,7 +119,7 @@ export interface StoredNote<Value> {
 }
 
 export async function readNote<Value>(
-  registry: ReplicaGroupClient,
+  registry: Group,
   key: string,
   deadline: Deadline,
   consistency = linearizable,
@@ -144,7 +145,7 @@ export const isUnchanged = (note: StoredNote<unknown> | null): Condition =>
  * @returns the revision of the write; null if the note has changed.
  */
 export async function saveNote(
-  registry: ReplicaGroupClient,
+  registry: Group,
   key: string,
   value: object | null,
   deadline: Deadline,
@@ -156,6 +157,6 @@ export async function saveNote(
     value === null ? ({ type: "delete", key } as const) : { ...toJsonPut(key, value), ...expiring };
   const conditional =
     expected === undefined ? draft : { ...draft, condition: isUnchanged(expected) };
-  const { result } = await execute(registry, conditional, { deadline });
+  const { result } = await registry.execute(conditional, { deadline });
   return result.type === "put" || result.type === "deleted" ? result.revision : null;
 }
