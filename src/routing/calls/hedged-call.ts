@@ -7,6 +7,7 @@ import type { ReplicaGroupClient } from "./client.ts";
 import { wasJustEmpty } from "../known/seen-empty.ts";
 import { type Region, sortByLatency } from "../../base/regions.ts";
 import { reaches } from "./lateness.ts";
+import { findFastestFollower } from "../known/fastest-follower.ts";
 
 interface HedgeOptions {
   /** The region from which distances are measured; null if it is unknown. */
@@ -87,4 +88,21 @@ export function askNearest<T>(
     errors.length > 0 ? reject(errors[0]) : resolve(null),
   );
   return promise;
+}
+
+/** The follower that can return the result of a write first; null without one. */
+export function earlyFollowerOf(group: ReplicaGroupClient, leader: string): string | null {
+  const { known, settings, clientRegion, health } = group;
+  const usable = group.voters.filter(
+    ({ id }) => id === leader || !(health.isUnreachable(id) || health.isLeftOut(id)),
+  );
+  const voters = usable.length === group.voters.length - 1 ? usable : group.voters;
+  // With automatic placement, the leader's region is unknown until a replica has responded, so distances cannot decide.
+  // A follower in the client's region is then the best choice: with a leader in enam, it saves a client in weur 70 ms.
+  // If the leader is expected in that region too, as with five replicas, both would fail together.
+  const isUnplaced = settings.isPlacementAutomatic && known.voters.length === 0;
+  const local = voters.filter(({ region }) => region === clientRegion).map(({ id }) => id);
+  return isUnplaced && local.length > 0 && !local.includes(leader)
+    ? local[0]!
+    : findFastestFollower(voters, leader, clientRegion);
 }

@@ -11,32 +11,19 @@ import { isAborted } from "../../protocol/error-log.ts";
 import { systemNamespace } from "../../protocol/limits.ts";
 import type { Deadline } from "../../base/deadline.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
-import { askNearest, nearestVoters } from "../calls/hedged-call.ts";
+import { askNearest, earlyFollowerOf, nearestVoters } from "../calls/hedged-call.ts";
 import { askWhoLeads, type WarmUps, warmUpVoters } from "../calls/warm-up.ts";
 import { reaches } from "../calls/lateness.ts";
-import { findFastestFollower } from "../known/fastest-follower.ts";
 import { wasJustEmpty } from "../known/seen-empty.ts";
 import { bypassLostEntries, bypassSilentEntries } from "./signposts.ts";
-
-/** The follower that can return the result of a write first; null without one. */
-export function earlyFollowerOf(group: ReplicaGroupClient, leader: string): string | null {
-  const { known, settings, clientRegion, health } = group;
-  const usable = group.voters.filter(
-    ({ id }) => id === leader || !(health.isUnreachable(id) || health.isLeftOut(id)),
-  );
-  const voters = usable.length === group.voters.length - 1 ? usable : group.voters;
-  // With automatic placement, the leader's region is unknown until a replica has responded, so distances cannot decide.
-  // A follower in the client's region is then the best choice: with a leader in enam, it saves a client in weur 70 ms.
-  // If the leader is expected in that region too, as with five replicas, both would fail together.
-  const isUnplaced = settings.isPlacementAutomatic && known.voters.length === 0;
-  const local = voters.filter(({ region }) => region === clientRegion).map(({ id }) => id);
-  return isUnplaced && local.length > 0 && !local.includes(leader)
-    ? local[0]!
-    : findFastestFollower(voters, leader, clientRegion);
-}
+import type { Member } from "../../raft/types.ts";
 
 /**
  * Returns the leader that the nearest replicas name; null if it has to be searched for.
+ *
+ * The first round of questions goes to the voters that the isolate knows, which in a new isolate are the entry replicas. The group
+ * may have left those. So if they are lost or silent, the signposts are asked, and the voters that these name get a round of their
+ * own. The round that ends first decides.
  *
  * @param onLateHint gets a leader that a replica names after it has become silent.
  * @param guess the replica that gets the write meanwhile, and so is not asked.
@@ -48,87 +35,178 @@ export async function askForLeader(
   onLateHint: (leader: string) => void = () => {},
   guess: string | null = null,
 ): Promise<string | null> {
-  const askNamed = (): Promise<string | null> => {
-    for (const { id } of group.members) group.health.noteOvertaken(id);
-    return askVoters(group, deadline, onLateHint);
-  };
-  const pastLost = Promise.withResolvers<string | null>();
-  const lost = new Set<string>();
-  const bypassLost = async (): Promise<void> => {
-    const isFound = await bypassLostEntries(group, lost.size, deadline);
-    // A request that has begun its search asks the named voters there.
-    if (isFound && group.failureListeners.has(noteFailure))
-      await askNamed().then(pastLost.resolve, pastLost.reject);
-  };
-  // A guess, its early result and the warm-ups count too, since their replicas may get no question.
-  const noteFailure = (id: string, error: unknown): void => {
-    if (lost.has(id) || isAborted(error) || isOverloaded(error) || isCallerLimit(error)) return;
-    lost.add(id);
-    group.request.waitUntil(bypassLost());
-  };
-  group.failureListeners.add(noteFailure);
-  const asking = askVoters(group, deadline, onLateHint, guess);
-  const pastSilent = bypassSilentEntries(group, asking, Date.now(), deadline).then((isFound) =>
-    isFound ? askNamed() : asking,
+  const inquiry: Inquiry = { group, deadline, onLateHint };
+  const pastLost = new RoundPastLostEntries(inquiry);
+  const first = new Round(inquiry, guess).run();
+  const pastSilent = bypassSilentEntries(group, first, Date.now(), deadline).then((isFound) =>
+    isFound ? askPastEntries(inquiry) : first,
   );
-  return Promise.race([asking, pastSilent, pastLost.promise]).finally(() =>
-    group.failureListeners.delete(noteFailure),
-  );
+  return Promise.race([first, pastSilent, pastLost.result]).finally(() => pastLost.stop());
 }
 
-async function askVoters(
-  group: ReplicaGroupClient,
-  deadline: Deadline,
-  onLateHint: (leader: string) => void,
-  guess: string | null = null,
-): Promise<string | null> {
-  const options = { from: group.clientRegion };
-  const warmUps: WarmUps = new Map();
-  // The follower that returns the early result of a guess would get twice as many calls as the leader.
-  const earlyFollower = guess && group.voters.length > 2 && earlyFollowerOf(group, guess);
-  const isSkipped = (id: string): boolean => id === guess || id === earlyFollower;
-  const nearest = nearestVoters(group, options.from).find((id) => !isSkipped(id));
-  if (nearest === undefined) return guess;
-  // The write would start the other voters anyway, but only after the nearest one has responded or is delayed.
-  const needsAll = group.known.leader.id !== null || group.namespace === systemNamespace;
-  if (needsAll) warmUpVoters(group, [nearest], warmUps);
-  else if (guess !== null) group.health.takeWarmUp(nearest);
-  const asked = new Set<string>();
-  const { voters } = group;
-  const hint = await askNearest(group, options, async (id, overtaken) => {
+/** What the rounds of one `askForLeader` share. */
+interface Inquiry {
+  readonly group: ReplicaGroupClient;
+  readonly deadline: Deadline;
+  readonly onLateHint: (leader: string) => void;
+}
+
+/** Asks the voters that the signposts have named. */
+function askPastEntries(inquiry: Inquiry): Promise<string | null> {
+  const { members, health } = inquiry.group;
+  for (const { id } of members) health.noteOvertaken(id);
+  return new Round(inquiry, null).run();
+}
+
+/**
+ * Begins a round once so many calls have failed that the signposts were asked. It listens to all calls of the request: the
+ * replicas of a guess, of its early result and of the warm-ups may get no question.
+ */
+class RoundPastLostEntries {
+  readonly #inquiry: Inquiry;
+  readonly #lost = new Set<string>();
+  readonly #result = Promise.withResolvers<string | null>();
+  #isStopped = false;
+
+  constructor(inquiry: Inquiry) {
+    this.#inquiry = inquiry;
+    inquiry.group.failureListeners.add(this.#noteFailure);
+  }
+
+  /** Stays pending unless the round begins. */
+  get result(): Promise<string | null> {
+    return this.#result.promise;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#inquiry.group.failureListeners.delete(this.#noteFailure);
+  }
+
+  readonly #noteFailure = (id: string, error: unknown): void => {
+    if (this.#lost.has(id) || isAborted(error) || isOverloaded(error) || isCallerLimit(error))
+      return;
+    this.#lost.add(id);
+    this.#inquiry.group.request.waitUntil(this.#bypass());
+  };
+
+  async #bypass(): Promise<void> {
+    const { group, deadline } = this.#inquiry;
+    const isFound = await bypassLostEntries(group, this.#lost.size, deadline);
+    // A request that has begun its search asks the named voters there.
+    if (!isFound || this.#isStopped) return;
+    await askPastEntries(this.#inquiry).then(this.#result.resolve, this.#result.reject);
+  }
+}
+
+/** The end of a round. A question that returns null instead lets the next voter be asked. */
+type Hint =
+  | { readonly type: "leader"; readonly id: string }
+  | { readonly type: "search" }
+  /** A removed replica has named other voters. */
+  | { readonly type: "referred" };
+
+/** Asks the voters that are known at its beginning, the nearest first. */
+class Round {
+  readonly #inquiry: Inquiry;
+  readonly #group: ReplicaGroupClient;
+  readonly #guess: string | null;
+  readonly #voters: readonly Member[];
+  /** The replicas that get a call for the guessed write, and therefore no question. */
+  readonly #skipped: readonly (string | null)[];
+  readonly #visited = new Set<string>();
+  readonly #warmUps: WarmUps = new Map();
+
+  constructor(inquiry: Inquiry, guess: string | null) {
+    const { group } = inquiry;
+    this.#inquiry = inquiry;
+    this.#group = group;
+    this.#guess = guess;
+    this.#voters = group.voters;
+    // The follower that returns the early result of a guess would get twice as many calls as the leader.
+    const hasEarlyResult = guess !== null && group.voters.length > 2;
+    this.#skipped = [guess, hasEarlyResult ? earlyFollowerOf(group, guess) : null];
+  }
+
+  /** Returns the leader; null for a search. */
+  async run(): Promise<string | null> {
+    const [group, guess] = [this.#group, this.#guess];
+    const from = group.clientRegion;
+    const nearest = nearestVoters(group, from).find((id) => !this.#skipped.includes(id));
+    if (nearest === undefined) return guess;
+    // The write would start the other voters anyway, but only after the nearest one has responded or is delayed.
+    const needsAll = group.known.leader.id !== null || group.namespace === systemNamespace;
+    if (needsAll) this.#warmUpAllBut(nearest);
+    else if (guess !== null) group.health.takeWarmUp(nearest);
+    const hint = await askNearest(group, { from }, (id, overtaken) => this.#visit(id, overtaken));
+    const hasNewVoters =
+      hint === null
+        ? group.voters.some(({ id }) => !this.#visited.has(id))
+        : hint.type === "referred";
+    if (hasNewVoters) return new Round(this.#inquiry, guess && group.voters[0]!.id).run();
+    return hint?.type === "leader" ? hint.id : null;
+  }
+
+  /** @param overtaken returns the voters that were asked before, and are still delayed. */
+  async #visit(id: string, overtaken: () => readonly string[]): Promise<Hint | null> {
+    const group = this.#group;
     // After a referral, the guess and its early result go to other voters.
-    if (guess !== null && !voters.some((voter) => voter.id === id)) return referred;
-    asked.add(id);
-    if (isSkipped(id)) return null;
-    if (group.health.isUnreachable(id)) return search;
-    const asking = hintIn(group, id, ask(group, id, warmUps, deadline, guess === null));
+    const isNew = !this.#voters.some((voter) => voter.id === id);
+    if (this.#guess !== null && isNew) return { type: "referred" };
+    this.#visited.add(id);
+    if (this.#skipped.includes(id)) return null;
+    if (group.health.isUnreachable(id)) return { type: "search" };
+    const asking = hintIn(group, id, this.#ask(id));
     if (await reaches("silent", group, id, asking)) {
       asking.then(
-        (late) => late?.leader && onLateHint(late.leader),
+        (late) => late?.type === "leader" && this.#inquiry.onLateHint(late.id),
         () => {},
       );
-      return search;
+      return { type: "search" };
     }
-    const found = await asking;
+    const hint = await asking;
     // A delayed replica may be starting. A search would then wake its group.
     const mayBeStarting = overtaken().length > 0 && !wasJustEmpty(group.known, id);
-    return found === search && mayBeStarting ? null : found;
-  });
-  const isReferred =
-    hint === referred || (hint === null && group.voters.some(({ id }) => !asked.has(id)));
-  if (!isReferred) return hint?.leader ?? null;
-  return askVoters(group, deadline, onLateHint, guess && group.voters[0]!.id);
+    return hint?.type === "search" && mayBeStarting ? null : hint;
+  }
+
+  /**
+   * Asks a replica who leads. If it fails or seems to be starting, the other voters are started too. The response of another
+   * replica stands in for its own if it names a leader, or voters without this replica.
+   */
+  async #ask(id: string): Promise<ClientBatchResult> {
+    const { group, deadline } = this.#inquiry;
+    const warmUp = this.#warmUps.get(id);
+    const own = warmUp === undefined ? askWhoLeads(group, id, deadline) : deadline.limit(warmUp);
+    const response = Promise.withResolvers<ClientBatchResult>();
+    own.then(response.resolve, response.reject);
+    // The search that follows a failure may have to wait for the check of a token.
+    own.catch((error: unknown) => {
+      if (isOverloaded(error)) return;
+      this.#warmUpAllBut(id);
+      void group.referral.promise.then(() => this.#warmUpAllBut(id));
+    });
+    void group.referral.promise.then((batch) => group.hasVoter(id) || response.resolve(batch));
+    // The voters of a referral have not been called yet, and their cold starts follow that of an entry replica.
+    const isCold = this.#guess === null && !group.members.some((member) => member.id === id);
+    if (!isCold && !(await reaches("starting", group, id, response.promise)))
+      return response.promise;
+    this.#warmUps.set(id, own);
+    this.#warmUpAllBut(id);
+    for (const other of this.#warmUps.values())
+      other.then(
+        (batch) => batch.leader !== undefined && response.resolve(batch),
+        () => {},
+      );
+    return response.promise;
+  }
+
+  #warmUpAllBut(id: string): void {
+    warmUpVoters(this.#group, [id], this.#warmUps);
+  }
 }
 
-/** The leader that a replica names; null for a search. */
-interface Hint {
-  readonly leader: string | null;
-}
-
-const search: Hint = { leader: null };
-const referred: Hint = { leader: null };
-
-/** Returns null if the next replica should be asked. */
+/** Interprets the response of a replica. Returns null if the next one should be asked. */
 async function hintIn(
   { known }: ReplicaGroupClient,
   id: string,
@@ -140,45 +218,13 @@ async function hintIn(
   } catch (error) {
     if (isOverloaded(error)) throw error;
     // A search would fail too, but only at its deadline. An attempt at any replica reports the limit.
-    if (isCallerLimit(error)) return { leader: id };
-    return search;
+    return isCallerLimit(error) ? { type: "leader", id } : { type: "search" };
   }
   known.noteSequenceIn(batch);
-  const { leader } = batch;
-  if (leader !== undefined) return { leader };
+  if (batch.leader !== undefined) return { type: "leader", id: batch.leader };
   // A member of a new group has term 0 too, but names the log index of its members.
   const { term, members, membersIndex } = batch.servedBy;
   const isRemoved = term === 0 && members !== undefined && membersIndex === undefined;
-  return batch.last === undefined && !isRemoved ? search : null;
-}
-
-/** Asks a replica who leads. If it fails or seems to be starting, the other voters are started too. Any that names a leader or other voters will do. */
-async function ask(
-  group: ReplicaGroupClient,
-  id: string,
-  warmUps: WarmUps,
-  deadline: Deadline,
-  isBeforeWrite: boolean,
-): Promise<ClientBatchResult> {
-  const warmUp = warmUps.get(id);
-  const own = warmUp === undefined ? askWhoLeads(group, id, deadline) : deadline.limit(warmUp);
-  const { promise, resolve, reject } = Promise.withResolvers<ClientBatchResult>();
-  own.then(resolve, reject);
-  // The search that follows a failure may have to wait for the check of a token.
-  own.catch((error: unknown) => {
-    if (isOverloaded(error)) return;
-    warmUpVoters(group, [id], warmUps);
-    void group.referral.promise.then(() => warmUpVoters(group, [id], warmUps));
-  });
-  void group.referral.promise.then((batch) => group.hasVoter(id) || resolve(batch));
-  // The voters of a referral have not been called yet, and their cold starts follow that of an entry replica.
-  const isReferred = isBeforeWrite && !group.members.some((member) => member.id === id);
-  if (!isReferred && !(await reaches("starting", group, id, promise))) return promise;
-  warmUpVoters(group, [id], warmUps.set(id, own));
-  for (const other of warmUps.values())
-    other.then(
-      (batch) => batch.leader !== undefined && resolve(batch),
-      () => {},
-    );
-  return promise;
+  const isAsleep = batch.last !== undefined;
+  return isAsleep || isRemoved ? null : { type: "search" };
 }
