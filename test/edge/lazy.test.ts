@@ -71,14 +71,15 @@ test("An isolate loads only the code of its roles", () => {
   ]);
   const below = (folder: string, role: string): string[] =>
     [...loadedWith(`src/roles/${role}.ts`)].filter((path) => path.startsWith(folder));
-  expect(below("src/edge/", "object")).toEqual([]);
+  for (const folder of ["src/edge/", "src/routing/", "src/base/"])
+    expect(below(folder, "object")).toEqual([]);
   expect(below("src/replica/", "edge")).toEqual(["src/replica/gateway.ts"]);
 });
 
 test("A cold start runs no code that a request for a key does not need", () => {
   const eager = loadedWith("src/roles/edge.ts");
   const rarelyNeeded =
-    /node_modules\/(?:zod|jose|csv-parse)|^src\/files\/|\.generated\.ts$|^src\/edge\/(?:namespaces\/|placement\/(?:choose|locate)|export\/|cluster\/|api\/(?!keys)|backups\/|workers-kv\/(?!errors|response))/;
+    /node_modules\/(?:zod|jose|csv-parse)|^src\/files\/|\.generated\.ts$|^src\/routing\/(?:batcher|creation|watch)\/|^src\/edge\/(?:namespaces\/|placement\/choose|export\/|cluster\/|api\/(?!keys)|backups\/|workers-kv\/(?!errors|response))/;
   expect([...eager].filter((path) => rarelyNeeded.test(path))).toEqual([]);
   expect(eager).toContain("src/edge/api/keys.ts");
   expect(eager).toContain("src/edge/access/props.ts");

@@ -130,7 +130,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "backup-at-silent-follower",
     what: "a backup opens its view at a follower that has not responded",
-    in: "openView",
+    in: "openBackupView",
     find: "!silent.has(id)",
     replace: "true",
     caughtBy: "test/service/failover/hanging-region.slow.test.ts",

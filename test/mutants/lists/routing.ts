@@ -119,4 +119,13 @@ export const mutants: readonly Mutant[] = [
     caughtBy: "test/service/tokens/reused-name.slow.test.ts",
     named: "neither reads nor writes",
   },
+  {
+    name: "unused-view-stays-open",
+    what: "a hedged stream leaves a view open at the late replica",
+    in: "closeUnusedViews",
+    find: "result.view !== usedId",
+    replace: "usedId === null",
+    caughtBy: "test/service/reads/streams.slow.test.ts",
+    named: "closes the view",
+  },
 ];
