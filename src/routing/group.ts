@@ -327,13 +327,13 @@ export class Group {
     return accountLimitOf(this[inside]);
   }
 
-  /** Tells how the calls to a replica have fared. */
   contactWith(id: string): Contact {
     const { errors, health } = this[inside];
     return { error: errors.lastOf(id), isLeftOut: health.isLeftOut(id), relay: health.relayTo(id) };
   }
 }
 
+/** How the calls to one replica have fared. */
 export interface Contact {
   /** The last error since the group was opened. */
   readonly error: CallError | null;

@@ -1,18 +1,19 @@
 /** The door for reads of data that cannot change, and that one replica holds: the pages of a view, and the parts of a large value. */
-import type {
-  OpenViewRequest,
-  ReadPartRequest,
-  ReadPartResult,
-  ServedBy,
-  ViewPageRequest,
-  ViewPageResult,
+import {
+  isWithoutGroup,
+  type OpenViewRequest,
+  type ReadPartRequest,
+  type ReadPartResult,
+  type ServedBy,
+  type ViewPageRequest,
+  type ViewPageResult,
 } from "../protocol/client.ts";
 import { logError, logErrorOf } from "../protocol/error-log.ts";
 import type { KeyRange } from "../kv/key-range.ts";
 import { emptyView, emptyViewPage } from "../protocol/empty-view.ts";
 import { Deadline } from "../base/deadline.ts";
 import { omitUndefined } from "../base/defined.ts";
-import { type Executed, isWithoutGroup, type ResultOf } from "../base/result.ts";
+import type { Executed, ResultOf } from "../base/result.ts";
 import { inside } from "./calls/client.ts";
 import { sendClientBatch } from "./calls/client-batch.ts";
 import { uploadPartBytes } from "../kv/command.ts";

@@ -24,7 +24,8 @@ import {
   mayPrecedeDeletion,
 } from "../attempt.ts";
 import type { WriteDraft } from "../../base/draft.ts";
-import { type Completed, isWithoutGroup } from "../../base/result.ts";
+import type { Completed } from "../../base/result.ts";
+import { isWithoutGroup } from "../../protocol/client.ts";
 
 export interface Floor {
   readonly sequence: number;

@@ -1,6 +1,6 @@
 /**
- * One namespace as one request sees it: its members, its settings and the region of the client. The calls to its replicas are
- * functions that take this class, and end in transport.ts.
+ * The inside of a `Group` (group.ts), which is one namespace as one request sees it: its members, its settings and the region of
+ * the client. The calls to its replicas are functions that take this class, and end in transport.ts.
  *
  * `request` has what the calls share with those to other namespaces. `known` has what outlives the request: all clients of a
  * namespace in this isolate share it.

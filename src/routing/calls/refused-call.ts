@@ -16,6 +16,8 @@ export class RefusedCall extends ExpectedError {
   }
 }
 
+// Replicas of earlier releases send no error codes when they refuse what they do not know. So this is the only place in the
+// edge that reads the wording of their errors, which can no longer change.
 const isRefusal = (error: unknown, status: number): error is RefusedCall =>
   error instanceof RefusedCall && error.status === status;
 

@@ -8,13 +8,12 @@
  */
 import { maxColdStartMs } from "../../protocol/cold-starts.ts";
 import type { Member } from "../../raft/types.ts";
-import type { ClientBatchResult } from "../../protocol/client.ts";
+import { type ClientBatchResult, isWithoutGroup } from "../../protocol/client.ts";
 import type { StatusResult } from "../../protocol/management.ts";
 import { idAbove } from "../../protocol/member-ids.ts";
 import { Deadline } from "../../base/deadline.ts";
 import type { EdgeBindings } from "../../base/bindings.ts";
 import { KnownLeader } from "./known-leader.ts";
-import { isWithoutGroup } from "../../base/result.ts";
 import { BatcherChoice } from "./batcher-choice.ts";
 import { Throttle } from "./throttle.ts";
 import { GroupLoad } from "./group-load.ts";

@@ -11,9 +11,8 @@
  *
  * A wrong belief costs an attempt and does no harm, because replicas check every request themselves.
  */
-import type { ClientBatchResult, ServedBy } from "../../protocol/client.ts";
+import { type ClientBatchResult, isWithoutGroup, type ServedBy } from "../../protocol/client.ts";
 import type { StatusResult } from "../../protocol/management.ts";
-import { isWithoutGroup } from "../../base/result.ts";
 
 type Presence =
   | { readonly type: "unknown" }

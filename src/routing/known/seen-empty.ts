@@ -3,8 +3,7 @@
  * A wrong belief costs one trip and does no harm, because the next calls find a group that exists.
  */
 import { type KnownGroup, perGroup } from "./known-group.ts";
-import type { ServedBy } from "../../protocol/client.ts";
-import { isWithoutGroup } from "../../base/result.ts";
+import { isWithoutGroup, type ServedBy } from "../../protocol/client.ts";
 
 /** After this time, in ms, another isolate may well have created the namespace. */
 const maxAgeMs = 1000;
@@ -34,6 +33,7 @@ export function emptyResponseOf(known: KnownGroup, id: string): EmptyResponse | 
 export const wasJustEmpty = (known: KnownGroup, id: string): boolean =>
   emptyResponseOf(known, id) !== null;
 
+/** The registries that a read has found without a group. Beside a hanging replica, no batcher serves such a registry. */
 const missing = new WeakSet<KnownGroup>();
 
 /** Records the replica that has served a linearizable read of the registry. */

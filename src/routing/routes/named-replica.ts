@@ -1,11 +1,11 @@
 /** Sends a request to the replica that the client has named, and to no other. */
-import type { ConsistencyLevel, ServedBy } from "../../protocol/client.ts";
+import { type ConsistencyLevel, isWithoutGroup, type ServedBy } from "../../protocol/client.ts";
 import type { Deadline } from "../../base/deadline.ts";
 import { Problem } from "../../base/problem.ts";
 import { ifCompleted } from "../attempt.ts";
 import { isLate } from "../calls/lateness.ts";
 import type { ReplicaGroupClient } from "../calls/client.ts";
-import { type Completed, isWithoutGroup } from "../../base/result.ts";
+import type { Completed } from "../../base/result.ts";
 import type { NamespaceCreation } from "./namespace-creation.ts";
 import type { Execution } from "../attempts/execution.ts";
 import { fetchMemberStatuses } from "../discovery/members.ts";

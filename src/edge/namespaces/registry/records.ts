@@ -1,4 +1,4 @@
-/** The bootstrap records of groups (group/discovery/bootstrap.ts), which change together with their entries. */
+/** The bootstrap records of groups (routing/discovery/bootstrap.ts), which change together with their entries. */
 import type { VersionedValue } from "../../../kv/result.ts";
 import type { BootstrapRecord } from "../../../protocol/management.ts";
 import type { Deadline } from "../../../base/deadline.ts";
