@@ -19,6 +19,7 @@ import { nextMarkedTime } from "../../src/replica/object/alarm-times.ts";
 import { addUsage, createUsageCounts } from "../../src/replica/object/metering.ts";
 import { evict } from "./evict.ts";
 import { GroupUnderTest } from "./group-under-test.ts";
+import { Group } from "../../src/routing/group.ts";
 
 const firstLeader = { replica: "1", region: "local", role: "leader", term: 1, epoch: 1 };
 
@@ -99,7 +100,7 @@ export class QuietGroup extends GroupUnderTest {
 
   /** Reads the metrics of all replicas. Returns the number of those that are asleep. */
   async scrape(): Promise<number> {
-    const edge = new ReplicaGroupClient(env, this.namespace);
+    const edge = Group.open(env, this.namespace);
     const { replicas } = await fetchNamespaceState(edge, new Deadline(timeoutMs));
     await this.#settle();
     return replicas.filter(({ metrics }) => metrics?.isAsleep).length;

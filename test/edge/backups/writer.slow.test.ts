@@ -6,6 +6,7 @@ import { BackupRunner } from "../../../src/edge/backups/run.ts";
 import { beginBackup } from "../../../src/edge/backups/writer.ts";
 import { onRealStores, startMs } from "../store-under-test.ts";
 import { BackupsUnderTest, smallLimits } from "./backups-under-test.ts";
+import { inside } from "../../../src/routing/calls/client.ts";
 
 onRealStores();
 
@@ -93,7 +94,7 @@ test("A client can ask for each part of a large backup", async () => {
 test("The time of a backup is before that of the first write that it lacks", async () => {
   const store = new BackupsUnderTest();
   const { group } = store;
-  vi.spyOn(group.known, "noteBatch").mockImplementation(() => {
+  vi.spyOn(group[inside].known, "noteBatch").mockImplementation(() => {
     vi.setSystemTime(Date.now() + 1000);
   });
   const step = await beginBackup(group, store.bucket.binding, smallLimits, {

@@ -12,9 +12,9 @@ function measure(leader: string, roundTripsMs: object, marked = ["1", "3", "4"])
     }));
   const group = {
     settings: { isPlacementAutomatic: true, gatewaySecrets: null },
-    members,
+    initialMembers: members,
     voters: members,
-    ofNamespace: () => ({ known: { changedEntries: [] } }),
+    haveRegionsChanged: false,
   };
   const statuses = [{ id: leader, members, roundTripsMs }];
   return members.map((member) => measureRegion(group as never, member as never, statuses as never));

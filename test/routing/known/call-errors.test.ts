@@ -11,6 +11,7 @@ import { toBytes } from "../../../src/protocol/codec.ts";
 import { systemNamespace } from "../../../src/protocol/limits.ts";
 import { EdgeUnderTest, gist } from "../../edge/edge-under-test.ts";
 import { inVirtualTime } from "../../edge/virtual-time.ts";
+import { Group } from "../../../src/routing/group.ts";
 
 afterEach(() => vi.restoreAllMocks());
 
@@ -32,7 +33,7 @@ test("A creation that turns out to be needless does not mark the registry as unr
   const env = { REGIONS: "local", REPLICA: { idFromName: String, get } };
   const group = new ReplicaGroupClient(env as unknown as EdgeBindings, "shop");
   const { value, tookMs } = await inVirtualTime(() =>
-    createForWrite(group, false, new Deadline(5000)),
+    createForWrite(new Group(group), false, new Deadline(5000)),
   );
   expect([value, tookMs, started]).toEqual([null, 10, ["1", "2", "3"]]);
   const { health } = group.ofNamespace(systemNamespace);
