@@ -1,4 +1,4 @@
-import type { EdgeBindings } from "../../../src/edge/env.ts";
+import type { EdgeBindings } from "../../../src/base/bindings.ts";
 import type { DeleteCommand, PutCommand } from "../../../src/kv/command.ts";
 import { dedupWindowSize } from "../../../src/kv/dedup/dedup-window.ts";
 import type { CommandResult } from "../../../src/kv/result.ts";
@@ -12,8 +12,8 @@ import {
   type ClientResult,
   type GetRequest,
   hasConsistencyLevel,
-  isBoundedRead,
 } from "../../../src/protocol/client.ts";
+import { isBoundedRead } from "../../../src/protocol/request-types.ts";
 import type {
   MembershipChangeRequest,
   MembershipChangeResult,
