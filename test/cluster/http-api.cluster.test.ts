@@ -692,6 +692,10 @@ const rows: Readonly<Record<string, () => Promise<void>>> = {
     const { json } = await api.send("GET", "/keys?prefix=list/&count");
     expect(json).toMatchObject({ count: listed.length, count_complete: true, cursor: null });
   },
+  "parameters of /keys: except_suffix": async () => {
+    const { json } = await api.send("GET", "/keys?prefix=list/&count&delimiter=/&except_suffix=/a");
+    expect(json).toMatchObject({ count: 2, count_complete: true });
+  },
 
   "transaction conditions: revision": async () => {
     const revision = Number((await api.put("t1", "x")).headers.get("KV-Revision"));
