@@ -17,8 +17,8 @@ const table = `
 | | requests | between replicas | rows written | rows read | alarms set | alarms fired | bytes |
 |---|--:|--:|--:|--:|--:|--:|--:|
 | 256 deletes, one after the other | 528 | 272 | 587 | 633 | 0 | 0 | 297063 |
-| 4 deletes of 1,000 keys each, and their compaction | 12 | 8 | 119 | 452 | 9 | 4 | 6688 |
-| the erasure of these deletes, after eviction | 0 | 0 | 45 | 1073 | 3 | 3 | 0 |
+| 4 deletes of 1,000 keys each, and their compaction | 12 | 8 | 119 | 290 | 9 | 4 | 6688 |
+| the erasure of these deletes, after eviction | 0 | 0 | 45 | 1082 | 3 | 3 | 0 |
 | 256 puts, one after the other | 528 | 272 | 555 | 588 | 0 | 0 | 342221 |
 | the same, with \`ttl\` | 528 | 272 | 555 | 574 | 0 | 0 | 377088 |
 | the same, reported by a follower | 784 | 272 | 556 | 590 | 0 | 0 | 429312 |
@@ -29,19 +29,19 @@ const table = `
 | 1 get at level \`any\` | 1 | 0 | 0 | 0 | 0 | 0 | 431 |
 | one hour asleep | 0 | 0 | 0 | 0 | 0 | 0 | 0 |
 | 1 get while the group is asleep in memory | 3 | 0 | 0 | 0 | 0 | 0 | 796 |
-| the same after eviction from memory | 3 | 0 | 0 | 85 | 0 | 0 | 796 |
-| the same from an edge that knows no leader | 3 | 0 | 0 | 91 | 0 | 0 | 1456 |
-| 1 scrape of \`/metrics\` after eviction | 3 | 0 | 0 | 82 | 0 | 0 | 3429 |
+| the same after eviction from memory | 3 | 0 | 0 | 88 | 0 | 0 | 796 |
+| the same from an edge that knows no leader | 3 | 0 | 0 | 94 | 0 | 0 | 1456 |
+| 1 scrape of \`/metrics\` after eviction | 3 | 0 | 0 | 85 | 0 | 0 | 3429 |
 | a request that wakes the group, until it sleeps again | 10 | 8 | 2 | 1 | 7 | 2 | 3833 |
-| a request that wakes the group after eviction | 10 | 8 | 2 | 93 | 7 | 2 | 3901 |
-| 1 get that the leader confirms, after eviction | 3 | 2 | 0 | 90 | 0 | 0 | 839 |
+| a request that wakes the group after eviction | 10 | 8 | 2 | 96 | 7 | 2 | 3901 |
+| 1 get that the leader confirms, after eviction | 3 | 2 | 0 | 93 | 0 | 0 | 839 |
 | 98 puts, each while the group is asleep in memory | 294 | 196 | 404 | 350 | 0 | 0 | 157345 |
-| 98 puts, each after eviction from memory | 490 | 196 | 404 | 18769 | 0 | 0 | 208768 |
-| 49 of them from an edge that knows no leader | 294 | 98 | 202 | 9389 | 0 | 0 | 113631 |
-| 1 put with an \`Idempotency-Key\` after eviction | 5 | 2 | 4 | 131 | 0 | 0 | 2416 |
-| 49 of them with \`ttl\` | 245 | 98 | 199 | 10370 | 0 | 0 | 116493 |
-| 1 put after eviction, from an isolate that was idle for over a minute | 6 | 2 | 4 | 287 | 0 | 0 | 2432 |
-| the same, with \`SLEEP_AFTER_MS\` at 10000 | 46 | 44 | 2 | 93 | 31 | 26 | 17722 |
+| 98 puts, each after eviction from memory | 490 | 196 | 404 | 19063 | 0 | 0 | 208768 |
+| 49 of them from an edge that knows no leader | 294 | 98 | 202 | 9536 | 0 | 0 | 113631 |
+| 1 put with an \`Idempotency-Key\` after eviction | 5 | 2 | 4 | 134 | 0 | 0 | 2416 |
+| 49 of them with \`ttl\` | 245 | 98 | 199 | 10517 | 0 | 0 | 116493 |
+| 1 put after eviction, from an isolate that was idle for over a minute | 6 | 2 | 4 | 290 | 0 | 0 | 2432 |
+| the same, with \`SLEEP_AFTER_MS\` at 10000 | 46 | 44 | 2 | 96 | 31 | 26 | 17722 |
 | 15 seconds awake without requests | 60 | 60 | 0 | 0 | 40 | 40 | 23040 |
 | 32 puts in a batch | 2 | 1 | 2 | 2 | 0 | 0 | 12878 |
 | 32 puts and 32 gets in a batch | 3 | 2 | 3 | 4 | 0 | 0 | 38499 |
