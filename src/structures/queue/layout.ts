@@ -1,4 +1,4 @@
-/** The keys and values of a queue. They are a stored format, which docs/internals/api-details.md describes. */
+/** The keys and values of a queue. They are a stored format, which docs/reference/details/queues.md describes. */
 import type { ListEntry, Transaction } from "../../client/index.ts";
 import { parseJson } from "../json.ts";
 import { encodeId } from "../keys.ts";

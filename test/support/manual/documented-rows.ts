@@ -11,7 +11,7 @@ const otherPages = [
   "guarantees.md",
   "limits.md",
   "../guides/concepts.md",
-  "../internals/client.md",
+  "details/client-libraries.md",
 ];
 
 /** Parameters that most operations accept. Each has one row, instead of one for each path. */
