@@ -128,7 +128,7 @@ describe("After a restore", () => {
 
   test("the replay of the ticket shop keeps each paid ticket, and refunds none", async () => {
     type Shop = Record<"hold" | "pay" | "expireHolds", (...ids: string[]) => Promise<unknown>>;
-    const program = await compile(writes.get("Example: a ticket shop")!);
+    const program = await compile(sectionsOf("recipes").get("Ticket shop")!);
     await deployed(async (store) => {
       const kv = store.open(allPermissions);
       const { hold, pay, expireHolds } = await store.start<Shop>(program, kv);
@@ -155,7 +155,7 @@ describe("After a restore", () => {
   });
 
   test("a replayed refund has a new job id, but the same payment id", async () => {
-    const program = await compile(writes.get("Example: a ticket shop")!);
+    const program = await compile(sectionsOf("recipes").get("Ticket shop")!);
     await deployed(async (store) => {
       const kv = store.open(allPermissions);
       const { pay } = await store.start<{ pay: (...ids: string[]) => Promise<string> }>(

@@ -14,7 +14,8 @@ const sections = sectionsOf("recipes");
 const indexes = "Secondary indexes";
 sections.set(indexes, productsExample);
 
-const withOutageTest = new Set<string>();
+// ticket-shop.slow.test.ts has the tests of the shop.
+const withOutageTest = new Set(["Ticket shop"]);
 
 interface Tests<Functions> {
   readonly it: (name: string, work: (recipe: RecipeUnderTest<Functions>) => Promise<void>) => void;

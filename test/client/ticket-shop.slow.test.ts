@@ -1,4 +1,4 @@
-/** Runs the ticket shop of docs/guides/choose-a-write.md from the text of its page, in simulated time. */
+/** Runs the ticket shop of docs/guides/recipes.md from the text of its page, in simulated time. */
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { collection } from "../../src/structures/collection.ts";
@@ -11,7 +11,7 @@ interface Shop {
   readonly expireHolds: () => Promise<unknown>;
 }
 
-const shop = sectionsOf("choose-a-write").get("Example: a ticket shop")!;
+const shop = sectionsOf("recipes").get("Ticket shop")!;
 const refunds = queue("refunds", z.unknown());
 
 test("Simultaneous buyers get no more tickets than there are", () =>
