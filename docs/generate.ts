@@ -6,9 +6,11 @@ import { responseHeaders } from "../src/edge/openapi/headers.ts";
 import { metrics } from "../src/edge/metrics/catalog.ts";
 import { storeMetrics } from "../src/edge/overview/metrics.ts";
 import { type ProblemCode, type ProblemKind, problemKinds } from "../src/edge/problem.ts";
+import { formatBills } from "./bills.ts";
 import { writeFigures } from "./figures.ts";
 import { limits } from "./limits.ts";
 import { formatLlmsText } from "./llms.ts";
+import { settingsTables } from "./settings.ts";
 
 /** The tables and lists by the names in their markers. */
 const parts: Readonly<Record<string, () => string>> = {
@@ -17,6 +19,8 @@ const parts: Readonly<Record<string, () => string>> = {
   limits: () => formatList(limits),
   metrics: () => formatNames(metrics),
   "store metrics": () => formatNames(storeMetrics),
+  bills: formatBills,
+  ...settingsTables,
 };
 
 /** Replaces the generated parts of the page. A marker names each: `<!-- generated: errors -->`. */
@@ -57,6 +61,8 @@ if (import.meta.main) {
   for (const name of [
     "reference/api-reference.md",
     "reference/limits.md",
+    "reference/settings.md",
+    "reference/cost.md",
     "guides/monitoring.md",
   ]) {
     const path = join(import.meta.dirname, name);

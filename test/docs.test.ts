@@ -2,7 +2,12 @@
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
+import { billOf, coldStartMs } from "../docs/bills.ts";
 import { outdatedPages } from "../docs/figures.ts";
+import { updateParts } from "../docs/generate.ts";
+import { settings } from "../docs/settings.ts";
+import { workerPrices } from "../src/protocol/prices.ts";
+import { parseSettings } from "../src/protocol/settings.ts";
 import { documentedRows } from "./support/manual/documented-rows.ts";
 import { manualFiles } from "./support/manual/manual-files.ts";
 
@@ -111,25 +116,45 @@ test("The source has each error that the table of breaking changes quotes", () =
   expect(parts.filter((part) => !source.includes(part.trim()))).toEqual([]);
 });
 
+test.each(["settings.md", "cost.md"])(
+  "docs/reference/%s has the tables that `npm run docs` writes",
+  (name) => {
+    const page = readFileSync(join(root, "docs/reference", name), "utf8");
+    expect(updateParts(page)).toBe(page);
+  },
+);
+
 test("docs/reference/settings.md has a row for each environment variable and secret", () => {
-  const names = ["settings.ts", "secrets.ts"].flatMap((file) => {
-    const source = readFileSync(join(root, "src/protocol", file), "utf8");
-    return Array.from(source.matchAll(/^ {2}readonly ([A-Z_]+)\?:/gm), ([, name]) => name!);
-  });
+  const names = settings.map(({ name }) => name);
   expect(names).toEqual(expect.arrayContaining(["REPLICAS", "KV_ROOT_TOKEN"]));
   const page = readFileSync(join(root, "docs/reference/settings.md"), "utf8");
   expect(names.filter((name) => !page.includes(`\n| \`${name}\` |`))).toEqual([]);
 });
 
+test("The documented defaults are those of the store", () => {
+  const defaults = settings.flatMap(({ name, fallback }) =>
+    /^`\w+`$/.test(fallback) ? [[name, fallback.slice(1, -1)]] : [],
+  );
+  expect(defaults.length).toBeGreaterThan(8);
+  expect(parseSettings(Object.fromEntries(defaults))).toEqual(parseSettings({}));
+});
+
+test("A bill has only the usage beyond the plan", () => {
+  expect(Object.values(billOf({ reads: 0.1, writes: 0, gigabytes: 1 })).filter(Boolean)).toEqual([
+    5,
+  ]);
+  // A read makes three requests, of which the plan includes a million.
+  expect(
+    billOf({ reads: 5, writes: 0, gigabytes: 0 })[
+      "Requests to Durable Objects, 1 million included"
+    ],
+  ).toBeCloseTo(2.1);
+});
+
 test("docs/reference/cost.md prices the first request of an isolate by the measured cold start", () => {
-  const performance = readFileSync(join(root, "docs/reference/performance.md"), "utf8");
   const cost = readFileSync(join(root, "docs/reference/cost.md"), "utf8");
-  const benchmarks = readFileSync(join(root, "docs/internals/benchmarks.md"), "utf8");
-  const [, loadMs, withGetMs] = /configures it \| ([\d.]+) \| ([\d.]+) \|/.exec(performance)!;
-  const [, price] = /milliseconds of CPU time ([\d.]+)/.exec(benchmarks)!;
   const [, stated] = /first requests cost about \$([\d.]+)/.exec(cost)!;
-  const dollars = (Number(withGetMs) - Number(loadMs)) * Number(price);
-  expect(Math.abs(dollars / Number(stated) - 1)).toBeLessThan(0.2);
+  expect(Math.abs((coldStartMs() * workerPrices.cpuMs) / Number(stated) - 1)).toBeLessThan(0.2);
 });
 
 test("http-api.cluster.test.ts has a test for each row about the HTTP API", () => {

@@ -4,7 +4,7 @@ import type { UsageCounts } from "./management.ts";
  * Dollars per million beyond the included usage of the paid plan. docs/internals/benchmarks.md#prices has the
  * sources and their dates.
  */
-const worker = { request: 0.3, cpuMs: 0.02 };
+export const workerPrices = { request: 0.3, cpuMs: 0.02 };
 export const objectPrices = { request: 0.15, gigabyteSecond: 12.5, rowWritten: 1, rowRead: 0.001 };
 
 /** So many incoming WebSocket messages are billed as one request. */
@@ -27,7 +27,7 @@ const secondsARound = 0.1;
 const secondsAnEvent = 0.01;
 
 /** The cost of a request before it reaches any store: a Worker and 1 ms of CPU time. */
-export const workerDollars = worker.request + worker.cpuMs;
+export const workerDollars = workerPrices.request + workerPrices.cpuMs;
 
 /** The cost of the time in which an object handles a request or alarm. */
 export const eventTimeDollars = objectPrices.gigabyteSecond * gigabytes * secondsAnEvent;

@@ -1,8 +1,17 @@
-/** The secrets of access control: see docs/reference/settings.md. */
+/** The secrets of access control. `npm run docs` copies these comments to docs/reference/settings.md. */
 export interface AccessVars {
-  /** One or two tokens with all permissions, separated by a comma. Without it, the store refuses requests unless it is opened explicitly. */
+  /**
+   * The access token with all permissions. At least 32 characters.
+   * @default the store refuses HTTP requests, and bindings without `props`, unless it is
+   * [open](docs/guides/operations.md#open-stores)
+   * @category Secrets
+   */
   readonly KV_ROOT_TOKEN?: string;
-  /** One or two keys of scoped tokens, separated by a comma. The first one signs. */
+  /**
+   * The key that signs all other access tokens. At least 32 characters. Requires `KV_ROOT_TOKEN`.
+   * @default the key is derived from the root token
+   * @category Secrets
+   */
   readonly KV_TOKEN_KEYS?: string;
 }
 

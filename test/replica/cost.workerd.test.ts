@@ -1,6 +1,7 @@
 import { beforeAll, describe, expect, test } from "vitest";
 import benchmarks from "../../docs/internals/benchmarks.md?raw";
-import doc from "../../docs/reference/cost.md?raw";
+import mainPage from "../../docs/reference/cost.md?raw";
+import details from "../../docs/reference/details/cost.md?raw";
 import type { Expiry, PutCommand } from "../../src/kv/command.ts";
 import { allKeys } from "../../src/kv/key-range.ts";
 import type { StateRead } from "../../src/protocol/client.ts";
@@ -273,7 +274,8 @@ test("Gets in a batch with puts need no requests besides those that carry the en
   expect(counted.get(mixed)).toMatchObject({ requests: 3, peerRequests: 2, rowsWritten: 3 });
 });
 
-describe("docs/reference/cost.md has the prices", () => {
+describe("The pages about the cost have the prices", () => {
+  const doc = mainPage + details;
   const million = 1e6;
 
   test("of bulk requests", () => {
