@@ -69,12 +69,13 @@ interface Part {
   readonly rows: readonly string[];
 }
 
-/** Returns all tables, and the lists with a name. */
+/** Returns the lists with a name, and all tables except a table of tasks, which only links to sections. */
 function partsOf(page: string): Part[] {
   const blocks = page.split(/\n{2,}/);
   return blocks.flatMap((block, i) => {
     const [, name = null] = /^<!-- (?:table|generated): (.+) -->$/m.exec(blocks[i - 1] ?? "") ?? [];
-    if (/^\|.*\n\| ?---/.test(block)) return [{ name, rows: block.split("\n").slice(2) }];
+    if (/^\|(?! Task \|).*\n\| ?---/.test(block))
+      return [{ name, rows: block.split("\n").slice(2) }];
     return name === null ? [] : [{ name, rows: block.split(/^- /m).slice(1) }];
   });
 }
