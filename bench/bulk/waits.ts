@@ -1,5 +1,5 @@
 /** Measures in virtual time how long a distant client waits for each operation. */
-import { type Region, roundTripMs } from "../../src/edge/group/regions.ts";
+import { type Region, roundTripMs } from "../../src/base/regions.ts";
 import { World } from "../../test/world/world.ts";
 import { connectToStore } from "./clients.ts";
 import type { Operation } from "./operations.ts";
@@ -35,10 +35,10 @@ export function measureWaits(operations: readonly Operation[]): Promise<Wait[]> 
     );
     const waits: Wait[] = [];
     for (const operation of operations) {
-      await operation.store.prepare?.(store);
+      await operation.prepare?.(store);
       await world.pause(2000);
       const startMs = world.agenda.nowMs;
-      await operation.store.run(store);
+      await operation.run(store);
       waits.push({ operation, ms: world.agenda.nowMs - startMs });
     }
     return waits;

@@ -1,9 +1,9 @@
 import { WorkerEntrypoint } from "cloudflare:workers";
 import type { StoreProps } from "../edge/access/props.ts";
 import { createApp } from "../edge/app.ts";
-import type { EdgeBindings } from "../edge/env.ts";
-import { Problem } from "../edge/problem.ts";
-import { type Region, regions } from "../edge/group/regions.ts";
+import type { EdgeBindings } from "../base/bindings.ts";
+import { Problem } from "../base/problem.ts";
+import { type Region, regions } from "../base/regions.ts";
 import { discardBody } from "../edge/request/body.ts";
 import { refuseBrowser } from "./worker/browser-hosts.ts";
 import { controlRoutes } from "./worker/control.ts";

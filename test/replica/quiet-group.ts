@@ -1,11 +1,11 @@
 import { env } from "cloudflare:workers";
 import { vi } from "vitest";
-import { Deadline } from "../../src/edge/deadline.ts";
+import { Deadline } from "../../src/base/deadline.ts";
 import { fetchNamespaceState } from "../../src/edge/metrics/fetch-state.ts";
-import { sendWithEarlyResult } from "../../src/edge/group/attempts/early-result.ts";
-import { ConfirmedRead } from "../../src/edge/group/attempts/confirmed-read.ts";
-import { execute } from "../../src/edge/group/execute.ts";
-import { ReplicaGroupClient } from "../../src/edge/group/calls/client.ts";
+import { sendWithEarlyResult } from "../../src/routing/attempts/early-result.ts";
+import { ConfirmedRead } from "../../src/routing/attempts/confirmed-read.ts";
+import { execute } from "../../src/routing/execute.ts";
+import { ReplicaGroupClient } from "../../src/routing/calls/client.ts";
 import type { ClientCommand, PutCommand } from "../../src/kv/command.ts";
 import type {
   ClientBatchResult,
@@ -19,6 +19,7 @@ import { nextMarkedTime } from "../../src/replica/object/alarm-times.ts";
 import { addUsage, createUsageCounts } from "../../src/replica/object/metering.ts";
 import { evict } from "./evict.ts";
 import { GroupUnderTest } from "./group-under-test.ts";
+import { Group } from "../../src/routing/group.ts";
 
 const firstLeader = { replica: "1", region: "local", role: "leader", term: 1, epoch: 1 };
 
@@ -99,7 +100,7 @@ export class QuietGroup extends GroupUnderTest {
 
   /** Reads the metrics of all replicas. Returns the number of those that are asleep. */
   async scrape(): Promise<number> {
-    const edge = new ReplicaGroupClient(env, this.namespace);
+    const edge = Group.open(env, this.namespace);
     const { replicas } = await fetchNamespaceState(edge, new Deadline(timeoutMs));
     await this.#settle();
     return replicas.filter(({ metrics }) => metrics?.isAsleep).length;

@@ -1,7 +1,8 @@
 import type { Context } from "hono";
 import { readUnrevoked } from "../access/check-token.ts";
 import { openGroup, openRegistry } from "../access/group-access.ts";
-import type { EdgeBindings, EdgeEnv } from "../env.ts";
+import type { EdgeEnv } from "../env.ts";
+import type { EdgeBindings } from "../../base/bindings.ts";
 import { readMetrics } from "../metrics/catalog.ts";
 import { fetchNamespaceState } from "../metrics/fetch-state.ts";
 import { fetchLastBackup, ofPresentLife } from "../metrics/last-backup.ts";
@@ -11,14 +12,14 @@ import { formatMetrics, type MetricFamily, metricsType } from "../metrics/text-f
 import { type ApiOperation, operation } from "../operation.ts";
 import { readStoreMetrics } from "../overview/metrics.ts";
 import { advanceSummary } from "../overview/summary.ts";
-import { Problem } from "../problem.ts";
-import type { ReplicaGroupClient } from "../group/calls/client.ts";
-import { statusTimeoutMs } from "../group/discovery/members.ts";
+import { Problem } from "../../base/problem.ts";
+import { statusTimeoutMs } from "../../base/statuses.ts";
 import { systemNamespace } from "../../protocol/limits.ts";
-import { Deadline } from "../deadline.ts";
+import { Deadline } from "../../base/deadline.ts";
 import { parseTimeout, readQuery, readRepeated } from "../request/query.ts";
 import { checkNamespace } from "../request/target.ts";
 import { commonHeaders } from "../response/headers.ts";
+import type { Group } from "../../routing/group.ts";
 
 const maxNamespaces = 20;
 
@@ -73,10 +74,10 @@ function readNamespaces(url: string): string[] {
 
 async function fetchStates(
   env: EdgeBindings,
-  groups: readonly ReplicaGroupClient[],
+  groups: readonly Group[],
   timeoutMs: number,
 ): Promise<NamespaceState[]> {
-  const fetchState = async (group: ReplicaGroupClient): Promise<NamespaceState> => {
+  const fetchState = async (group: Group): Promise<NamespaceState> => {
     const [state, lastBackup] = await Promise.all([
       fetchNamespaceState(group, new Deadline(timeoutMs)),
       fetchLastBackup(env, group.namespace, Math.min(statusTimeoutMs, timeoutMs)),

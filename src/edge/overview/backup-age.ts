@@ -2,11 +2,12 @@ import { isVerification, systemNamespace } from "../../protocol/limits.ts";
 import type { Attention } from "../../protocol/store-status.ts";
 import { bucketOf } from "../backups/bucket.ts";
 import { type CoveredRange, isCovered, isRecent } from "../backups/coverage.ts";
-import { bucketsOf, type EdgeBindings } from "../env.ts";
-import { statusTimeoutMs } from "../group/discovery/members.ts";
+import { bucketsOf } from "../env.ts";
+import type { EdgeBindings } from "../../base/bindings.ts";
+import { statusTimeoutMs } from "../../base/statuses.ts";
 import { fetchLastBackup, ofPresentLife } from "../metrics/last-backup.ts";
 import type { RegistryEntry } from "../namespaces/registry/entries.ts";
-import { type ReplicasState, statusesIn } from "./attention.ts";
+import { type ReplicasState, statusesIn } from "../metrics/attention.ts";
 
 /** Reports changes that have waited too long for a backup. Lists the bucket only if the schedule has not covered the namespace. */
 export async function checkBackupAge(

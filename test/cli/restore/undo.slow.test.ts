@@ -45,6 +45,36 @@ describe("The undo command of del --prefix", () => {
     expect(commandAfter("To continue", await cli.run([...undo, "-y"], failing))).toEqual(undo);
   });
 
+  test("is printed if the outcome of the first request is unknown", async () => {
+    const cli = await open();
+    const fetch = async (url: string, init?: RequestInit): Promise<Response> => {
+      const response = await cli.fetch(url, init);
+      const lost = {
+        code: "outcome_unknown",
+        outcome: "unknown",
+        retryable: false,
+        detail: "lost",
+      };
+      return init?.method === "DELETE" ? Response.json(lost, { status: 500 }) : response;
+    };
+    const deletion = await cli.run(["del", "--prefix", "o/"], { fetch });
+    expect(await cli.values()).toEqual({ other: "old" });
+    await cli.output([...commandAfter("to undo this", deletion), "--yes"]);
+    expect(await cli.values()).toEqual(orders);
+  });
+
+  test("is printed after an interruption during the first request", async () => {
+    const cli = await open(numbered(1001, "old"));
+    const fetch = (url: string, init?: RequestInit): Promise<Response> => {
+      if (init?.method === "DELETE") process.listeners("SIGINT").at(-1)!("SIGINT");
+      return cli.fetch(url, init);
+    };
+    const before = await cli.revision();
+    const deletion = await cli.run(["del", "--prefix", "k"], { fetch });
+    expect(commandAfter("to undo this", deletion).join(" ")).toContain(`--revision ${before} `);
+    expect(Object.keys(await cli.values())).toHaveLength(1);
+  });
+
   test("covers all batches after a lost response, and warns of writes between them", async () => {
     const cli = await open(numbered(1001, "old"));
     const before = await cli.revision();
