@@ -6,14 +6,14 @@
  * running. An alarm never has a marked time while timers are running. So an alarm that is not marked, or whose time is
  * unknown, may be a timer.
  *
- * One marked time of each hour is a _sweep time_ (sweep-task.ts). Release 0.4 has the same sweep times.
+ * One marked time of each hour is a _sweep time_ (sweep-task.ts).
  *
  * All times are Unix times in ms.
  */
 
 export const sweepIntervalMs = 3_600_000;
 
-/** Must divide `sweepIntervalMs`. Release 0.4 recognizes the alarm of an erasure if it is at most 5 s late. */
+/** Must divide `sweepIntervalMs`. */
 const markIntervalMs = 1000;
 
 /** Returns the first marked time that is not before `wallMs`. */

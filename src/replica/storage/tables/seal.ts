@@ -8,7 +8,7 @@
  * Only an erasure by release 0.7 changes a row and keeps its seal: it rewrites `changes`, with the shortest header
  * of an array. Sealed changes have the longest header, and their checksum applies only while they have it.
  *
- * The seal has no version. Release 0.8 computes it again and compares the whole column, so it would take any further
+ * The seal has no version. The previous release computes it again and compares the whole column, so it would take any further
  * number for damage, as it would another formula for a checksum or the key sum. A rollback would put all replicas in quarantine.
  */
 import type { MachineState } from "../../../kv/state-machine.ts";
