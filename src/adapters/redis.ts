@@ -31,8 +31,11 @@ type PlainSetOptions = Pick<
 
 /** The methods of the package `redis`. */
 export interface RedisClient {
+  /** Returns the value, or null if the key has none. */
   get(key: string): Promise<string | null>;
+  /** Returns the values in the order of the keys, with null for a missing one. */
   mGet(keys: readonly string[]): Promise<(string | null)[]>;
+  /** Stores a value, and replaces any earlier one. */
   set(key: string, value: RedisValue, options?: PlainSetOptions): Promise<"OK">;
   /** Returns "OK", null if the condition does not hold, or the old value with `GET`. */
   set(key: string, value: RedisValue, options?: RedisSetOptions): Promise<string | null>;
@@ -42,6 +45,7 @@ export interface RedisClient {
   del(keys: string | readonly string[]): Promise<number>;
   /** Deletes a value, and returns it to one caller only. */
   getDel(key: string): Promise<string | null>;
+  /** Yields the matching keys, one page at a time. */
   scanIterator(options?: RedisScanOptions): AsyncGenerator<string[], void, undefined>;
 }
 
@@ -88,12 +92,15 @@ export function asRedis(kv: QuorumKV, ...given: PrefixArguments): RedisClient {
 
 /** The methods of the package `@upstash/redis`, which stores other values than text as JSON, and parses what it reads. */
 export interface UpstashClient {
+  /** Returns the value, or null if the key has none. */
   get(key: string): Promise<unknown>;
+  /** Stores a value, and replaces any earlier one. */
   set(key: string, value: unknown, options?: PlainUpstashOptions): Promise<"OK">;
   /** Returns "OK", null if `nx` or `xx` does not hold, or the old value with `get`. */
   set(key: string, value: unknown, options?: Readonly<Record<string, unknown>>): Promise<unknown>;
   /** Ignores keys that are `null`. */
   del(...keys: readonly (string | null)[]): Promise<number>;
+  /** Deletes a value, and returns it to one caller only. */
   getdel(key: string): Promise<unknown>;
 }
 

@@ -1,4 +1,4 @@
-/** Runs the examples of docs/guides/append-to-a-log.md. append-to-a-log.cluster.test.ts runs its Worker and its page. */
+/** Runs the examples of docs/guides/watches-and-logs.md. append-to-a-log.cluster.test.ts runs its Worker and its page. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
@@ -9,7 +9,7 @@ import { ClientUnderTest } from "./client-under-test.ts";
 
 onRealStores();
 
-const path = join(import.meta.dirname, "../../docs/guides/append-to-a-log.md");
+const path = join(import.meta.dirname, "../../docs/guides/watches-and-logs.md");
 const examples = examplesIn(readFileSync(path, "utf8"));
 
 interface Functions {

@@ -1,4 +1,4 @@
-/** The tables of docs/guides/move-from-other-stores.md give the results of the other stores. */
+/** The tables of docs/guides/migrate.md give the results of the other stores. */
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { asUpstash } from "../../src/adapters/redis.ts";
@@ -7,7 +7,7 @@ import { codeOf, withStore } from "../structures/store.ts";
 import { run } from "../support/manual/run-examples.ts";
 import { readGuide } from "./recipe-under-test.ts";
 
-const page = readGuide("move-from-other-stores");
+const page = readGuide("migrate");
 
 /** Runs the first code in the right cell of the first row that begins with this text. */
 function translate(start: string, names: object): Promise<unknown> {

@@ -1,5 +1,5 @@
 // @module-tag long
-/** The Worker and the page of docs/guides/append-to-a-log.md, in workerd and Chromium. */
+/** The Worker and the page of docs/guides/watches-and-logs.md, in workerd and Chromium. */
 import { join } from "node:path";
 import { build } from "esbuild";
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";
@@ -10,7 +10,7 @@ import { browserPath } from "../support/programs/browser.ts";
 import { launchBrowser } from "../support/programs/dashboard.ts";
 
 const source = join(import.meta.dirname, "../../src");
-const files = filesIn("append-to-a-log.md");
+const files = filesIn("watches-and-logs.md");
 
 /** `/events` ends each response after five events, so that the browser must resume. */
 const contents = `

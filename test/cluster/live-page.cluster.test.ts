@@ -1,5 +1,5 @@
 // @module-tag long
-/** The Worker and the script of docs/guides/live-page.md, with a real `EventSource` and the real limit of watches. */
+/** The Worker and the script of docs/guides/watches-and-logs.md, with a real `EventSource` and the real limit of watches. */
 import { join } from "node:path";
 import { build } from "esbuild";
 import { convertV4MiniflareOptions, Miniflare } from "miniflare";

@@ -1,5 +1,5 @@
 // @module-tag long
-/** The Worker of docs/guides/send-changes.md on workerd. The tests continue each other. */
+/** The Worker of docs/reference/details/watches.md on workerd. The tests continue each other. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { build } from "esbuild";
@@ -38,7 +38,7 @@ let miniflare: Miniflare;
 let url: string;
 let kv: QuorumKV;
 
-const page = readFileSync(join(root, "docs/guides/send-changes.md"), "utf8");
+const page = readFileSync(join(root, "docs/reference/details/watches.md"), "utf8");
 const recipe = /^```ts\n(.*?)^```$/ms.exec(page)![1]!.replace("20_000", "200_000");
 
 /** Runs the trigger with a `Plan`. Returns the most bytes that the run has read from the store between two calls of the webhook. */

@@ -267,7 +267,7 @@ test("the live page polls during an outage, and then watches again", async () =>
   const failures = [() => Promise.resolve(new Response(null, { status: 503 }))];
   let shown: unknown;
   await put("polled/", "21");
-  await run(codeBelow("live-page.md", "Update the page"), {
+  await run(codeBelow("watches-and-logs.md", "Update the page"), {
     EventSource: Source,
     console: { error: () => {} },
     setTimeout: (poll: () => Promise<void>) => timers.push(poll),

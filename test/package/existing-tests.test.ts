@@ -50,7 +50,7 @@ async function expectToPass(files: Readonly<Record<string, string | undefined>>)
 
 test("They pass with the store as a second Worker", () =>
   expectToPass({
-    "vitest.config.ts": filesIn("move-from-workers-kv.md").get("vitest.config.ts"),
+    "vitest.config.ts": filesIn("migrate.md").get("vitest.config.ts"),
     "wrangler.toml": workerExamples.get("cart.toml"),
     "cart.ts": workerExamples.get("cart.ts"),
     "app.test.ts": suite("env.KV", "vi.useFakeTimers()"),

@@ -1,5 +1,5 @@
 // @module-tag long
-/** The oldest wrangler and test runner that docs/guides/add-to-a-worker.md names, each in a project with its own workerd. */
+/** The oldest wrangler and test runner that docs/reference/details/workers.md names, each in a project with its own workerd. */
 import { appendFileSync, copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, inject, onTestFinished, test } from "vitest";
@@ -7,12 +7,12 @@ import { codeBelow, completeSettings, workerExamples } from "../support/manual/w
 import { createProject, root, run } from "./user-project.ts";
 import { startWranglerDev } from "./wrangler-dev.ts";
 
-const guide = readFileSync(join(root, "docs/guides/add-to-a-worker.md"), "utf8");
+const guide = readFileSync(join(root, "docs/reference/details/workers.md"), "utf8");
 
 /** The guide's wrangler.toml, with the date and the flags for older tools. */
 const settings = completeSettings.replace(
   /^compatibility_date.*\n/m,
-  codeBelow("add-to-a-worker.md", "Older versions of wrangler"),
+  codeBelow("../reference/details/workers.md", "Older versions of wrangler"),
 );
 
 const simultaneousCalls = `

@@ -1,4 +1,4 @@
-/** The Worker of docs/guides/queues-for-tenants.md, with the props that the guide gives its bindings. */
+/** The Worker of docs/guides/tenants.md, with the props that the guide gives its bindings. */
 import { expect, test } from "vitest";
 import { z } from "zod";
 import * as client from "../../src/client/index.ts";
@@ -12,7 +12,7 @@ import { run } from "../support/manual/run-examples.ts";
 import { codeOf } from "./store.ts";
 import { propsOf } from "./tenant-bindings.ts";
 
-const section = sectionsOf("queues-for-tenants").get("Visit only the tenants that have work")!;
+const section = sectionsOf("tenants").get("Visit only the tenants that have work")!;
 // The timeout of the guide is too short for a busy machine.
 const program = await compile(section.replace('timeout: "5s"', 'timeout: "1m"'));
 

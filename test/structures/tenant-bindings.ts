@@ -1,4 +1,4 @@
-/** The service bindings of docs/guides/queues-for-tenants.md. */
+/** The service bindings of docs/guides/tenants.md. */
 import type { Right } from "../../src/edge/permissions/principal.ts";
 import { readGuide } from "../client/recipe-under-test.ts";
 
@@ -9,6 +9,6 @@ interface Props {
 
 export function propsOf(binding: string): Props {
   const block = new RegExp(`^binding = "${binding}"$.*?^props = (.*?)$`, "ms");
-  const [, toml] = block.exec(readGuide("queues-for-tenants"))!;
+  const [, toml] = block.exec(readGuide("tenants"))!;
   return JSON.parse(toml!.replaceAll(/(\w+) =/g, '"$1":')) as Props;
 }

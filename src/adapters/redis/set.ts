@@ -11,20 +11,29 @@ type ExpiryType = "EX" | "PX" | "EXAT" | "PXAT";
 
 /** `EX` and `EXAT` are in seconds, `PX` and `PXAT` in ms. `EXAT` and `PXAT` are Unix times. */
 export interface RedisSetOptions {
+  /** When the value expires. `KEEPTTL` keeps the expiration of the old value. */
   readonly expiration?:
     | { readonly type: ExpiryType; readonly value: number }
     | { readonly type: "KEEPTTL" }
     | "KEEPTTL"
     | undefined;
+  /** The TTL in seconds. */
   readonly EX?: number | undefined;
+  /** The TTL in ms. */
   readonly PX?: number | undefined;
+  /** The expiration as a Unix time in seconds. */
   readonly EXAT?: number | undefined;
+  /** The expiration as a Unix time in ms. */
   readonly PXAT?: number | undefined;
+  /** Keeps the expiration of the old value. */
   readonly KEEPTTL?: boolean | undefined;
   /** Writes only if the key has no value, has one, has `matchValue`, or does not have it. */
   readonly condition?: "NX" | "XX" | "IFEQ" | "IFNE" | null;
+  /** The value that `IFEQ` and `IFNE` compare with. */
   readonly matchValue?: string | number | undefined;
+  /** Writes only if the key has no value. */
   readonly NX?: boolean;
+  /** Writes only if the key has a value. */
   readonly XX?: boolean;
   /** Returns the old value. */
   readonly GET?: boolean | undefined;

@@ -6,8 +6,11 @@ import { copyOptions } from "../common/copy-write.ts";
 import { isEndless, isEndlessAt, toSeconds } from "../common/expiry.ts";
 
 export interface KVListOptions {
+  /** The most keys in a page. */
   readonly limit?: number;
+  /** Lists only the keys with this prefix. */
   readonly prefix?: string | number | null;
+  /** The `cursor` of the previous page. */
   readonly cursor?: string | null;
 }
 

@@ -24,6 +24,7 @@ export interface QueueStats {
   readonly due: number;
   /** The jobs that run, or wait for their delay or retry. */
   readonly delayedOrRunning: number;
+  /** The number of dead letters. */
   readonly dead: number;
   /** The time for which the oldest job has been due; null if none is. */
   readonly oldestDueSeconds: number | null;
@@ -34,6 +35,7 @@ export interface QueueStats {
 export interface QueuePeek {
   /** The time until a consumer may claim a job; 0 if one is due, and null if the queue has no job. */
   readonly dueInSeconds: number | null;
+  /** Whether the queue has a dead letter. */
   readonly hasDead: boolean;
 }
 

@@ -12,8 +12,11 @@ export interface FailedAttempt {
 }
 
 export interface DeadLetter {
+  /** The data of the job. */
   readonly data: unknown;
+  /** The number of attempts that the job has used. */
   readonly attempts: number;
+  /** The message of the error, with its causes. */
   readonly error: string;
   /** Missing in a letter of release 0.5. */
   readonly failedAt?: string;

@@ -1,7 +1,7 @@
 /**
  * Uses of a `KVNamespace`, with what they return in Workers KV. `store` is the result in a store if it
  * differs, and `binding` that of a `KVNamespace` of workerd on a store, if it differs from
- * `asKVNamespace`. docs/guides/move-from-workers-kv.md describes all of them.
+ * `asKVNamespace`. docs/guides/migrate.md describes all of them.
  */
 
 const encoder = new TextEncoder();

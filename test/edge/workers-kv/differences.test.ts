@@ -9,7 +9,7 @@ import { KvUnderTest } from "./kv-under-test.ts";
 onRealStores();
 
 const page = readFileSync(
-  join(import.meta.dirname, "../../../docs/guides/move-from-workers-kv.md"),
+  join(import.meta.dirname, "../../../docs/reference/details/adapters.md"),
   "utf8",
 );
 const [, ownSection = ""] = /\n## Clients of Workers KV\n([^]*?)(?:\n## |$)/.exec(page) ?? [];

@@ -13,7 +13,7 @@ export function filesIn(...pages: readonly string[]): ReadonlyMap<string, string
 
 /** Returns the first code block below a heading of a guide. */
 export const codeBelow = (page: string, heading: string): string =>
-  /^```\w+\n([^]*?)^```/m.exec(read(page).split(`\n## ${heading}\n`)[1]!)![1]!;
+  /^```\w+\n([^]*?)^```/m.exec(read(page).split(`## ${heading}\n`)[1]!)![1]!;
 
 /** The files of "Test and develop" that belong to the Worker of add-to-a-worker.md. The others need another Worker. */
 const testFiles = new Set([
@@ -23,9 +23,13 @@ const testFiles = new Set([
   "failover.test.ts",
 ]);
 
+/** The files of "Build a live page". Those of the logs on the same page need another Worker. */
+const livePageFiles = new Set(["live.ts", "stock.ts", "page.js", "token.ts"]);
+
 /** The whole files in the guides about Workers. */
 export const workerExamples: ReadonlyMap<string, string> = new Map([
-  ...filesIn("add-to-a-worker.md", "live-page.md", "model-data.md"),
+  ...filesIn("add-to-a-worker.md", "tenants.md"),
+  ...[...filesIn("watches-and-logs.md")].filter(([name]) => livePageFiles.has(name)),
   ...[...filesIn("test-routes-and-workers.md")].filter(([name]) => testFiles.has(name)),
 ]);
 
