@@ -33,7 +33,7 @@ test("Source files and settings name only pages and sections that exist", () => 
       ([link]) => ({ name, link }),
     ),
   );
-  expect(links.map(({ link }) => link)).toContain("docs/guides/operations.md#access-control");
+  expect(links.map(({ link }) => link)).toContain("docs/guides/access-control.md#rotate-secrets");
   expect(links.filter(({ link }) => !leadsSomewhere(join(root, "README.md"), link))).toEqual([]);
 });
 
@@ -107,7 +107,7 @@ test("The source has each error that the table of breaking changes quotes", () =
     .filter((name) => /(?<!\.generated)\.tsx?$/.test(name))
     .map((name) => readFileSync(join(root, name), "utf8"))
     .join("\n");
-  const page = readFileSync(join(root, "docs/guides/upgrade.md"), "utf8");
+  const page = readFileSync(join(root, "CHANGELOG.md"), "utf8");
   const [table] = /^\| Find in your code \|.*\n(?:\|.*\n)+/m.exec(page)!;
   const quotes = table.split("\n").flatMap((row) => row.split("|")[2]?.match(/`[^`]+`/g) ?? []);
   // An ellipsis stands for a part that varies, or that is left out.

@@ -1,6 +1,6 @@
 import type { SecretList } from "./wrangler.ts";
 
-const guide = "docs/guides/operations.md#access-control";
+const guide = "docs/guides/access-control.md#rotate-secrets";
 
 export const createOptionMessage = `
 Nothing was deployed: --create-token cannot be combined with --dry-run, --secrets-file, --outfile or

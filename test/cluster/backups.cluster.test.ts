@@ -104,7 +104,7 @@ test("A backup of the cron trigger is restored as in the manual, also after loss
   await settled({ status: () => cluster.status("shop") });
   const [first, second, third] = (await cluster.status("shop")).replicas.map(({ id }) => id);
   for (const id of [first!, second!]) await cluster.kill(id);
-  await follow("troubleshooting.md", "The quorum is lost permanently", undefined, (line) =>
+  await follow("disaster-recovery.md", "The quorum is lost permanently", undefined, (line) =>
     line.replace("--survivor 3 --lost 1,2", `--survivor ${third} --lost ${first},${second}`),
   );
   expect(await valuesOf("shop")).toEqual(["a=1", "b=1"]);
@@ -118,7 +118,7 @@ test("A backup of the cron trigger is restored as in the manual, also after loss
   await rm(join(state, "storage/do"), { recursive: true });
   cluster = await start();
   expect(await valuesOf("shop")).toEqual([]);
-  await follow("backups.md", "Loss of the store");
+  await follow("disaster-recovery.md", "Loss of the store");
   expect(await valuesOf("shop")).toEqual(["a=1", "b=1"]);
   const { json } = await new HttpApi(cluster.url, "shop").send("GET", "");
   expect(json).toMatchObject(settings);
@@ -162,7 +162,7 @@ test("The commands of the guide to production work in a store with access contro
   await expect(runLine("quorumkv backup create -n shop", client)).rejects.toThrow("admin");
   expect(await followGuide("Keep a history")).toMatch(/history +86400 s/);
   await followGuide("Turn on backups");
-  await follow("operations.md", "Remove a store", root);
+  await follow("erase-data.md", "Remove a store", root);
   expect(await readFile(join(state, "shop.ndjson"), "utf8")).toContain("shoes");
   expect(await runLine("quorumkv ns list", root)).toBe("");
 });

@@ -550,7 +550,7 @@ test("Ranges are joined, and the last of 64 covers the others", () => {
 
 describe("The steps of the manual", () => {
   const [, section] = /## All replicas are damaged\n([^]*?)\n## /.exec(
-    readFileSync("docs/guides/troubleshooting.md", "utf8"),
+    readFileSync("docs/guides/disaster-recovery.md", "utf8"),
   )!;
   const [usual, discarding, forcing] = [...section!.matchAll(/```sh\n([^]*?)\n```/g)].map(
     ([, lines]) => lines!.split("\n"),

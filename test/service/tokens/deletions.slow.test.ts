@@ -180,7 +180,7 @@ describe("a deletion", () => {
 
   test("revokes a token with the claims of the manual's example", () =>
     inStore(async (world) => {
-      const page = readFileSync("docs/reference/administration.md", "utf8");
+      const page = readFileSync("docs/guides/access-control.md", "utf8");
       const claims = JSON.parse(/^\{"jti".*/m.exec(page)![0]);
       // The example's token was created an hour before it expires.
       const created_ms = Date.now() + 3_600_000 + claims.created_ms - claims.exp * 1000;
