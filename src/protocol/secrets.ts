@@ -3,7 +3,7 @@ export interface AccessVars {
   /**
    * The access token with all permissions. At least 32 characters.
    * @default the store refuses HTTP requests, and bindings without `props`, unless it is
-   * [open](docs/guides/operations.md#open-stores)
+   * [open](docs/guides/access-control.md#open-stores)
    * @category Secrets
    */
   readonly KV_ROOT_TOKEN?: string;

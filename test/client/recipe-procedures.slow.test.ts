@@ -76,7 +76,7 @@ function deployed(work: (store: Deployment) => Promise<void>): Promise<void> {
 }
 
 const writes = sectionsOf("choose-a-write");
-const operations = sectionsOf("operations");
+const erasure = sectionsOf("erase-data");
 
 describe("An idempotency key", () => {
   const refusal = { code: "retry_with_other_permissions", outcome: "unknown" };
@@ -243,7 +243,7 @@ test("The steps that erase a user leave no copy, and keep the history setting", 
     const oldBackup = await store.cli("backup create");
 
     await users(kv).delete("bob");
-    const [steps] = /^1\. .*?\n\n/ms.exec(operations.get("Erase a user")!)!;
+    const [steps] = /^1\. .*?\n\n/ms.exec(erasure.get("Erase a user")!)!;
     let history = "";
     for (const [, command, hours] of steps.matchAll(/`quorumkv ([^`]+)`|wait (\d+) hours/g)) {
       if (command === undefined) await store.world.pause(Number(hours) * hourMs);
@@ -264,7 +264,7 @@ test("The steps that erase a user leave no copy, and keep the history setting", 
   }));
 
 describe("The removal of a store", () => {
-  const [, commands] = /```sh\n(.*?)```/s.exec(operations.get("Remove a store")!)!;
+  const [, commands] = /```sh\n(.*?)```/s.exec(erasure.get("Remove a store")!)!;
 
   test.each([
     ["export", false],
