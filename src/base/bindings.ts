@@ -62,7 +62,7 @@ export function checkJurisdiction(env: EdgeBindings, namespace: string): void {
     if (!isNotImplemented(error)) return;
     throw new Problem(
       "misconfigured",
-      `the local runtime has no jurisdictions, which the namespace ${namespace} needs: use a name without "${jurisdiction}.", or develop with quorumkv/dev-worker, which simulates them (docs/guides/add-to-a-worker.md#failures-in-development)`,
+      `the local runtime has no jurisdictions, which the namespace ${namespace} needs: use a name without "${jurisdiction}.", or develop with quorumkv/dev-worker, which simulates them (docs/guides/test-routes-and-workers.md#failures-in-development)`,
     );
   }
 }
