@@ -1,4 +1,4 @@
-/** The keys and values of a queue. They are a stored format, which docs/internals/api-details.md describes. */
+/** The keys and values of a queue. They are a stored format, which docs/reference/details/queues.md describes. */
 import type { ListEntry, Transaction } from "../../client/index.ts";
 import { parseJson } from "../json.ts";
 import { encodeId } from "../keys.ts";
@@ -12,8 +12,11 @@ export interface FailedAttempt {
 }
 
 export interface DeadLetter {
+  /** The data of the job. */
   readonly data: unknown;
+  /** The number of attempts that the job has used. */
   readonly attempts: number;
+  /** The message of the error, with its causes. */
   readonly error: string;
   /** Missing in a letter of release 0.5. */
   readonly failedAt?: string;
