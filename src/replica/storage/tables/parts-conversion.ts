@@ -25,6 +25,10 @@ const partsPerSlice = 4;
 /** The shares of the storage limit below which a copy begins, and at which it is given up. It must never cause a refusal. */
 const room = { toBegin: 0.4, toContinue: 0.85 } as const;
 
+/** On the Free plan, an object may hold only 1 GB, whatever `maxBytes` says. A larger one is on another plan. */
+export const shareOfRoom = (usedBytes: number, maxBytes: number): number =>
+  usedBytes / (usedBytes > 2 ** 30 ? maxBytes : Math.min(maxBytes, 1e9));
+
 const copy = incoming("parts");
 const beforeAll = { upload: "", part: -1 };
 

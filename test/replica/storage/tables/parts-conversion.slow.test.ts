@@ -164,3 +164,19 @@ test.each(["a slice", "a write that would be refused"])(
     replica.expectParts();
   },
 );
+
+test.each([
+  [0.3e9, true],
+  [0.6e9, false],
+  [2e9, true],
+])(
+  "A copy never fills an object of the Free plan: with %i bytes, it begins: %s",
+  (size, begins) => {
+    const replica = new Replica(1);
+    Object.defineProperty(replica.sql, "databaseSize", { value: size });
+    replica.maxBytes = 8e9;
+    replica.restart();
+    replica.state.uploads.part("u0", 0);
+    expect(replica.state.needsCompaction).toBe(begins);
+  },
+);
