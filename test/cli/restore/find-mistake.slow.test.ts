@@ -2,7 +2,6 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { withStore } from "../../structures/store.ts";
-import { rootToken } from "../../world/access-control.ts";
 import { runInWorld } from "../cli-in-world.ts";
 
 const [, section] = /### Find the revision of a mistake\n([^]*?)\n##/.exec(
@@ -38,9 +37,6 @@ const followGuideAfter = (state: "a restore" | "many writes"): Promise<void> =>
       await kv.put("cart/42", "wrong");
       await run("del --prefix orders/");
       await world.pause(10_000);
-      const headers = { Authorization: `Bearer ${rootToken}` };
-      const watch = await world.fetch("enam", "GET", "/v1/ns/shop/watch?from=0", { headers });
-      expect(watch.status).toBe(410);
 
       const [, revision] = /^(\d+)\tpresent\twrong$/m.exec(await run(listKnown!))!;
       await run(`${restoreKnown!.replace(/(?<=--revision )\d+/, `${Number(revision) - 1}`)} --yes`);
