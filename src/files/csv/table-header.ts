@@ -43,12 +43,11 @@ export async function findHeader(
 ): Promise<Header> {
   const start = (await source.peek(maxStartChars)).slice(0, maxStartChars);
   const bytes = new TextEncoder().encode(start);
-  const { dialect, names, row, before } = delimiters
+  const { dialect, names, row, before, missing } = delimiters
     .map((delimiter) => readHeader(bytes, delimiter, named, parse))
     .toSorted(
       (a, b) => a.rank - b.rank || b.known - a.known || b.names.length - a.names.length,
     )[0]!;
-  const missing = findMissing("column", names, named);
   if (missing !== null) {
     const doubt = /\{\s*"/.test(start)
       ? `if the file is JSON, remove the text before it, from ${quoteLine(start)}. As CSV, `
@@ -67,8 +66,9 @@ interface Reading extends Pick<Header, "dialect"> {
   readonly names: readonly string[];
   /** The number of names that have a meaning. */
   readonly known: number;
+  readonly missing: InvalidFile | null;
   readonly row: number;
-  /** The lowest one is the most likely. */
+  /** The lowest one is the most likely: a row that names the key and the value, then an undoubted one, then the first. */
   readonly rank: number;
   /** The position after the last title. */
   readonly before: Info | undefined;
@@ -90,14 +90,17 @@ function readHeader(
   };
   const lenient = { ...dialect, relax_quotes: true, skip_records_with_error: true };
   const rows = parse(bytes, { ...lenient, to: maxStartRows });
+  const countKnown = (cells: readonly string[] = []): number =>
+    findMeanings("column", toNames(cells), named).filter(Boolean).length;
+  const first = rows.findIndex(({ record }) => countFilled(record) > 0);
   // A title stands alone in its row.
-  const found = rows.findIndex(
-    ({ record }) =>
-      !/^\s*#TYPE\s/i.test(record[0]!) &&
-      (record.filter((cell) => cell.trim() !== "").length > 1 ||
-        findMissing("column", toNames(record), { ...named, wholeRow: false }) === null),
+  const wide = rows.findIndex(
+    ({ record }) => !/^\s*#TYPE\s/i.test(record[0]!) && countFilled(record) > 1,
   );
-  const at = found === -1 ? rows.findIndex(({ record }) => record.join("").trim() !== "") : found;
+  // So does the only name that pandas writes after its index.
+  const top = rows[first]?.record;
+  const isIndexed = top?.[0] === "" && countKnown(top) > countKnown(rows[wide]?.record);
+  const at = wide === -1 || isIndexed ? first : wide;
   const { record = [], info } = rows[Math.max(0, at)] ?? {};
   const before = rows[at - 1]?.info;
   // A space beside the delimiter is a part of the value, unless the names have one too.
@@ -105,11 +108,15 @@ function readHeader(
   const cells = parse(bytes.subarray(before?.bytes ?? 0), trimmed)[0]?.record ?? record;
   const trim = cells.join(delimiter).trim() !== record.join(delimiter).trim();
   const names = toNames(cells);
-  const known = findMeanings("column", names, named).filter(Boolean).length;
+  const known = countKnown(cells);
   // With another delimiter than the file's, the quotes of its cells stay in the text.
   const hasStrayQuote = known === 0 && names.some((name) => name.includes('"'));
-  const isDoubtful = found === -1 || names.length < 2 || hasStrayQuote;
+  const isDoubtful = wide === -1 || names.length < 2 || hasStrayQuote;
   const row = Math.max(1, rowOf(info));
-  const rank = isDoubtful ? maxStartChars + row : row;
-  return { dialect: { ...dialect, trim }, names, known, row, rank, before };
+  const missing = findMissing("column", names, named);
+  const rank = row + maxStartChars * ((missing ? 2 : 0) + (isDoubtful ? 1 : 0));
+  return { dialect: { ...dialect, trim }, names, known, missing, row, rank, before };
 }
+
+const countFilled = (cells: readonly string[]): number =>
+  cells.filter((cell) => cell.trim() !== "").length;
