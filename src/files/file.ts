@@ -1,6 +1,6 @@
 import { readTable } from "./csv/csv.ts";
 import type { Choices } from "./fields/ignored.ts";
-import { hasNamed } from "./fields/names.ts";
+import { hasNamed, hasPlainData } from "./fields/names.ts";
 import type { FileFormat, StatedFormat } from "./formats.ts";
 import { InvalidFile, needsFormat } from "./invalid-file.ts";
 import { readJson } from "./json/json-file.ts";
@@ -68,7 +68,8 @@ export async function readFile(
     ...options,
     wholeRow: options.wholeRow && format !== "object",
   });
-  if (choosesColumns && !["csv", "list", "jsonl", "powershell"].includes(format)) {
+  const hasColumns = ["csv", "list", "jsonl", "powershell"].includes(format);
+  if (format === "export" ? hasPlainData(options) : choosesColumns && !hasColumns) {
     throw needsFormat(
       `a file in the format ${format} has no columns to choose: import it without them, or choose the format list`,
     );

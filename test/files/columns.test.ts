@@ -41,11 +41,17 @@ test.each<[string, ReadOptions]>([
   ['\t"Länder, 2027"\ncode\tcountry\nAT\tAustria', named],
   [',"Länder; 2027",\n,,\n,code,country\n,AT,Austria', named],
   ['"Länder,\n2027";\n\nsep=;\ncode;country\nAT;Austria', named],
+  ["Länder, 2027;\ncode;country\nAT;Austria", named],
+  ["Prices | 2027,\nkey,value\nAT,Austria", {}],
+  ["key;value;note\nAT;Austria;x,key,value,ttl", {}],
   ['Maps of 5" disks\ncode,country\nAT,Austria', named],
   ['"code", "country"\n"AT", "Austria"', named],
   // Other columns are data.
   ["code,country,raised_exp,Content Type,metadata\nAT,Austria,12,Blog post,{", named],
   ["code,country,encoding,valid_until,base64\nAT,Austria,hex,2027,iVBORw0KGgo=", named],
+  ["code,country,base64\nAT,Austria,QQ==", named],
+  ['{"key":"AT","value":"Austria","lease":"42"}\n', { otherColumns: "ignore", format: "jsonl" }],
+  ['[{"key":"AT","value":"Austria","metadata_json":"1","expires":1}]', { otherColumns: "ignore" }],
   ["code,country,label,kind\nAT,Austria,name,value", named],
   ["key,value,valid_until,ttl,base64\nAT,Austria,2027,60,true", { otherColumns: "ignore" }],
   ["code,country,\nAT,Austria,1", { ...named, otherColumns: "ignore" }],
@@ -56,6 +62,8 @@ test.each<[string, ReadOptions]>([
 test.each<[string, ReadOptions, string[], string[]]>([
   ["code,country\nAT,Austria", {}, ["code", "country"], ["keyColumn", "valueColumn"]],
   ['"a, b";c;d\n1;2;3', {}, ["a, b", "c", "d"], ["keyColumn", "valueColumn"]],
+  [",value\nAT,Austria", {}, ["column 1", "value"], ["keyColumn"]],
+  ["id;tags\n1;a,name,b", {}, ["id", "tags"], ["keyColumn", "valueColumn"]],
   ["name\tcountry\nAT\tAustria", {}, ["name", "country"], ["valueColumn"]],
   ["key,value\nAT,Austria", { keyColumn: "code" }, ["key", "value"], ["keyColumn"]],
   ['[{"code":"AT","value":"Austria"}]', {}, ["code", "value"], ["keyColumn"]],
@@ -69,6 +77,12 @@ test.each<[string, ReadOptions, string]>([
   ['{"a":"1"}', { ...named, format: "object" }, "the format object has no columns"],
   ['{"header":{},"kvs":[{"key":"YQ=="}]}', { keyColumn: "key" }, "the format etcd has no columns"],
   ["code,country\nAT,Austria", { ...named, wholeRow: true }, "either one column or the whole row"],
+  [
+    '{"format":"quorumkv-export","version":1}\n{"done":true,"count":0}',
+    { otherColumns: "ignore" },
+    "the format export has no columns",
+  ],
+  ["code,country,base64\nAT,QQ==,VERDADERO", named, "must be true or false"],
   ["code,a,a\nAT,1,2", { keyColumn: "code", wholeRow: true }, 'has two columns "a"'],
   [
     '[{"key":"a","flags":0,"value":"MQ=="}]',
@@ -155,12 +169,15 @@ test("records can differ in the case of the usual names, and in their optional f
   ]);
 });
 
-test("a line that is too long to be parsed is refused if fields are chosen", async () => {
-  const file = `{"key":"a","value":"1"}\n{"key":"b","value":"${"x".repeat(5000)}"}`;
-  await expect(read(file, { wholeRow: true, maxChars: 100 }, 5000)).rejects.toThrow(
-    "line 2: is too long",
-  );
-});
+test.each<ReadOptions>([{ wholeRow: true }, { otherColumns: "ignore" }])(
+  "a line that is too long to be parsed is refused with %j",
+  async (options) => {
+    const file = `{"key":"a","value":"1"}\n{"key":"b","value":"${"x".repeat(5000)}"}`;
+    await expect(read(file, { ...options, maxChars: 100 }, 5000)).rejects.toThrow(
+      "line 2: is too long",
+    );
+  },
+);
 
 test("numbers and flags in chosen fields are read as they are written", async () => {
   const file = '[{"id":1,"price":1.10},{"id":12345678901234567891,"price":false}]';

@@ -26,6 +26,9 @@ test.each<[string, ReadOptions, string]>([
     { wholeRow: true, otherColumns: "use" },
     '{"key":"a","base64":"true","content_type":"x"}',
   ],
+  [",id\n0,a", rows, '{"column 1":"0","id":"a"}'],
+  [",n\na,1", { ...rows, keyColumn: "column 1" }, '{"column 1":"a","n":"1"}'],
+  [",Title\n,n,m\na,1,2", { ...rows, keyColumn: "column 1" }, '{"column 1":"a","n":"1","m":"2"}'],
   ["id\na", rows, '{"id":"a"}'],
 ])("%j with %j has the value %s", async (file, options, value) => {
   expect(await read(file, options)).toEqual({ keys: [typed(value)], warnings: {} });
@@ -34,6 +37,11 @@ test.each<[string, ReadOptions, string]>([
 test("a record's own content type wins", async () => {
   const record = { key: "a", value: {}, content_type: "application/geo+json" };
   expect((await read(JSON.stringify([record]))).keys).toEqual([{ ...record, value: "{}" }]);
+});
+
+test("a whole row can have one cell with another delimiter in it", async () => {
+  const { keys } = await read("id\na;b", rows);
+  expect(keys).toEqual([typed('{"id":"a;b"}', "a;b")]);
 });
 
 test("a setting with the name done is no last line of an export", async () => {
@@ -53,6 +61,7 @@ test.each<[string, ReadOptions, string]>([
   ['{"cfg":{"n":1}}', {}, "choose the format object"],
   ['{"count":1,"users":[{"id":"a"}]}', {}, "choose the format object"],
   ['{"a":{"value":"1"},"b":{"n":1}}', object, "store the whole row"],
+  ['[{"key":"a","value":0,"value_b64":"QQ=="}]', {}, "has both value and value_b64"],
   ['{"a":}', {}, "is not valid JSON"],
   ['[{"key":"a","value":1234,"base64":true}]', {}, "must be of type string"],
   ['[{"key":"a","value":1234}]', { format: "consul" }, "must be base64"],

@@ -2,12 +2,16 @@ import { parseExactJson } from "../../protocol/json/text.ts";
 import { quoteValue } from "../../protocol/json/quote.ts";
 import { maxTtlMs } from "../../protocol/limits.ts";
 import { readTime, readTtl } from "./expiry.ts";
-import { canBeFlag, checkIgnored, type Choices } from "./ignored.ts";
+import { checkIgnored, type Choices } from "./ignored.ts";
 import { isBrokenJson, type TypedValue } from "./json-value.ts";
 import { type Field, type Fields, hasNamed, type Meaning } from "./names.ts";
 import { without } from "../dumps/base64.ts";
 import { InvalidFile, refuseExcess } from "../invalid-file.ts";
 import type { ImportSummary } from "../report/report.ts";
+
+/** Other text is data in base64. Spreadsheets translate true, as into VERDADEIRO. */
+const canBeFlag = ({ value }: Field): boolean =>
+  typeof value !== "string" || /^\s*(?:\p{L}{1,10}|[^=]{1,7})\s*$/u.test(value);
 
 /** Sorts the content of a row or object by its meanings, and reports what has none. */
 export function toFields(
@@ -68,10 +72,10 @@ function readText(fields: Fields, meaning: "key" | "value" | "value_b64"): strin
 function readValue(fields: Fields): TypedValue {
   const { value, value_b64: base64 } = fields;
   const isEncoded = readFlag(fields);
-  if (value?.value && base64?.value) {
+  if ((value?.json ?? value?.value) && base64?.value) {
     throw new InvalidFile(`has both ${value.name} and ${base64.name}: leave one of them empty`);
   }
-  if (value?.json !== undefined && !isEncoded && !base64?.value) {
+  if (value?.json !== undefined && !isEncoded) {
     return { value: value.json, content_type: "application/json" };
   }
   if (base64 !== undefined && !value?.value) {
@@ -89,7 +93,9 @@ function readFlag({ base64: field }: Fields): boolean {
   const text = typeof field.value === "string" ? field.value.trim() : JSON.stringify(field.value);
   if (/^(?:true|t|yes|y|1)$/i.test(text)) return true;
   if (/^(?:false|f|no|n|0)$/i.test(text)) return false;
-  throw new InvalidFile(`${field.name} is ${quoteValue(field.value)}, but must be true or false`);
+  throw new InvalidFile(`${field.name} is ${quoteValue(field.value)}, but must be true or false`, {
+    options: ["otherColumns"],
+  });
 }
 
 function readContentType({ content_type: field }: Fields): object {

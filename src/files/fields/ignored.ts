@@ -72,12 +72,10 @@ function statesTime({ name, value }: Field, fields: Fields): boolean {
   return !Object.entries(fields).some(([meaning, each]) => isTime(meaning) && isSet(each));
 }
 
-/** A longer text is no flag, but other data in base64. */
-export const canBeFlag = ({ value }: Field): boolean => /^.{1,7}$/.test(toText(value));
-
-function statesEncoding(field: Field, fields: Fields): boolean {
-  const { name, value } = field;
-  const isFlag = canBeFlag(field) && /b(?:ase)?64|\b(?:encoded|binary)\b/.test(toWords(name));
+function statesEncoding({ name, value }: Field, fields: Fields): boolean {
+  // A longer text is no flag, but other data in base64.
+  const isFlag =
+    /^.{1,7}$/.test(toText(value)) && /b(?:ase)?64|\b(?:encoded|binary)\b/.test(toWords(name));
   const isName = /enc|format|type/i.test(name) && encodingName.test(toText(value));
   return (isFlag || isName) && !fields.base64 && !fields.value_b64?.value && !meaningOf(name);
 }

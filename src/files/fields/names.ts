@@ -80,6 +80,10 @@ export interface NamedColumns {
 export const hasNamed = (named: NamedColumns): boolean =>
   (named.keyColumn ?? named.valueColumn) !== undefined || named.wholeRow === true;
 
+/** True if the user has said that fields are data, also if they resemble those of an export. */
+export const hasPlainData = (named: NamedColumns): boolean =>
+  hasNamed(named) || named.otherColumns === "ignore";
+
 type Noun = "column" | "field";
 
 /** Returns the meaning of each column or field; null for those that are data. */

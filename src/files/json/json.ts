@@ -2,7 +2,7 @@ import { parseExactJson } from "../../protocol/json/text.ts";
 import { leaseIdPattern } from "../../protocol/limits.ts";
 import { addKeyOf } from "../export-lines.ts";
 import { toLine, withJson } from "../fields/fields.ts";
-import { findMissing, hasNamed, meaningOf } from "../fields/names.ts";
+import { findMissing, hasNamed, hasPlainData, meaningOf } from "../fields/names.ts";
 import { InvalidFile, withPlace } from "../invalid-file.ts";
 import type { FileLine } from "../text/lines.ts";
 import { type Element, type JsonObject, parseElement } from "./elements.ts";
@@ -19,7 +19,7 @@ export async function* readElements(
 ): AsyncGenerator<FileLine> {
   for await (const { text, place } of elements) {
     if (typeof text !== "string") {
-      if (hasNamed(reader.choices)) throw new InvalidFile(`${place}: ${tooLong}`);
+      if (hasPlainData(reader.choices)) throw new InvalidFile(`${place}: ${tooLong}`);
       addKeyOf(text, reader.report);
       // Only the reader of exports can stream a value. It refuses all fields that an export lacks.
       yield { text, place };
@@ -101,7 +101,7 @@ export function convertRecord(
   reader: RecordReader,
   isLine = false,
 ): string {
-  if (hasNamed(reader.choices)) return convertPair(element, text, reader);
+  if (hasPlainData(reader.choices)) return convertPair(element, text, reader);
   const { key, format, done, lease, lease_ttl: ttl, metadata_json: json } = element;
   if (isLine && key === undefined && (format === "quorumkv-export" || typeof done === "boolean"))
     return text;
