@@ -115,11 +115,11 @@ export function findMeanings(
   });
 }
 
-/** An exact name wins. A record can lack "Price ($)", so symbols count in a field: it is not "Price (€)". */
+/** An exact name wins. A record can lack a field, so symbols count there: "_id" is not "id", nor "Price (€)" "Price ($)". */
 function match(noun: Noun, names: readonly string[], wanted?: string): readonly boolean[] {
   if (wanted === undefined) return [];
   const simplify = (name: string): string =>
-    noun === "column" ? normalize(name) : name.toLowerCase().replaceAll(/[\s_-]/g, "");
+    noun === "column" ? normalize(name) : name.toLowerCase().replaceAll(/\s|(?<!^)[_-]/g, "");
   const isExact = names.includes(wanted) || simplify(wanted) === "";
   return names.map((name) => (isExact ? name === wanted : simplify(name) === simplify(wanted)));
 }
