@@ -59,17 +59,15 @@ export async function readFile(
   const start = await readStart(source);
   const stated = chooseFormat(start, options);
   const report = new ImportSummary();
+  const choices = { ...options, maxChars, format: stated };
   const { format, lines } =
     stated === "csv"
-      ? { format: stated, lines: readTable(source, report, maxChars, options) }
-      : await readJson(source, report, { ...options, maxChars, format: stated });
+      ? { format: stated, lines: readTable(source, report, maxChars, choices) }
+      : await readJson(source, report, choices);
   // The fields of an object are its keys, and their contents its rows.
-  const choosesColumns = hasNamed({
-    ...options,
-    wholeRow: options.wholeRow && format !== "object",
-  });
+  const named = format === "object" ? { keyColumn, valueColumn } : options;
   const hasColumns = ["csv", "list", "jsonl", "powershell"].includes(format);
-  if (format === "export" ? hasPlainData(options) : choosesColumns && !hasColumns) {
+  if (format === "export" ? hasPlainData(options) : hasNamed(named) && !hasColumns) {
     throw needsFormat(
       `a file in the format ${format} has no columns to choose: import it without them, or choose the format list`,
     );

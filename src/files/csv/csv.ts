@@ -22,7 +22,14 @@ import type { FileLine } from "../text/lines.ts";
 import type { TextSource } from "../text/source.ts";
 import type { ImportSummary } from "../report/report.ts";
 import { splitRows } from "./rows.ts";
-import { findHeader, type Parse, type Parsed, rowOf, toNames } from "./table-header.ts";
+import {
+  countFilled,
+  findHeader,
+  type Parse,
+  type Parsed,
+  rowOf,
+  toNames,
+} from "./table-header.ts";
 
 interface Row {
   readonly cells: readonly string[];
@@ -50,11 +57,11 @@ export async function* readTable(
       }
       if (last === null && isRule(cells)) throw new InvalidFile(underlined);
       if (isHeader(cells, columns, choices)) throw new InvalidFile(repeatedHeader);
-      if (cells[0]!.startsWith("\ufeff") || (cells[0] === "sep=" && isEmpty(cells.slice(1)))) {
+      if (cells[0]!.startsWith("\ufeff") || (cells[0] === "sep=" && countFilled(cells) === 1)) {
         throw new InvalidFile(`begins with a byte-order mark or sep=, ${joined}`);
       }
       checkCells(columns, cells, choices);
-      last = toFields(readCells(columns, cells, report), report, "csv", choices);
+      last = toFields(readCells(columns, cells, report), report, choices);
       if (choices.wholeRow) last = withJson(last, toJson(columns, cells));
       yield { text: toLine(last, report), place };
     } catch (error) {
@@ -74,8 +81,8 @@ async function* readRows(
   named: NamedColumns,
 ): AsyncGenerator<Row> {
   const parse = (await loadParser()).parse as unknown as Parse;
-  const { dialect, skippedRows } = await findHeader(source, named, parse);
-  let before = skippedRows;
+  const { dialect, lastTitle } = await findHeader(source, named, parse);
+  let before = rowOf(lastTitle);
   for await (const text of splitRows(source, maxRowChars)) {
     let rows: readonly Parsed[];
     try {
@@ -85,7 +92,8 @@ async function* readRows(
       throw explain(error, before);
     }
     for (const { record, info } of rows) {
-      if (isEmpty(record)) continue;
+      // Spreadsheets also save rows without content.
+      if (countFilled(record) === 0) continue;
       yield { cells: record, place: `row ${before + rowOf(info)}` };
     }
     before += countRows(text, rows.at(-1)?.info);
@@ -99,9 +107,6 @@ function countRows(text: string, last: Info | undefined): number {
   if (last === undefined) return lineEnds;
   return rowOf(last) + Math.max(0, lineEnds - 1);
 }
-
-/** Spreadsheets also save rows without content. */
-const isEmpty = (cells: readonly string[]): boolean => cells.every((cell) => cell.trim() === "");
 
 /** Markdown and the tools of some databases have a line below the names. */
 const isRule = (cells: readonly string[]): boolean =>

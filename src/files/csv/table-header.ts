@@ -19,11 +19,18 @@ export interface Parsed {
 
 export type Parse = (bytes: Uint8Array, options: Options) => readonly Parsed[];
 
-export interface Header {
+/** The header that a table has with one delimiter. */
+interface Header {
   /** The options for the parser. */
   readonly dialect: Options;
-  /** The rows that have been taken from the source. */
-  readonly skippedRows: number;
+  readonly lastTitle: Info | undefined;
+  readonly names: readonly string[];
+  /** The number of names that have a meaning. */
+  readonly known: number;
+  readonly missing: InvalidFile | null;
+  readonly row: number;
+  /** The lowest one is the most likely: a row with the key and the value, then a clear one, then the first. */
+  readonly rank: number;
 }
 
 /** A column without a name, like the index that pandas and R write, is called by its position. */
@@ -43,11 +50,12 @@ export async function findHeader(
 ): Promise<Header> {
   const start = (await source.peek(maxStartChars)).slice(0, maxStartChars);
   const bytes = new TextEncoder().encode(start);
-  const { dialect, names, row, before, missing } = delimiters
+  const header = delimiters
     .map((delimiter) => readHeader(bytes, delimiter, named, parse))
     .toSorted(
       (a, b) => a.rank - b.rank || b.known - a.known || b.names.length - a.names.length,
     )[0]!;
+  const { names, row, lastTitle, missing } = header;
   if (missing !== null) {
     const doubt = /\{\s*"/.test(start)
       ? `if the file is JSON, remove the text before it, from ${quoteLine(start)}. As CSV, `
@@ -56,31 +64,18 @@ export async function findHeader(
     throw new InvalidFile(`${doubt}row ${row}: ${cause}`, missing);
   }
   const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
-  source.skip(decoder.decode(bytes.subarray(0, before?.bytes ?? 0)).length);
-  return { dialect, skippedRows: rowOf(before) };
+  source.skip(decoder.decode(bytes.subarray(0, lastTitle?.bytes ?? 0)).length);
+  return header;
 }
 
 export const rowOf = (info?: Info): number => (info ? info.records + info.empty_lines : 0);
 
-interface Reading extends Pick<Header, "dialect"> {
-  readonly names: readonly string[];
-  /** The number of names that have a meaning. */
-  readonly known: number;
-  readonly missing: InvalidFile | null;
-  readonly row: number;
-  /** The lowest one is the most likely: a row that names the key and the value, then an undoubted one, then the first. */
-  readonly rank: number;
-  /** The position after the last title. */
-  readonly before: Info | undefined;
-}
-
-/** Returns the header that the table has with this delimiter. */
 function readHeader(
   bytes: Uint8Array,
   delimiter: string,
   named: NamedColumns,
   parse: Parse,
-): Reading {
+): Header {
   const dialect = {
     delimiter,
     record_delimiter: ["\r\n", "\n", "\r"],
@@ -102,10 +97,10 @@ function readHeader(
   const isIndexed = top?.[0] === "" && countKnown(top) > countKnown(rows[wide]?.record);
   const at = wide === -1 || isIndexed ? first : wide;
   const { record = [], info } = rows[Math.max(0, at)] ?? {};
-  const before = rows[at - 1]?.info;
+  const lastTitle = rows[at - 1]?.info;
   // A space beside the delimiter is a part of the value, unless the names have one too.
   const trimmed = { ...lenient, trim: delimiter !== "\t", to: 1 };
-  const cells = parse(bytes.subarray(before?.bytes ?? 0), trimmed)[0]?.record ?? record;
+  const cells = parse(bytes.subarray(lastTitle?.bytes ?? 0), trimmed)[0]?.record ?? record;
   const trim = cells.join(delimiter).trim() !== record.join(delimiter).trim();
   const names = toNames(cells);
   const known = countKnown(cells);
@@ -115,8 +110,8 @@ function readHeader(
   const row = Math.max(1, rowOf(info));
   const missing = findMissing("column", names, named);
   const rank = row + maxStartChars * ((missing ? 2 : 0) + (isDoubtful ? 1 : 0));
-  return { dialect: { ...dialect, trim }, names, known, missing, row, rank, before };
+  return { dialect: { ...dialect, trim }, names, known, missing, row, rank, lastTitle };
 }
 
-const countFilled = (cells: readonly string[]): number =>
+export const countFilled = (cells: readonly string[]): number =>
   cells.filter((cell) => cell.trim() !== "").length;

@@ -14,18 +14,13 @@ const canBeFlag = ({ value }: Field): boolean =>
   typeof value !== "string" || /^\s*(?:\p{L}{1,10}|[^=]{1,7})\s*$/u.test(value);
 
 /** Sorts the content of a row or object by its meanings, and reports what has none. */
-export function toFields(
-  all: readonly Field[],
-  report: ImportSummary,
-  format: "csv" | "list",
-  choices: Choices,
-): Fields {
+export function toFields(all: readonly Field[], report: ImportSummary, choices: Choices): Fields {
   const fields: Partial<Record<Meaning, Field>> = {};
   const isData = (field: Field): boolean =>
     !field.meaning || (field.meaning === "base64" && hasNamed(choices) && !canBeFlag(field));
   for (const field of all) if (!isData(field)) fields[field.meaning!] = field;
   for (const field of all.filter(isData)) {
-    checkIgnored(field, fields, format, choices);
+    checkIgnored(field, fields, choices);
     if (!choices.wholeRow) report.ignore(field.name);
   }
   return fields;

@@ -12,7 +12,7 @@ import {
 } from "./names.ts";
 
 export interface Choices extends NamedColumns {
-  /** The format that the user has stated. */
+  /** Undefined for JSON whose format the user has not stated. */
   readonly format?: StatedFormat | undefined;
   /** True if the file can only be for Workers KV, which ignores unknown fields. */
   readonly isBulkFile?: boolean;
@@ -29,12 +29,7 @@ const encodingName = /^(?:b(?:ase)?\W?(?:16|32|64)|hex$)/i;
  *
  * @throws InvalidFile if it may change when the key expires, or how the value is decoded.
  */
-export function checkIgnored(
-  field: Field,
-  fields: Fields,
-  format: "csv" | "list",
-  choices: Choices,
-): void {
+export function checkIgnored(field: Field, fields: Fields, choices: Choices): void {
   if (choices.isBulkFile === true || choices.otherColumns === "ignore" || !isSet(field)) return;
   const name = quoteValue(field.name);
   const refuse = (advice: string): never => {
@@ -42,9 +37,9 @@ export function checkIgnored(
     throw new InvalidFile(message, { options: ["otherColumns"] });
   };
   const isNamed = hasNamed(choices);
-  if (!isNamed && statesEncoding(field, fields) && !(format === "list" && choices.format)) {
+  if (!isNamed && (choices.format ?? "csv") === "csv" && statesEncoding(field, fields)) {
     const message = `${name} is ${quoteValue(field.value)}, so the value may be encoded: say whether to decode it in a column or field base64 with true or false`;
-    if (format === "csv") throw new InvalidFile(message);
+    if (choices.format === "csv") throw new InvalidFile(message);
     throw needsFormat(`${message}; to store keys and values as they are, choose the format list`);
   }
   // In a table that was not made for a store, this can be the TTL of a DNS record, or the expiry of milk.
@@ -77,7 +72,7 @@ function statesEncoding({ name, value }: Field, fields: Fields): boolean {
   const isFlag =
     /^.{1,7}$/.test(toText(value)) && /b(?:ase)?64|\b(?:encoded|binary)\b/.test(toWords(name));
   const isName = /enc|format|type/i.test(name) && encodingName.test(toText(value));
-  return (isFlag || isName) && !fields.base64 && !fields.value_b64?.value && !meaningOf(name);
+  return (isFlag || isName) && !fields.base64 && !fields.value_b64?.value;
 }
 
 const isSet = ({ value }: Field): boolean =>

@@ -43,7 +43,7 @@ export class RecordReader {
       const exact = (parseExactJson(text) as JsonObject)[name];
       return { name, meaning, value: isLiteral ? JSON.stringify(exact) : exact };
     });
-    return toFields(all, this.report, "list", this.choices);
+    return toFields(all, this.report, this.choices);
   }
 
   /** Gives a field the role of the key or the value. Returns true if the user has chosen it. */
