@@ -29,6 +29,7 @@ test.each<[string, ReadOptions, string]>([
   [",id\n0,a", rows, '{"column 1":"0","id":"a"}'],
   [",n\na,1", { ...rows, keyColumn: "column 1" }, '{"column 1":"a","n":"1"}'],
   [",Title\n,n,m\na,1,2", { ...rows, keyColumn: "column 1" }, '{"column 1":"a","n":"1","m":"2"}'],
+  ["id,\na,1", rows, '{"id":"a","column 2":"1"}'],
   ["id\na", rows, '{"id":"a"}'],
 ])("%j with %j has the value %s", async (file, options, value) => {
   expect(await read(file, options)).toEqual({ keys: [typed(value)], warnings: {} });

@@ -92,10 +92,9 @@ function readHeader(
   const wide = rows.findIndex(
     ({ record }) => !/^\s*#TYPE\s/i.test(record[0]!) && countFilled(record) > 1,
   );
-  // So does the only name that pandas writes after its index.
-  const top = rows[first]?.record;
-  const isIndexed = top?.[0] === "" && countKnown(top) > countKnown(rows[wide]?.record);
-  const at = wide === -1 || isIndexed ? first : wide;
+  // So does the name in a table that has only one, as pandas writes it after its index.
+  const isFirst = wide === -1 || countKnown(rows[first]?.record) > countKnown(rows[wide]?.record);
+  const at = isFirst ? first : wide;
   const { record = [], info } = rows[Math.max(0, at)] ?? {};
   const lastTitle = rows[at - 1]?.info;
   // A space beside the delimiter is a part of the value, unless the names have one too.
