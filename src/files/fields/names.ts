@@ -80,6 +80,10 @@ export interface NamedColumns {
 export const hasNamed = (named: NamedColumns): boolean =>
   (named.keyColumn ?? named.valueColumn) !== undefined || named.wholeRow === true;
 
+/** True if the user has said that fields are data, also if they resemble those of an export. */
+export const hasPlainData = (named: NamedColumns): boolean =>
+  hasNamed(named) || named.otherColumns === "ignore";
+
 type Noun = "column" | "field";
 
 /** Returns the meaning of each column or field; null for those that are data. */
@@ -111,11 +115,11 @@ export function findMeanings(
   });
 }
 
-/** An exact name wins. A record can lack "Price ($)", so symbols count in a field: it is not "Price (€)". */
+/** An exact name wins. A record can lack a field, so symbols count there: "_id" is not "id", nor "Price (€)" "Price ($)". */
 function match(noun: Noun, names: readonly string[], wanted?: string): readonly boolean[] {
   if (wanted === undefined) return [];
   const simplify = (name: string): string =>
-    noun === "column" ? normalize(name) : name.toLowerCase().replaceAll(/[\s_-]/g, "");
+    noun === "column" ? normalize(name) : name.toLowerCase().replaceAll(/\s|(?<!^)[_-]/g, "");
   const isExact = names.includes(wanted) || simplify(wanted) === "";
   return names.map((name) => (isExact ? name === wanted : simplify(name) === simplify(wanted)));
 }
