@@ -20,12 +20,15 @@ export const createProxy = (runtimePort: Promise<number>): Server =>
     void runtimePort.then((port) => new ProxiedConnection(client, port));
   });
 
-/** Ends before the header Accept-Language of a request whose first header is spelled `host`. */
-const nodeRequest = /^[A-Z]+ \S+ HTTP\/1\.1\r\nhost: (?:.+\r\n)+?(?=accept-language:)/;
+/** Ends before the header Accept-Language of a request whose first headers are spelled `host` and `connection`. */
+const nodeRequest =
+  /^[A-Z]+ \S+ HTTP\/1\.1\r\nhost: .+\r\nconnection: (?:.+\r\n)+?(?=[Aa]ccept-[Ll]anguage:)/;
 
 /**
  * Node's `fetch` sends only headers that a web page can send too, but it spells `Host` in lower case, which a page cannot
  * choose. workerd hides the spelling. So this renames the header for which browser-hosts.ts would refuse the request.
+ * Another proxy can change the spelling, so the order counts too: browsers that let a page choose its User-Agent send
+ * `Connection` later.
  */
 function markNodeRequest(chunk: Buffer): void {
   const [before] = nodeRequest.exec(chunk.toString("latin1", 0, 16_384)) ?? [];

@@ -182,12 +182,16 @@ test("Node's fetch is served under any host name, but not a page that sends the 
     const response = await fetch(`http://kv.test:${port}/`, { method, dispatcher } as RequestInit);
     expect(response.status).toBe(200);
   }
+  const translated = { headers: { "Accept-Language": "de" }, dispatcher } as RequestInit;
+  expect.soft((await fetch(`http://kv.test:${port}/`, translated)).status).toBe(200);
   await dispatcher.destroy();
 
-  const page = connect(port, "127.0.0.1");
   const chosen = "user-agent: node\r\naccept-language: *\r\naccept: */*";
-  page.write(
-    `GET / HTTP/1.1\r\nHost: kv.test\r\n${chosen}\r\nAccept-Encoding: gzip, deflate\r\nConnection: close\r\n\r\n`,
-  );
-  expect(await text(page)).toMatch(/^HTTP\/1.1 403/);
+  const headers = `Host: kv.test\r\n${chosen}\r\nAccept-Encoding: gzip, deflate\r\nConnection: close`;
+  // The proxy of a development server passes the names on in lower case.
+  for (const sent of [headers, headers.toLowerCase()]) {
+    const page = connect(port, "127.0.0.1");
+    page.write(`GET / HTTP/1.1\r\n${sent}\r\n\r\n`);
+    expect(await text(page)).toMatch(/^HTTP\/1.1 403/);
+  }
 });
