@@ -6,7 +6,7 @@ import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
 import { inRoot } from "../support/imports.ts";
 
 const contents = `
-  import { WorkerEntrypoint } from "cloudflare:workers";
+  import { DurableObject, WorkerEntrypoint } from "cloudflare:workers";
   import { NonRetryableError as WorkflowError } from "cloudflare:workflows";
   import { hasCode, isRetryable, QuorumKVError } from "./client/error.ts";
   import { QuorumKV } from "./client/index.ts";
@@ -28,6 +28,18 @@ const contents = `
     }
   }
 
+  export class Gateway extends DurableObject {
+    async fetch() {
+      await this.ctx.blockConcurrencyWhile(() => Promise.reject(errors.conflict()));
+    }
+  }
+
+  export class Stream extends WorkerEntrypoint {
+    fetch() {
+      return new Response(new ReadableStream({ pull: (body) => body.error(errors.conflict()) }), { status: 502 });
+    }
+  }
+
   export default {
     async fetch(request, env, { exports }) {
       const found = {};
@@ -41,8 +53,11 @@ const contents = `
         };
         found[name] = Object.keys(checks).filter((each) => checks[each]);
       }
-      const kv = new QuorumKV(exports.Seats, { retryMs: 0 });
-      found.put = await kv.put("a", "1").catch(({ code, outcome }) => [code, outcome]);
+      const bindings = { put: exports.Seats, reset: env.GATEWAY.getByName("a"), body: exports.Stream };
+      for (const name in bindings) {
+        const kv = new QuorumKV(bindings[name], { retryMs: 0 });
+        found[name] = await kv.put("a", "1").catch(({ code, outcome }) => [code, outcome]);
+      }
       return Response.json(found);
     },
   };`;
@@ -63,6 +78,7 @@ test("An error keeps its kind across RPC, and a binding's error is no result of 
       handleStructuredLogs: () => {},
       modules: [{ type: "ESModule", path: "worker.mjs", contents: outputFiles[0]!.text }],
       compatibilityDate,
+      durableObjects: { GATEWAY: "Gateway" },
     }),
   );
   onTestFinished(() => miniflare.dispose());
@@ -72,5 +88,7 @@ test("An error keeps its kind across RPC, and a binding's error is no result of 
     final: ["NonRetryableError"],
     foreign: [],
     put: ["connection_failed", "unknown"],
+    reset: ["connection_failed", "unknown"],
+    body: ["connection_failed", "unknown"],
   });
 });
