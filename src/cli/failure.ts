@@ -40,11 +40,15 @@ export const withoutSecrets = (message: string): string =>
     .replace(/^(unknown option '[^=']*)=.*'/s, "$1'")
     .replaceAll(/(?<=\/\/|url=)(?!\w+:\/\/)(?:\S*@)?([^\s?#']*)[^\s']*/g, "$1");
 
-/** @param isUsage true to include addresses without a scheme, which other messages could confuse with a key like `user:ann@example.com`. */
-const withoutPasswords = (message: string, isUsage: boolean): string =>
-  (isUsage ? message.replaceAll(/(?<=\w):(?!\/\/|\d+\/)\S+@/g, ":…@") : message).replaceAll(
-    /(?<=:\/\/[^\s/:]*):(?!\d+\/)\S+@/g,
-    ":…@",
+/**
+ * The store shortens the values that it quotes, so `…` can end a password too.
+ *
+ * @param isAboutArgument true to include addresses without a scheme, which other messages could confuse with a key like `user:ann@example.com`.
+ */
+const withoutPasswords = (message: string, isAboutArgument: boolean): string =>
+  (isAboutArgument ? message.replaceAll(/(?<=\w):(?!\/\/|\d+\/)\S+@/g, ":…@") : message).replaceAll(
+    /(?<=:\/\/[^\s/:]*):(?!\d+\/)(?:\S+(@)|\S+…)/g,
+    ":…$1",
   );
 
 /** The description of an error, and the exit code. */
@@ -59,7 +63,12 @@ export interface Report {
 export function describeError(thrown: unknown, options: readonly string[] = []): Report {
   // An error can quote any argument or environment variable, into which an address may have slipped.
   const { exitCode, problem, ...report } = toReport(thrown, options);
-  const hide = (text: string): string => withoutPasswords(text, exitCode === exitCodes.usage);
+  const isAboutArgument =
+    exitCode === exitCodes.usage ||
+    problem["code"] === "backup_not_found" ||
+    (problem["code"] === "bad_body" && !("imported" in problem)) ||
+    "syscall" in Object((thrown as Error | null)?.cause);
+  const hide = (text: string): string => withoutPasswords(text, isAboutArgument);
   const message = hide(report.message);
   return { exitCode, message, problem: { ...problem, detail: hide(String(problem["detail"])) } };
 }

@@ -51,9 +51,22 @@ test.each([
   "backup verify https://app:secret@files.test/a",
   "dev --allow-host app:secret@kv.test",
   "help https://app:secret@store.test",
+  "import app:secret@files.test/a.csv",
+  "export --output app:secret@files.test/a.csv",
+  "backup verify app:secret@files.test",
+  "ns list --prefix https://app:secret@store.test",
+  "ns list --prefix app:secret@store.test",
+  "ns create a --regions app:secret@store.test",
 ])("%s does not show the password", async (line) => {
   const { stderr } = await new CliUnderTest().run(line.split(" "));
   expect(stderr).toContain(".test");
+  expect(stderr).not.toContain("secret");
+});
+
+test("a password stays hidden in a value that the store has shortened", async () => {
+  const address = `https://app:${"secret".repeat(12)}@store.test`;
+  const { stderr } = await new CliUnderTest().run(["ns", "create", "a", "--placement", address]);
+  expect(stderr).toContain("https://app:…");
   expect(stderr).not.toContain("secret");
 });
 
