@@ -19,24 +19,27 @@ const contents = `
     foreign: () => new WorkflowError("of another package"),
   };
 
+  // The runtime treats an error with the field \`retryable: true\` as a lost connection.
+  const failureOf = ({ url }) => errors[new URL(url).pathname.split("/").at(-1)]();
+
   export class Seats extends WorkerEntrypoint {
     fail(name) {
       throw errors[name]();
     }
-    fetch() {
-      throw errors.conflict();
+    fetch(request) {
+      throw failureOf(request);
     }
   }
 
   export class Gateway extends DurableObject {
-    async fetch() {
-      await this.ctx.blockConcurrencyWhile(() => Promise.reject(errors.conflict()));
+    async fetch(request) {
+      await this.ctx.blockConcurrencyWhile(() => Promise.reject(failureOf(request)));
     }
   }
 
   export class Stream extends WorkerEntrypoint {
-    fetch() {
-      return new Response(new ReadableStream({ pull: (body) => body.error(errors.conflict()) }), { status: 502 });
+    fetch(request) {
+      return new Response(new ReadableStream({ pull: (body) => body.error(failureOf(request)) }), { status: 502 });
     }
   }
 
@@ -53,10 +56,12 @@ const contents = `
         };
         found[name] = Object.keys(checks).filter((each) => checks[each]);
       }
-      const bindings = { put: exports.Seats, reset: env.GATEWAY.getByName("a"), body: exports.Stream };
-      for (const name in bindings) {
-        const kv = new QuorumKV(bindings[name], { retryMs: 0 });
-        found[name] = await kv.put("a", "1").catch(({ code, outcome }) => [code, outcome]);
+      found.puts = [];
+      for (const key of ["conflict", "outage"]) {
+        for (const binding of [exports.Seats, env.GATEWAY.getByName(key), exports.Stream]) {
+          const kv = new QuorumKV(binding, { retryMs: 0 });
+          found.puts.push(await kv.put(key, "1").catch(({ code, outcome }) => [code, outcome]));
+        }
       }
       return Response.json(found);
     },
@@ -87,8 +92,6 @@ test("An error keeps its kind across RPC, and a binding's error is no result of 
     outage: ["QuorumKVError", "isRetryable"],
     final: ["NonRetryableError"],
     foreign: [],
-    put: ["connection_failed", "unknown"],
-    reset: ["connection_failed", "unknown"],
-    body: ["connection_failed", "unknown"],
+    puts: Array.from({ length: 6 }, () => ["connection_failed", "unknown"]),
   });
 });
