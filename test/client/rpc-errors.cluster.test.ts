@@ -6,7 +6,7 @@ import { compatibilityDate } from "../../src/cluster/runtime-version.ts";
 import { inRoot } from "../support/imports.ts";
 
 const contents = `
-  import { WorkerEntrypoint } from "cloudflare:workers";
+  import { DurableObject, WorkerEntrypoint } from "cloudflare:workers";
   import { NonRetryableError as WorkflowError } from "cloudflare:workflows";
   import { hasCode, isRetryable, QuorumKVError } from "./client/error.ts";
   import { QuorumKV } from "./client/index.ts";
@@ -19,12 +19,27 @@ const contents = `
     foreign: () => new WorkflowError("of another package"),
   };
 
+  // The runtime treats an error with the field \`retryable: true\` as a lost connection.
+  const failureOf = ({ url }) => errors[new URL(url).pathname.split("/").at(-1)]();
+
   export class Seats extends WorkerEntrypoint {
     fail(name) {
       throw errors[name]();
     }
-    fetch() {
-      throw errors.conflict();
+    fetch(request) {
+      throw failureOf(request);
+    }
+  }
+
+  export class Gateway extends DurableObject {
+    async fetch(request) {
+      await this.ctx.blockConcurrencyWhile(() => Promise.reject(failureOf(request)));
+    }
+  }
+
+  export class Stream extends WorkerEntrypoint {
+    fetch(request) {
+      return new Response(new ReadableStream({ pull: (body) => body.error(failureOf(request)) }), { status: 502 });
     }
   }
 
@@ -41,8 +56,13 @@ const contents = `
         };
         found[name] = Object.keys(checks).filter((each) => checks[each]);
       }
-      const kv = new QuorumKV(exports.Seats, { retryMs: 0 });
-      found.put = await kv.put("a", "1").catch(({ code, outcome }) => [code, outcome]);
+      found.puts = [];
+      for (const key of ["conflict", "outage"]) {
+        for (const binding of [exports.Seats, env.GATEWAY.getByName(key), exports.Stream]) {
+          const kv = new QuorumKV(binding, { retryMs: 0 });
+          found.puts.push(await kv.put(key, "1").catch(({ code, outcome }) => [code, outcome]));
+        }
+      }
       return Response.json(found);
     },
   };`;
@@ -63,6 +83,7 @@ test("An error keeps its kind across RPC, and a binding's error is no result of 
       handleStructuredLogs: () => {},
       modules: [{ type: "ESModule", path: "worker.mjs", contents: outputFiles[0]!.text }],
       compatibilityDate,
+      durableObjects: { GATEWAY: "Gateway" },
     }),
   );
   onTestFinished(() => miniflare.dispose());
@@ -71,6 +92,6 @@ test("An error keeps its kind across RPC, and a binding's error is no result of 
     outage: ["QuorumKVError", "isRetryable"],
     final: ["NonRetryableError"],
     foreign: [],
-    put: ["connection_failed", "unknown"],
+    puts: Array.from({ length: 6 }, () => ["connection_failed", "unknown"]),
   });
 });
