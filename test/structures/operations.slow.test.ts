@@ -189,7 +189,7 @@ test("A burst keeps its order, and its dead letters return with their ids", () =
 test("A job keeps its exact JSON as a dead letter, and after its retry", () =>
   withStore(async ({ kv }) => {
     const raw = queue("raw", z.unknown())(kv);
-    const json = '{"id":12345678901234567890, "2":[1.10,{"data":"\\",}"}],"1":1e2}';
+    const json = '{"id":12345678901234567890, "2":[1.10,{"data":"\\",}"}],"1":1e400}';
     const id = (await raw.enqueue(1))!;
     await kv.put(`raw:data/${id}`, json);
     await raw.drain(giveUp, quiet);
@@ -199,6 +199,19 @@ test("A job keeps its exact JSON as a dead letter, and after its retry", () =>
     await kv.put("raw:dead/without", '{"more":{"data":1}}');
     expect(await raw.retryAll()).toBe(2);
     expect([await kv.get(`raw:data/${id}`), await kv.get("raw:data/other")]).toEqual([json, json]);
+  }));
+
+test("A job keeps its digits when its consumer's schema adds a default", () =>
+  withStore(async ({ kv }) => {
+    const line = z.object({ id: z.number(), size: z.number().default(1) });
+    const orders = queue("orders", z.array(line))(kv);
+    const id = (await orders.enqueue([]))!;
+    // JavaScript cannot tell these ids apart.
+    const lines = ['"id":12345678901234567890', '"id":12345678901234567891,"price":1.10'];
+    await kv.put(`orders:data/${id}`, `[{${lines.join("},{")}}]`);
+    await orders.drain(giveUp, quiet);
+    await orders.retryAll();
+    expect(await kv.get(`orders:data/${id}`)).toBe(`[{"size":1,${lines.join('},{"size":1,')}}]`);
   }));
 
 test("`retryAll` reaches a dead letter behind a full page of malformed ones", () =>
