@@ -170,13 +170,32 @@ test.each([false, true])(
         );
         await world.pause(60_000);
         totals.push((await count(world)).count);
-        expect(earlier).toEqual({ imported: totals.at(-1), isUncertain: false });
+        expect(earlier).toMatchObject({ imported: totals.at(-1), isUncertain: false });
       }
       expect([totals[0]! < totals[1]!, totals[2]]).toEqual([true, totals[1]]);
       const result = await addUpload(connection, upload, { overwrite, earlier });
       expect(result).toMatchObject({ imported: 6000, kept: 0 });
     }),
 );
+
+test("A resumed import stores the last row of a key, and keeps the writes of others", () =>
+  inWorld({ weather: { roundTripMs: () => 400, jitter: 0 } }, async (world) => {
+    const row = (key: string, value: string) => JSON.stringify({ key, value });
+    // The store writes the first 4 MB before it reads on.
+    const lines = [row("twice", "first"), row("edited", "file"), ...linesOf(50, 100_000)];
+    const upload = { bytes: Buffer.from([...lines, row("twice", "last")].join("\n")) };
+    const stop = new AbortController();
+    const control = { signal: stop.signal, onProgress: () => stop.abort() };
+    const earlier = await addUpload(connect(world), upload, control).then(
+      () => expect.unreachable(),
+      (reason: unknown) => (reason as Stopped<ImportEffect>).effect,
+    );
+    expect((await world.succeed("enam", "GET", "/keys/twice")).text).toBe("first");
+    await world.succeed("enam", "PUT", "/keys/edited", { body: "meanwhile" });
+    const result = await addUpload(connect(world), upload, { earlier });
+    expect(result).toMatchObject({ imported: 52, keptNames: ["edited"] });
+    expect((await world.succeed("enam", "GET", "/keys/twice")).text).toBe("last");
+  }));
 
 test("Cancelling stops the store, and counts the keys that it has written", () =>
   inWorld({ weather: { roundTripMs: () => 400, jitter: 0 } }, async (world) => {
@@ -188,6 +207,9 @@ test("Cancelling stops the store, and counts the keys that it has written", () =
     );
     expect(error.cause).toBe(stop.signal.reason);
     await world.pause(60_000);
-    expect(error.effect).toEqual({ imported: (await count(world)).count, isUncertain: false });
+    expect(error.effect).toMatchObject({
+      imported: (await count(world)).count,
+      isUncertain: false,
+    });
     expect(error.effect.imported).toBeLessThan(4000);
   }));
