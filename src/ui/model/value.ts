@@ -69,6 +69,8 @@ export interface Draft {
   readonly expiry: "keep" | "none" | "ttl";
   readonly ttl: string;
   readonly kept: Pick<NewValue, "expires" | "lease">;
+  /** The value with which the change has begun. */
+  readonly source?: StoredValue;
   /** The other client's value, if the user has continued after a conflict. */
   readonly merged?: StoredValue | null;
 }
@@ -112,6 +114,7 @@ export function draftOf(value: StoredValue): Draft {
   const kept = { ...(expires === null ? {} : { expires }), ...(lease === null ? {} : { lease }) };
   return {
     base: revision,
+    source: value,
     body: text?.replaceAll(/\r\n?/g, "\n") ?? bytes,
     lineEnd: lineEndOf(text ?? ""),
     // A number with a content type such as text/plain is only text.

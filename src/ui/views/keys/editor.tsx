@@ -39,7 +39,7 @@ export function Editor(props: EditorProps): VNode {
     setConflict(null);
     const mine = toNewValue(draft);
     try {
-      onSaved(await saveValue(connection, name, mine, base));
+      onSaved(await saveValue(connection, name, mine, base, draft.source));
     } catch (error) {
       if (!hasCode(error, "precondition_failed")) throw error;
       const stored = await loadValue(connection, name, { maxBytes: maxComparedBytes });
