@@ -17,6 +17,7 @@ test("An update keeps the digits of the numbers that it leaves, also in unknown 
 test("A rewrite keeps the digits of the numbers that it leaves", () =>
   withStore(async ({ kv }) => {
     await kv.put("users/a", `{${ids},"years":1}`);
-    await users(kv).rewrite((old) => ({ ids: (old as { ids: number[] }).ids, age: 2 }));
+    const change = (old: unknown) => ({ ids: (old as { ids: number[] }).ids, age: 2 });
+    await users(kv).rewrite({ change });
     expect(await kv.get("users/a")).toBe(`{${ids},"age":2}`);
   }));
