@@ -29,7 +29,7 @@ test("The expiry of a long value changes without its bytes, and only at its revi
   await save({ ...draftOf(touched), expiry: "none" });
   expect((await load()).expires).toBeNull();
 
-  for (const change of [{ metadata: "1" }, { contentType: "" }, { body: bytes.with(-1, 0) }]) {
+  for (const change of [{ metadata: "1" }, { contentType: "" }, { body: bytes.with(999, 0) }]) {
     await save({ ...draftOf(await load()), ...change });
     expect(sent).toBe(bytes.length);
   }
