@@ -23,6 +23,9 @@ interface RequestType {
 const [write, stateRead, otherRead] = ["write", "stateRead", "otherRead"] as const;
 const [isBatchable, lacksRevision, needsData] = [true, true, true] as const;
 
+/** An `openPiece` gets these too, if an earlier attempt of its request has ended the piece. */
+const pieceEnds = ["pieceEnded", "wrongCount", "keysReplaced"] as const;
+
 const requestTypes = {
   get: { kind: stateRead, results: ["value", "absent"], isBatchable },
   list: { kind: stateRead, results: ["listed"], isBatchable },
@@ -54,10 +57,10 @@ const requestTypes = {
   restore: { kind: write, results: ["restored"] },
   openPiece: {
     kind: write,
-    results: ["pieceBegun", "wrongPiece", "restoreFinished", "otherRestore"],
+    results: ["pieceBegun", "wrongPiece", "restoreFinished", "otherRestore", ...pieceEnds],
   },
   stageKeys: { kind: write, results: ["staged"] },
-  endPiece: { kind: write, results: ["pieceEnded", "wrongCount", "keysReplaced"] },
+  endPiece: { kind: write, results: pieceEnds },
   discardRestore: { kind: write, results: ["restoreDiscarded"] },
   retain: { kind: write, results: ["retained"] },
   createNamespace: { kind: write, results: ["namespaceCreated"] },
