@@ -84,13 +84,16 @@ export function noteOwnUrl(env: EdgeBindings, requestUrl: string): void {
 /** The URL under which this Worker was last called; null if that does not matter. */
 export const ownUrlOf = (env: EdgeBindings): string | null => ownUrls.get(env) ?? null;
 
+/** False if the Worker has no binding for objects, which it does not need if all its replicas are in others. */
+export const hasOwnObjects = (env: EdgeBindings): boolean => "REPLICA" in env;
+
 const misconfigured = (reason: string): Problem =>
   new Problem("misconfigured", `${reason}; correct wrangler.toml and deploy again`);
 
 function parseEnv(env: EdgeBindings): Settings {
   try {
     const settings = parseSettings(env);
-    if (settings.remoteReplicas === null && !("REPLICA" in env)) {
+    if (settings.remoteReplicas === null && !hasOwnObjects(env)) {
       throw new Error(
         'the Worker has no Durable Object class Replica: export it from the main module, and add [[migrations]] with tag = "v1" and new_sqlite_classes = ["Replica"]. If the class has another name, or compatibility_date is before 2025-11-17, it also needs the binding REPLICA',
       );

@@ -8,7 +8,13 @@ import type { Deadline } from "../base/deadline.ts";
 import type { ExecutionOptions, RequestDraft } from "../base/draft.ts";
 import { Problem } from "../base/problem.ts";
 import type { Region } from "../base/regions.ts";
-import { type Executed, type Redirected, refuseCreation, type ResultOf } from "../base/result.ts";
+import {
+  type Executed,
+  namespaceNotFound,
+  type Redirected,
+  refuseCreation,
+  type ResultOf,
+} from "../base/result.ts";
 import type { MemberWithStatus, Needed } from "../base/statuses.ts";
 import type { ReplicaDescription, StateRead } from "../protocol/client.ts";
 import type { StatusResult } from "../protocol/management.ts";
@@ -44,13 +50,7 @@ import {
 } from "./calls/status.ts";
 import { emptyBatch, send } from "./calls/transport.ts";
 import { bootstrapRegistry } from "./discovery/bootstrap.ts";
-import {
-  existenceOf,
-  fetchMemberStatuses,
-  fetchMemberStatusesOrThrow,
-  isNotFound,
-  surveyOf,
-} from "./discovery/members.ts";
+import { existenceOf, fetchMemberStatuses, isNotFound, surveyOf } from "./discovery/members.ts";
 import { confirmNoGroup } from "./discovery/no-group.ts";
 import { execute } from "./execute.ts";
 import { accountLimitSince, type CallError, hasMixedReleasesSince } from "./known/call-errors.ts";
@@ -178,8 +178,12 @@ export class Group {
   ): Promise<MemberWithStatus[]> {
     const call: StatusCall =
       typeof ask === "string" ? statusCalls[ask] : (_, id, deadline) => ask(id, deadline);
-    const fetchAll = mustExist ? fetchMemberStatusesOrThrow : fetchMemberStatuses;
-    return fetchAll(this[inside], timeoutMs, call, needed);
+    const fetching = fetchMemberStatuses(this[inside], timeoutMs, call, needed);
+    if (!mustExist) return fetching;
+    return fetching.then((members) => {
+      if (this.isNotFoundIn(members)) throw namespaceNotFound(this.namespace);
+      return members;
+    });
   }
 
   /** Returns the status of one replica with its metrics, without waking it. */
@@ -305,11 +309,6 @@ export class Group {
   /** The same object for all requests, until the isolate forgets the namespace. */
   get cacheKey(): WeakKey {
     return this[inside].known;
-  }
-
-  /** False if the Worker has no binding for objects, which it does not need if all its replicas are in others. */
-  get hasOwnObjects(): boolean {
-    return this[inside].hasOwnObjects;
   }
 
   /** True if this request may wait for a call of another one, and the other way round. */

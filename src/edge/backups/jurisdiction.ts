@@ -7,7 +7,7 @@ import {
   type ReplicaCall,
 } from "../../protocol/replica-call.ts";
 import { anyRegion } from "../../protocol/settings.ts";
-import type { EdgeBindings } from "../../base/bindings.ts";
+import { type EdgeBindings, hasOwnObjects } from "../../base/bindings.ts";
 import { Problem, type ProblemCode } from "../../base/problem.ts";
 import { refuseCreation } from "../../base/result.ts";
 import { bucketOrThrow } from "./bucket.ts";
@@ -52,10 +52,10 @@ export async function writePart(
 
 /** Calls the object of this Worker that writes the backups of the namespace in its jurisdiction. */
 export function callWriter(
-  { env, namespace, hasOwnObjects }: Group,
+  { env, namespace }: Group,
   call: Pick<ReplicaCall, "path" | "body">,
 ): Promise<Response> {
-  if (!hasOwnObjects) {
+  if (!hasOwnObjects(env)) {
     const detail = `the Worker has no Durable Object class Replica, which the backups of ${namespace} need`;
     throw new Problem("misconfigured", detail);
   }

@@ -9,6 +9,7 @@ import { cleanUpAfter, deleteAbandoned } from "./cleanup.ts";
 import { callWriter, writePart } from "./jurisdiction.ts";
 import { type BackupOrigin, type BackupStep, type WriteLimits, writeLimits } from "./writer.ts";
 import type { Group } from "../../routing/group.ts";
+import { hasOwnObjects } from "../../base/bindings.ts";
 
 /** For what a backup writes in the first invocation, which may have several to make. */
 const ownLimits: WriteLimits = { ...writeLimits, step: 32 * 1024 * 1024 };
@@ -35,10 +36,10 @@ export const stoppingLimitIn = (error: unknown, group: Group): string | null =>
 
 /** Does for a backup on request what no cron trigger may do: deletes abandoned backups now, and this one later (cleanup.ts). */
 export async function planCleanup(group: Group, bucket: R2Bucket): Promise<void> {
-  const { namespace, hasOwnObjects } = group;
+  const { env, namespace } = group;
   const steps = [
     readCatalog(bucket, namespace).then((catalog) => deleteAbandoned(bucket, namespace, catalog)),
-    ...(hasOwnObjects
+    ...(hasOwnObjects(env)
       ? [callWriter(group, { path: backupCleanupPath }).then((response) => response.text())]
       : []),
   ];

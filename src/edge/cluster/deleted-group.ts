@@ -14,7 +14,7 @@ import type { Group } from "../../routing/group.ts";
 /** The longest pause between two polls, in ms. */
 const maxBackoffMs = 100;
 
-/** Like `isNotFound`, but false for a deleted namespace if `mayBeDeleted` is true. */
+/** Like `Group.isNotFoundIn`, but false for a deleted namespace if `mayBeDeleted` is true. */
 export const isGroupMissing = (
   group: Group,
   members: readonly MemberWithStatus[],

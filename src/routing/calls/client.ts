@@ -190,9 +190,4 @@ export class ReplicaGroupClient {
   get bootstrapReplicaId(): string {
     return this.members[0]!.id;
   }
-
-  /** False if the Worker has no binding for objects, which it does not need if all its replicas are in others. */
-  get hasOwnObjects(): boolean {
-    return "REPLICA" in this.env;
-  }
 }

@@ -21,7 +21,6 @@ import { findRelay } from "../calls/find-relay.ts";
 import { reaches, waitOrLeaveOut } from "../calls/lateness.ts";
 import { fetchStatus, type StatusCall } from "../calls/status.ts";
 import { manage } from "../calls/management.ts";
-import { namespaceNotFound } from "../../base/result.ts";
 import { askSignposts } from "./signposts.ts";
 import { Survey } from "./survey.ts";
 import {
@@ -205,18 +204,6 @@ function repairReferrals(
       manage(group, id, "retire", request, new Deadline(statusTimeoutMs)).catch(() => null),
     );
   }
-}
-
-/** Like `fetchMemberStatuses`, but throws a Problem if the namespace does not exist. */
-export async function fetchMemberStatusesOrThrow(
-  group: ReplicaGroupClient,
-  timeoutMs: number,
-  fetchOne?: StatusCall,
-  needed?: Needed,
-): Promise<MemberWithStatus[]> {
-  const members = await fetchMemberStatuses(group, timeoutMs, fetchOne, needed);
-  if (isNotFound(group, members)) throw namespaceNotFound(group.namespace);
-  return members;
 }
 
 export function surveyOf(group: ReplicaGroupClient, members: readonly MemberWithStatus[]): Survey {

@@ -86,7 +86,7 @@ export const mutants: readonly Mutant[] = [
     name: "no-cleanup-alarm",
     what: "a backup on request sets no alarm",
     in: "planCleanup",
-    find: "hasOwnObjects ?",
+    find: "hasOwnObjects(env) ?",
     replace: "false ?",
     caughtBy: "test/service/data/abandoned-backups.slow.test.ts",
     named: "without any request",
