@@ -157,6 +157,7 @@ test.each([
   ["&restore=r&piece=1&backup=a", "backup must be namespace and id"],
   ["&restore=r&piece=1&backup=a/b/c", "backup must be namespace and id"],
   ["&restore=r&piece=1&backup=../x", "namespace"],
+  ["&restore=r&piece=1&backup=eu.orders/b", "must stay in the jurisdiction eu"],
   ["&backup=a/b", "backup needs replace, restore and piece"],
 ])("?replace%s is rejected", async (query, detail) => {
   const store = new BackupsUnderTest();
