@@ -57,6 +57,21 @@ describe.skipIf(browserPath === null)("The dashboard", () => {
     return promise;
   };
 
+  test("shows one error if both a load and the action of a dialog fail", async () => {
+    const { page } = dashboard;
+    await fill("errors", rows("a", 1));
+    await edit("#/errors/keys?key=a0");
+    await button("Delete").waitFor();
+    const fail = (body: string) => (route: Route) => route.fulfill({ status: 418, body });
+    await page.route(/errors\/history$/, fail("no history"));
+    await button("Delete").click();
+    await dialog().getByText("no history").waitFor();
+    await page.route(/errors\/keys\/a0$/, fail("no deletion"));
+    await submit();
+    await see("no deletion");
+    expect(await dialog().getByRole("alert").count()).toBe(1);
+  });
+
   test("counts the keys of all attempts of an import, and keeps Cancel in view", async () => {
     const { page } = dashboard;
     const kv = await dashboard.createNamespace("resumed");

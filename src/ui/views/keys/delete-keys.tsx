@@ -23,6 +23,9 @@ interface DeleteKeysProps {
 const describe = ({ deleted, isUncertain }: Deletion): string =>
   `Deleted ${isUncertain ? "at least " : ""}${formatCount(deleted, "key")}`;
 
+const interleavedWarning =
+  "The namespace changed meanwhile, so an undo lacks any value that was both written and deleted in that time.";
+
 /** Deletes all keys with a prefix. */
 export function DeleteKeysDialog({ namespace, prefix, onClose }: DeleteKeysProps): VNode {
   const { store, notify } = useApp();
@@ -47,7 +50,8 @@ export function DeleteKeysDialog({ namespace, prefix, onClose }: DeleteKeysProps
       const deletion = await resume(prefix, show, (control) =>
         deleteRange(connection, prefix, { ...control, confirmed }),
       );
-      notify(describe(deletion));
+      const isUndoPartial = deletion.isInterleaved && deletion.undoRevision !== null;
+      notify(describe(deletion) + (isUndoPartial ? `. ${interleavedWarning}` : ""));
     } catch (reason) {
       reload();
       if (!(causeOf(reason) instanceof AdminError)) throw reason;
