@@ -31,13 +31,13 @@ test.each([
 });
 
 test("no advice in the source of the Worker keeps its HTTP method or path", () => {
-  const edge = join(import.meta.dirname, "../../../src/edge");
+  const source = join(import.meta.dirname, "../../../src");
   const http = /\b(?:GET|PUT|POST|DELETE) [/…t]| \/v1\/ns\//;
-  const advice = ["backups", "cluster", "group", "namespaces"]
+  const advice = ["edge/backups", "edge/cluster", "edge/namespaces", "base", "routing"]
     .flatMap((folder) =>
-      readdirSync(join(edge, folder), { recursive: true, encoding: "utf8" })
+      readdirSync(join(source, folder), { recursive: true, encoding: "utf8" })
         .filter((name) => name.endsWith(".ts"))
-        .flatMap((name) => readFileSync(join(edge, folder, name), "utf8").split("\n")),
+        .flatMap((name) => readFileSync(join(source, folder, name), "utf8").split("\n")),
     )
     .filter((line) => !/^\s*(?:\/[/*]|\*)/.test(line) && http.test(line))
     .map((line) => line.replace(/["`],?;?$/, ""));

@@ -1,5 +1,4 @@
-import { mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
-import files from "node:fs/promises";
+import files, { mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,7 +10,7 @@ import { writeOutput } from "../../../src/cli/terminal/output.ts";
 test("--output follows no link that the kernel refuses to follow", async () => {
   // `vi.mock` would miss a module that an earlier test file has loaded.
   const refusal = Object.assign(new Error("EACCES"), { code: "EACCES" });
-  const stat = vi.spyOn(files, "stat").mockRejectedValue(refusal);
+  const stat = vi.spyOn(files, "statSync").mockThrow(refusal);
   syncBuiltinESMExports();
   onTestFinished(() => {
     stat.mockRestore();

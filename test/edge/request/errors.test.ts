@@ -116,6 +116,7 @@ const anyText = new Set([
   "ns",
   "key_column",
   "value_column",
+  "except_suffix",
   "step",
   "tokenName",
 ]);
