@@ -48,7 +48,7 @@ export function Cache({ totals, live }: CacheProps): VNode | null {
       {usage.advice === null ? null : (
         <p>
           {advice[usage.advice]} A long-running process can keep a local copy with{" "}
-          <code>quorumkv/mirror</code> instead. See "Read on every request" in the manual.
+          <code>quorumkv/mirror</code> instead. See "Cache reads" in the manual.
         </p>
       )}
     </section>
