@@ -33,7 +33,7 @@ export default {
     if (pathname.startsWith("/kv/")) return store.fetch(request, env, ctx);
     if (pathname === "/subclass") return Response.json([peerCalls > 0, all.some(({ requests }) => requests > 0)]);
     if (pathname === "/stack") {
-      const broken = { get KV_ROOT_TOKEN() { throw new Error(); } };
+      const broken = { REPLICA: null, get KV_ROOT_TOKEN() { throw new Error(); } };
       return Promise.resolve(store.fetch(request, broken, ctx)).catch(({ stack }) => new Response(stack));
     }
     const kv = new QuorumKV(ctx.exports.Store({ props: { namespace: "default" } }), { timeout: "50s" });

@@ -1,5 +1,5 @@
 import type { ReplicaStatus } from "../../protocol/management.ts";
-import { Deadline } from "../../base/deadline.ts";
+import type { Deadline } from "../../base/deadline.ts";
 import {
   hasAnyResponse,
   type MemberWithStatus,

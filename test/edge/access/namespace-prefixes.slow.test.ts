@@ -2,7 +2,6 @@
 import { expect, test } from "vitest";
 import { type Right, rights } from "../../../src/edge/permissions/principal.ts";
 import { createApp } from "../../../src/edge/app.ts";
-import { execute } from "../../../src/routing/execute.ts";
 import { Deadline } from "../../../src/base/deadline.ts";
 import { nameVerification, systemNamespace } from "../../../src/protocol/limits.ts";
 import { bearer, createToken, withAccessControl } from "../../world/access-control.ts";
@@ -44,7 +43,7 @@ async function register(store: GuardedStore, names: readonly string[]): Promise<
       .slice(i, i + 100)
       .map((name) => ({ type: "put", key: `ns/${name}`, value, contentType: null }) as const);
     const draft = { type: "transaction", if: [], then, else: [] } as const;
-    await execute(registry, draft, { deadline: new Deadline(60_000) });
+    await registry.execute(draft, { deadline: new Deadline(60_000) });
   }
 }
 

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { TableAtRevision } from "../../../src/kv/history.ts";
-import { allKeys } from "../../../src/kv/key-range.ts";
+import { allKeys, nextKey } from "../../../src/kv/key-range.ts";
 import { initialMachineState } from "../../../src/kv/state-machine.ts";
 import type { ScannedRow } from "../../../src/kv/table.ts";
 import type { StateRead } from "../../../src/protocol/client.ts";
@@ -42,7 +42,7 @@ test("A count at a time stops at its limit, including expired keys", () => {
   const everyOther = (position: number) => ({ expiresMs: 1000 + (position % 2) });
   const half = maxCountedKeys / 2;
   expect(read(count, maxCountedKeys, everyOther)).toMatchObject({ count: half, rest: null });
-  const rest = { from: keyOf(maxCountedKeys), to: null };
+  const rest = { from: nextKey(keyOf(maxCountedKeys - 1)), to: null };
   expect(read(count, maxCountedKeys + 1, everyOther)).toMatchObject({ count: half, rest });
 });
 
