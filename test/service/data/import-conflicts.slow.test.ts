@@ -24,9 +24,8 @@ const read = (store: Tenants, key: string) => store.send("GET", `/keys/${key}`);
 const listed = async (store: Tenants, prefix: string) =>
   JSON.parse(await store.send("GET", `/keys?prefix=${prefix}`)).keys;
 
-/** Two of these fill a request of the CLI. They have expired, and so cost no writes. */
-const padding = (key: string) =>
-  line(key, "", { expires: 1 }).replace(",", " ".repeat(4_200_000) + ",");
+/** Two of these fill a request of the CLI. They have expired, and so leave no keys. */
+const padding = (key: string) => line(key, "x".repeat(4_200_000), { expires: 1 });
 
 test("An import keeps another value, writes the rest, and names the option that overwrites", () =>
   inShop(async (store) => {
