@@ -578,3 +578,29 @@ describe("A map with hundreds of blocks", () => {
       for (const { level, n } of levels) expect(n).toBeLessThan(3 * 4 ** (level - 1) + 10);
     }));
 });
+
+test("[V8] A table `parts` without a rowid is converted in the runtime's SQLite", () =>
+  onDisk((_, sql) => {
+    sql.exec("DROP TABLE parts");
+    sql.exec(
+      "CREATE TABLE parts (upload TEXT, part INTEGER, data BLOB, PRIMARY KEY (upload, part)) WITHOUT ROWID",
+    );
+    const start = () => new DurableStorage({ sql, sync: async () => {} }).state;
+    const parts = Array.from({ length: 20 }, (__, part) => part);
+    const old = start();
+    for (const part of parts) old.uploads.putPart("u", part, new Uint8Array(500_000).fill(part));
+    old.uploads.put("u", { state: "used", parts: parts.length, bytes: 1, dueMs: null });
+    old.checkpoint();
+    const before = sql.databaseSize;
+
+    const state = start();
+    state.uploads.part("u", 0);
+    for (let i = 0; i < 100 && state.needsCompaction; i++) state.compactSome();
+    const tables = sql.exec("SELECT sql FROM sqlite_master WHERE name GLOB 'parts*'").toArray();
+    expect(tables).toEqual([{ sql: expect.not.stringContaining("WITHOUT ROWID") }]);
+    expect(sql.databaseSize).toBeLessThan(1.05 * before);
+
+    const converted = start();
+    expect(parts.map((part) => converted.uploads.part("u", part)!.at(-1))).toEqual(parts);
+    expect(converted.needsCompaction).toBe(false);
+  }));
