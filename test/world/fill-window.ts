@@ -21,15 +21,19 @@ export async function sendBatch(
 
 /**
  * Makes the namespace `shop` forget all its writes so far, by more empty transactions than the dedup window holds.
- * They need no tick, and change no revision. Returns the new sequence number.
+ * They need no tick, and change no revision, unless `then` has a write. Returns the new sequence number.
  */
-export async function fillWindow(world: World, leader: string): Promise<number> {
+export async function fillWindow(
+  world: World,
+  leader: string,
+  then: readonly unknown[] = [],
+): Promise<number> {
   const send = (requests: readonly unknown[]): Promise<ClientBatchResult> =>
     sendBatch(world, world.replica(leader).name, { version: 2, edgeBootstraps: true, requests });
   const { sequence: first } = await send([]);
   let floor = first;
   while (floor <= first + dedupWindowSize) {
-    const empty = { type: "transaction", if: [], then: [], else: [], floor };
+    const empty = { type: "transaction", if: [], then, else: [], floor };
     const { sequence, results } = await send(
       Array.from({ length: writesPerCall }, (_, n) => ({
         ...empty,

@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { withStore } from "../../structures/store.ts";
+import { fillWindow } from "../../world/fill-window.ts";
 import { runInWorld } from "../cli-in-world.ts";
 
 const [, section] = /### Find the revision of a mistake\n([^]*?)\n##/.exec(
@@ -11,6 +12,8 @@ const [listKnown, restoreKnown, preview, listFound, restoreFound] = Array.from(
   section!.matchAll(/^quorumkv (.*)$/gm),
   ([, line]) => line!.replace(" -n shop", ""),
 );
+
+const otherWrite = { type: "put", key: "other", value: new Uint8Array(), contentType: null };
 
 const followGuideAfter = (state: "a restore" | "many writes"): Promise<void> =>
   withStore(
@@ -26,13 +29,10 @@ const followGuideAfter = (state: "a restore" | "many writes"): Promise<void> =>
       await kv.put("orders/7", "paid");
       if (state === "a restore")
         await run("import --replace --no-safety-backup -", [await run("export")]);
-      else
-        for (let sent = 0; sent < 40_000; sent += 200)
-          await Promise.all(
-            Array.from({ length: 200 }, () =>
-              world.succeed("enam", "PUT", "/keys/other", { body: "1" }),
-            ),
-          );
+      // A replica drops old changes some time after they have left its window.
+      else for (let i = 0; i < 2; i++) await fillWindow(world, "1", [otherWrite]);
+      const replay = Array.fromAsync(kv.watch({ from: 0, signal: AbortSignal.timeout(60_000) }));
+      await expect(replay).rejects.toMatchObject({ code: "compacted" });
       await world.pause(3_700_000);
       await kv.put("cart/42", "wrong");
       await run("del --prefix orders/");
@@ -57,6 +57,6 @@ const followGuideAfter = (state: "a restore" | "many writes"): Promise<void> =>
 
 test("The guide finds a mistake after a restore", () => followGuideAfter("a restore"));
 
-test("The guide finds a mistake after 40,000 writes", { tags: "long" }, () =>
+test("The guide finds a mistake after more than 32,768 writes", { tags: "long" }, () =>
   followGuideAfter("many writes"),
 );
