@@ -1,6 +1,8 @@
 /** Keys from `from` to before `to`, in the order of their UTF-8; without an end if `to` is null. */
 export interface KeyRange {
+  /** The start of the range, inclusive. */
   readonly from: string;
+  /** The end of the range, exclusive; null if it has no end. */
   readonly to: string | null;
 }
 

@@ -10,7 +10,9 @@ const maxRanges = 1500;
 
 /** The result of an import. */
 export interface ImportResult extends Differences {
+  /** The number of imported keys, including those that already equal the file. */
   readonly imported: number;
+  /** The numbers of keys that were left out because they have a lease, or have expired. */
   readonly skipped: { readonly leased: number; readonly expired: number };
   readonly revision: number;
 }
@@ -32,6 +34,7 @@ export interface Differences {
   readonly unmarked_base64?: number;
   /** The key of the last row of a table, if it is a label like "Total". The row is imported. */
   readonly total_row?: string;
+  /** Present if the file says that its store has more keys. */
   readonly partial?: PartialDump;
 }
 

@@ -111,11 +111,17 @@ export interface ProblemFields extends ImportProgress {
 
 /** An error, as in RFC 9457. */
 export interface ProblemBody extends ProblemFields {
+  /** The address of the page that explains the code. */
   readonly type: string;
+  /** A summary of the code, for people. */
   readonly title: string;
+  /** The HTTP status. */
   readonly status: Integer;
+  /** The cause in this request, for people. Its wording can change. */
   readonly detail: string;
+  /** The path of the request. */
   readonly instance: string;
+  /** The stable name of the error, for applications to check. */
   readonly code: ProblemCode;
   readonly outcome: RequestOutcome;
   /** True if the same request may succeed later. */

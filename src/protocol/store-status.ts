@@ -31,28 +31,31 @@ export interface NamespaceStatus {
   readonly name: string;
   /** Unix time in seconds. */
   readonly created: number | null;
-  /** Counted only with `count=true`. Includes expired keys that are not removed yet. */
+  /** Counted only with `count=true`, up to 100,000. Includes expired keys that are not removed yet. */
   readonly keys: number | null;
   /** False if `keys` is null, or if the count has stopped at its limit. */
   readonly keys_complete: boolean;
   /** The storage of the largest replica. */
   readonly bytes: number | null;
+  /** The size above which the namespace rejects writes that add data. */
   readonly max_bytes: number | null;
   /** The rate at the busiest replica. */
   readonly requests_per_second: number | null;
+  /** True if the namespace is idle, and its replicas have stopped their heartbeats. */
   readonly asleep: boolean;
   /** Empty if no replica has named the members. */
   readonly replicas: readonly (MemberStatus & {
     readonly reachable: boolean;
     /** Present if the replica responds, but has no current copy or is degraded. */
     readonly lagging?: true;
+    /** Present if the replica may be in another region than `region`. */
     readonly region_uncertain?: true;
   })[];
-  /** Empty if the namespace is healthy. The worst reason is first. */
+  /** The reasons why the namespace needs attention, the worst first. Empty if it is healthy. */
   readonly attention: readonly Attention[];
   /** Only with `deleted=true`: true if the replicas report that the namespace is deleted. */
   readonly deleted?: boolean;
-  /** Only with `deleted=true`. */
+  /** Only with `deleted=true`: the removed replicas that may still have data. */
   readonly removed?: readonly RemovedReplica[];
 }
 
@@ -77,6 +80,8 @@ export interface StatusPage {
   readonly registry: NamespaceStatus | null;
   /** False if the registry had no leader, so that the newest namespaces may be missing from the page. */
   readonly list_confirmed: boolean;
+  /** True on the last page. */
   readonly list_complete: boolean;
+  /** Pass it as `cursor` to get the next page; null on the last page. */
   readonly cursor: string | null;
 }
