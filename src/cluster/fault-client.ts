@@ -6,14 +6,17 @@
 export interface FaultMethods {
   /** Discards the replica's memory but not its storage. It is unreachable until restarted. */
   kill(id: string): Promise<void>;
+  /** Makes a killed replica reachable again. Also ends `pause` and `slow`. */
   restart(id: string): Promise<void>;
   /** Suspends the replica with its memory, as SIGSTOP does to a process, until resumed. */
   pause(id: string): Promise<void>;
   /** Delays each call to the replica by `ms`, by default 700, until resumed. Its own calls, such as heartbeats, stay fast. */
   slow(id: string, ms?: number): Promise<void>;
+  /** Lets a paused or slow replica continue at full speed. */
   resume(id: string): Promise<void>;
   /** Lets replicas reach each other only within their group. Clients still reach all replicas. */
   partition(groups: readonly (readonly string[])[]): Promise<void>;
+  /** Ends a partition, so that all replicas reach each other. */
   heal(): Promise<void>;
 }
 

@@ -57,9 +57,11 @@ export interface Cluster extends FaultMethods {
   /** Without a slash at the end. */
   readonly url: string;
   readonly replicas: number;
+  /** Returns the leader and the state of each replica of a namespace, by default of `default`. */
   status(namespace?: string): Promise<ClusterStatus>;
   /** The billed operations of all replicas. This call adds none. */
   counts(): Promise<ClusterCounts>;
+  /** Stops the cluster, and resolves when its process has exited. */
   stop(): Promise<void>;
 }
 
