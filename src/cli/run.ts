@@ -100,7 +100,16 @@ export async function run(args: readonly string[], io: Io): Promise<number> {
     .command("completion")
     .summary("print a script for completion in a shell")
     .description("Prints a script that completes commands and options in a shell.")
-    .addArgument(new Argument("<shell>").choices(shells))
+    .addArgument(new Argument("<shell>", "the shell that loads the script").choices(shells))
+    .addHelpText(
+      "after",
+      `
+Examples:
+  source <(quorumkv completion bash)
+  source <(quorumkv completion zsh)
+  quorumkv completion fish | source
+  quorumkv completion powershell | Out-String | Invoke-Expression`,
+    )
     .action((shell: Shell) => io.stdout.write(completionScript(program, shell)));
   checkArguments(program);
   program.hook("preAction", (_, command) => checkNamespaceOption(command));

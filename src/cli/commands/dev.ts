@@ -23,7 +23,7 @@ export function addDevCommand(program: Command, context: Context): void {
     )
     .option(
       "--allow-host <name>",
-      "also let browsers use this host name, for example a tunnel's; can be repeated",
+      "also let browsers use this host name, for example a tunnel's; add --auth, or web pages can read the store; can be repeated",
       collect,
       [],
     )

@@ -23,7 +23,7 @@ export function addLockCommand(program: Command, context: Context): void {
     .summary("run a command while holding a lock")
     .usage("[options] <key> -- <command...>")
     .description(
-      "Runs a command while it holds a lock, and returns the exit code of the command. QUORUMKV_LOCK_TOKEN contains the fencing token. If the lock is lost or quorumkv is killed, the command is terminated.",
+      "Runs a command while it holds a lock, and returns the exit code of the command. QUORUMKV_LOCK_TOKEN contains the fencing token. If the lock is lost or quorumkv is killed, the command is terminated. Exits with 4 if the lock is lost, or still held after --wait.",
     )
     .option("--ttl <time>", "TTL: time after which the lock of a crashed client expires", "30s")
     .option(

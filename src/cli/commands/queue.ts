@@ -39,7 +39,7 @@ export function addQueueCommands(program: Command, context: Context): void {
   const withLetters = (name: string): Command =>
     queue
       .command(name)
-      .argument("<queue>")
+      .argument("<queue>", "the name of the queue")
       .argument("[id]", "the id that queue dead has printed")
       .option("--all", "all dead letters of the queue");
 

@@ -53,7 +53,10 @@ export function addVerifyCommand(program: Command, context: Context): void {
       ).conflicts(["requests", "time"]),
     )
     .addOption(
-      new Option("--idle <time>", "with --cold: the idle time before each of the two requests")
+      new Option(
+        "--idle <time>",
+        "with --cold: the idle time before each of the two requests; below 3m, the watch is skipped",
+      )
         .argParser(parseTime)
         .default(defaultIdleMs, "3m"),
     )
