@@ -19,7 +19,8 @@ const contents = `
   const resumed = [];
   let hasLeft = false;
   function firstEvents(response, left = 6) {
-    const transform = (chunk, to) => (to.enqueue(chunk), --left || to.terminate());
+    // A slow run also gets comments, which begin with a colon.
+    const transform = (chunk, to) => (to.enqueue(chunk), chunk[0] === 58 || --left || to.terminate());
     return new Response(response.body.pipeThrough(new TransformStream({ transform })), response);
   }
   export default {

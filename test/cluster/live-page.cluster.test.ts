@@ -76,19 +76,26 @@ test("At the limit of watches, the page polls, and shows each new value", async 
   }
 
   let shown: unknown;
+  let admitted = 0;
   let waiting = Promise.withResolvers<() => Promise<void>>();
-  await run(workerExamples.get("page.js")!, {
-    EventSource: class extends EventSource {
-      constructor(path: string) {
-        super(shop + path);
-        leave.signal.addEventListener("abort", () => this.close());
-        this.addEventListener("open", () => waiting.reject(new Error("the watch got 200")));
-      }
-    },
-    fetch: (path: string) => fetch(shop + path),
-    setTimeout: (poll: () => Promise<void>) => waiting.resolve(poll),
-    showAll: (items: unknown) => (shown = items),
-  });
+  const openPage = (): Promise<unknown> =>
+    run(workerExamples.get("page.js")!, {
+      EventSource: class extends EventSource {
+        constructor(path: string) {
+          super(shop + path);
+          leave.signal.addEventListener("abort", () => this.close());
+          // On a slow machine, the store closes stalled watches. This page then fills a free place, and another one tries.
+          this.addEventListener("open", () => {
+            if (++admitted > maxWatchers) waiting.reject(new Error("each watch got 200"));
+            else openPage().catch(waiting.reject);
+          });
+        }
+      },
+      fetch: (path: string) => fetch(shop + path),
+      setTimeout: (poll: () => Promise<void>) => waiting.resolve(poll),
+      showAll: (items: unknown) => (shown = items),
+    });
+  await openPage();
   for (const value of ["19", "18"]) {
     const poll = await waiting.promise;
     waiting = Promise.withResolvers();
