@@ -51,15 +51,19 @@ export class Deadline {
     return this.#hasTimedOut;
   }
 
-  /** Runs a step with a signal that aborts at the deadline, or with the reason of the cancellation. */
-  async during<T>(step: (signal: AbortSignal) => Promise<T>): Promise<T> {
+  /**
+   * Runs a step with a signal that aborts at the deadline, or with the reason of the cancellation. The step can abort
+   * it earlier, which does not end the deadline. That saves it two further signals, which are expensive in workerd.
+   */
+  async during<T>(step: (signal: AbortSignal, abort: () => void) => Promise<T>): Promise<T> {
     this.#followClock();
     const timeout = new AbortController();
     const durationMs = this.#durationMs;
+    // With a reason, workerd would log each aborted call as an uncaught exception.
+    const abort = (): void => timeout.abort();
     const timeOut = (): void => {
       this.#hasTimedOut ||= !this.isCancelled && durationMs === this.#durationMs;
-      // With a reason, workerd would log each aborted call as an uncaught exception.
-      timeout.abort();
+      abort();
     };
     const timer = this.isOver ? null : setTimeout(timeOut, this.leftMs);
     if (timer === null) timeOut();
@@ -67,6 +71,7 @@ export class Deadline {
     try {
       return await step(
         this.#cancellation ? AbortSignal.any([this.#cancellation, signal]) : signal,
+        abort,
       );
     } finally {
       if (timer !== null) clearTimeout(timer);

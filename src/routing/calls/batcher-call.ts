@@ -81,11 +81,11 @@ export async function callBatcher(
   let response: BatcherResponse | null = null;
   try {
     known.load.ownDemand.add(1);
-    const [http, bytes] = await deadline.during(async (limit) => {
+    const [http, bytes] = await deadline.during(async (signal, abort) => {
       const head = await group.request.connections.use(
-        limit,
+        { signal, abort },
         priorityOf(group, request),
-        (signal) => fetchFromBatcher(group, body, signal),
+        () => fetchFromBatcher(group, body, signal),
       );
       // The body is read also after an error status, because an unread body keeps its connection.
       const read = await head.arrayBuffer().catch((cause: unknown) => {

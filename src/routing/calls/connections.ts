@@ -51,9 +51,13 @@ export interface OpenCall {
   isOrphaned?: boolean;
 }
 
-interface Call extends Priority, OpenCall {
+/** The signal of one call, and the function that aborts it. `Deadline.during` provides both. */
+export interface CallLimit {
   readonly signal: AbortSignal;
-  readonly end: AbortController | undefined;
+  readonly abort: () => void;
+}
+
+interface Call extends Priority, OpenCall, CallLimit {
   wake?: () => void;
 }
 
@@ -100,12 +104,11 @@ export class Connections {
 
   /** Makes a call as soon as it has a connection: usually before this method returns. */
   async use(
-    signal: AbortSignal,
+    { signal, abort }: CallLimit,
     priority: Priority,
-    send: (signal: AbortSignal) => Promise<Response>,
+    send: () => Promise<Response>,
   ): Promise<Response> {
-    const end = priority.isPreemptible && new AbortController();
-    const call: Call = { ...priority, signal, end, startMs: 0, overtakenMs: null };
+    const call: Call = { ...priority, signal, abort, startMs: 0, overtakenMs: null };
     this.#waiting.push(call);
     this.#waiting.sort((a, b) => ranks.indexOf(a.rank) - ranks.indexOf(b.rank));
     while (!signal.aborted && !(this.#waiting[0] === call && this.#makeRoom(call))) {
@@ -121,7 +124,7 @@ export class Connections {
     this.#open.add(call);
     const close = this.#countInIsolate(call);
     try {
-      const response = await send(end ? AbortSignal.any([signal, end.signal]) : signal);
+      const response = await send();
       for (const other of this.#open) other.overtakenMs ??= Date.now();
       return response;
     } finally {
@@ -140,10 +143,10 @@ export class Connections {
       const isCrowded = ofIsolate.exceeds(Math.max(this.#limit, this.#open.size));
       if (isCrowded && this.#givesWay(call, { rank: "low", isOfOtherRequest: true })) {
         remove();
-        call.end!.abort();
+        call.abort();
       } else if (!call.signal.aborted) timer = setTimeout(check, crowdCheckMs);
     };
-    let timer = call.end ? setTimeout(check, maxDelayMs) : null;
+    let timer = call.isPreemptible ? setTimeout(check, maxDelayMs) : null;
     return () => {
       remove();
       if (timer !== null) clearTimeout(timer);
@@ -162,7 +165,7 @@ export class Connections {
     for (const call of this.#open) {
       if (this.#open.size < this.#limit || !this.#givesWay(call, next)) continue;
       this.#open.delete(call);
-      call.end!.abort();
+      call.abort();
     }
     const counted = [...this.#open].filter(
       ({ rank }) => rank !== "unlimited" || next.rank === "low",

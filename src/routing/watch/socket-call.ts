@@ -21,8 +21,8 @@ export function requestSocket(
   { id, path, request, priority }: SocketCall,
 ): Promise<Response> {
   const headers = { Upgrade: "websocket", [watchRequestHeader]: request };
-  return new Deadline(socketTimeoutMs).during((limit) =>
-    group.request.connections.use(limit, priority, (signal) =>
+  return new Deadline(socketTimeoutMs).during((signal, abort) =>
+    group.request.connections.use({ signal, abort }, priority, () =>
       fetchFrom(group, id, { path, method: "GET", headers, signal }),
     ),
   );

@@ -1,7 +1,7 @@
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { queueNameOf, termsOf } from "../../../src/routing/attempts/sharing.ts";
 import { Deadline } from "../../../src/base/deadline.ts";
-import { Connections } from "../../../src/routing/calls/connections.ts";
+import { Connections, type Priority } from "../../../src/routing/calls/connections.ts";
 import { Running } from "../../../src/routing/known/running.ts";
 import { inVirtualTime } from "../../edge/virtual-time.ts";
 
@@ -57,21 +57,24 @@ test("The work of a cancelled request counts only until its deadline", () =>
 /** Leaves an orphaned call open beside the calls of other requests. Returns whether it has been ended after a second. */
 async function isOrphanEnded(otherCalls: number, isWanted: boolean): Promise<boolean> {
   const ofIsolate = new Running();
-  const end = new AbortController();
-  const hang = vi.fn(
-    (signal: AbortSignal) =>
-      new Promise<Response>((resolve) => signal.addEventListener("abort", () => resolve(null!))),
-  );
+  const ends: AbortController[] = [];
+  const hang = (connections: Connections, priority: Priority): void => {
+    const end = new AbortController();
+    ends.push(end);
+    const { signal } = end;
+    const send = (): Promise<Response> =>
+      new Promise((resolve) => signal.addEventListener("abort", () => resolve(null!)));
+    void connections.use({ signal, abort: () => end.abort() }, priority, send);
+  };
   const own = new Connections(5, ofIsolate);
   const isPreemptible = ({ isOrphaned }) => isOrphaned === true;
-  void own.use(end.signal, { rank: "urgent", isPreemptible }, hang);
+  hang(own, { rank: "urgent", isPreemptible });
   own.carry(new Promise(() => {}), () => isWanted);
   await own.follow(Promise.resolve());
-  for (let i = 0; i < otherCalls; i++)
-    void new Connections(5, ofIsolate).use(end.signal, { rank: "urgent" }, hang);
+  for (let i = 0; i < otherCalls; i++) hang(new Connections(5, ofIsolate), { rank: "urgent" });
   await new Promise((resolve) => setTimeout(resolve, 1000));
-  const isEnded = hang.mock.calls[0]![0].aborted;
-  end.abort();
+  const isEnded = ends[0]!.signal.aborted;
+  for (const end of ends) end.abort();
   return isEnded;
 }
 
