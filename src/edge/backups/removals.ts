@@ -117,15 +117,17 @@ async function adopt(
   return [kept, known];
 }
 
-/** The first check of a token waits at most this long for the buckets, in ms. */
+/** The first check of a token, or a rebuild, waits at most this long for the buckets, in ms. */
 const bucketWaitMs = 1000;
 
 /**
- * Revokes the tokens that a lost store had revoked, for the first check of a token. Returns true once that is done, and false
- * if the check need not wait: the buckets have no records, fail or are slow. The work then continues in the background.
+ * Revokes the tokens that only the buckets list, for the first check of a token or a rebuild. Returns true once that is done, and false
+ * if the caller need not wait: the buckets have no records, fail or are slow. The work then continues in the background.
  */
-export async function adoptForTokenCheck(registry: Group): Promise<boolean> {
-  const reading = readRemovals(registry.env);
+export async function adoptPromptly(
+  registry: Group,
+  reading: Promise<Removals> = readRemovals(registry.env),
+): Promise<boolean> {
   const adopting = adopt(registry, reading)
     .then(() => saveNote(registry, revocationsCheckedKey, {}, new Deadline(internalTimeoutMs)))
     .then(() => true)
@@ -133,6 +135,19 @@ export async function adoptForTokenCheck(registry: Group): Promise<boolean> {
   registry.request.waitUntil(adopting);
   const kept = await new Deadline(bucketWaitMs).limit(reading).catch(() => null);
   return kept !== null && kept.objects.length > 0 && (await adopting) === true;
+}
+
+/**
+ * Begins to read the buckets before a rebuild of the registry, whose survivor can lack revocations. Returns the step that
+ * restores them after the rebuild, which never fails.
+ */
+export function prepareAdoption(group: Group): () => Promise<boolean> {
+  if (group.namespace !== systemNamespace || bucketsOf(group.env).length === 0)
+    return async () => false;
+  const reading = readRemovals(group.env);
+  // The rebuild may be refused.
+  group.request.waitUntil(reading.catch(() => null));
+  return () => adoptPromptly(group, reading);
 }
 
 /**

@@ -157,7 +157,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "token-waits-for-bucket",
     what: "a hanging bucket stops all access tokens",
-    in: "adoptForTokenCheck",
+    in: "adoptPromptly",
     find: "new Deadline(bucketWaitMs).limit(reading)",
     replace: "reading",
     caughtBy: "test/service/data/lost-store.slow.test.ts",
