@@ -1,9 +1,12 @@
+import { getEventListeners } from "node:events";
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { QuorumKV, type WatchEvent, type WatchOptions } from "../../src/client/index.ts";
 import { ClientUnderTest } from "./client-under-test.ts";
 import { storeHeaders } from "./store-response.ts";
 
 afterEach(() => void vi.useRealTimers());
+
+const done = { done: true, value: undefined };
 
 const put = (
   key: string,
@@ -140,18 +143,29 @@ describe("A watch", () => {
     expect(await events.next()).toEqual({ done: true, value: undefined });
   });
 
-  test("ends with its signal while it is idle, but not with return()", async () => {
-    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+  test("throws the reason of its signal also if return() follows", async () => {
     const controller = new AbortController();
     const events = new Streams([""]).watch({ signal: controller.signal });
     const next = events.next();
-    const returned = vi.fn();
-    const returning = events.return().then(returned);
-    await vi.advanceTimersByTimeAsync(10_000);
-    expect(returned).not.toHaveBeenCalled();
     controller.abort(new Error("enough"));
+    const returning = events.return();
     await expect(next).rejects.toThrow("enough");
     await returning;
+  });
+
+  test("ends with return() while the store is unreachable", async () => {
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+    const fetch = vi.fn(() => Promise.reject(new TypeError("fetch failed")));
+    const kv = new QuorumKV({ url: "http://store.test", fetch });
+    const all = [kv.watch(), kv.watch({ from: 1 }), kv.follow({ prefix: "log/" })];
+    const nexts = all.map((events) => events.next());
+    const unread = kv.watch();
+    await vi.advanceTimersByTimeAsync(1000);
+    for (const events of [...all, unread]) await events.return();
+    expect(await Promise.all(nexts)).toEqual([done, done, done]);
+    fetch.mockClear();
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(fetch).not.toHaveBeenCalled();
   });
 
   test("reports changes that are no longer available", async () => {
@@ -178,6 +192,47 @@ describe("A watch", () => {
       { type: "delete", key: "a" },
     ]);
   });
+});
+
+describe.each<[string, (kv: QuorumKV, signal: AbortSignal) => AsyncGenerator<unknown, void>]>([
+  ["watch", (kv, signal) => kv.watch({ signal })],
+  ["watch with a revision", (kv, signal) => kv.watch({ from: 1, signal })],
+  ["follow", (kv, signal) => kv.follow({ prefix: "log/", signal })],
+])("An idle %s", (_, open) => {
+  async function whileIdle(end: (events: AsyncGenerator<unknown, void>) => Promise<unknown>) {
+    const { kv, store } = new ClientUnderTest();
+    await kv.put("a", "1");
+    const { signal } = new AbortController();
+    const events = open(kv, signal);
+    const next = events.next();
+    await expect.poll(() => store.watches.counts.stream).toBe(1);
+    await end(events);
+    expect([await next, await events.next()]).toEqual([done, done]);
+    await expect.poll(() => store.watches.counts.stream).toBe(0);
+    expect([signal.aborted, getEventListeners(signal, "abort")]).toEqual([false, []]);
+  }
+
+  test("ends with return()", () => whileIdle((events) => events.return()));
+
+  test("ends with throw()", () =>
+    whileIdle((events) => expect(events.throw(new Error("enough"))).rejects.toThrow("enough")));
+
+  test("ends with the stream that reads it", () =>
+    whileIdle((events) => ReadableStream.from(events).cancel()));
+});
+
+test("A watch that has yielded a change rethrows the error of throw()", async () => {
+  const events = new Streams([put("a", 1)]).watch();
+  await events.next();
+  await expect(events.throw(new Error("enough"))).rejects.toThrow("enough");
+});
+
+test("A watch that nobody reads leaves no listener on its signal", async () => {
+  const { kv } = new ClientUnderTest();
+  const { signal } = new AbortController();
+  kv.watch({ signal });
+  await kv.put("a", "1");
+  await expect.poll(() => getEventListeners(signal, "abort")).toEqual([]);
 });
 
 /** A client whose watches reach the store only when the test lets them. */

@@ -521,3 +521,20 @@ test("The `watch` of a collection asks for no proofs, and outlasts an outage in 
     expect([[...(await next).value!.keys()], calls]).toEqual([["a", "c"], 2]);
     await watch.return();
   }));
+
+test("The `watch` of a collection ends with return() while it is idle", () =>
+  inShop(async (world) => {
+    const urls: URL[] = [];
+    const kv = clientIn(world, {}, (url, send) => (urls.push(url), send()));
+    const watch = collection("c", z.string())(kv).watch();
+    await watch.next();
+    const ended = vi.fn();
+    void watch.next().then(ended);
+    await world.pause(1000);
+    void watch.return().then(ended);
+    await world.pause(1000);
+    const done = { done: true, value: undefined };
+    expect(ended.mock.calls).toEqual([[done], [done]]);
+    await world.pause(60_000);
+    expect(urls).toHaveLength(2);
+  }));
