@@ -7,7 +7,7 @@ import { type Counts, type Effect, noCounts } from "../../admin/history/restore.
 /** The most keys that a terminal shows for each action, so that many of one kind do not hide the others. */
 const maxShownKeys = 20;
 
-/** Prints the steps of a plan. Returns their numbers, and the possible collections of the keys that `--only-missing` brings back. */
+/** Prints the steps of a plan. Returns their numbers, and the possible collections of the keys that it writes with `--only-missing` or `--end`. */
 export async function showPlan(
   context: Context,
   plan: Plan,
@@ -21,7 +21,7 @@ export async function showPlan(
   let extended = 0;
   for await (const step of plan.steps()) {
     counts[step.action]++;
-    if (step.action === "create" && plan.scope.onlyMissing)
+    if (step.action !== "skip" && (plan.scope.onlyMissing || plan.scope.end !== undefined))
       for (const name of collectionsWrittenBy([step.name])) collections.add(name);
     if (step.reason === "leased") leased++;
     if (step.reason === "extended") extended++;

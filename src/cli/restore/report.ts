@@ -21,7 +21,7 @@ const fullAdvice =
   "Unlike a restore, the import deletes no newer keys, and skips keys that had a lease. If it finds no room yet, wait or delete unneeded keys, and continue with the import:";
 
 const fullAdviceWithExclusions =
-  "Do not shorten the history yet: that would delete the values to restore. The way out of a full namespace is an import, which cannot leave out a prefix. " +
+  "Do not shorten the history yet: that would delete the values to restore. The way out of a full namespace is an import, which cannot leave out keys. " +
   "It deletes no newer keys, but also gives the excluded keys their earlier values: see docs/guides/troubleshooting.md#undo-a-mistake-in-a-full-namespace";
 
 const onlyMissingNote =
@@ -52,6 +52,7 @@ export class Report {
     const { scope, current } = this.#plan;
     const range =
       scope.prefix === undefined ? "" : ` with the prefix "${escapeControls(scope.prefix)}"`;
+    const before = scope.end === undefined ? "" : ` before "${escapeControls(scope.end)}"`;
     const excluded = scope.excluded.map((each) => `"${escapeControls(each)}"`);
     const except =
       excluded.length === 0 ? "" : `, except ${new Intl.ListFormat("en-GB").format(excluded)}`;
@@ -60,7 +61,7 @@ export class Report {
         ? "nothing to change"
         : `${counts.create} to create, ${counts.change} to change, ${counts.delete} to delete`;
     await this.#context.tell(
-      `keys of the namespace ${this.#context.namespace}${range}${except}, from revision ${current.revision} back to ${scope.revision}: ${work}`,
+      `keys of the namespace ${this.#context.namespace}${range}${before}${except}, from revision ${current.revision} back to ${scope.revision}: ${work}`,
     );
     if (countWrites(counts) > 0) await this.#context.tell(`warning: ${retriesWarning}`);
   }
@@ -124,8 +125,8 @@ export class Report {
   }
 
   #adviceWhenFull(): readonly string[] {
-    const { excluded, onlyMissing } = this.#plan.scope;
-    if (excluded.length > 0) return [fullAdviceWithExclusions];
+    const { end, excluded, onlyMissing } = this.#plan.scope;
+    if (end !== undefined || excluded.length > 0) return [fullAdviceWithExclusions];
     const commands = `  ${this.#commandsWhenFull().join(" &&\n  ")}`;
     return [...(onlyMissing ? [onlyMissingNote] : []), fullAdvice, commands];
   }
@@ -191,13 +192,14 @@ export class Report {
 
   /** Leaves out the access token, which must not get into logs, and `--yes`, so that the command asks again. */
   #commandFor(revision: number, needsExtended = false): string {
-    const { prefix, excluded, onlyMissing, includeLeased, includeExtended } = this.#plan.scope;
+    const { prefix, end, excluded, onlyMissing, includeLeased, includeExtended } = this.#plan.scope;
     return formatCommand(
       this.#context,
       "restore",
       quoteOption("-n", this.#context.namespace),
       `--revision ${revision}`,
       ...(prefix === undefined ? [] : [quoteOption("--prefix", prefix)]),
+      ...(end === undefined ? [] : [quoteOption("--end", end)]),
       ...excluded.map((each) => quoteOption("--exclude", each)),
       ...(onlyMissing ? ["--only-missing"] : []),
       ...(includeLeased ? ["--include-leased"] : []),

@@ -11,7 +11,12 @@ export interface Undo {
 }
 
 /** @param revision the last revision before the keys with the prefix were deleted. */
-export async function findUndo(context: Context, prefix: string, revision: number): Promise<Undo> {
+export async function findUndo(
+  context: Context,
+  prefix: string,
+  revision: number,
+  end?: string,
+): Promise<Undo> {
   const { namespace } = context;
   const history = await readRetention(context, namespace);
   if (history === null)
@@ -24,14 +29,14 @@ export async function findUndo(context: Context, prefix: string, revision: numbe
     quoteOption("-n", namespace),
     `--revision ${revision}`,
     ...(prefix === "" ? [] : [quoteOption("--prefix", prefix)]),
+    ...(end === undefined ? [] : [quoteOption("--end", end)]),
     "--only-missing",
   );
   const condition = history === "unknown" ? " if the namespace keeps history" : "";
   return { command, message: `to undo this${condition}, run: ${command}` };
 }
 
-/** For a deletion of only some keys with the prefix of its undo. */
-export const widerUndoNote =
+const widerUndoNote =
   "that restore can also bring back other keys that were deleted since, so check its preview";
 
 /** A restore takes no list of keys, so this undo has their common prefix. */

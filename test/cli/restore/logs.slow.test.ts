@@ -18,10 +18,18 @@ describe("del --end", () => {
     const result = await cli.run(args, { terminals, stdin: ["y"] });
     expect(result.stderr).toMatch(/delete 2 keys of .* with the prefix "log\/" before "log\/3"\?/);
     expect(await cli.values()).toEqual({ a: "1", "log/3": "1", z: "1" });
-    // The undo has no end, so it covers "log/3" too.
-    expect(result.stderr).toContain("can also bring back other keys that were deleted since");
     await cli.output([...commandAfter("to undo this", result), "--yes"]);
     expect(await cli.values()).toEqual(log);
+  });
+
+  test("prints an undo that brings back no key from the end on", async () => {
+    const cli = await RestoreUnderTest.open();
+    await cli.putAll({ ...log, "log/4": "1" });
+    const result = await cli.run(["del", "--prefix", "log/", "--end", "log/3"]);
+    await cli.output(["del", "log/3", "log/4"]);
+    await cli.output([...commandAfter("to undo this", result), "--yes"]);
+    expect(await cli.values()).toEqual({ a: "1", "log/1": "1", "log/2": "1", z: "1" });
+    expect(result.stderr).not.toContain("other keys");
   });
 
   test.each([
@@ -35,6 +43,56 @@ describe("del --end", () => {
     const result = await cli.run(["del", "--yes", ...args]);
     expect(result).toMatchObject({ code: 2, stderr: expect.stringContaining(message) });
     expect(await cli.values()).toEqual(log);
+  });
+});
+
+describe("restore --end", () => {
+  async function withChanges() {
+    const cli = await RestoreUnderTest.open();
+    await cli.putAll({ a: "1", "log/1": "1", "log/2": "1", z: "1" });
+    const good = await cli.revision();
+    await cli.putAll({ a: "2", "log/1": "2", "log/2": "2", z: "2" });
+    return { cli, good };
+  }
+
+  const range = ["--prefix", "log/", "--end", "log/2"];
+
+  test.each([
+    ["--end log/2", "1122"],
+    ["--prefix log/ --end log/2", "2122"],
+    ["--prefix log/ --end zz", "2112"],
+    ["--prefix log/ --end b", "2222"],
+    ["--exclude a --end log/2", "2122"],
+  ])("restores only the keys of %s", async (args, values) => {
+    const { cli, good } = await withChanges();
+    expect((await cli.restore(good, args.split(" "))).code).toBe(0);
+    expect(Object.values(await cli.values()).join("")).toBe(values);
+  });
+
+  test("names the end in its preview and its undo", async () => {
+    const { cli, good } = await withChanges();
+    const result = await cli.restore(good, range);
+    expect(result.stderr).toContain('with the prefix "log/" before "log/2", from');
+    await cli.putAll({ "log/2": "3" });
+    await cli.output([...commandAfter("to undo this", result), "--yes"]);
+    expect(await cli.values()).toEqual({ a: "2", "log/1": "2", "log/2": "3", z: "2" });
+  });
+
+  test("needs --ignore-indexes to write records without their index entries", async () => {
+    const cli = await RestoreUnderTest.open();
+    await cli.putAll({ "users:indexes": '{"index/by":"complete"}' });
+    const good = await cli.revision();
+    await cli.putAll({ "users/a": "1" });
+    const result = await cli.restore(good, ["--end", "users0"]);
+    expect(result).toMatchObject({ code: 4, stderr: expect.stringContaining("--ignore-indexes") });
+  });
+
+  test("offers no import for a full namespace, because that would write the later keys", async () => {
+    const { cli, good } = await withChanges();
+    const full = async () => refusal("storage_full", 507);
+    const { stderr } = await cli.restore(good, range, cli.beforeWrite(1, full));
+    expect(stderr).toContain("Do not shorten the history");
+    expect(stderr).not.toContain("quorumkv import");
   });
 });
 
