@@ -57,6 +57,42 @@ export function pause(ms: number, signal?: AbortSignal): Promise<void> {
 }
 
 /**
+ * Returns a generator that `return()` and `throw()` also end while it waits. A plain one queues them behind the pending
+ * `next()`, which can take for ever. Here they abort the signal of `open`, and that `next()` ends as done.
+ *
+ * @param begun the controller of work that has begun already. Otherwise the first `next()` creates it, since in workerd it belongs to a request.
+ */
+export function interruptible<Item>(
+  signal: AbortSignal | undefined,
+  open: (signal: AbortSignal) => AsyncGenerator<Item, void, undefined>,
+  begun?: AbortController,
+): AsyncGenerator<Item, void, undefined> {
+  let end = begun;
+  let isInterrupted = false;
+  const items = (async function* () {
+    end ??= new AbortController();
+    const detach = abortWith(signal, end);
+    try {
+      yield* open(end.signal);
+    } catch (error) {
+      if (!isInterrupted || error !== end.signal.reason) throw error;
+    } finally {
+      detach();
+    }
+  })();
+  for (const name of ["return", "throw"] as const) {
+    const queue = items[name].bind(items);
+    items[name] = (value: never) => {
+      // If the caller's signal came first, the pending `next()` throws its reason.
+      isInterrupted ||= !end?.signal.aborted;
+      end?.abort();
+      return queue(value);
+    };
+  }
+  return items;
+}
+
+/**
  * Returns a pause that doubles with each failure, and is at least `retryAfterMs`. Both parts are random, so that clients
  * do not retry in step.
  */
