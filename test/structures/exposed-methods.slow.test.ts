@@ -91,7 +91,7 @@ const objects: [name: string, get: (kv: QuorumKV) => unknown, methods: string][]
   ["a collection in a transaction", (kv) => transact(kv, (tx) => notes(tx)), ofCollection],
   ["a page", (kv) => notes(kv).list(), ""],
   ["the arguments of update", (kv) => argumentsOf((change) => notes(kv).update("a", change)), ""],
-  ["a watch of a collection", (kv) => withEvent(notes(kv).watch()), ""],
+  ["a watch of a collection", (kv) => withEvent(notes(kv).watch()), "return throw"],
   ["a queue", (kv) => jobs(kv), ofQueue],
   ["a queue in a transaction", (kv) => transact(kv, (tx) => jobs(tx)), ofQueue],
   ["a claimed job", (kv) => jobs(kv).claim(), ""],
@@ -127,7 +127,7 @@ const objects: [name: string, get: (kv: QuorumKV) => unknown, methods: string][]
   ["the arguments of the client's update", (kv) => argumentsOf((run) => kv.update("a", run)), ""],
   ["a lock", (kv) => kv.lock("lock"), "release"],
   ["a lease", (kv) => kv.lease(), "revoke"],
-  ["a watch", (kv) => withEvent(kv.watch({ from: 1 })), ""],
+  ["a watch", (kv) => withEvent(kv.watch({ from: 1 })), "return throw"],
   [
     "the Better Auth adapter",
     (kv) => quorumkvStorage(kv),
