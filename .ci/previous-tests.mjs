@@ -30,10 +30,19 @@ const intendedDifferences = readFileSync(".ci/intended-differences.txt", "utf8")
 const skipped = [];
 
 /** The files in these folders whose present version is needed. */
-const presentHelpers = [];
+const presentHelpers = [
+  // These two depend on folders and calls inside the source.
+  "test/cli/connection/store-messages.test.ts",
+  "test/cli/import/protected-link.test.ts",
+];
 
 /** The paths and names that these tests may import, and that have moved since. */
-const moves = {};
+const moves = {
+  "src/edge/problem.ts": "src/base/problem.ts",
+  "src/edge/group/result.ts": "src/base/result.ts",
+  "src/edge/group/regions.ts": "src/base/regions.ts",
+  "src/edge/watch/position-check.ts": "src/routing/watch/position-check.ts",
+};
 
 const [target, ...filters] = process.argv.slice(2);
 mkdirSync(target);
