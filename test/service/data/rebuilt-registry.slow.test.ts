@@ -69,7 +69,7 @@ test("A failing bucket does not fail the rebuild, and the next cron run revokes 
     await store.world.pause(15_000);
     expect(await statuses()).toEqual([400, 400, 400]);
     bucket.before = () => {};
-    await expect(store.backUp()).rejects.toThrow("no backup of gone, shop");
+    await expect(store.backUp()).rejects.toThrow(/no backup of (gone, shop|shop, gone)/);
     await store.world.pause(15_000);
     expect(await statuses()).toEqual([400, 401, 401]);
   }));
@@ -83,4 +83,9 @@ test("The rebuild does not wait for a slow bucket, and the tokens are revoked on
     expect(Date.now() - startMs).toBeLessThan(10_000);
     await store.world.pause(30_000);
     expect(await statuses()).toEqual([400, 401, 401]);
+  }));
+
+test("A rebuild reports its success although the lost replicas stay silent", () =>
+  loseQuorum("silent", async ({ rebuild }) => {
+    expect(JSON.parse(await rebuild())).toMatchObject({ leader: "3" });
   }));
