@@ -132,7 +132,7 @@ test.each(cases)("docs/guides/tutorial.md works as it says, with %s", async (_, 
   const long = "x".repeat(3000);
   const statusOf = async (path: string, init?: RequestInit): Promise<number> =>
     (await fetch(terminal.server!.url + path, init)).status;
-  const bodies = ["{", JSON.stringify({ name: "Long", email: `${long.repeat(1000)}@example.com` })];
+  const bodies = ["{", JSON.stringify({ name: "Long", email: `${long}@example.com` })];
   for (const body of bodies) expect(await statusOf("/users", { method: "POST", body })).toBe(400);
   expect(await statusOf(`/users/${long}`)).toBe(400);
 
