@@ -34,7 +34,7 @@ const table = `
 | the same from an edge that knows no leader | 3 | 0 | 0 | 94 | 0 | 0 | 1456 |
 | 1 scrape of \`/metrics\` after eviction | 3 | 0 | 0 | 85 | 0 | 0 | 3429 |
 | a request that wakes the group, until it sleeps again | 10 | 8 | 2 | 1 | 7 | 2 | 3833 |
-| a request that wakes the group after eviction | 10 | 8 | 2 | 96 | 7 | 2 | 3901 |
+| a request that wakes the group after eviction | 10 | 8 | 2 | 96 | 7 | 2 | 3863 |
 | 1 get that the leader confirms, after eviction | 3 | 2 | 0 | 93 | 0 | 0 | 839 |
 | 98 puts, each while the group is asleep in memory | 294 | 196 | 404 | 350 | 0 | 0 | 157345 |
 | 98 puts, each after eviction from memory | 490 | 196 | 404 | 19063 | 0 | 0 | 208768 |
@@ -42,10 +42,10 @@ const table = `
 | 1 put with an \`Idempotency-Key\` after eviction | 5 | 2 | 4 | 134 | 0 | 0 | 2416 |
 | 49 of them with \`ttl\` | 245 | 98 | 199 | 10517 | 0 | 0 | 116493 |
 | 1 put after eviction, from an isolate that was idle for over a minute | 6 | 2 | 4 | 290 | 0 | 0 | 2432 |
-| the same, with \`SLEEP_AFTER_MS\` at 10000 | 46 | 44 | 2 | 96 | 31 | 26 | 17722 |
+| the same, with \`SLEEP_AFTER_MS\` at 10000 | 46 | 44 | 2 | 96 | 31 | 26 | 17684 |
 | 15 seconds awake without requests | 60 | 60 | 0 | 0 | 40 | 40 | 23040 |
 | 32 puts in a batch | 2 | 1 | 2 | 2 | 0 | 0 | 12878 |
-| 32 puts and 32 gets in a batch | 3 | 2 | 3 | 4 | 0 | 0 | 38499 |
+| 32 puts and 32 gets in a batch | 3 | 2 | 3 | 3 | 0 | 0 | 38499 |
 `;
 
 /** The settings of wrangler.toml. */

@@ -59,6 +59,8 @@ export class QuietGroup extends GroupUnderTest {
   /** Wakes the group, and sends a read, so that replica 1 is elected if there is no leader. */
   async wake(): Promise<void> {
     await this.status("1", true);
+    // The leader repeats some fields until a follower has responded, so the read must not race with those responses.
+    await this.#settle();
     await this.ask("1", [{ type: "get", key: "", metadataOnly: true }]);
     await this.#settle();
   }
