@@ -56,6 +56,7 @@ const common = new Set([
 
 /** The alternatives for the additional members of problems, by code. */
 const membersOf: Partial<Record<ProblemCode, readonly (readonly string[])[]>> = {
+  key_locked: [[], ["key", "operation"]],
   bad_time_floor: [[], ["time_floor"]],
   precondition_failed: [["current_revision"], ["failed", "revision"]],
   lease_not_found: [[], ["operation"]],

@@ -186,11 +186,17 @@ class Walk {
       const isRecorded = visibility === "nothing" && random.chance(40);
       const headers = isRecorded ? { "Idempotency-Key": nameOf(2 * number + i) } : {};
       const token = random.chance(50) ? store.rootToken : this.#otherTokens[i]!;
-      const response = await store.send("POST", "/txn", {
+      let response = await store.send("POST", "/txn", {
         token,
         headers,
         body: JSON.stringify({ then }),
       });
+      // Both stores need their revision, so the client replaces a lock that the token holds.
+      if (response.status === 409) {
+        const held = { key: written, create_revision: rowsOf(store).get(written)?.createRevision };
+        const body = JSON.stringify({ if: [held], then });
+        response = await store.send("POST", "/txn", { token, body });
+      }
       // The token may have revoked the lease.
       if (![200, 404].includes(response.status)) throw new Error(await response.text());
     }
