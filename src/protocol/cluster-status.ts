@@ -29,7 +29,7 @@ export interface ClusterReplica {
   readonly reachable: boolean;
   /** The release of quorumkv that the replica runs. Left out if `role` is null or `none`. */
   readonly release?: string;
-  /** Whether the replica votes, still catches up, or is being removed. Null if no replica responds. */
+  /** The membership of the replica: a voter, a learner that still catches up, or a member that is being removed. Null if no replica responds. */
   readonly membership: MemberStatus["role"] | null;
   /** `leader`, `follower`, `preCandidate` or `candidate`; `none` if the replica has no data of the namespace; null if it does not respond. */
   readonly role: string | null;
