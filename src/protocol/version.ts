@@ -1,5 +1,5 @@
 /** The version in package.json, which a test compares with it. An import would add that whole file to the Worker. */
-export const release: string = "0.14.0";
+export const release: string = "0.15.0";
 
 /** The kinds of bodies with versions: between replicas, between edges and replicas, and the chunks of snapshots. */
 export type Protocol = "peer" | "client" | "snapshot";
