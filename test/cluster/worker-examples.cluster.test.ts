@@ -253,6 +253,15 @@ test("the script of the live page shows the current values, and then each change
   expect(Object.fromEntries(shown)).toEqual({ "stock/gig": null, "stock/play": "19" });
 });
 
+test("the live page loads a stock that needs several pages", async () => {
+  const keys = "localhost/kv/v1/ns/default/keys";
+  const names = ["stock/large-1", "stock/large-2", "stock/large-3"];
+  for (const name of names) await put(`${keys}/${name}`, "x".repeat(600_000));
+  const { items } = JSON.parse(await textOf("stock/")) as { items: { key: string }[] };
+  for (const name of names) await statusOf(`${keys}/${name}`, { method: "DELETE", headers });
+  expect(items.map(({ key }) => key).filter((key) => names.includes(key))).toEqual(names);
+});
+
 test("the live page polls during an outage, and then watches again", async () => {
   const sources: Source[] = [];
   class Source extends EventTarget {
