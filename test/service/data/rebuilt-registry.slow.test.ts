@@ -2,7 +2,7 @@
 import { expect, test, vi } from "vitest";
 import { pause } from "../../../src/base/deadline.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
-import { bearer, createToken } from "../../world/access-control.ts";
+import { bearer, createToken, rootToken } from "../../world/access-control.ts";
 import type { FailureMode } from "../../world/object.ts";
 import { Tenants } from "../../world/tenants.ts";
 
@@ -38,7 +38,13 @@ function loseQuorum(fault: FailureMode, work: (disaster: Disaster) => Promise<vo
     world.strikeRegion("weur", null);
     await world.pause(30_000);
     const body = JSON.stringify({ survivor: "3", lost: ["1", "2"], confirm });
-    const rebuild = () => store.send("POST", "/v1/ns/_quorumkv/cluster/rebuild", body);
+    // As on Cloudflare, only the work of `waitUntil` outlasts the response.
+    const rebuild = async () => {
+      const [path, init] = ["/v1/ns/_quorumkv/cluster/rebuild", { body, ...bearer(rootToken) }];
+      const response = await world.begin("enam", "POST", path, init).response;
+      expect(response).toMatchObject({ status: 200 });
+      return response!.text;
+    };
     await work({ store, bucket, rebuild, statuses });
     world.errors.length = 0;
   });
