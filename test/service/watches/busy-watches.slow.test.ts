@@ -167,9 +167,11 @@ test(
         });
         outcomes.push(promise);
       }
-      await reply(world, 12);
+      // A watch counts as busy after 1.5 s of changes.
+      await reply(world, 20);
       world.strike("3", "silent");
-      await Promise.all([put(world, "reply/late"), world.pause(1200)]);
+      // The first check ends after about 1.6 s of silence.
+      await Promise.all([put(world, "reply/late"), world.pause(2000)]);
       world.strike("3", null);
       await world.pause(2000);
       await put(world, "reply/end");
