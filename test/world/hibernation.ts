@@ -22,6 +22,13 @@ export class HibernatingSockets {
     return [...this.#sockets];
   }
 
+  /** The open sockets apart from those for position checks (H9). */
+  get watches(): SimulatedSocket[] {
+    return this.open.filter(
+      (socket) => !Object.hasOwn(socket.deserializeAttachment() ?? {}, "isForPosition"),
+    );
+  }
+
   accept(socket: SimulatedSocket): void {
     this.#sockets.push(socket);
     socket.host = {

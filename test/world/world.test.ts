@@ -145,10 +145,10 @@ test("A watch survives the eviction of its replica", async () => {
   await inWorld(sleeping, async (world) => {
     const reader = (await world.fetch("weur", "GET", "/watch?key=b")).body!.getReader();
     await world.pause(40_000);
-    const watched = world.replicas().filter(({ sockets }) => sockets.open.length > 0);
+    const watched = world.replicas().filter(({ sockets }) => sockets.watches.length > 0);
     // The checks of the watch keep its replica from being idle, but the platform can evict it anyway.
     for (const replica of watched) replica.evict();
-    expect(watched.map(({ isInMemory, sockets }) => [isInMemory, sockets.open.length > 0])).toEqual(
+    expect(watched.map(({ isInMemory, sockets }) => [isInMemory, sockets.watches.length > 0])).toEqual(
       [[false, true]],
     );
     await world.succeed("enam", "PUT", "/keys/b", { body: "1" });

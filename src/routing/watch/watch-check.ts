@@ -181,7 +181,8 @@ class WatchCheck {
     socket: SocketCheck,
     closed: AbortSignal,
   ): Promise<void> {
-    const positions = new PositionCheck(group, positionIntervalMs);
+    // The sockets take as many calls as one check, so they pay off at the next one.
+    const positions = new PositionCheck(group, positionIntervalMs, checkIntervalMs);
     while (socket.isOpen) {
       void readCacheOf(group.known).confirm(() => this.#postponeIfQuiet(positions));
       await pause(positions.hasTurn ? this.#positionIntervalMs : positionIntervalMs, closed);

@@ -476,12 +476,15 @@ const compactRevisionIn = (body: string): number =>
 /** The time between two position checks of the registry, in ms. A check usually ends before a stream needs a read. */
 const positionIntervalMs = 6700;
 
+/** A younger stream opens no sockets at the registry, in ms. Batchers can carry its reads, but not those calls. */
+const minStreamAgeMs = 60_000;
+
 /** Keeps the proofs of the isolate young while the registry does not change, so that the checks of streams need no call. */
 export async function confirmRegistry(
   { [inside]: registry }: Group,
   ended: AbortSignal,
 ): Promise<void> {
-  const positions = new PositionCheck(registry, positionIntervalMs);
+  const positions = new PositionCheck(registry, positionIntervalMs, minStreamAgeMs);
   while (!ended.aborted) {
     void readCacheOf(registry.known).confirm(() => positions.run());
     await pause(positionIntervalMs, ended);

@@ -288,7 +288,7 @@ describe("[X4] Without another request", () => {
     void read();
     if (id === "1") await lead("1");
     await world.pause(30_000);
-    expect(world.replica(id).sockets.open).toHaveLength(1);
+    expect(world.replica(id).sockets.watches).toHaveLength(1);
     return events;
   }
 
