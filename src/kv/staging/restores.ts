@@ -74,6 +74,8 @@ export interface RestoreTable {
   begin(restore: Restore): void;
   stageKeys(rows: readonly (readonly [key: string, row: Row])[]): void;
   getStaged(key: string): Row | null;
+  /** Returns the first staged keys. */
+  listStaged(limit: number): readonly string[];
   /** Replaces all present keys by the staged ones, without writing them again. */
   install(): void;
   /** Deletes the restore and its staged keys. */

@@ -9,6 +9,8 @@ import { receiptKey } from "../../kv/appends.ts";
 import {
   type ClientCommand,
   type Command,
+  endsRestore,
+  isClientCommand,
   type PutCommand,
   refusedOperation,
   type ReleaseLockCommand,
@@ -23,6 +25,7 @@ import type { Raft } from "../../raft/raft.ts";
 import type { StateStorage } from "../ports.ts";
 import type { ExpirySweeper } from "./expiry.ts";
 import { commandsAfter, mayChange } from "./listed-ranges.ts";
+import { isLockKey } from "./lock-key.ts";
 
 export interface LockedKeysPorts {
   readonly raft: Pick<Raft, "log" | "role" | "term">;
@@ -37,7 +40,7 @@ export class LockedKeys {
   readonly #acquisitions = new Map<string, number>();
   /** The term in which this leader has searched the entries of earlier terms. */
   #term: number | null = null;
-  /** The entries up to this index were too large to search, so they may acquire any key. */
+  /** The entries up to this index were too large to search, or end a restore, so they may make any key a lock. */
   #unsearchedIndex = 0;
 
   constructor(ports: LockedKeysPorts) {
@@ -53,8 +56,9 @@ export class LockedKeys {
   /** To be called with the commands of each entry after its proposal. */
   addPending(commands: readonly Command[]): void {
     const { role, log } = this.#ports.raft;
-    for (const command of commands) {
-      if (command.type !== "acquireLock" || role !== "leader") continue;
+    for (const command of role === "leader" ? commands : []) {
+      if (isClientCommand(command) && endsRestore(command)) this.#unsearchedIndex = log.last.index;
+      if (command.type !== "acquireLock") continue;
       this.#acquisitions.delete(command.key);
       this.#acquisitions.set(command.key, log.last.index);
     }
@@ -63,6 +67,9 @@ export class LockedKeys {
   /** Returns the commands as they are to be logged, up to the first one that must wait. The caller must propose them without an await. */
   guard(commands: readonly ClientCommand[]): readonly ClientCommand[] {
     const { raft, machine } = this.#ports;
+    const end = commands.findIndex(endsRestore);
+    // A restore can make any key a lock.
+    if (end !== -1 && end < commands.length - 1) return this.guard(commands.slice(0, end + 1));
     const usesLock = commands.some(({ type }) => type === "acquireLock" || type === "releaseLock");
     if (!this.mayAcquire && !usesLock && !machine.hasLeases) return commands;
     const logged: ClientCommand[] = [];
@@ -105,7 +112,7 @@ export class LockedKeys {
     const locks = new Map<string, Row>();
     for (const key of machine.hasLeases ? keys : []) {
       const row = state.table.get(key);
-      if (row?.lease && tokenOfLease(row.lease) === row.createRevision) locks.set(key, row);
+      if (row !== null && isLockKey(key, row)) locks.set(key, row);
     }
     return locks;
   }

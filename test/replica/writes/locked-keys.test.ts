@@ -1,6 +1,8 @@
 /** The leader's decisions about locks, while earlier commands are not applied yet. */
 import { expect, test } from "vitest";
+import { lockNameOf } from "../../../src/edge/locks/names.ts";
 import type { ClientCommand } from "../../../src/kv/command.ts";
+import { maxLeases } from "../../../src/kv/leases.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { asIndex, asTerm } from "../../../src/raft/types.ts";
 import { append, DriverHarness, put } from "../../support/replica/driver-harness.ts";
@@ -14,6 +16,12 @@ const acquire = (key = "job"): ClientCommand =>
   command({ type: "acquireLock", key, lock: key, holder: "h", ttlMs: 60_000, ...noValue });
 const release = (): ClientCommand =>
   command({ type: "releaseLock", key: "job", lock: "job", token: 1, keepsOtherKeys: false });
+const session = "s";
+const open = (): ClientCommand => command({ type: "openPiece", restore: "r", piece: 1, session });
+const stage = (keys: object[]): ClientCommand =>
+  command({ type: "stageKeys", session, keys, progress: { lines: 0, digest: "" } });
+const end = (): ClientCommand =>
+  command({ type: "endPiece", session, counts: { imported: 0, leased: 0, expired: 0 }, total: 0 });
 const write = (): ClientCommand => put(`r${requests++}`, "job");
 
 /** Sends all batches before a follower acknowledges any. Returns the types of the results. */
@@ -72,13 +80,15 @@ for (const [where, batchesOf] of Object.entries(layouts)) {
   });
 
   test(`[U3] A restore keeps the locks after an acquisition and a release in ${where}`, async () => {
-    const session = "s";
-    const open = command({ type: "openPiece", restore: "r", piece: 1, session });
-    const counts = { imported: 0, leased: 0, expired: 0 };
-    const end = command({ type: "endPiece", session, counts, total: 0 });
-    const bench = await leaderAfter(acquire(), open);
-    await run(bench, ...batchesOf(acquire("other"), release(), end));
+    const bench = await leaderAfter(acquire(), open());
+    await run(bench, ...batchesOf(acquire("other"), release(), end()));
     expect(await run(bench, [acquire(), acquire("other")])).toEqual(["locked", "mismatch"]);
+  });
+
+  test(`[U2] A put is refused after a restore of its lock in ${where}`, async () => {
+    const lease = { id: `${await lockNameOf("job")}.h.1`, ttlMs: 60_000 };
+    const bench = await leaderAfter(open(), stage([{ key: "job", lease, ...noValue }]));
+    expect(await run(bench, ...batchesOf(end(), write()))).toEqual(["keysReplaced", "refused"]);
   });
 }
 
@@ -111,11 +121,31 @@ test("[U3] A restore keeps a lock whose lease has many keys before its own", asy
   const attached = Array.from({ length: 300 }, (_, i) =>
     command({ type: "put", key: `item/${i}`, expiry, ...noValue }),
   );
-  const session = "s";
-  const counts = { imported: 0, leased: 0, expired: 0 };
   const bench = await leaderAfter(acquire());
   expect(new Set(await run(bench, attached))).toEqual(new Set(["put"]));
-  await run(bench, [command({ type: "openPiece", restore: "r", piece: 1, session })]);
-  await run(bench, [command({ type: "endPiece", session, counts, total: 0 })]);
+  await run(bench, [open()]);
+  await run(bench, [end()]);
+  expect(await run(bench, [acquire()])).toEqual(["mismatch"]);
+});
+
+test("[U3] A restore keeps no released lock whose lease lives on for other keys", async () => {
+  const attached = command({
+    ...put("", "a"),
+    requestId: "a",
+    expiry: { type: "lease", lease: "job.h.1" },
+  });
+  const released = command({ ...release(), keepsOtherKeys: true });
+  const staged = stage([{ key: "b", ...noValue }]);
+  const bench = await leaderAfter(acquire(), attached, released, open(), staged, end());
+  expect(await run(bench, [acquire()])).toEqual(["locked"]);
+});
+
+test("[U3] A restore keeps as many locks as the limit of leases allows", async () => {
+  const keys = Array.from({ length: maxLeases - 1 }, (_, i) => ({
+    key: "a",
+    lease: { id: `${i}`, ttlMs: 60_000 },
+    ...noValue,
+  }));
+  const bench = await leaderAfter(acquire(), acquire("other"), open(), stage(keys), end());
   expect(await run(bench, [acquire()])).toEqual(["mismatch"]);
 });

@@ -152,8 +152,71 @@ describe("[U3] A held lock that the export lacks", () => {
       await acquire(world);
       await restore();
       expect((await world.succeed("enam", "GET", "/keys/job")).text).toBe("data");
+      await world.succeed("enam", "DELETE", "/keys/job");
+      expect((await acquire(world)).status).toBe(409);
+    }));
+
+  test.each(["deleted", "overwritten"])("stays held if its key was %s, and changes no key", (how) =>
+    inWorld({}, async (world) => {
+      await world.succeed("enam", "PUT", "/keys/a", { body: "x".repeat(1_100_000) });
+      const headers = { "Content-Type": "text/csv", "KV-Metadata": '{"a":1}' };
+      await world.succeed("enam", "PUT", "/keys/b?ttl=1h", { body: "data", headers });
+      const restore = await save(world);
+      const items = async () =>
+        (await world.succeed("enam", "GET", "/export")).text
+          .split("\n")
+          .slice(1, -2)
+          .map((line) => ({ ...JSON.parse(line), revision: 0, create_revision: 0 }));
+      const saved = await items();
+      const { token } = await acquire(world);
+      const named = { headers: { "If-Match": `"${token}"` } };
+      await world.succeed("enam", how === "deleted" ? "DELETE" : "PUT", "/keys/job", named);
+      await restore();
+      await restore();
+      expect((await acquire(world)).status).toBe(409);
+      await world.ask("enam", "DELETE", `/locks/job?token=${token}`);
+      expect((await acquire(world)).status).toBe(200);
+      expect(saved).toHaveLength(2);
+      expect((await items()).slice(0, 2)).toEqual(saved);
+    }),
+  );
+
+  test("stays held if an earlier restore has brought several keys of its lease", () =>
+    inWorld({}, async (world) => {
+      const restore = await save(world);
+      const { lease } = await acquire(world);
+      await world.succeed("enam", "PUT", `/keys/attached?lease=${lease}`, { body: "1" });
+      await restoreOwnExport(world);
+      await restore();
+      expect((await acquire(world)).status).toBe(409);
+      expect((await world.ask("enam", "GET", "/keys/attached")).status).toBe(404);
+    }));
+
+  test("keeps a long value", () =>
+    inWorld({}, async (world) => {
+      const restore = await save(world);
+      const body = "x".repeat(1024 * 1024);
+      for (const key of ["x", "y"])
+        await world.succeed("enam", "POST", `/locks/${key}?ttl=1h`, { body });
+      await restore();
+      for (const key of ["x", "y"])
+        expect((await world.succeed("enam", "GET", `/keys/${key}`)).text.length).toBe(body.length);
     }));
 });
+
+test.each(["has", "lacks"])("[U1] A write to a lock is refused after a restore that %s it", (how) =>
+  inWorld({}, async (world) => {
+    const { text: empty } = await world.succeed("enam", "GET", "/export");
+    const { lease } = await acquire(world);
+    const put = (key: string) =>
+      world.ask("enam", "PUT", `/keys/${key}?lease=${lease}`, { body: "1" });
+    await put("attached");
+    if (how === "has") await restoreOwnExport(world);
+    else await world.succeed("enam", "POST", "/import?replace", { body: empty });
+    expect(JSON.parse((await put("job")).text).code).toBe("key_locked");
+    expect((await put("attached")).status).toBe(how === "has" ? 200 : 201);
+  }),
+);
 
 test.each(["", "?ttl=1h", "?lease=ID"])(
   "A request for a lock leaves the restored value of job%s",

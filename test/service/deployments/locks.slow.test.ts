@@ -25,6 +25,9 @@ test("Followers of the previous release apply refused writes, releases and kept 
     await world.succeed("enam", "PUT", "/keys/done", { body: "1", headers });
     expect((await store.ask("DELETE", `/locks/done?token=${replaced}`)).status).toBe(412);
     expect((await store.ask("POST", "/import?replace", exported)).status).toBe(200);
+    expect(JSON.parse((await store.ask("PUT", "/keys/job", "1")).text).code).toBe("key_locked");
+    await store.ask("DELETE", "/keys/job");
+    expect((await store.ask("POST", "/import?replace", exported)).status).toBe(200);
     await world.pause(5000);
     const { replicas } = JSON.parse((await store.ask("GET", "/cluster")).text) as ClusterStatus;
     expect(replicas.map(({ stateHash }) => stateHash)).toEqual(
@@ -34,6 +37,7 @@ test("Followers of the previous release apply refused writes, releases and kept 
     store.deploy(previousRelease);
     expect((await put()).status).toBe(409);
     expect((await acquire()).status).toBe(409);
+    expect((await store.ask("GET", "/keys/a")).text).toBe("1");
     await store.ask("DELETE", `/locks/job?token=${token}`);
     expect((await acquire()).status).toBe(200);
   }));

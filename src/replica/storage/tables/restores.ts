@@ -4,6 +4,7 @@
  * takes effect at once, whatever its size.
  */
 
+import { allKeys } from "../../../kv/key-range.ts";
 import type { Restore, RestoreTable } from "../../../kv/staging/restores.ts";
 import type { Row } from "../../../kv/table.ts";
 import type { KeyedRow } from "../../ports.ts";
@@ -38,6 +39,10 @@ export class StoredRestores implements RestoreTable {
 
   getStaged(key: string): Row | null {
     return this.#generations.staged!.get(key);
+  }
+
+  listStaged(limit: number): string[] {
+    return this.#generations.staged!.scan(allKeys, "ascending", limit).map(([key]) => key);
   }
 
   install(): void {
