@@ -59,11 +59,10 @@ export function commandsToKeepLocks(
   }
   const batches = toBatches(locks);
   const borrowed = keyless.length === 0 ? null : (locks[0] ?? findKeyToBorrow(tables, restored));
-  if (borrowed !== null)
-    for (const keys of toBatches(
-      keyless.map((lease) => ({ key: borrowed.key, ...noValue, lease })),
-    ))
-      batches.push([...keys, borrowed]);
+  if (borrowed !== null) {
+    const withKey = (lease: StagedLease): StagedKey => ({ key: borrowed.key, ...noValue, lease });
+    for (const keys of toBatches(keyless.map(withKey))) batches.push([...keys, borrowed]);
+  }
   return batches.map((keys, i) => ({
     type: "stageKeys",
     // A retry of the end can find other locks.

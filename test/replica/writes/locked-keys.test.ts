@@ -149,3 +149,15 @@ test("[U3] A restore keeps as many locks as the limit of leases allows", async (
   const bench = await leaderAfter(acquire(), acquire("other"), open(), stage(keys), end());
   expect(await run(bench, [acquire()])).toEqual(["mismatch"]);
 });
+
+test("[U3] A key of the restore keeps its lease when a lock borrows it", async () => {
+  const staged = stage([{ key: "a", lease: { id: "own", ttlMs: 60_000 }, ...noValue }]);
+  const deleted = command({ type: "delete", key: "job" });
+  const bench = await leaderAfter(acquire(), deleted, open(), staged, end());
+  const created = () => command({ ...write(), key: "a", condition: { type: "absent" } });
+  expect(await run(bench, [acquire()])).toEqual(["mismatch"]);
+  await run(bench, [release()]);
+  expect(await run(bench, [acquire(), created()])).toEqual(["locked", "mismatch"]);
+  await run(bench, [command({ type: "revoke", lease: "own" })]);
+  expect(await run(bench, [created()])).toEqual(["put"]);
+});

@@ -166,7 +166,7 @@ describe("[U3] A held lock that the export lacks", () => {
         (await world.succeed("enam", "GET", "/export")).text
           .split("\n")
           .slice(1, -2)
-          .map((line) => ({ ...JSON.parse(line), revision: 0, create_revision: 0 }));
+          .map((line) => Object.assign(JSON.parse(line), { revision: 0, create_revision: 0 }));
       const saved = await items();
       const { token } = await acquire(world);
       const named = { headers: { "If-Match": `"${token}"` } };
