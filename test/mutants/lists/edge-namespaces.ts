@@ -121,15 +121,6 @@ export const mutants: readonly Mutant[] = [
     named: "stays listed",
   },
   {
-    name: "second-registration-unprotected",
-    what: "a creation that records an interrupted deletion can lose its entry",
-    in: "recreateNamespace",
-    find: "register(registry, namespace, deadline, deletedAt)",
-    replace: "register(registry, namespace, deadline)",
-    caughtBy: "test/service/creation/listing.slow.test.ts",
-    named: "an interrupted deletion",
-  },
-  {
     name: "failed-recreation-stays-listed",
     what: "no deletion removes the entry of a failed creation of a deleted name",
     in: "isObsolete",

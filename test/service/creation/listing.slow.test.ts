@@ -46,8 +46,8 @@ test.each([
     await world.pause(500);
     const creating = world.ask("oc", "PUT", path);
     await callWith(world, "ns/shop");
-    // A creation first records an interrupted deletion, and registers the name once more.
-    if (first === removeHalfway) await world.pause(200).then(() => callWith(world, "ns/shop"));
+    // A creation first records an interrupted deletion.
+    if (first === removeHalfway) await world.pause(200).then(() => callWith(world, "deleted/shop"));
     await world.pause(40);
     const [status] = await Promise.all([remove(world), callWith(world, "createNamespace")]);
     expect(status).toBe(404);

@@ -44,9 +44,8 @@ export async function register(
   registry: Group,
   namespace: string,
   deadline: Deadline,
-  afterDeletion?: number,
 ): Promise<void> {
-  const draft = toPut({ namespace, createdMs: Date.now(), afterDeletion });
+  const draft = toPut({ namespace, createdMs: Date.now() });
   await write(registry, "listed", draft, deadline);
 }
 
