@@ -41,7 +41,7 @@ export const withoutSecrets = (message: string): string =>
     .replaceAll(/(?<=\/\/|url=)(?!\w+:\/\/)(?:\S*@)?([^\s?#']*)[^\s']*/g, "$1");
 
 /**
- * The store shortens the values that it quotes, so `…` can end a password too.
+ * A store of the previous release can shorten a quoted address before its `@`, so `…` can end a password too.
  *
  * @param isAboutArgument true to include addresses without a scheme, which other messages could confuse with a key like `user:ann@example.com`.
  */

@@ -16,8 +16,13 @@ export function listFirst(names: readonly string[]): string {
   return more > 0 ? `${first} and ${more} more` : first;
 }
 
-const shorten = (text: string): string =>
-  escapeText(text.length > maxQuotedChars ? `${text.slice(0, maxQuotedChars)}…` : text);
+function shorten(text: string): string {
+  if (text.length <= maxQuotedChars) return escapeText(text);
+  const start = text.slice(0, maxQuotedChars);
+  // Once the `@` of `user:password@host` is cut off, no later redaction can recognise the password.
+  const cutsAddress = /^\S*@/.test(text.slice(maxQuotedChars));
+  return escapeText(`${cutsAddress ? start.replace(/(?<!"):(?!\/\/)\S*$/, ":") : start}…`);
+}
 
 /** Escapes control characters, lone surrogates, and characters that change the direction of text. */
 export const escapeText = (text: string): string =>

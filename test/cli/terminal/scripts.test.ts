@@ -70,6 +70,16 @@ test("a password stays hidden in a value that the store has shortened", async ()
   expect(stderr).not.toContain("secret");
 });
 
+test.each(["ns create a --placement", "ns create a --regions"])(
+  "%s hides a long password in an address without a scheme",
+  async (line) => {
+    const address = `app:${"secret".repeat(12)}@store.test`;
+    const { stderr } = await new CliUnderTest().run([...line.split(" "), address]);
+    expect(stderr).toContain("app:…");
+    expect(stderr).not.toContain("secret");
+  },
+);
+
 test("a command names the local store once, and only if no URL is set", async () => {
   const cli = new CliUnderTest();
   const env = { QUORUMKV_URL: undefined };
