@@ -1,12 +1,14 @@
 /** A cron event has no location. With automatic regions, a namespace that it uses first is placed in America. */
 import { spawnSync } from "node:child_process";
 import { valueOf } from "./options.ts";
+import type { Observability } from "./query-logs.ts";
 
 /** The settings of one environment, as wrangler resolves them. */
 export interface WorkerConfig {
   readonly vars: Readonly<Record<string, unknown>>;
   readonly triggers: { readonly crons?: readonly string[] };
   readonly r2_buckets: readonly { readonly binding: string }[];
+  readonly observability?: Observability;
 }
 
 /** Runs in its own process, and writes to its own pipe, because wrangler prints notices. */

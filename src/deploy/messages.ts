@@ -41,6 +41,12 @@ like REGIONS = "weur,eeur,enam". Existing namespaces stay where they are: see do
 
 `;
 
+export const queryLogsMessage = `
+Warning: Cloudflare logs the query strings of this Worker, and browsers send the access token of a watch in ?token=.
+Set redact_query_string = true under [observability] in wrangler's configuration, or false to keep logging them.
+
+`;
+
 /** @param url the address of the Worker; null if wrangler reported none. */
 export function describeNewToken(token: string, url: string | null, basePath: string): string {
   const key = `${url ?? "https://YOUR-WORKER"}${basePath}/v1/ns/default/keys/hello`;

@@ -5,11 +5,12 @@ import { describeWrongBuild, findBuild } from "./built-environment.ts";
 import { describeReplacedConfig } from "./config-file.ts";
 import { canCronPlaceData, readWorkerConfig } from "./cron-placement.ts";
 import { deploy } from "./deploy.ts";
-import { cronPlacementMessage } from "./messages.ts";
+import { cronPlacementMessage, queryLogsMessage } from "./messages.ts";
 import { describeWrongModules } from "./modules.ts";
 import { describeKeptOptions } from "./npm-options.ts";
 import { deployOptions, valueOf } from "./options.ts";
 import { findProject } from "./project.ts";
+import { logsQueries } from "./query-logs.ts";
 import { Wrangler } from "./wrangler.ts";
 
 /** `.ts` in the repository, and `.js` in the npm package. */
@@ -44,6 +45,7 @@ export async function runDeploy(args: readonly string[]): Promise<number> {
   const main = findWrangler();
   const config = readWorkerConfig(main, args);
   if (config !== null && canCronPlaceData(config, args)) print(cronPlacementMessage);
+  if (logsQueries(config?.observability)) print(queryLogsMessage);
   const wrangler = new Wrangler([process.execPath, preload, join(main, "../../bin/wrangler.js")]);
   // This process goes on, to delete the file with the token and to report whether it is in use.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {

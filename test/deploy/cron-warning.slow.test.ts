@@ -19,6 +19,17 @@ const build = {
   "dist/wrangler.json": json,
 };
 
+function deploy(args: readonly string[], files: Readonly<Record<string, string>>): string {
+  const cwd = mkdtempSync(join(tmpdir(), "quorumkv-test-"));
+  onTestFinished(() => rmSync(cwd, { recursive: true }));
+  for (const [path, text] of Object.entries({ ...wrangler, ...files })) {
+    mkdirSync(dirname(join(cwd, path)), { recursive: true });
+    writeFileSync(join(cwd, path), text);
+  }
+  const options = { cwd, encoding: "utf8" } as const;
+  return execFileSync(process.execPath, [main, "--dry-run", ...args], options);
+}
+
 test.each([
   ["named regions", false, [], { "wrangler.toml": toml }],
   ["an environment that inherits the trigger", true, ["-e", "staging"], { "wrangler.toml": toml }],
@@ -31,13 +42,11 @@ test.each([
   ["the JSON of a build", true, [], { "wrangler.toml": toml, ...build }],
   ["invalid settings", false, [], { "wrangler.toml": "[" }],
 ])("With %s, a deployment warns of its cron trigger: %s", (_, expected, args, files) => {
-  const cwd = mkdtempSync(join(tmpdir(), "quorumkv-test-"));
-  onTestFinished(() => rmSync(cwd, { recursive: true }));
-  for (const [path, text] of Object.entries({ ...wrangler, ...files })) {
-    mkdirSync(dirname(join(cwd, path)), { recursive: true });
-    writeFileSync(join(cwd, path), text);
-  }
-  const options = { cwd, encoding: "utf8" } as const;
-  const output = execFileSync(process.execPath, [main, "--dry-run", ...args], options);
+  const output = deploy(args, files);
   expect(output).toMatch(expected ? /cron trigger.*REGIONS = "weur,eeur,enam"/s : /^$/);
+});
+
+test("A deployment warns of logs with query strings", () => {
+  const output = deploy([], { "wrangler.toml": "observability.enabled = true" });
+  expect(output).toContain("redact_query_string = true");
 });

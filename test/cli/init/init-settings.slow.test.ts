@@ -7,6 +7,7 @@ import { unstable_readConfig as readConfig } from "wrangler";
 import { projectFiles } from "../../../src/cli/init/files.ts";
 import { parseSettings } from "../../../src/protocol/settings.ts";
 import { manualFiles } from "../../support/manual/manual-files.ts";
+import { codeBelow } from "../../support/manual/worker-examples.ts";
 
 const root = join(import.meta.dirname, "../../..");
 const folder = mkdtempSync(join(tmpdir(), "quorumkv-init-"));
@@ -73,6 +74,14 @@ const isOfTemplate = ([, block]: readonly [string, string]): boolean =>
 test("the template has the settings for the deployment and the cold starts of an existing Worker", () => {
   const page = "guides/add-to-a-worker.md";
   expect(fragments.filter(isOfTemplate).map(([each]) => each)).toEqual([page, page]);
+});
+
+test.each([
+  ["a new project", templateOf("app")],
+  ["the repository", readFileSync(join(root, "wrangler.toml"), "utf8")],
+  ["an existing Worker", codeBelow("add-to-a-worker.md", "Deploy it")],
+])("the settings of %s keep the tokens of watches out of the logs", (_, text) => {
+  expect(text).toMatch(/^\[observability\][^[]*^redact_query_string = true/m);
 });
 
 test.each(fragments.filter((each) => !isOfTemplate(each)))(
