@@ -44,7 +44,7 @@ export function trustList<Value>(
     for (const key of entryKeys) entries.set(key, named.has(key) ? id : null);
   }
   for (const [key, value] of entries.set(layout.statesKey, states)) tx.assume(key, value);
-  for (const { name, revision, value, metadata = null } of records)
-    tx.assumeListed(name, revision, value!, metadata);
+  for (const { name, revision, value, metadata = null, metadataJson } of records)
+    tx.assumeListed(name, revision, { value: value!, metadata, metadataJson });
   return true;
 }

@@ -10,9 +10,10 @@ import {
   type TouchOptions,
   type TransactionPutOptions,
 } from "../../client/index.ts";
-import type { Attempt } from "../attempt.ts";
+import { parseExactJson, toAsciiJson } from "../../client/json.ts";
+import type { Attempt, Seen } from "../attempt.ts";
 import { hasAllIndexes, incomplete, statesForWrite } from "./index-states.ts";
-import { entriesOf, indexOf, type Layout } from "./layout.ts";
+import { entriesOf, indexOf, invalidRecord, type Layout, maxMetadataBytes } from "./layout.ts";
 
 export interface RecordWrite {
   readonly id: string;
@@ -21,20 +22,46 @@ export interface RecordWrite {
   readonly expiry: TransactionPutOptions;
   /** Writes all entries, also to incomplete indexes. */
   readonly isRepair?: boolean;
+  /** Keeps the metadata of other writers. A repair always does. */
+  readonly keepsMetadata?: boolean;
   /** Only for an unchanged text: the entries of indexes that this code lacks. They stay, and so do the states of all indexes. */
   readonly foreign?: readonly string[];
 }
 
 export const isUnique = (entry: string): boolean => entry.startsWith("unique/");
 
-/** @throws QuorumKVError `not_unique` or `index_incomplete`, before it has added a write of the record. */
+/**
+ * Returns the metadata of `old` with these index entries in place of its own.
+ *
+ * @throws QuorumKVError `invalid_record` if that would destroy the metadata of another writer.
+ */
+export function withEntries(
+  key: string,
+  old: Seen | null,
+  entries: readonly string[],
+): Pick<TransactionPutOptions, "metadata" | "metadataJson"> {
+  const { metadata = null, metadataJson } = old ?? {};
+  const hasEntries = entriesOf(old).length > 0;
+  if (!hasEntries && entries.length === 0) return { metadata, metadataJson };
+  const stored = metadataJson === undefined ? (metadata ?? {}) : parseExactJson(metadataJson);
+  const { entries: former = [], ...others } = stored as Readonly<Record<string, unknown>>;
+  const json = toAsciiJson(entries.length > 0 ? { ...others, entries } : others);
+  const isObject = typeof metadata === "object" && !Array.isArray(metadata);
+  if (isObject && (hasEntries || toAsciiJson(former) === "[]") && json.length <= maxMetadataBytes)
+    return json === "{}" ? {} : { metadata: JSON.parse(json), metadataJson: json };
+  const message = `the metadata of "${key}" has no room for the field entries, which names its index entries: move that metadata into the value, or replace the record with put`;
+  throw invalidRecord(key, message);
+}
+
+/** @throws QuorumKVError `not_unique`, `index_incomplete` or `invalid_record`, before it has added a write of the record. */
 export async function writeRecord<Value>(
   tx: Attempt,
   layout: Layout<Value>,
-  { id, text, entries, expiry, isRepair = false, foreign }: RecordWrite,
+  { id, text, entries, expiry, isRepair = false, keepsMetadata = isRepair, foreign }: RecordWrite,
 ): Promise<void> {
   const key = layout.keyOf(id);
   const [old = null] = await tx.peek([key, layout.statesKey]);
+  const metadata = withEntries(key, keepsMetadata ? old : null, [...entries, ...(foreign ?? [])]);
   const [named, due] = [entriesOf(old), await layout.dueEntries(id, old)];
   const kept = entries.filter((entry) => named.includes(entry) && due.includes(entry));
   // A record that has lost one entry, as by a restore, has probably lost all.
@@ -54,12 +81,10 @@ export async function writeRecord<Value>(
   await removeEntries(tx, layout, id, outdated);
   for (const entry of hasEnd(expiry) || hasEnd(old?.expiry) ? entries : added)
     tx.put(layout.entryKey(entry, id), id, expiry);
-  const all = [...entries, ...(foreign ?? [])];
-  const metadata = all.length > 0 ? { entries: all } : null;
   // Newer code can add entries before the commit. Their indexes are incomplete after this write, and the build that
   // completes them removes orphaned entries.
   if (layout.indexes.size === 0 && named.length === 0) tx.relax(key);
-  tx.put(key, text, { ...expiry, metadata, contentType: "application/json" });
+  tx.put(key, text, { ...expiry, ...metadata, contentType: "application/json" });
 }
 
 /** Gives a record and its entries a new expiry. Returns false if there is no such record. */
