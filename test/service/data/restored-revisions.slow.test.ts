@@ -96,7 +96,7 @@ test("An older backup continues above the newer ones, in a new store and with --
     expect(await nextToken(store)).toBe(100_000_000_002);
   });
   await new Tenants({ backups }).run([], async (store) => {
-    for (const target of ["shop", "copy"]) {
+    for (const target of ["copy", "shop"]) {
       await store.cli(`backup restore ${id} -n shop --to ${target}`);
       expect(await nextToken(store, target)).toBe(200_000_000_002);
     }

@@ -22,9 +22,9 @@ export class MemoryBucket {
     this.#pageSize = pageSize;
   }
 
-  /** All keys besides the store's records of revocations and deletions, which belong to no backup. */
+  /** All keys besides the store's records of revocations, deletions and revisions, which belong to no backup. */
   get keys(): string[] {
-    return [...this.objects.keys()].filter((key) => !key.startsWith("_quorumkv/")).toSorted();
+    return [...this.objects.keys()].filter((key) => !key.startsWith("_")).toSorted();
   }
 
   /** As the binding of an edge. */
