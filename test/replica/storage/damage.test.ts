@@ -1,4 +1,5 @@
 /** The storage notices each kind of damage when it reads the data, and takes nothing else for damage. */
+import { DatabaseSync } from "node:sqlite";
 import { describe, expect, test } from "vitest";
 import type { Command } from "../../../src/kv/command.ts";
 import { allKeys, nextKey } from "../../../src/kv/key-range.ts";
@@ -8,7 +9,7 @@ import { DurableStorage } from "../../../src/replica/storage/storage.ts";
 import { expectIntactStorage } from "../../support/storage/intact-storage.ts";
 import { foundedBy } from "../../support/raft/members.ts";
 import { nothing } from "../../support/raft/persist.ts";
-import type { MemoryDatabase } from "../../support/storage/sqlite.ts";
+import { MemoryDatabase } from "../../support/storage/sqlite.ts";
 import { utf8 } from "../../support/kv/state-machine-harness.ts";
 import { StoredMachine } from "../../support/storage/stored-machine.ts";
 
@@ -176,6 +177,20 @@ test.each<[string, Read]>([
   const { sql } = filled();
   sql.exec(statement);
   expect(() => start(open(sql))).toThrow(damage);
+});
+
+test.each([
+  ["term", Buffer.from([0x12, 0x34, 0x56])],
+  ["vote", Buffer.from("987654")],
+])("[V9] A changed bit of the %s in the file is noticed", (_, stored) => {
+  const database = new DatabaseSync(":memory:");
+  const hardState = { term: asTerm(0x123456), vote: "987654" };
+  open(new MemoryDatabase(database)).persist({ ...nothing, hardState });
+  expect(open(new MemoryDatabase(database)).hardState).toEqual(hardState);
+  const file = Buffer.from(database.serialize());
+  file[file.indexOf(stored)]! ^= 2;
+  database.deserialize(file);
+  expect(() => open(new MemoryDatabase(database)).hardState).toThrow(damage);
 });
 
 test("[V4] A long string or a large map is no damage", () => {

@@ -516,6 +516,16 @@ describe("The schema", () => {
     });
   });
 
+  test("[V9] keeps copies of the term and the vote without another written row", async () => {
+    await onDisk((storage, sql) => {
+      const hardState = { term: asTerm(2 ** 40), vote: "2" };
+      expect(rowsWritten(sql, () => storage.persist({ ...nothing, hardState }))).toBe(1);
+      expect(storage.hardState).toEqual(hardState);
+      const copies = sql.exec("SELECT term_copy AS term, vote_copy AS vote FROM raft").one();
+      expect(copies).toEqual(hardState);
+    });
+  });
+
   test("is created once: opening it again writes nothing", async () => {
     await onDisk((_storage, sql) => {
       const written = rowsWritten(

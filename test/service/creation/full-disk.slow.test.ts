@@ -59,7 +59,7 @@ const replacement = '{"replaces":"3"}';
 
 test.each([
   ["present", /^INSERT INTO membership/, true],
-  ["present", /^SELECT term, vote FROM raft/, false],
+  ["present", /^SELECT \* FROM raft/, false],
   ["0.11", /^INSERT INTO membership/, true],
 ] as const)(
   "[V4] A replica joins although the build %s has failed at %s",
