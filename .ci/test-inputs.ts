@@ -32,7 +32,7 @@ const preloaded = ["test/world/cloudflare-workers.ts", "test/world/register.ts"]
 
 /** These packages read no file of the repository, and start no program. Any other package can. */
 const closedPackages =
-  /^(?:node:(?:assert|async_hooks|buffer|crypto|events|https?|net|os|path|stream|timers|url|util|v8|zlib)|cloudflare:workers|@exodus\/bytes|@msgpack\/msgpack|ajv|commander|csv-parse|diff|hono|jose|keyv|p-map|pako|preact|undici|unstorage|vitest|zod|zod-openapi)(?:\/(?!node$)|$)/;
+  /^(?:node:(?:assert|async_hooks|buffer|crypto|events|https?|net|os|path|stream|timers|url|util|v8|zlib)|cloudflare:workers|@exodus\/bytes|@msgpack\/msgpack|@noble\/hashes|ajv|commander|csv-parse|diff|hono|jose|keyv|p-map|pako|preact|undici|unstorage|vitest|zod|zod-openapi)(?:\/(?!node$)|$)/;
 
 /** These modules can read any file, but read only the files that begin with the given path. */
 const knownReaders: Readonly<Record<string, string>> = {

@@ -148,9 +148,9 @@ test("A watch survives the eviction of its replica", async () => {
     const watched = world.replicas().filter(({ sockets }) => sockets.watches.length > 0);
     // The checks of the watch keep its replica from being idle, but the platform can evict it anyway.
     for (const replica of watched) replica.evict();
-    expect(watched.map(({ isInMemory, sockets }) => [isInMemory, sockets.watches.length > 0])).toEqual(
-      [[false, true]],
-    );
+    expect(
+      watched.map(({ isInMemory, sockets }) => [isInMemory, sockets.watches.length > 0]),
+    ).toEqual([[false, true]]);
     await world.succeed("enam", "PUT", "/keys/b", { body: "1" });
     let text = "";
     while (!text.includes('"key":"b"'))

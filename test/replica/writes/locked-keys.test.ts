@@ -1,6 +1,6 @@
 /** The leader's decisions about locks, while earlier commands are not applied yet. */
 import { expect, test } from "vitest";
-import { lockNameOf } from "../../../src/edge/locks/names.ts";
+import { toLockName } from "../../../src/protocol/lock-names.ts";
 import type { ClientCommand } from "../../../src/kv/command.ts";
 import { maxLeases } from "../../../src/kv/leases.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
@@ -86,7 +86,7 @@ for (const [where, batchesOf] of Object.entries(layouts)) {
   });
 
   test(`[U2] A put is refused after a restore of its lock in ${where}`, async () => {
-    const lease = { id: `${await lockNameOf("job")}.h.1`, ttlMs: 60_000 };
+    const lease = { id: `${toLockName("job")}.h.1`, ttlMs: 60_000 };
     const bench = await leaderAfter(open(), stage([{ key: "job", lease, ...noValue }]));
     expect(await run(bench, ...batchesOf(end(), write()))).toEqual(["keysReplaced", "refused"]);
   });
