@@ -192,6 +192,16 @@ describe("[U3] A held lock that the export lacks", () => {
       expect((await world.ask("enam", "GET", "/keys/attached")).status).toBe(404);
     }));
 
+  test("stays held if the values of the locks exceed the limit of uncommitted entries", () =>
+    inWorld({}, async (world) => {
+      const restore = await save(world);
+      const body = "x".repeat(1024 * 1024);
+      const paths = Array.from({ length: 8 }, (_, i) => `/locks/${i}?ttl=1h`);
+      for (const path of paths) await world.succeed("enam", "POST", path, { body });
+      await restore();
+      for (const path of paths) expect((await world.ask("enam", "POST", path)).status).toBe(409);
+    }));
+
   test("keeps a long value", () =>
     inWorld({}, async (world) => {
       const restore = await save(world);
