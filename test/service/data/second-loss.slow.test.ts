@@ -2,6 +2,7 @@
 import { expect, test } from "vitest";
 import { pause } from "../../../src/base/deadline.ts";
 import { MemoryBucket } from "../../support/edge/memory-bucket.ts";
+import { bearer, createToken, rootToken } from "../../world/access-control.ts";
 import { Tenants } from "../../world/tenants.ts";
 
 type Step = (store: Tenants, file: string) => Promise<unknown>;
@@ -76,6 +77,30 @@ test("A rebuild continues above a restore that its survivor has missed", () =>
     await rebuild(store);
     expect(await nextToken(store)).toBeGreaterThan(token);
   }));
+
+test("A token without admin can import above a high record of its namespace", async () => {
+  const bucket = new MemoryBucket();
+  await bucket.put("_revisions/shop/1000000000000001", "");
+  await new Tenants({ backups: bucket.binding }).run(["shop"], async (store) => {
+    const { token } = await createToken(store.world, { can: ["read", "write"] });
+    await store.send("POST", "/import?replace", await store.send("GET", "/export"), token);
+    expect(await nextToken(store)).toBe(1_000_100_000_000_002);
+  });
+});
+
+test("A slow bucket gets the record after the response to an import", async () => {
+  const bucket = new MemoryBucket();
+  await new Tenants({ backups: bucket.binding }).run(["shop"], async (store) => {
+    const init = { body: await store.send("GET", "/export"), ...bearer(rootToken) };
+    const put = bucket.put.bind(bucket);
+    bucket.put = (...args) => pause(3000).then(() => put(...args));
+    // As on Cloudflare, only the work of `waitUntil` outlasts the response.
+    const { response } = store.world.begin("enam", "POST", "/v1/ns/shop/import?replace", init);
+    expect(await response).toMatchObject({ status: 200 });
+    await store.world.pause(5000);
+    expect(records(bucket)).toEqual(["_revisions/shop/100000000001"]);
+  });
+});
 
 test("A record that leaves too few revisions is ignored", async () => {
   const bucket = new MemoryBucket();
