@@ -71,7 +71,7 @@ export const mutants: readonly Mutant[] = [
     find: "+ memoryOf(encoded, values)",
     replace: "",
     caughtBy: "test/service/reads/read-cache.slow.test.ts",
-    named: "[K6] All namespaces share",
+    named: "all namespaces share 8 MiB",
   },
   {
     name: "cache-trusts-clock",

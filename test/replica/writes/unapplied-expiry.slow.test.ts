@@ -2,6 +2,8 @@ import { describe, expect, test } from "vitest";
 import type { ClientCommand, Command } from "../../../src/kv/command.ts";
 import { toBytes } from "../../../src/protocol/codec.ts";
 import { asIndex, asTerm } from "../../../src/raft/types.ts";
+import { ExpiredKeys } from "../../../src/replica/writes/expired-keys.ts";
+import type { ExpirySweeper } from "../../../src/replica/writes/expiry.ts";
 import { append, DriverHarness, promiseState, put } from "../../support/replica/driver-harness.ts";
 
 const until = (expiresMs: number, key: string): ClientCommand => ({
@@ -118,6 +120,23 @@ describe("[X1] A write does not find an expired value that is not applied yet", 
     test("whose end is in the same batch", async () => {
       const results = await write(await staged(), end, command);
       expect(results).toMatchObject([{ type: "keysReplaced" }, { deleted }]);
+    });
+
+    // In a leader, `LockedKeys.guard` cuts the batch at the same place, which would hide a mistake here.
+    test("whose end is in the same batch, even if nothing has cut that batch", async () => {
+      const { driver, nowMs } = await staged();
+      const sweeper: Partial<ExpirySweeper> = {
+        nowMs,
+        latestMs: nowMs,
+        aheadMs: 0,
+        expiredKeys: () => [],
+      };
+      const expiredKeys = new ExpiredKeys({
+        machine: driver.machine,
+        sweeper: sweeper as ExpirySweeper,
+        hasInheritedTick: () => false,
+      });
+      expect(expiredKeys.planEntry([end, command])).toMatchObject({ length: 1 });
     });
 
     test("whose end is in flight", async () => {

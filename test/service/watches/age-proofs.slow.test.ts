@@ -1,8 +1,9 @@
 /** A stream with `max_staleness` proves its age to a client in any language, and never understates it. */
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import type { Region } from "../../../src/base/regions.ts";
 import { watchWindowBytes } from "../../../src/protocol/limits.ts";
 import { Random } from "../../../src/raft/random.ts";
+import { PositionCheck } from "../../../src/routing/watch/position-check.ts";
 import { bearer, createToken, rootToken, withAccessControl } from "../../world/access-control.ts";
 import { controlEdgeClocks, exportOf, isolateReplica, putsOf } from "../../world/cache-faults.ts";
 import { replicas } from "../../world/in-world.ts";
@@ -303,6 +304,8 @@ test("[K12] A slow client keeps its stream, and gets each proof after the change
 
 test("[K13] The streams of an isolate share their reads, also after the reader's request has ended", () =>
   inShop(async (world) => {
+    // Positions would replace the reads after a few seconds.
+    using _ = vi.spyOn(PositionCheck.prototype, "run").mockResolvedValue(null);
     const callsIn = async (ms: number) => (await world.count(() => world.pause(ms))).requests;
     const first = world.begin("weur", "GET", "/watch?max_staleness=5s");
     await world.pause(ageMs.calls);
