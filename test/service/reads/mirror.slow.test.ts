@@ -328,14 +328,16 @@ test("An idle copy costs at most $0.05 a month and lets its group sleep, and a c
   }));
 
 test.for([
-  ["a key with a TTL", 3000],
-  ["a key with a TTL", 200_000],
-  ["a lock", 200_000],
+  ["a key with a TTL", 3000, "weur"],
+  ["a key with a TTL", 200_000, "weur"],
+  // The two followers are nearest to apac, so its position checks succeed without the leader.
+  ["a key with a TTL", 200_000, "apac"],
+  ["a lock", 200_000, "weur"],
 ] as const)(
-  "[K14] The age of a copy counts from the expiry of %s if its leader hangs, after %i ms",
-  ([kind, idleMs]) =>
+  "[K14] The age of a copy counts from the expiry of %s if its leader hangs, after %i ms in %s",
+  ([kind, idleMs, from]) =>
     inShop(async (world) => {
-      using copy = await open(clientIn(world), "1h");
+      using copy = await open(clientIn(world, {}, undefined, from), "1h");
       await world.pause(idleMs);
       const path = kind === "a lock" ? "/locks/flags/trial?ttl=20" : "/keys/flags/trial?ttl=20";
       await world.succeed("enam", kind === "a lock" ? "POST" : "PUT", path, {
