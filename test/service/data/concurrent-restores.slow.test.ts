@@ -38,9 +38,15 @@ test("A restore keeps its place after a failover", () =>
     expect(await restore(world, keyAndEnd("first"), "&restore=monday&piece=2")).toBe("ok");
   }));
 
-test.each(["wnam", "weur"] as const)(
-  "A new leader that has not applied the start of a restore refuses another restore from %s",
-  (from) =>
+// Without `drop_history`, a restore begins with a read, for which the leader applies its log anyway.
+test.each([
+  ["wnam", ""],
+  ["weur", ""],
+  ["wnam", "&drop_history"],
+  ["weur", "&drop_history"],
+] as const)(
+  "A new leader that has not applied the start of a restore refuses another restore from %s%s",
+  (from, query) =>
     inWorld({}, async (world) => {
       // The followers learn of a commit with the next entry. So the leader must crash after the restore's first command.
       const crash = Promise.withResolvers<void>();
@@ -54,7 +60,7 @@ test.each(["wnam", "weur"] as const)(
       const first = restore(world, header + keyAndEnd("first"), "", "enam");
       await crash.promise;
       // If this client is beside the next leader, its request arrives before that leader has committed an entry.
-      const second = restore(world, header + keyAndEnd("second"), "", from);
+      const second = restore(world, header + keyAndEnd("second"), query, from);
       expect(await Promise.all([first, second])).toEqual(["ok", "restore_in_progress"]);
       expect((await world.succeed("weur", "GET", "/keys/a")).text).toBe("first");
     }),
