@@ -1,7 +1,7 @@
 /** Holds back attempts of the client's requests, and delivers them after the state has changed again. */
 import { Connection } from "../../src/client/connection.ts";
 import { QuorumKVError } from "../../src/client/error.ts";
-import type { StoreRequest } from "../../src/client/request.ts";
+import { createId, type StoreRequest } from "../../src/client/request.ts";
 import { namespaceOperations, storeOperations } from "../../src/protocol/operations.ts";
 import { readOperations, type SampleRequest } from "../edge/access/sample-requests.ts";
 import type { World } from "./world.ts";
@@ -140,6 +140,7 @@ function call(
       method: method as StoreRequest["method"],
       path: path.replace(/^\/v1(\/ns\/shop)?/, ""),
       query: Object.fromEntries(new URLSearchParams(search)),
+      headers: id === "lock" ? { "KV-Lock-Id": createId() } : {},
       body,
       isWrite: effect !== "read",
       isIdempotent: effect !== "write",

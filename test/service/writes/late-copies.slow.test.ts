@@ -48,6 +48,19 @@ test.each(writeOperations)("[O8] Late copies of $id change nothing", (operation)
   }),
 );
 
+test.each(fates.map((each) => [each]))(
+  "[O8] A late acquisition does not get a released lock, after the fates %j",
+  (given) =>
+    inStore(async ({ world }) => {
+      const operation = writeOperations.find(({ id }) => id === "lock")!;
+      const { headers } = bearer(rootToken);
+      const trial = { operation, fates: given, sequel: "is changed", delayMs: 0, headers } as const;
+      const { before, after } = (await tryLateCopies(world, trial))!;
+      expect(before).not.toContain("cart/1");
+      expect(after).toBe(before);
+    }),
+);
+
 describe("A late deletion", () => {
   test.each(["shop", "unused"])("of %s spares the tokens and backups of the next owner", (name) =>
     inStore(async (store) => {
