@@ -228,6 +228,8 @@ export const mutants: readonly Mutant[] = [
     in: "Leader.constructor",
     find: "record?.shipment ?? 0",
     replace: "0",
+    caughtBy: "test/raft/leader/quiescence-record.test.ts",
+    named: "numbers of its snapshot transfers",
   },
   {
     name: "reads-pass-a-quiet-write",

@@ -12,13 +12,16 @@ const accepts = (n1: LoneReplica, from: string, index: number): string[] =>
   n1.receive(`${from}->n1 appendEntriesResponse t1 match ${index} round 1 asleep`);
 
 /** A quiescent leader of term 1, with round 1 and one entry. */
-function resting(start: Start = {}): LoneReplica {
-  const n1 = settledLeader({ quiesceAfterMs, ...start });
+const resting = (start: Start = {}): LoneReplica =>
+  rest(settledLeader({ quiesceAfterMs, ...start }));
+
+function rest(n1: LoneReplica): LoneReplica {
+  const { index } = n1.raft.log.last;
   for (let ms = 0; ms < quiesceAfterMs; ms += 10) {
     n1.wait(10);
-    acceptAll(n1, 1);
+    acceptAll(n1, index);
   }
-  for (const from of othersOf(n1)) accepts(n1, from, 1);
+  for (const from of othersOf(n1)) accepts(n1, from, index);
   expect(n1.raft.isQuiescent).toBe(true);
   return n1;
 }
@@ -137,6 +140,28 @@ describe("a restarted replica", () => {
     n1.read(7);
     expect(accepts(n1, "n2", 1).join()).not.toContain("read #7");
     expect(n1.receive("n2->n1 appendEntriesResponse t1 match 1 round 3")).toEqual(["read #7 at 1"]);
+  });
+
+  test("[D9] continues the numbers of its snapshot transfers, since a follower ignores an earlier number", () => {
+    const n1 = settledLeader({ quiesceAfterMs });
+    function leaveBehind(): void {
+      n1.propose([n1.raft.log.last.index]);
+      const { index } = n1.raft.log.last;
+      acceptAll(n1, index, ["n2"]);
+      n1.compact(index, index);
+      n1.unreachable("n3");
+      n1.propose([index]);
+    }
+    leaveBehind();
+    n1.receive("n3->n1 installSnapshotResponse t1 shipment 1 chunk 0 match 2");
+    acceptAll(n1, 3);
+    restart(rest(n1));
+    acceptAll(n1, 3);
+    leaveBehind();
+    expect(n1.sent.filter(({ type }) => type === "installSnapshotRequest")).toMatchObject([
+      { term: 1, shipment: 1 },
+      { term: 1, shipment: 2 },
+    ]);
   });
 
   test("[D9] has an earlier instance that ignores the acceptance of entries beyond its log", () => {
